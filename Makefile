@@ -258,8 +258,8 @@ chaos-https: dev test-packages images
 scenarios: scenarios-simulated scenarios-lab
 
 scenarios-simulated: build-packages
-	$(CARGO) build --release --package world --bin scenarios
-	$(TARGET_DIR)/release/scenarios --seeds $(or $(SIMULATED),0..2000) --jobs $$(nproc) $(OPTIONS)
+	$(CARGO) build --profile measure --package world --bin scenarios
+	$(TARGET_DIR)/measure/scenarios --seeds $(or $(SIMULATED),0..2000) --jobs $$(nproc) $(OPTIONS)
 
 # Labs mostly wait, so there are more of them than processors.
 scenarios-lab: dev test-packages

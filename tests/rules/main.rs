@@ -201,7 +201,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("simulation", &["consensus", "wal"]),
     (
         "world",
-        &["compose", "scenario", "model", "orchestrator", "store"],
+        &[
+            "compose",
+            "model",
+            "orchestrator",
+            "scenario",
+            "spec",
+            "store",
+        ],
     ),
     (
         "bench",

@@ -27,6 +27,9 @@ const PAUSE: Duration = Duration::from_millis(400);
 /// How long the managers may take to notice a host that has gone or come.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// How long a node may take to report a new volume.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+
 pub(crate) struct Lab {
     /// It comes first, so that its processes end before the lab is removed.
     state: Mutex<State>,
@@ -131,7 +134,7 @@ impl Lab {
     /// Waits until the managers know which hosts are lost, and have relocated what they want to.
     fn wait_until_noticed(&self) {
         wait::within(NOTICE_TIMEOUT, || {
-            (self.managers_know_links() && !self.is_relocating()).then_some(())
+            (self.managers_know_hosts() && !self.is_relocating()).then_some(())
         });
     }
 }
@@ -154,6 +157,14 @@ impl Driver for Lab {
                 ended.map(|ended| ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
             replies.collect()
         });
+        if actions
+            .iter()
+            .any(|action| matches!(action, Action::Deploy { .. }))
+        {
+            wait::within(REPORT_TIMEOUT, || {
+                self.managers_know_volumes().then_some(())
+            });
+        }
         if actions.iter().any(changes_nodes) {
             self.wait_until_noticed();
         }
@@ -180,6 +191,7 @@ fn changes_nodes(action: &Action) -> bool {
     matches!(
         action,
         Action::SetLink(..)
+            | Action::SetDisk(..)
             | Action::Rejoin(_)
             | Action::RestoreManagers
             | Action::Leave(_)

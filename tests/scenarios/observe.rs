@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use scenario::{
-    Container, Host, Link, Membership, Node, Observation, Role, SITE_PORT, Service, StoredCopy,
+    Container, Disk, Host, Link, Membership, Node, Observation, Role, SITE_PORT, Service,
+    StoredCopy,
 };
 use serde_json::Value;
 use tests::Output;
@@ -14,6 +15,7 @@ use crate::lab::{Lab, MANAGER, METRICS};
 pub(crate) struct NodeEntry {
     pub(crate) id: String,
     pub(crate) membership: Membership,
+    has_bad_disk: bool,
 }
 
 impl Lab {
@@ -55,8 +57,8 @@ impl Lab {
         entries(&self.list("node ls"), node)
     }
 
-    /// Whether exactly the members that can be reached are listed as ready.
-    pub(crate) fn managers_know_links(&self) -> bool {
+    /// Whether exactly the members that can be reached are listed as ready, and with their disks.
+    pub(crate) fn managers_know_hosts(&self) -> bool {
         let nodes = self.list("node ls");
         if nodes.iter().any(|row| row["Status"] == "Suspected") {
             return false;
@@ -66,11 +68,22 @@ impl Lab {
             let is_up = state.links[node.index()] == Link::Up && !state.has_left[node.index()];
             let entries = entries(&nodes, node);
             entries.first().is_none_or(|entry| match entry.membership {
-                Membership::Active | Membership::Drained => is_up,
+                Membership::Active | Membership::Drained => {
+                    is_up && entry.has_bad_disk == (state.disks[node.index()] != Disk::Good)
+                }
                 Membership::Down => !is_up,
                 Membership::Outside => true,
             })
         })
+    }
+
+    /// Whether the managers list every volume that a task writes to.
+    pub(crate) fn managers_know_volumes(&self) -> bool {
+        let containers = self.containers();
+        let listed = self.list("volume ls --cluster");
+        let tasks = containers.iter().filter(|(_, found)| found.is_task());
+        let mut volumes = tasks.filter_map(|(_, task)| task.volume());
+        volumes.all(|volume| listed.iter().any(|row| row["Name"] == volume))
     }
 
     pub(crate) fn is_relocating(&self) -> bool {
@@ -190,6 +203,7 @@ fn entries(rows: &[Value], node: Node) -> Vec<NodeEntry> {
         .filter(|row| row["Hostname"] == node.to_string());
     let entry = |row: &Value| NodeEntry {
         id: text(&row["ID"]).to_owned(),
+        has_bad_disk: text(&row["Problems"]).contains("its disk is"),
         membership: match (text(&row["Status"]), text(&row["Availability"])) {
             ("Ready", "Active") => Membership::Active,
             ("Ready", _) => Membership::Drained,

@@ -94,7 +94,10 @@ fn a_cluster_is_created_step_by_step_and_survives_its_leader() {
         .has("Leads:             yes");
     cluster.wait_for_status("node1", "3 managers, quorum 2, tolerates the loss of 1");
 
-    // Before the managers notice it.
+    // Before the managers notice it. A drained worker may be off without that being a problem.
+    cluster
+        .on("node1", "node update --availability active node4")
+        .ok();
     cluster.lab("kill", "node4").ok();
     cluster.on("node1", "doctor").code(1).has("node4: ");
     cluster.lab("start", "node4").ok();

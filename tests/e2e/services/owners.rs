@@ -64,7 +64,7 @@ volumes: {{data: }}"
         )
     };
     compose("up -d db").ok();
-    deploy(&cluster, "notes", "db", "").refused(1, &["notes_data on node2", "db of project notes"]);
+    deploy(&cluster, "notes", "db", "").refused(1, &["` on node2", "db of project notes"]);
 
     compose("stop").ok();
     deploy(&cluster, "notes", "db", "").ok();

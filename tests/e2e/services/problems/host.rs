@@ -50,7 +50,7 @@ pub(super) fn case(kind: Kind) -> Plan {
                 until curl -s 127.0.0.1:8082; do sleep 0.1; done
                 compose late "ports: [{published: 8082, target: 80, mode: http}]"
                 if minictl compose -p late -f late.yml up -d; then exit 1; fi"#,
-            by_hand: "minictl rm -f busy; minictl compose -p late -f late.yml up -d",
+            by_hand: "minictl rm -f busy; until minictl compose -p late -f late.yml up -d; do sleep 0.5; done",
             has_command: false,
         }),
         Kind::Certificate => Together(Case {
@@ -133,9 +133,9 @@ pub(super) fn case(kind: Kind) -> Plan {
         Kind::Unchecked => Alone(Case {
             subject: "this host",
             why: "node2",
-            words: "Not a directory",
-            plant: "cd $MINI_DATA_ROOT; mv volumes kept; touch volumes",
-            by_hand: "cd $MINI_DATA_ROOT; rm volumes; mv kept volumes",
+            words: "Is a directory",
+            plant: "mkdir $MINI_DATA_ROOT/networks/odd.json",
+            by_hand: "rmdir $MINI_DATA_ROOT/networks/odd.json",
             has_command: false,
         }),
         Kind::Job | Kind::Unreachable | Kind::Membership | Kind::RolledBack => {

@@ -56,7 +56,8 @@ pub(super) struct Lab {
 }
 
 impl Lab {
-    /// Starts a lab for the list of a host. That host is a worker, because only a daemon has metrics.
+    /// Starts a lab for the list of a host. That host is a worker, because only a daemon has
+    /// metrics.
     pub(super) fn of_host() -> Option<Lab> {
         Lab::start(1, "node2", true)
     }
@@ -88,8 +89,8 @@ impl Lab {
     }
 
     /// Runs a script on the node, in a directory that all nodes see. It has the [`FUNCTIONS`] and
-    /// the variables below. A line `lab VERB NODE` is run on the lab, and a line `on NODE SCRIPT` on
-    /// another node.
+    /// the variables below. A line `lab VERB NODE` is run on the lab, and a line `on NODE SCRIPT`
+    /// on another node.
     #[track_caller]
     pub(super) fn run(&self, script: &str) {
         let directory = self.cluster.host().directory().display();

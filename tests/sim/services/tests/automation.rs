@@ -107,7 +107,7 @@ fn a_service_grows_and_shrinks_with_its_use() {
     let mut world = world_of(&["n1", "n2", "n3"], 2);
     world.create(scaled("web")).expect("it can be meant");
     assert!(world.settle(MINUTE_MS));
-    assert_eq!(under_load(&mut world, "web", 1.0, 5), [], "as aimed at");
+    assert_eq!(under_load(&mut world, "web", 1.0, 5), [0; 0], "as aimed at");
     assert_eq!(under_load(&mut world, "web", 2.5, 5), [5]);
     assert_eq!(
         under_load(&mut world, "web", 9.0, 5),
@@ -137,7 +137,7 @@ fn a_rollout_is_let_finish_before_anything_is_scaled() {
     world.run_for(1000);
     assert_eq!(
         under_load(&mut world, "web", 8.0, 2),
-        [],
+        [0; 0],
         "it is being rolled out"
     );
     assert!(world.settle(30 * MINUTE_MS));

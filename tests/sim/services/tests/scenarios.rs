@@ -1,33 +1,51 @@
 //! Some of the scripts that `make scenarios` runs by the thousand.
 
 use scenario::campaign::findings;
-use scenario::{Kind, Stage, generate};
+use scenario::{Stage, generate};
 use world::operator::Simulation;
 
-/// The promises that the product is known to break. A kind leaves this list with its fix.
-const KNOWN: &[Kind] = &[
-    Kind::FormerServiceWrites,
-    Kind::TwoVersionsWrite,
-    Kind::TwoStacksWrite,
-    Kind::TwoHostsWrite,
-    Kind::OlderCopyWins,
-    Kind::RowsDestroyed,
-    Kind::LeftWithVolume,
-    Kind::RemovedWithVolume,
-    Kind::StuckOnBadDisk,
-    Kind::CopyWithoutImage,
-    Kind::ReplicationEndedSilently,
-    Kind::BackupsEndedSilently,
-    Kind::LastGoodLost,
+/// Shrunk scripts that have broken a promise.
+const FOUND: &[&str] = &[
+    "up shop; up shop service=store",
+    "up shop volume=named; up blog",
+    "up shop; cut-off home; up shop version=2; return-first",
+    "up shop; cut-off home; scale-to-0 shop; up shop; return-first",
+    "up shop copies=1; up shop failover=true; cut-off home; wait",
+    "up shop copies=2; wait; cut-off home; up shop failover=true; wait",
+    "up shop copies=1 failover=true; run; remove-node home",
+    "up shop copies=1; run; up shop failover=true; cut-off home; wait",
+    "up shop copies=1; save-managers; cut-off home; promote-on copy; restore-managers; return-first",
+    "up shop copies=1 failover=true; save-managers; power-off home; wait; restore-managers; wait",
+    "up shop; save-managers; drain home; restore-managers; prune home",
+    "up shop; cut-off home & up shop version=2; return-first",
+    "up shop copies=1; wait; cut-off home; down shop; up shop; promote",
+    "up shop copies=1; wait; cut-off home; keep-failing shop; up shop failover=true; wait",
+    "up shop; fill-disk home; up-prune shop service=store; prune home",
+    "up shop; registry-away; up-prune shop service=store version=2; leave home",
+    "up shop copies=2; wait; cut-off home; up-prune shop service=store failover=true; promote",
+    "up shop; leave home",
+    "up shop; remove-node home",
+    "up shop; break-disk home; move spare",
+    "up shop; up shop volume=external; fill-disk home; move spare",
+    "up shop copies=1; up blog volume=external",
+    "up shop copies=1; up shop copies=0",
+    "up shop backup=true; up shop backup=false",
+    "up shop; keep-failing shop; rollback shop",
 ];
+
+#[test]
+fn what_was_found_stays_fixed() {
+    for text in FOUND {
+        let found = findings(Simulation::default, &text.parse().unwrap());
+        assert!(found.is_empty(), "{text}: {:?}", found[0].violation);
+    }
+}
 
 #[test]
 fn random_commands_break_no_promise() {
     for seed in 0..24 {
         let script = generate(seed, 30, Stage::Simulation);
-        let mut found = findings(Simulation::default, &script);
-        found.retain(|finding| !KNOWN.contains(&finding.violation.kind));
-        if let Some(first) = found.first() {
+        if let Some(first) = findings(Simulation::default, &script).first() {
             panic!(
                 "seed {seed}: {:?}\n--script '{}'",
                 first.violation, first.script

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Line;
 use super::deployments::Deployments;
+use super::line::Line;
 use crate::action::{Action, Outcome, Reply, VolumeAction};
 use crate::observation::{Container, Disk, Host, Node, Observation, Owner, Role, Row};
 use crate::violation::{Kind, Violation};
@@ -16,6 +16,9 @@ pub(super) struct Data {
     promotable: BTreeSet<String>,
     /// The volume with rows that each service has last written to.
     mounts: BTreeMap<ServiceKey, String>,
+    /// The line of the last backup of the managers.
+    saved_line: usize,
+    has_clock_jumped: bool,
 }
 
 /// A service. That of a project belongs to one host.
@@ -31,6 +34,8 @@ struct History {
     backup: Option<Vec<Row>>,
     /// Whether a restore may have replaced its rows by unknown ones.
     is_uncertain: bool,
+    /// Whether a service mounted it when its host last answered.
+    is_known_as_used: bool,
 }
 
 impl Data {
@@ -62,7 +67,15 @@ impl Data {
                 }
                 Action::Tidy => self.mounts.retain(|(.., node), _| node.is_none()),
                 // The operator was told that changes after the backup are lost.
-                Action::RestoreManagers => self.mounts.retain(|(.., node), _| node.is_some()),
+                Action::RestoreManagers => {
+                    self.mounts.retain(|(.., node), _| node.is_some());
+                    // The managers can't miss a volume that is younger than their backup.
+                    let is_older = |row: &Row| row.line <= self.saved_line;
+                    self.volumes
+                        .retain(|_, history| history.kept.first().is_some_and(is_older));
+                }
+                Action::JumpClock(..) => self.has_clock_jumped = true,
+                Action::SaveManagers => self.saved_line = line.index,
                 _ => {}
             }
         }
@@ -81,7 +94,8 @@ impl Data {
                 return;
             }
             VolumeAction::Backup => {
-                let is_known = is_certain && !history.is_uncertain;
+                // Backups are ordered by the clocks of their hosts.
+                let is_known = is_certain && !history.is_uncertain && !self.has_clock_jumped;
                 history.backup = is_known.then(|| history.rows.clone());
                 return;
             }
@@ -136,7 +150,7 @@ impl Data {
     ) -> Vec<Violation> {
         let mut found = self.check_mounts(line, now);
         for (volume, history) in &self.volumes {
-            if may_be_deleted(line, now, volume) {
+            if may_be_deleted(line, now, volume, history) {
                 continue;
             }
             let stored = stored_rows(now, volume);
@@ -175,8 +189,15 @@ impl Data {
             let mut copies = replicas.chain(other.live(volume));
             copies.any(|rows| common_length(rows, expected) > found)
         };
-        let hosts = line.before.hosts.iter();
-        let mut answering = hosts.filter(|other| other.answers() && now.host(other.node).answers());
+        // A person gives up the copy on a read-only disk by naming another node.
+        let mut actions = line.commands.iter().map(|(action, _)| action);
+        let is_chosen = actions
+            .any(|action| matches!(action, Action::Volume(_, VolumeAction::Promote(Some(_)))));
+        let mut answering = line.before.hosts.iter().filter(|other| {
+            other.answers()
+                && now.host(other.node).answers()
+                && !(is_chosen && other.disk == Disk::ReadOnly)
+        });
         let summary = format!(
             "{volume} on {} has {found} of its {} rows",
             host.node,
@@ -224,7 +245,8 @@ impl Data {
                 return false;
             }
             let mut live = now.hosts.iter().filter_map(|host| host.live(volume));
-            !may_be_deleted(line, now, volume) || live.any(|rows| rows.starts_with(&history.rows))
+            !may_be_deleted(line, now, volume, history)
+                || live.any(|rows| rows.starts_with(&history.rows))
         });
         self.mounts.retain(|(owner, name, node), _| {
             let mut templates = now.services.iter().map(|service| &service.template);
@@ -250,6 +272,7 @@ impl Data {
                     kept: BTreeSet::new(),
                     backup: None,
                     is_uncertain: false,
+                    is_known_as_used: true,
                 });
                 history.kept.extend(rows);
             }
@@ -263,6 +286,9 @@ impl Data {
                 history.is_uncertain &= !host.answers();
             } else if let Some(host) = history.idle_holder(now, volume) {
                 history.home = host.node;
+            }
+            if now.host(history.home).answers() {
+                history.is_known_as_used = now.users(volume).next().is_some();
             }
         }
     }
@@ -406,14 +432,16 @@ fn has_one_good_user(seen: &Observation, volume: &str) -> bool {
 
 /// Whether the operator has pruned a volume that no service mounts, or has removed one by name that
 /// nothing writes to.
-fn may_be_deleted(line: &Line, now: &Observation, volume: &str) -> bool {
+fn may_be_deleted(line: &Line, now: &Observation, volume: &str, history: &History) -> bool {
     let is_unused = || {
         let mut observations = [&line.before, now].into_iter();
         observations.any(|seen| seen.users(volume).next().is_none())
     };
     line.commands.iter().any(|(action, reply)| match action {
         Action::Prune(node) => {
-            is_unused() || now.host(*node).membership == crate::Membership::Outside
+            let host = now.host(*node);
+            let cannot_know = !host.answers() && !history.is_known_as_used;
+            is_unused() || cannot_know || host.membership == crate::Membership::Outside
         }
         Action::Volume(named, VolumeAction::Remove(_)) => {
             let mut containers = line.before.containers();

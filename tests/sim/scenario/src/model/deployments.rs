@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Line;
+use super::line::Line;
 use crate::action::{Action, Outcome, Reply};
 use crate::file::{File, Version, WEB};
 use crate::observation::{Container, Observation, Owner};
@@ -12,6 +12,8 @@ use crate::violation::{Kind, Violation};
 #[derive(Default)]
 pub(super) struct Deployments {
     stacks: BTreeMap<String, Standing>,
+    /// The same at the last backup of the managers.
+    saved: BTreeMap<String, Standing>,
 }
 
 #[derive(Clone, Copy)]
@@ -49,7 +51,8 @@ impl Deployments {
                 Action::RemoveStack(stack) => {
                     self.stacks.insert(stack.clone(), Standing::Unknown);
                 }
-                Action::RestoreManagers => self.stacks.clear(),
+                Action::SaveManagers => self.saved = self.stacks.clone(),
+                Action::RestoreManagers => self.stacks = self.saved.clone(),
                 _ => {}
             }
         }

@@ -4,6 +4,7 @@
 
 mod data;
 mod deployments;
+mod line;
 mod problems;
 mod protection;
 #[cfg(test)]
@@ -13,6 +14,7 @@ mod writers;
 use crate::action::{Action, Outcome, Reply, Stage};
 use crate::observation::{Node, Observation};
 use crate::violation::{Kind, Violation};
+use line::Line;
 
 /// The memory of one run. For each line, call `note`, then `check` as often as needed, and then
 /// `accept`.
@@ -23,29 +25,6 @@ pub(crate) struct Model {
     data: data::Data,
     protection: protection::Protection,
     deployments: deployments::Deployments,
-}
-
-/// The line of the script that is being judged.
-struct Line {
-    index: usize,
-    /// What was seen before it.
-    before: Observation,
-    commands: Vec<(Action, Reply)>,
-}
-
-impl Line {
-    /// Returns its command, unless there were several, which may have been in each other's way.
-    fn only_command(&self) -> Option<&(Action, Reply)> {
-        match self.commands.as_slice() {
-            [only] => Some(only),
-            _ => None,
-        }
-    }
-
-    fn warns_about(&self, name: &str) -> bool {
-        let mut replies = self.commands.iter().map(|(_, reply)| reply);
-        replies.any(|reply| reply.outcome != Outcome::Refused && reply.warns_about(name))
-    }
 }
 
 impl Model {

@@ -13,6 +13,7 @@ pub(super) fn check(now: &Observation, deployments: &Deployments) -> Vec<Violati
             running(now, service) == service.replicas
                 && !service.template.version.is_broken
                 && !service.has_failing_site
+                && can_have_copies(now, service)
                 && deployments.has_succeeded(service.template.owner.name())
         });
     for service in &now.services {
@@ -32,8 +33,10 @@ pub(super) fn check(now: &Observation, deployments: &Deployments) -> Vec<Violati
             );
             found.push(Violation::new(Kind::FailingSiteMissing, &name, detail));
         }
-        // Backups and requests that have failed stay on the list for longer than a line takes.
-        let is_about_past = |line: &&String| line.contains("backup") || line.contains("request");
+        // Backups and requests that have failed stay on the list for longer than a line takes, and
+        // a container that is older than `failover` stays until it is restarted.
+        let of_past = ["backup", "request", "without a lease"];
+        let is_about_past = |line: &&String| of_past.iter().any(|words| line.contains(words));
         let mut lines = now.problems.iter().filter(|line| !is_about_past(line));
         if is_all_well && let Some(line) = lines.find(|line| line.contains(&name)) {
             let detail = format!("all is well, and the list has: {line}");
@@ -52,6 +55,16 @@ fn running(now: &Observation, service: &Service) -> u64 {
     let containers = now.containers().map(|(_, container)| container);
     let own = containers.filter(|container| container.is_of_same_service(&service.template));
     own.count() as u64
+}
+
+/// Whether every other node could take a copy of its volume. One that has another volume with its
+/// name can't.
+fn can_have_copies(now: &Observation, service: &Service) -> bool {
+    service.template.mount.as_ref().is_none_or(|mount| {
+        let hosts = now.hosts.iter();
+        let holders = hosts.filter(|host| host.live(&mount.volume).is_some());
+        holders.count() == 1
+    })
 }
 
 fn has_diverged_copy(now: &Observation) -> bool {

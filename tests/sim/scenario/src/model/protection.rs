@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::Line;
 use super::data::Data;
+use super::line::Line;
 use crate::action::{Action, Outcome, Stage};
 use crate::observation::{Host, Observation, Role};
 use crate::violation::{Kind, Violation};

@@ -201,7 +201,17 @@ fn rows_that_vanish_are_found() {
     let mut scene = Scene::new();
     scene.store(HOME, "shop_data", Role::Live, 1);
     scene.store(COPY, "shop_data", Role::Replica, 1);
-    scene.expect_after_wait(&[Kind::RowsDestroyed, Kind::WentBackSilently]);
+    scene.expect_after_wait(&[Kind::RowsDestroyed, Kind::OlderCopyWins]);
+}
+
+#[test]
+fn a_copy_takes_over_only_if_that_was_asked_for() {
+    let mut scene = Scene::new();
+    scene.switch_home_off();
+    scene.store(COPY, "shop_data", Role::Replica, 1);
+    scene.expect_after_wait(&[]);
+    scene.store(COPY, "shop_data", Role::Live, 1);
+    scene.expect_after_wait(&[Kind::WentBackSilently]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Line;
+use super::line::Line;
 use super::protection::Protection;
 use crate::action::{Action, Outcome, VolumeAction};
 use crate::observation::{Container, Host, Observation, Owner};

@@ -4,15 +4,14 @@ use std::fmt::Display;
 
 use compose::{FileSystem, PathKind, Request, Source};
 use model::{
-    Availability, NodeState, OperationKind, Replicated, ServiceMode, VolumeOperation, VolumeRequest,
+    Availability, Deployment, DeploymentOutcome, NodeState, OperationKind, Replicated, ServiceMode,
+    VolumeOperation, VolumeRequest,
 };
 use orchestrator::reaper::may_run_unseen;
 use orchestrator::stack::{self, DeploymentPlan};
 use orchestrator::volumes::{self, Fences, Policies};
-use orchestrator::{check, service, status};
-use scenario::{
-    Action, Container, File, FileSettings, Link, Node, Outcome, Owner, Reply, Role, VolumeAction,
-};
+use orchestrator::{check, service};
+use scenario::{Action, File, FileSettings, Link, Node, Outcome, Owner, Reply, Role, VolumeAction};
 use store::Change;
 
 use super::Simulation;
@@ -43,7 +42,7 @@ enum Awaited {
     Operation(String),
     /// The volumes of the node with this ID have moved, or can't.
     Drain(String),
-    /// The tasks of a host have stopped, so that it can leave.
+    /// The volumes of a host have moved, and its tasks have stopped, so that it can leave.
     Departure(Node),
     /// The tasks of the node with this ID have stopped, so that it can be removed.
     NodeRemoval(String),
@@ -92,21 +91,19 @@ impl Simulation {
             }
             Action::RemoveStack(name) => {
                 let known = self.state.stacks().named(name).ok_or("no such stack")?;
-                self.commit(stack::remove(&self.state, known));
+                let changes = stack::remove(&self.state, known);
+                warnings.extend(volumes::ended_protection(&self.state, &changes));
+                self.commit(changes);
                 return Ok(Some(Awaited::StackRemoval(name.clone())));
             }
             Action::Scale(name, replicas) => self.scale(name, *replicas, warnings)?,
             Action::Run(node, volume) => {
-                let host = &mut self.hosts[node.index()];
-                host.disk.require_writable()?;
-                if host.link == Link::Off || host.disk.live(volume).is_none() {
-                    return Err("the volume has gone meanwhile".to_owned());
-                }
-                host.guests.push(Container::by_hand(volume));
+                self.hosts[node.index()].run_guest(&self.state, volume, self.now_ms)?;
             }
             Action::Tidy => {
                 for host in &mut self.hosts {
                     host.guests.clear();
+                    host.has_news = true;
                 }
             }
             Action::Volume(name, action) => return self.operate(name, action, warnings),
@@ -120,11 +117,7 @@ impl Simulation {
                 node.spec.set_availability(Availability::Active);
                 node.leaving_ms = 0;
             }),
-            Action::Leave(node) => {
-                let id = self.hosts[node.index()].session().ok_or("no session")?;
-                self.mark_leaving(&id.clone());
-                return Ok(Some(Awaited::Departure(*node)));
-            }
+            Action::Leave(node) => return self.leave(*node),
             Action::RemoveNode(node) => return self.remove_node(&self.find_node(*node)?),
             Action::Rejoin(node) => self.rejoin(*node)?,
             Action::SaveManagers => self.saved = Some(self.state.clone()),
@@ -168,11 +161,8 @@ impl Simulation {
                 operation.has_ended().then(|| error.map_or(Ok(()), Err))
             }
             Awaited::Drain(id) => self.drain_result(id, &mut command.reply.warnings),
-            Awaited::Departure(node) => self.depart(*node, is_late).then_some(Ok(())),
-            Awaited::NodeRemoval(id) => match self.remove_node(id) {
-                Ok(Some(_)) => None,
-                ended => Some(ended.map(drop)),
-            },
+            Awaited::Departure(node) => result_of(self.leave(*node)),
+            Awaited::NodeRemoval(id) => result_of(self.remove_node(id)),
         };
         match result {
             Some(Ok(())) => {}
@@ -229,27 +219,18 @@ impl Simulation {
         Awaited::Deployment(name.to_owned(), plan.deployment)
     }
 
-    /// Returns the result of a deployment as `stack history` has it, once its services are at rest.
+    /// Returns the result that the record of a deployment has.
     fn deployment_result(&self, name: &str, number: u64) -> Option<Result<(), String>> {
-        let view = &self.state;
-        let Some(known) = view
-            .stacks()
-            .named(name)
-            .filter(|found| found.deployment == number)
-        else {
-            return Some(Err("it was replaced".to_owned()));
+        let known = self.state.stacks().named(name);
+        let id = known.map(|stack| Deployment::id_of(&stack.id, number));
+        let Some(deployment) = id.and_then(|id| self.state.deployments().get(&id)) else {
+            return Some(Err("its record is gone".to_owned()));
         };
-        let mut deployments = view.deployments_of(&known.id);
-        let deployment = deployments.find(|deployment| deployment.number == number)?;
-        let trouble = stack::trouble(view, deployment, self.now_ms);
-        if !trouble.is_empty() {
-            return Some(Err(trouble));
+        match deployment.outcome() {
+            DeploymentOutcome::Pending => None,
+            DeploymentOutcome::Succeeded => Some(Ok(())),
+            _ => Some(Err(deployment.trouble.clone())),
         }
-        let is_complete = view.services_of(&known.id).all(|service| {
-            let status = status::of(view, service, self.now_ms);
-            status.converged && status.unproven_ms == 0
-        });
-        is_complete.then_some(Ok(()))
     }
 
     fn scale(&mut self, name: &str, replicas: u64, told: &mut Vec<String>) -> Result<(), String> {
@@ -262,6 +243,7 @@ impl Simulation {
         let ids = &mut || new_id(&mut self.rng);
         let applied =
             service::apply_spec(view, Some(known), spec, &known.stack_id, self.now_ms, ids);
+        told.extend(volumes::ended_protection(view, &applied.changes));
         self.commit(applied.changes);
         Ok(())
     }
@@ -387,26 +369,42 @@ impl Simulation {
         });
     }
 
-    /// Lets a host leave once its tasks have stopped, and returns whether it has.
-    fn depart(&mut self, node: Node, is_late: bool) -> bool {
-        let host = &mut self.hosts[node.index()];
-        if host.has_living_tasks() && !is_late {
-            return false;
+    /// Takes the next step in moving the volumes of a node that is to go. Returns whether all have.
+    fn hand_over(&mut self, id: &str) -> Result<bool, String> {
+        let node = self.state.nodes().get(id).ok_or("no such node")?;
+        let departure = volumes::departure(&self.state, node, self.now_ms);
+        if let Some(why) = departure.refusal(node) {
+            return Err(why);
         }
-        let session = host.session().cloned();
-        host.leave(self.now_ms);
-        if let Some(id) = session {
-            self.change_node(&id, |node| node.status.set_state(NodeState::Disconnected));
+        self.commit(departure.changes);
+        Ok(!departure.is_moving)
+    }
+
+    /// Takes the next step of `cluster leave`.
+    fn leave(&mut self, node: Node) -> Begun {
+        let session = self.hosts[node.index()].session();
+        let id = session.ok_or("no manager answers")?.clone();
+        if self.hand_over(&id)? {
+            self.mark_leaving(&id);
+            let host = &mut self.hosts[node.index()];
+            if !host.has_living_tasks() {
+                host.leave(self.now_ms);
+                self.change_node(&id, |node| node.status.set_state(NodeState::Disconnected));
+                return Ok(None);
+            }
         }
-        true
+        Ok(Some(Awaited::Departure(node)))
     }
 
     /// Takes the next step of `node rm`, which is forced and allows duplicate tasks.
     fn remove_node(&mut self, id: &str) -> Begun {
-        let view = &self.state;
-        let Some(node) = view.nodes().get(id) else {
+        if self.state.nodes().get(id).is_none() {
             return Ok(None);
-        };
+        } else if !self.hand_over(id)? {
+            return Ok(Some(Awaited::NodeRemoval(id.to_owned())));
+        }
+        let view = &self.state;
+        let node = view.nodes().get(id).expect("it was just seen");
         let state = node.status.state();
         let has_tasks = view
             .tasks_on(id)
@@ -418,7 +416,9 @@ impl Simulation {
         if state == NodeState::Down && volumes::holds_leases(view, id) {
             return Err("it may still run tasks that must never run twice".to_owned());
         }
-        self.commit(vec![Change::remove(&**node)]);
+        let mut changes = volumes::leave_behind(view, node);
+        changes.push(Change::remove(&**node));
+        self.commit(changes);
         Ok(None)
     }
 
@@ -442,6 +442,14 @@ impl Simulation {
             host.silent_since_ms = self.now_ms;
             host.reconnect();
         }
+    }
+}
+
+/// Returns the result of a command that takes several steps, if the last one has ended it.
+fn result_of(step: Begun) -> Option<Result<(), String>> {
+    match step {
+        Ok(Some(_)) => None,
+        ended => Some(ended.map(drop)),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::volume::{FormerNode, Holding, Replica, VolumeSnapshot};
+use model::volume::{FormerNode, Holding, Replica, StepOrder, VolumeSnapshot};
 use model::{NodeStorage, Volume};
 use scenario::{Node, Role, Row};
 
@@ -21,6 +21,12 @@ pub(super) struct Directory {
     pub(super) rows: Vec<Row>,
     /// The instant that it shows; 0 if it is incomplete.
     pub(super) taken_ms: i64,
+    /// The generation that its volume had at that instant.
+    pub(super) generation: u64,
+    /// The generation of a live volume.
+    pub(super) live_generation: u64,
+    /// The instant of the last capture of a live volume for its replicas.
+    pub(super) captured_ms: i64,
     pub(super) origin: Origin,
     /// Whether it has a checksum that its rows still match.
     pub(super) matches_checksum: bool,
@@ -41,6 +47,9 @@ impl Directory {
             role,
             rows,
             taken_ms,
+            generation: 0,
+            live_generation: 0,
+            captured_ms: 0,
             origin: Origin::Requested,
             matches_checksum: false,
         }
@@ -115,13 +124,29 @@ impl Disk {
         Ok(())
     }
 
-    /// Notes that the live volume was sent completely at this instant.
-    pub(super) fn mark_handed_over(&mut self, volume: &Volume, at_ms: i64) -> Result<(), String> {
-        let rows = self.get(volume, &Role::Live)?.rows.clone();
-        self.put(Directory {
-            matches_checksum: true,
-            ..Directory::new(volume, Role::Live, rows, at_ms)
-        })
+    /// Notes that the live volume was sent completely at this instant, if the disk allows that.
+    pub(super) fn mark_handed_over(&mut self, volume: &Volume, at_ms: i64) {
+        if let Ok(live) = self.writable_live(volume) {
+            live.taken_ms = at_ms;
+            live.generation = live.live_generation;
+            live.matches_checksum = true;
+        }
+    }
+
+    /// Notes the instant of a capture for replicas, which needs room on this disk.
+    pub(super) fn note_capture(&mut self, volume: &Volume, at_ms: i64) -> Result<(), String> {
+        let live = self.writable_live(volume)?;
+        if std::mem::replace(&mut live.captured_ms, at_ms) > at_ms {
+            live.live_generation += 1;
+        }
+        Ok(())
+    }
+
+    fn writable_live(&mut self, volume: &Volume) -> Result<&mut Directory, String> {
+        self.require_writable()?;
+        let mut copies = self.copies.iter_mut();
+        let live = copies.find(|copy| copy.role == Role::Live && copy.volume.id == volume.id);
+        live.ok_or_else(|| format!("it does not have {}", volume.name))
     }
 
     /// Makes a copy the volume. What that had is kept as a snapshot.
@@ -129,11 +154,11 @@ impl Disk {
         &mut self,
         volume: &Volume,
         from: &Role,
-        taken_ms: i64,
+        order: &StepOrder,
         clock_ms: i64,
     ) -> Result<(), String> {
         let copy = self.get(volume, from)?.clone();
-        if copy.taken_ms != taken_ms || taken_ms == 0 {
+        if copy.taken_ms != order.taken_ms || copy.taken_ms == 0 {
             return Err("its copy has changed since it was checked".to_owned());
         }
         if let Some(live) = self.live(&volume.name) {
@@ -145,6 +170,7 @@ impl Disk {
         }
         self.put(Directory {
             role: Role::Live,
+            live_generation: order.generation,
             ..copy
         })?;
         self.remove(volume, from)
@@ -191,8 +217,8 @@ impl Disk {
         storage.sorted()
     }
 
-    /// Returns its volumes as a worker reports them. `errors` is by the ID of the volume.
-    pub(super) fn report(&self, errors: &BTreeMap<String, String>) -> Vec<Volume> {
+    /// Returns its volumes as a worker reports them. `news` says what the disk doesn't show.
+    pub(super) fn report(&self, news: impl Fn(&Volume) -> Holding) -> Vec<Volume> {
         let mut volumes = BTreeMap::new();
         for copy in &self.copies {
             if matches!(copy.role, Role::Staged(_)) {
@@ -200,20 +226,21 @@ impl Disk {
             }
             let id = &copy.volume.id;
             let volume = volumes.entry(id).or_insert_with(|| Volume {
-                holdings: vec![Holding {
-                    error: errors.get(id).cloned().unwrap_or_default(),
-                    ..Holding::default()
-                }],
+                holdings: vec![news(&copy.volume)],
                 ..copy.volume.clone()
             });
             let holding = &mut volume.holdings[0];
             match &copy.role {
-                Role::Live => holding.live = true,
+                Role::Live => {
+                    holding.live = true;
+                    holding.generation = copy.live_generation;
+                }
                 Role::Replica => {
                     holding.replica = Some(Replica {
                         taken_ms: copy.taken_ms,
                         damaged: false,
                         replicated: copy.origin == Origin::Replicated,
+                        generation: copy.generation,
                     });
                 }
                 Role::Snapshot(name) => holding.snapshots.push(VolumeSnapshot {

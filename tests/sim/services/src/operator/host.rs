@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::volume::LEASE_MS;
-use model::{Cause, ContainerSpec, Revision, Task, TaskSpec, TaskState, TaskStatus};
-use orchestrator::volumes::may_lease;
+use model::volume::{Holding, LEASE_MS};
+use model::{Cause, ContainerSpec, Revision, Task, TaskSpec, TaskState, TaskStatus, Volume};
+use orchestrator::volumes::{may_lease, may_lease_volume};
 use scenario::{Container, Link, Node, Overlap, Row};
+use spec::writer::{Verdict, judge};
 use store::{Change, View};
 
 use super::disk::Disk;
-use super::orders::Jobs;
+use super::jobs::Jobs;
 
 /// How long a broken version runs.
 const CRASH_MS: i64 = 100;
@@ -33,11 +34,19 @@ pub(super) struct Host {
     /// Whether it has to report its volumes.
     pub(super) has_news: bool,
     /// The containers that a person has started.
-    pub(super) guests: Vec<Container>,
+    pub(super) guests: Vec<Guest>,
     pub(super) overlaps: Vec<Overlap>,
     tasks: BTreeMap<String, TaskContainer>,
     /// The version of the state that its tasks were last compared with.
     seen_version: Option<u64>,
+}
+
+/// A container of `run -v`.
+pub(super) struct Guest {
+    who: Container,
+    volume: Volume,
+    /// When the lease of its volume expires, if it was started under one.
+    lease_ms: Option<i64>,
 }
 
 struct TaskContainer {
@@ -99,14 +108,17 @@ impl Host {
         self.silent_since_ms = now_ms;
         self.tasks.clear();
         self.jobs.stop();
+        self.jobs.orders.leased.clear();
     }
 
     pub(super) fn set_link(&mut self, link: Link, now_ms: i64) {
         if self.link == Link::Up {
             self.silent_since_ms = now_ms;
             // A real node renews its leases all the time, and a simulated one when it last can.
-            for container in self.tasks.values_mut() {
-                container.lease_ms = container.lease_ms.map(|_| now_ms + LEASE_MS.cast_signed());
+            let of_tasks = self.tasks.values_mut().map(|task| &mut task.lease_ms);
+            let of_guests = self.guests.iter_mut().map(|guest| &mut guest.lease_ms);
+            for lease_ms in of_tasks.chain(of_guests).flatten() {
+                *lease_ms = now_ms + LEASE_MS.cast_signed();
             }
         }
         self.link = link;
@@ -126,7 +138,64 @@ impl Host {
     /// Returns the containers that run.
     pub(super) fn containers(&self) -> impl Iterator<Item = &Container> {
         let running = self.tasks.values().filter(|container| container.runs());
-        running.map(|container| &container.who).chain(&self.guests)
+        let guests = self.guests.iter().map(|guest| &guest.who);
+        running.map(|container| &container.who).chain(guests)
+    }
+
+    /// Starts a container of `run -v`. `view` is the managers' state.
+    pub(super) fn run_guest(&mut self, view: &View, name: &str, now_ms: i64) -> Result<(), String> {
+        self.disk.require_writable()?;
+        let live = self.disk.live(name).filter(|_| self.link != Link::Off);
+        let volume = live.ok_or("the volume has gone meanwhile")?.volume.clone();
+        let needs_lease = self.jobs.orders.leased.contains(&volume.id);
+        let session = self.session();
+        if needs_lease && !session.is_some_and(|id| may_lease_volume(view, id, &volume.id)) {
+            return Err("this node has no lease for the volume".to_owned());
+        }
+        self.guests.push(Guest {
+            who: Container::by_hand(name),
+            volume,
+            lease_ms: needs_lease.then_some(now_ms + LEASE_MS.cast_signed()),
+        });
+        self.has_news = true;
+        Ok(())
+    }
+
+    /// Renews the leases of its guests, and kills those whose lease has ended.
+    fn renew_guests(&mut self, view: Option<&View>, now_ms: i64) {
+        let session = view.zip(self.id.as_ref());
+        self.guests
+            .retain_mut(|guest| match (&mut guest.lease_ms, session) {
+                (None, _) => true,
+                (Some(until_ms), None) => *until_ms > now_ms,
+                (Some(until_ms), Some((view, id))) => {
+                    *until_ms = now_ms + LEASE_MS.cast_signed();
+                    may_lease_volume(view, id, &guest.volume.id)
+                }
+            });
+    }
+
+    /// Returns its volumes as a worker reports them.
+    pub(super) fn volumes(&self) -> Vec<Volume> {
+        self.disk.report(|volume| {
+            let is_unleased = |guest: &&Guest| {
+                guest.volume.id == volume.id
+                    && guest.lease_ms.is_none()
+                    && self.jobs.orders.leased.contains(&volume.id)
+            };
+            let unleased = self.guests.iter().find(is_unleased);
+            Holding {
+                error: self
+                    .jobs
+                    .errors
+                    .get(&volume.id)
+                    .cloned()
+                    .unwrap_or_default(),
+                image_error: self.jobs.image_errors.get(&volume.id).cloned(),
+                unleased_writer: unleased.map(|guest| guest.who.service.clone()),
+                ..Holding::default()
+            }
+        })
     }
 
     /// Whether a running container mounts a volume.
@@ -186,6 +255,8 @@ impl Host {
         }
         if self.session().is_some() {
             self.jobs.add_due_times(times);
+        } else {
+            times.extend(self.guests.iter().filter_map(|guest| guest.lease_ms));
         }
     }
 
@@ -201,16 +272,21 @@ impl Host {
         {
             self.take_assignments(view, is_registry_away, now_ms);
         }
-        let mut started = Vec::new();
+        self.renew_guests(view, now_ms);
+        let mut starting = Vec::new();
         for (id, container) in &mut self.tasks {
-            let ran = container.runs();
             container.advance(view, now_ms);
-            if container.runs() && !ran {
-                started.push(id.clone());
+            if container.is_due(now_ms) {
+                starting.push(id.clone());
             }
         }
-        for id in started {
-            self.take_lock(&id);
+        for id in starting {
+            let admitted = self.admit(&self.tasks[&id]);
+            let container = self.tasks.get_mut(&id).expect("it was just seen");
+            match admitted.and_then(|()| container.start(view, now_ms)) {
+                Ok(()) => self.take_lock(&id),
+                Err(why) => container.fail(Cause::Unspecified, &why, now_ms),
+            }
         }
         let Some(view) = view else {
             return Vec::new();
@@ -228,7 +304,8 @@ impl Host {
 
     fn take_assignments(&mut self, view: &View, is_registry_away: bool, now_ms: i64) {
         self.tasks.retain(|id, container| {
-            let known = view.tasks().get(id);
+            // Managers that were restored from a backup may not have assigned it yet.
+            let known = view.tasks().get(id).filter(|task| !task.node_id.is_empty());
             known.is_some_and(|task| {
                 !task.status.state().is_final() || container.status.state().is_final()
             })
@@ -295,6 +372,27 @@ impl Host {
         Ok(())
     }
 
+    /// Does what the engine does before it starts a container.
+    fn admit(&self, container: &TaskContainer) -> Result<(), String> {
+        if let Some(volume) = container.who.volume()
+            && self.disk.live(volume).is_none()
+        {
+            return Err(format!("volume {volume} no longer exists"));
+        }
+        for other in self.tasks.values().filter(|other| other.runs()) {
+            let mut pair = [&other.task, &container.task];
+            pair.sort_by_key(|task| task.meta.created_ms);
+            let [older, newer] = pair.map(|task| task.writes.first());
+            if let (Some(newer), Some(older)) = (newer, older)
+                && newer.volume == older.volume
+                && let Verdict::Refused(conflict) = judge(&newer.writer(), &older.writer())
+            {
+                return Err(conflict.explain(&other.task.writes[0].writer()));
+            }
+        }
+        Ok(())
+    }
+
     /// Notes whether a container that has just started finds another writer.
     fn take_lock(&mut self, task_id: &str) {
         let second = &self.tasks[task_id].who;
@@ -325,11 +423,6 @@ impl TaskContainer {
             TaskState::Ready if desired > TaskState::Running => {
                 self.reach(TaskState::Shutdown, now_ms);
             }
-            TaskState::Ready
-                if desired == TaskState::Running && now_ms >= self.task.not_before_ms =>
-            {
-                self.start(view, now_ms);
-            }
             TaskState::Running => {
                 if self.lease_ms.is_some() && self.gets_lease(view, false) {
                     self.lease_ms = Some(now_ms + LEASE_MS.cast_signed());
@@ -350,16 +443,24 @@ impl TaskContainer {
         }
     }
 
-    fn start(&mut self, view: Option<&View>, now_ms: i64) {
-        if self.revision.task.placement.at_most_one {
+    /// Whether it is time to start it.
+    fn is_due(&self, now_ms: i64) -> bool {
+        self.status.state() == TaskState::Ready
+            && self.task.desired_state() == TaskState::Running
+            && now_ms >= self.task.not_before_ms
+    }
+
+    fn start(&mut self, view: Option<&View>, now_ms: i64) -> Result<(), String> {
+        if self.task.leased || self.revision.task.placement.at_most_one {
             if !self.gets_lease(view, true) {
-                return self.fail(Cause::Unspecified, "it got no lease", now_ms);
+                return Err("it got no lease".to_owned());
             }
             self.lease_ms = Some(now_ms + LEASE_MS.cast_signed());
         }
         self.reach(TaskState::Running, now_ms);
         self.status.running_ms = now_ms;
         self.exit_ms = self.who.version.is_broken.then_some(now_ms + CRASH_MS);
+        Ok(())
     }
 
     fn gets_lease(&self, view: Option<&View>, is_starting: bool) -> bool {

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `commands` | the managers' handlers, `cluster leave`, and the waiting of `minictl` |
 //! | `host` | the tasks and leases of `worker` |
-//! | `orders` | the volumes of `worker` |
+//! | `jobs`, `orders` | the volumes of `worker` |
 //! | `disk` | the volumes and copies of `engine` |
 //! | `observe` | the managers' list of problems |
 //!
@@ -17,14 +17,17 @@
 mod commands;
 mod disk;
 mod host;
+mod jobs;
 mod observe;
 mod orders;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::{Cluster, ClusterSpec, NodeRole, NodeState, Platform, Resources};
+use orchestrator::stack::{Judge, Observations};
 use orchestrator::volumes::{self, Fences};
-use orchestrator::{Acks, data};
+use orchestrator::{Acks, data, status};
 use scenario::{Action, Driver, Link, Node, Observation, Reply, Stage};
 use store::{Change, State, Transaction};
 
@@ -116,6 +119,7 @@ impl Driver for Simulation {
         loop {
             self.work();
             let version = self.state.version();
+            self.record_results();
             for command in &mut commands {
                 self.follow(command);
             }
@@ -130,6 +134,7 @@ impl Driver for Simulation {
 
     fn write_rows(&mut self, line: usize) {
         self.run_for(REST_MS);
+        self.record_results();
         for host in &mut self.hosts {
             host.write_row(line);
         }
@@ -287,6 +292,7 @@ impl Simulation {
             let orders = all.remove(id).unwrap_or_default();
             if orders != host.jobs.orders {
                 host.jobs.take_orders(orders);
+                host.has_news = true;
                 has_sent = true;
             }
         }
@@ -297,7 +303,7 @@ impl Simulation {
         let storage = self.hosts[index].disk.storage();
         self.commit(data::report(&self.state, id, Some(storage)));
         let host = &self.hosts[index];
-        let listed = host.disk.report(&host.jobs.errors);
+        let listed = host.volumes();
         let steps = host.jobs.reports();
         self.commit(volumes::report(&self.state, id, &listed, &steps));
     }
@@ -326,6 +332,19 @@ impl Simulation {
             self.commit(changes);
         }
         true
+    }
+
+    /// Lets the leader record the results of deployments. Simulated sites get no requests.
+    fn record_results(&mut self) {
+        let (view, now_ms) = (&self.state, self.now_ms);
+        let observed = Observations {
+            status_of: &|service| status::of(view, service, now_ms),
+            counts: &BTreeMap::new(),
+            counts_are_fresh: true,
+            now_ms,
+        };
+        let decisions = Judge::new(0).look(view, &observed);
+        self.commit(decisions.changes);
     }
 
     fn commit(&mut self, changes: Vec<Change>) {

@@ -1,6 +1,6 @@
 //! Shows the simulation to the model.
 
-use model::{Availability, NodeState, Service, ServiceMode};
+use model::{Availability, NodeState, RolloutState, Service, ServiceMode};
 use orchestrator::status;
 use orchestrator::volumes::{self, Policies};
 use scenario::{Membership, Observation, StoredCopy};
@@ -79,7 +79,12 @@ fn problems(view: &View, policies: &Policies<'_>, now_ms: i64) -> Vec<String> {
     let mut lines = Vec::new();
     for service in view.services().iter() {
         let name = &service.spec.name;
-        let status = status::of(view, service, now_ms);
+        // That an update was rolled back is only a notice.
+        let mut judged = Service::clone(service);
+        judged
+            .rollout
+            .take_if(|rollout| rollout.state() == RolloutState::RolledBack);
+        let status = status::of(view, &judged, now_ms);
         if !status.converged {
             let reasons: Vec<String> = status.reasons.iter().map(ToString::to_string).collect();
             lines.push(format!("{name}: {}", reasons.join("; ")));

@@ -8,26 +8,10 @@ use scenario::{Role, Row};
 
 use super::Simulation;
 use super::disk::{Directory, Origin};
+use super::jobs::Progress;
 
 /// How long a step of an operation takes.
 const STEP_MS: i64 = 200;
-
-/// The orders of a worker, and how far it has come with them.
-#[derive(Default)]
-pub(super) struct Jobs {
-    pub(super) orders: VolumeOrders,
-    /// Why it can't replicate or give up a volume, by the ID of that.
-    pub(super) errors: BTreeMap<String, String>,
-    /// By the ID of the operation, and the phase.
-    steps: BTreeMap<(String, i32), Progress>,
-    /// Each order for replication that it has begun, with the time of its next round.
-    rounds: Vec<(ReplicationOrder, i64)>,
-}
-
-enum Progress {
-    EndsAt(i64),
-    Ended(StepReport),
-}
 
 /// The backups of all volumes, oldest first.
 #[derive(Default)]
@@ -37,42 +21,6 @@ struct Backup {
     volume: Volume,
     rows: Vec<Row>,
     taken_ms: i64,
-}
-
-impl Jobs {
-    pub(super) fn take_orders(&mut self, orders: VolumeOrders) {
-        self.steps.retain(|(operation, phase), _| {
-            let mut steps = orders.steps.iter();
-            steps.any(|step| step.operation == *operation && step.phase == *phase)
-        });
-        self.rounds
-            .retain(|(order, _)| orders.replications.contains(order));
-        self.orders = orders;
-    }
-
-    /// Ends all work, as the end of the daemon does. What it keeps on the disk stays.
-    pub(super) fn stop(&mut self) {
-        let needed = std::mem::take(&mut self.orders.needed);
-        *self = Jobs::default();
-        self.orders.needed = needed;
-    }
-
-    pub(super) fn reports(&self) -> Vec<StepReport> {
-        let ended = self.steps.values().filter_map(|progress| match progress {
-            Progress::Ended(report) => Some(report.clone()),
-            Progress::EndsAt(_) => None,
-        });
-        ended.collect()
-    }
-
-    pub(super) fn add_due_times(&self, times: &mut Vec<i64>) {
-        times.extend(self.rounds.iter().map(|(_, due_ms)| due_ms));
-        for progress in self.steps.values() {
-            if let Progress::EndsAt(ms) = progress {
-                times.push(*ms);
-            }
-        }
-    }
 }
 
 impl Simulation {
@@ -96,9 +44,16 @@ impl Simulation {
                 errors.extend(error.clone().map(|error| (volume.id.clone(), error)));
             }
         }
+        let mut image_errors = BTreeMap::new();
+        for order in &orders.standby {
+            if let Err(error) = self.hosts[index].pull(&order.container, self.is_registry_away) {
+                image_errors.insert(order.volume_id.clone(), error);
+            }
+        }
         let jobs = &mut self.hosts[index].jobs;
-        has_news |= jobs.errors != errors;
+        has_news |= jobs.errors != errors || jobs.image_errors != image_errors;
         jobs.errors = errors;
+        jobs.image_errors = image_errors;
         jobs.orders = orders;
         has_news
     }
@@ -149,12 +104,21 @@ impl Simulation {
         }
         rounds.retain(|(known, _)| known != order);
         rounds.push((order.clone(), now_ms + order.policy.every_ms.cast_signed()));
+        if order.peers.is_empty() {
+            return Some(Ok(()));
+        }
+        host.has_news = true;
+        for volume in &order.volumes {
+            if let Err(error) = host
+                .disk
+                .note_capture(volume, now_ms + host.clock_offset_ms)
+            {
+                return Some(Err(error));
+            }
+        }
         let mut result = Ok(());
         for peer in &order.peers {
-            // It sends from a snapshot, which needs room on its own disk.
-            let captured = self.hosts[index].disk.require_writable();
-            let sent = captured.and_then(|()| self.send(index, peer, &order.volumes, None));
-            result = result.and(sent);
+            result = result.and(self.send(index, peer, &order.volumes, None));
         }
         Some(result)
     }
@@ -175,15 +139,17 @@ impl Simulation {
             None => (Role::Replica, Origin::Replicated),
         };
         for volume in volumes {
-            let rows = self.hosts[index]
-                .disk
-                .get(volume, &Role::Live)?
-                .rows
-                .clone();
+            let live = self.hosts[index].disk.get(volume, &Role::Live)?;
             let copy = Directory {
                 origin,
+                generation: live.live_generation,
                 matches_checksum: true,
-                ..Directory::new(volume, role.clone(), rows, self.clock_ms(index))
+                ..Directory::new(
+                    volume,
+                    role.clone(),
+                    live.rows.clone(),
+                    self.clock_ms(index),
+                )
             };
             self.hosts[target].disk.put(copy)?;
             self.hosts[target].has_news = true;
@@ -244,7 +210,7 @@ impl Simulation {
                 if phase == OperationPhase::Copy {
                     return Ok(None);
                 }
-                self.hosts[index].disk.mark_handed_over(volume, clock_ms)?;
+                self.hosts[index].disk.mark_handed_over(volume, clock_ms);
                 Ok(Some(clock_ms))
             }
             OperationPhase::Activate => {
@@ -253,7 +219,7 @@ impl Simulation {
                     _ => Role::Staged(order.operation.clone()),
                 };
                 let disk = &mut self.hosts[index].disk;
-                disk.activate(volume, &from, order.taken_ms, clock_ms)?;
+                disk.activate(volume, &from, order, clock_ms)?;
                 Ok(None)
             }
             _ => self.prepare(index, order, volume),

@@ -226,7 +226,7 @@ proptest! {
             let [live, copied] = world.places(name);
             prop_assert_eq!(nodes_of(&world, service), live);
             prop_assert_eq!(copied.len(), copies as usize);
-            prop_assert_eq!(world.destroyed(name), []);
+            prop_assert_eq!(world.destroyed(name), Vec::<i64>::new());
         }
     }
 }

@@ -67,3 +67,18 @@ fn a_volume_goes_from_one_service_to_the_next_without_an_overlap() {
     world.run_for(LONG_MS);
     assert_eq!(nodes_of(&world, "s_renamed"), nodes_of(&world, "s_next"));
 }
+
+#[test]
+fn a_rename_is_rolled_back_as_often_as_it_is_deployed() {
+    let mut world = cluster(1);
+    world.deploy(&file(&["db+"], false)).unwrap();
+    world.run_for(LONG_MS);
+    for _ in 0..3 {
+        world.deploy(&file(&["renamed+"], true)).unwrap();
+        world.run_for(LONG_MS);
+        world.roll_back_stack("s", None).unwrap();
+        world.run_for(LONG_MS);
+        assert!(world.status("s_db").converged);
+        assert!(world.view().services().named("s_renamed").is_none());
+    }
+}
