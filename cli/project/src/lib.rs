@@ -14,6 +14,7 @@
 mod desired;
 mod dry_run;
 mod error;
+mod handover;
 mod hooks;
 pub mod labels;
 mod lifecycle;

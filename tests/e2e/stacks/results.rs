@@ -11,6 +11,7 @@ services:
   web:
     <<: *task
     command: sh /flags/run {name} {stop_seconds}
+    deploy: {{update_config: {{order: start-first, monitor: 500ms}}}}
     healthcheck: {{<<: *probe, test: [CMD, '{probe}']}}
 "
     )

@@ -10,8 +10,8 @@ use model::{
 use store::{Change, Transaction, View};
 
 use super::{
-    ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, history,
-    objects, outcome, waves,
+    ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, objects,
+    outcome, records, waves,
 };
 use crate::plan::Ids;
 use crate::{allocator, check, data, service, volumes};
@@ -181,7 +181,7 @@ impl Draft<'_, '_> {
                 self.change(ChangeKind::Remove, "service", name, Vec::new());
             }
         }
-        let newest = newest(self.view, &self.stack_id);
+        let newest = records::newest(self.view, &self.stack_id);
         if !spec.prune {
             return;
         }
@@ -219,7 +219,7 @@ impl Draft<'_, '_> {
             generations: std::mem::take(&mut self.generations),
             ..Deployment::default()
         };
-        let previous = newest(self.view, &stack.id);
+        let previous = records::newest(self.view, &stack.id);
         let closed = previous.map(|previous| outcome::close(self.view, previous, self.now_ms));
         let earlier = self
             .view
@@ -227,7 +227,7 @@ impl Draft<'_, '_> {
             .map(|earlier| &**earlier)
             .filter(|earlier| earlier.number + 1 < number)
             .chain(&closed);
-        let (older, forgotten) = history::retain(earlier.collect());
+        let (older, forgotten) = records::retain(earlier.collect());
         let mut specs: Vec<&StackSpec> = older.iter().map(|older| &older.spec).collect();
         specs.push(&deployment.spec);
         objects::forget(&mut self, &specs);
@@ -358,14 +358,6 @@ fn no_longer_named(
         .filter(|name| !named.contains(name.as_str()) && goes(name))
         .cloned()
         .collect()
-}
-
-/// The newest deployment of a stack.
-pub(super) fn newest<'a>(view: &'a View, stack_id: &str) -> Option<&'a Deployment> {
-    let stack = view.stacks().get(stack_id)?;
-    view.deployments()
-        .get(&Deployment::id_of(stack_id, stack.deployment))
-        .map(|deployment| &**deployment)
 }
 
 /// Refuses an invalid name for a stack, and one that overlaps with the stack of a deploy key.

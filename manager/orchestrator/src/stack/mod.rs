@@ -21,6 +21,7 @@ mod outcome;
 mod plan;
 #[cfg(test)]
 mod points;
+mod records;
 mod removal;
 #[cfg(test)]
 mod tests;
@@ -29,10 +30,11 @@ mod waves;
 
 pub(crate) use deploy::{check_name, check_overlap};
 pub use error::StackError;
-pub use history::{changes, fallback, rollback_target, running};
+pub use history::{changes, running};
 pub use implicit::join;
 pub use outcome::{Decisions, Judge, Observations, pending};
 pub use plan::{ChangeKind, DeploymentPlan, PlannedChange};
+pub use records::{fallback, rollback_target};
 pub use traffic::SiteCount;
 
 /// The changes that a deployment needs. Empty, and without a new deployment, if the stack already

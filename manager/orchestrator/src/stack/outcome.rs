@@ -14,7 +14,7 @@ use model::{Deployment, DeploymentOutcome, RolloutState, Service, ServiceSpec};
 use store::{Change, View};
 
 use super::traffic::{Answers, SiteCount, SiteWatch};
-use super::{deploy, history};
+use super::{history, records};
 use crate::service::{self, slots};
 use crate::status::{self, ServiceStatus};
 
@@ -52,7 +52,7 @@ pub struct Judge {
 pub fn pending(view: &View) -> impl Iterator<Item = &Deployment> {
     view.stacks()
         .iter()
-        .filter_map(|stack| deploy::newest(view, &stack.id))
+        .filter_map(|stack| records::newest(view, &stack.id))
         .filter(|deployment| deployment.is_pending())
 }
 

@@ -7,7 +7,7 @@ use model::{Config, STACK_LABEL, Secret, Service, ServiceSpec, Stack};
 use store::{Change, View};
 
 use super::objects::{File, files_of, uses_of_services};
-use super::{deploy, waves};
+use super::{records, waves};
 use crate::plan::Plan;
 use crate::service;
 use crate::service::slots;
@@ -48,7 +48,7 @@ pub(super) fn carry_on(view: &View, stack: &Stack) -> Plan {
 /// Removes networks that the newest deployment no longer lists, when nothing is attached to them.
 pub(super) fn prune_networks(view: &View, stack: &Stack) -> Plan {
     let mut plan = Plan::default();
-    let Some(newest) = deploy::newest(view, &stack.id).filter(|newest| newest.spec.prune) else {
+    let Some(newest) = records::newest(view, &stack.id).filter(|newest| newest.spec.prune) else {
         return plan;
     };
     let named = |name: &str| newest.spec.networks.iter().any(|it| it.name == name);

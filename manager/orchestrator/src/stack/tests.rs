@@ -67,7 +67,7 @@ pub(super) fn carry_on(scene: &mut Scene) {
 
 /// Records that the newest deployment has succeeded.
 fn succeed(scene: &mut Scene) {
-    let newest = deploy::newest(&scene.state, &known(scene).id);
+    let newest = super::records::newest(&scene.state, &known(scene).id);
     let mut record = newest.expect("a deployment").clone();
     record.set_outcome(DeploymentOutcome::Succeeded);
     scene.apply(vec![store::Change::update(record)]);
