@@ -96,6 +96,10 @@ pub struct Holding {
     /// started before the volume needed one.
     #[prost(string, optional, tag = "9")]
     pub unleased_writer: Option<String>,
+    /// Whether the node makes every container that writes to the live volume run under a lease.
+    /// Older versions don't say.
+    #[prost(bool, optional, tag = "10")]
+    pub requires_leases: Option<bool>,
 }
 
 /// A copy of a volume on another node.

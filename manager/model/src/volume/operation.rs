@@ -66,7 +66,7 @@ pub enum OperationPhase {
     Copy = 1,
     /// The tasks stop. Their successors wait from now on.
     Stop = 2,
-    /// The source of a move sends the rest.
+    /// The source checks that no container uses the volumes, and for a move sends the rest.
     Finish = 3,
     /// The target makes its copies the volumes.
     Activate = 4,
@@ -121,6 +121,10 @@ pub struct VolumeOperation {
     /// What the person should know.
     #[prost(string, repeated, tag = "14")]
     pub warnings: Vec<String>,
+    /// Whether a promotion uses the volumes that the target still has from before they left it, and
+    /// not replicas.
+    #[prost(bool, tag = "15")]
+    pub reuses_volumes: bool,
 }
 
 /// A node's report on its part in an operation.

@@ -79,6 +79,9 @@ pub struct StepOrder {
     /// The [generation](Volume::generation) that the activated copies begin.
     #[prost(uint64, tag = "9")]
     pub generation: u64,
+    /// See [`VolumeOperation::reuses_volumes`](super::VolumeOperation::reuses_volumes).
+    #[prost(bool, tag = "10")]
+    pub reuses_volumes: bool,
 }
 
 /// All that is needed to reach the backups of a volume.

@@ -321,7 +321,9 @@ fn copies(view: &View, service_name: &str, source: &str, claims: &[&DataClaim]) 
     }
     let readers: Vec<_> = with(DataAccess::Reader).collect();
     let mut nodes = need(view, service_name, source, &readers).nodes;
-    nodes.extend(names(view, holders(view, source).into_iter()));
+    let mut current = holders(view, source);
+    current.retain(|node| !crate::volumes::is_outdated(view, source, &node.id));
+    nodes.extend(names(view, current.into_iter()));
     Need {
         source: source.to_owned(),
         nodes,

@@ -14,7 +14,7 @@ use super::lease::is_awaited;
 use super::newest::{Newest, generation, is_lost, newest};
 use super::policy::Policies;
 use super::progress::advance;
-use super::request::{began_after_loss, create, plan, unfenced};
+use super::request::{create, plan, unfenced, was_lost_without_leases};
 use crate::data;
 use crate::plan::{Ids, Plan};
 use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
@@ -151,9 +151,9 @@ pub(super) fn failover<'a>(
         return Some(Err(format!(
             "{slot} has no lease, and may still be running"
         )));
-    } else if !is_up(view, group.node_id) && began_after_loss(view, group) {
+    } else if !is_up(view, group.node_id) && was_lost_without_leases(view, group) {
         return Some(Err(format!(
-            "`failover` was added after {0} was lost, so tasks may still run there; switch it off, and run `minictl volume promote {1}`",
+            "{0} was lost before it knew of `failover`, so containers may still run there; switch it off, and run `minictl volume promote {1}`",
             volume.node_name, volume.name
         )));
     } else if !is_up(view, group.node_id) && group.tasks(view).any(|(_, task)| may_live(view, task))
@@ -181,7 +181,7 @@ pub(super) fn failover<'a>(
         let last_write_ms = volume.lost_ms.map_or(now_ms, |lost_ms| {
             now_ms.min(lost_ms + LEASE_MS.cast_signed())
         });
-        let age_ms = last_write_ms - group.replica_ms(&promotion.to).unwrap_or_default();
+        let age_ms = last_write_ms - group.copy_ms(view, &promotion.to).unwrap_or_default();
         match age_ms.unsigned_abs() <= policy.failover_age_ms {
             true => Ok(promotion),
             false => Err(format!(

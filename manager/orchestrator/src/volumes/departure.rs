@@ -49,7 +49,7 @@ pub fn departure(view: &View, node: &Node, now_ms: i64) -> Departure {
         {
             departure.is_moving = true;
             continue;
-        } else if has_last_replica(view, volume, node) {
+        } else if has_last_copy(view, volume, node) {
             format!(
                 "it has the newest copy, and {} is lost; `minictl volume promote {}` uses it",
                 volume.node_name, volume.name
@@ -102,14 +102,14 @@ pub fn leave_behind(view: &View, node: &Node) -> Vec<Change> {
         .collect()
 }
 
-/// Whether a service needs a volume whose newest data only this node has, as a replica.
-fn has_last_replica(view: &View, volume: &Volume, node: &Node) -> bool {
+/// Whether a service needs a volume whose newest data only this node has, as a copy.
+fn has_last_copy(view: &View, volume: &Volume, node: &Node) -> bool {
     let is_as_new = |other: &str| {
         other != node.id
             && offers_replica(view, other)
-            && freshness(volume, other) == freshness(volume, &node.id)
+            && freshness(view, volume, other) == freshness(view, volume, &node.id)
     };
-    newest(view, volume) == Newest::ReplicaOn(&node.id)
+    newest(view, volume) == Newest::CopyOn(&node.id)
         && !volume
             .holdings
             .iter()

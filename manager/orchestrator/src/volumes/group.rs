@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use model::{Task, TaskState, Volume, VolumeOperation};
 use store::View;
 
-use super::newest::{Freshness, Newest, freshness, newest, offers_replica};
+use super::newest::{
+    Freshness, Newest, copy_ms, earlier_volume, freshness, newest, offers_replica,
+};
 use crate::data::{self, User};
 use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
 
@@ -79,7 +81,7 @@ impl<'a> Group<'a> {
         self.is_available(view) && !(has_failed && has_broken_disk(view, self.node_id))
     }
 
-    /// Fails if a node that answers has newer data than the replicas of `node_id`.
+    /// Fails if a node that answers has newer data than the copies of `node_id`.
     pub(super) fn require_newest(&self, view: &View, node_id: &str) -> Result<(), String> {
         for volume in &self.volumes {
             if let Newest::LiveOn(other) = newest(view, volume) {
@@ -94,7 +96,8 @@ impl<'a> Group<'a> {
         };
         let mut others = first.holdings.iter().map(|holding| &holding.node_id);
         let newer = others.find(|other| {
-            offers_replica(view, other) && self.freshness(other) > self.freshness(node_id)
+            offers_replica(view, other)
+                && self.freshness(view, other) > self.freshness(view, node_id)
         });
         newer.map_or(Ok(()), |other| {
             Err(format!(
@@ -105,11 +108,19 @@ impl<'a> Group<'a> {
         })
     }
 
-    /// Says how new the replicas of a node are, if it has all and they agree.
-    pub(super) fn freshness(&self, node_id: &str) -> Option<Freshness> {
-        self.replica_ms(node_id)?;
-        let all = self.volumes.iter().map(|volume| freshness(volume, node_id));
-        all.max().flatten()
+    /// Says how new the copies of a node are, if it has all and they agree.
+    pub(super) fn freshness(&self, view: &View, node_id: &str) -> Option<Freshness> {
+        self.copy_ms(view, node_id)?;
+        let volumes = self.volumes.iter();
+        volumes
+            .filter_map(|volume| freshness(view, volume, node_id))
+            .max()
+    }
+
+    /// Whether the copies of a node are [earlier volumes](earlier_volume), and no replicas.
+    pub(super) fn was_on(&self, view: &View, node_id: &str) -> bool {
+        let mut volumes = self.volumes.iter();
+        volumes.all(|volume| earlier_volume(view, volume, node_id).is_some())
     }
 
     pub(super) fn relocation(&self, view: &'a View) -> Option<&'a VolumeOperation> {
@@ -158,16 +169,18 @@ impl<'a> Group<'a> {
 
     /// The instant that a node's replicas show, if it has all and they agree.
     pub(super) fn replica_ms(&self, node_id: &str) -> Option<i64> {
-        let instants: BTreeSet<_> = self
-            .volumes
-            .iter()
-            .map(|it| it.replica_ms(node_id))
-            .collect();
-        instants
-            .first()
-            .copied()
-            .flatten()
-            .filter(|_| instants.len() == 1)
+        self.common_instant(|volume| volume.replica_ms(node_id))
+    }
+
+    /// The instant that a node's copies show, if it has all and they agree.
+    pub(super) fn copy_ms(&self, view: &View, node_id: &str) -> Option<i64> {
+        self.common_instant(|volume| copy_ms(view, volume, node_id))
+    }
+
+    fn common_instant(&self, instant_of: impl Fn(&Volume) -> Option<i64>) -> Option<i64> {
+        let mut instants = self.volumes.iter().map(|volume| instant_of(volume));
+        let first = instants.next()??;
+        instants.all(|other| other == Some(first)).then_some(first)
     }
 
     /// Fails unless all users can be stopped, and then start again where the volumes are.

@@ -8,7 +8,7 @@
 //! ```text
 //! Prepare ─▶ Copy ─▶ Stop ─▶ Finish ─▶ Activate ─▶ Start ─▶ Ended
 //! target     source          source    target    ▲
-//!            (move)          (move)              └ one transaction gives volumes and claims to the target
+//!            (move)                              └ one transaction gives volumes and claims to the target
 //! ```
 //!
 //! - Before that transaction, no task has run on the target, so a failure leaves the tasks with the
@@ -42,6 +42,7 @@ pub use departure::{Departure, departure, leave_behind};
 pub use group::relocation_of;
 pub(crate) use lease::needs_lease;
 pub use lease::{Fences, holds_leases, may_lease, may_lease_volume};
+pub(crate) use newest::is_outdated;
 pub use orders::orders;
 pub(crate) use orders::upcoming_images;
 pub use policy::Policies;

@@ -4,7 +4,7 @@
 //! record is not enough: after a restore from a backup, it may name a node that the volume has
 //! left.
 
-use model::volume::Holding;
+use model::volume::{FormerNode, Holding};
 use model::{Node, Volume};
 use store::View;
 
@@ -18,8 +18,9 @@ pub(super) enum Newest<'a> {
     AtHome,
     /// The node with this ID has it as a live volume. The record is out of date.
     LiveOn(&'a str),
-    /// No node that answers has it as a live volume. This one has the best replica.
-    ReplicaOn(&'a str),
+    /// No node that answers has the current volume. This one has the best copy: a replica, or an
+    /// [earlier volume](earlier_volume).
+    CopyOn(&'a str),
     /// No node that answers has it.
     Unavailable,
 }
@@ -34,20 +35,25 @@ pub(super) fn newest<'a>(view: &View, volume: &'a Volume) -> Newest<'a> {
         .iter()
         .filter(|holding| offers_replica(view, &holding.node_id));
     let best = usable
-        .filter_map(|holding| Some((freshness(volume, &holding.node_id)?, &*holding.node_id)))
+        .filter_map(|holding| {
+            Some((
+                freshness(view, volume, &holding.node_id)?,
+                &*holding.node_id,
+            ))
+        })
         .max();
     let is_at_home = !is_lost(view, &volume.node_id) && volume.is_live_on(&volume.node_id);
     match best {
         // A replica is ahead after a relocation that the managers have forgotten.
         Some((best, node_id)) if best.generation > generation(volume) || !is_at_home => {
-            Newest::ReplicaOn(node_id)
+            Newest::CopyOn(node_id)
         }
         _ if is_at_home => Newest::AtHome,
         _ => Newest::Unavailable,
     }
 }
 
-/// How new a replica is. The greater one is newer.
+/// How new a copy is. The greater one is newer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Freshness {
     /// Instants can only be compared within a generation, because that has one clock.
@@ -55,11 +61,49 @@ pub(super) struct Freshness {
     taken_ms: i64,
 }
 
-/// Says how new the replica of a node is; `None` if it has no complete one.
-pub(super) fn freshness(volume: &Volume, node_id: &str) -> Option<Freshness> {
+/// Says how new the copy of a node is; `None` if it has no complete one.
+pub(super) fn freshness(view: &View, volume: &Volume, node_id: &str) -> Option<Freshness> {
+    let holding = volume.on(node_id)?;
+    let generation = match earlier_volume(view, volume, node_id) {
+        Some(_) => holding.generation,
+        None => holding.replica?.generation,
+    };
     Some(Freshness {
-        generation: volume.on(node_id)?.replica?.generation,
-        taken_ms: volume.replica_ms(node_id)?,
+        generation,
+        taken_ms: copy_ms(view, volume, node_id)?,
+    })
+}
+
+/// Returns the instant that the copy of a node shows; `None` if it has no complete one.
+pub(super) fn copy_ms(view: &View, volume: &Volume, node_id: &str) -> Option<i64> {
+    match earlier_volume(view, volume, node_id) {
+        // The two times are by different clocks, and no replica of these files is later than both.
+        Some(former) => Some(former.since_ms.max(former.copied_ms)),
+        None => volume.replica_ms(node_id),
+    }
+}
+
+/// Finds out whether a node still has the files that were the volume before a relocation, for
+/// example because its disk is read-only. They count as a copy until it has put them away.
+pub(super) fn earlier_volume<'a>(
+    view: &View,
+    volume: &'a Volume,
+    node_id: &str,
+) -> Option<&'a FormerNode> {
+    let holding = volume.on(node_id)?;
+    // The target of a relocation that has failed has the new generation, but was never in use.
+    if !holding.live || holding.generation >= generation(volume) {
+        return None;
+    }
+    former(volume, view.nodes().get(node_id)?)
+}
+
+/// Whether a node has a volume with this name of which another node has a later generation.
+pub(crate) fn is_outdated(view: &View, name: &str, node_id: &str) -> bool {
+    view.volumes_named(name).any(|volume| {
+        let own = volume.on(node_id).map_or(0, |holding| holding.generation);
+        let is_later = |other: &Holding| other.live && other.generation > own;
+        earlier_volume(view, volume, node_id).is_some() && volume.holdings.iter().any(is_later)
     })
 }
 

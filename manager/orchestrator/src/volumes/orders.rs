@@ -12,7 +12,7 @@ use model::{ContainerSpec, Service, Volume, VolumeOperation, VolumeOrders};
 use store::View;
 
 use super::group::{Group, has_broken_disk, is_claimed, relocation_of};
-use super::newest::{Newest, freshness, newest};
+use super::newest::{Newest, earlier_volume, freshness, is_lost, newest};
 use super::policy::Policies;
 use super::target::{former, holders};
 use crate::service::slots::node_name;
@@ -176,6 +176,7 @@ impl Orders<'_> {
                 .unwrap_or(0),
             volumes,
             taken_ms: operation.taken_ms,
+            reuses_volumes: operation.reuses_volumes,
             target: self.peer(to),
             containers: containers.collect(),
             backups: backups.collect(),
@@ -234,12 +235,16 @@ fn retirement(view: &View, volume: &Volume, holding: &Holding) -> Option<Retirem
         .get(&holding.node_id)
         .filter(|_| holding.live)?;
     let former = former(volume, node)?.clone();
-    let is_taking_over = relocation_of(view, volume)
-        .is_some_and(|it| it.to == node.id && (Copy..=Activate).contains(&it.phase()));
+    let is_taking_over = relocation_of(view, volume).is_some_and(|operation| {
+        operation.to == node.id
+            && (operation.reuses_volumes || (Copy..=Activate).contains(&operation.phase()))
+    });
     let is_needed = is_taking_over
         || is_claimed(view, &volume.name, &node.id)
         || !volume.is_live_on(&volume.node_id)
-        || newest(view, volume) == Newest::LiveOn(&node.id);
+        || newest(view, volume) == Newest::LiveOn(&node.id)
+        // These files may be the best copy that is left.
+        || (is_lost(view, &volume.node_id) && earlier_volume(view, volume, &node.id).is_some());
     (!is_needed).then(|| Retirement {
         volume: volume.identity(),
         former,
@@ -267,7 +272,8 @@ fn is_surplus(view: &View, policies: &Policies<'_>, volume: &Volume, holding: &H
             let mut others = holders(view, group, policy.copies);
             others.retain(|it| {
                 it.id != holding.node_id
-                    && group.freshness(&it.id) >= freshness(volume, &holding.node_id)
+                    && group.replica_ms(&it.id).is_some()
+                    && group.freshness(view, &it.id) >= freshness(view, volume, &holding.node_id)
             });
             others.len() >= policy.copies as usize
         }

@@ -101,7 +101,7 @@ impl<'a> Step<'a> {
             Prepare | Copy if self.group.running_job(view).is_some() => {}
             Prepare | Copy => self.stop()?,
             Stop => match self.running() {
-                None if kind == Move => self.enter(Finish),
+                None if kind == Move || self.leaves_working_node() => self.enter(Finish),
                 None => self.activate(),
                 Some(slot) if self.waited_ms() > TASK_TIMEOUT_MS => {
                     return Err(format!("{slot} does not stop"));
@@ -129,7 +129,7 @@ impl<'a> Step<'a> {
                 )
             }
             _ if !is_up(view, &known.to) => format!("{to} is down"),
-            (Move, Prepare | Copy | Stop | Finish) if !is_up(view, &known.from) => {
+            (Move, Prepare | Copy | Stop) | (_, Finish) if !is_up(view, &known.from) => {
                 format!("{from} is down")
             }
             (Move, Prepare | Copy | Stop | Finish) if is_lost(view, &known.from) => {
@@ -145,11 +145,21 @@ impl<'a> Step<'a> {
                 format!("{from} is back, with newer data")
             }
             // If its copy is no longer complete, the node says why.
-            (Promote, Prepare | Stop) if self.group.freshness(&known.to).is_some() => {
+            (Promote, Prepare | Stop) if self.group.freshness(view, &known.to).is_some() => {
                 return self.group.require_newest(view, &known.to);
             }
             _ => return Ok(()),
         })
+    }
+
+    /// Whether a restore takes the volumes from a node on which other containers could go on
+    /// writing to them.
+    fn leaves_working_node(&self) -> bool {
+        let known = self.known;
+        known.kind() == Restore
+            && known.from != known.to
+            && is_up(self.view, &known.from)
+            && !has_broken_disk(self.view, &known.from)
     }
 
     fn waited_ms(&self) -> i64 {

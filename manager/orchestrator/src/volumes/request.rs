@@ -171,7 +171,14 @@ pub(super) fn plan<'a>(
         Promote | Restore => warnings.extend(split_warning(view, policies, &group)),
         Snapshot | Move => {}
     }
+    let reuses_volumes = kind == Promote && group.was_on(view, to);
     Ok(VolumeOperation {
+        reuses_volumes,
+        // Of any other copy, its node says which instant it shows.
+        taken_ms: group
+            .copy_ms(view, to)
+            .filter(|_| reuses_volumes)
+            .unwrap_or_default(),
         request: request.clone(),
         volume_ids: group.volumes.iter().map(|it| it.id.clone()).collect(),
         from: group.node_id.to_owned(),
@@ -189,7 +196,7 @@ fn split_warning(view: &View, policies: &Policies<'_>, group: &Group<'_>) -> Opt
     let replication = policies.replication(volume);
     let has_leases = replication.is_some_and(|(_, policy)| policy.failover_age_ms > 0)
         && !group.users.is_empty()
-        && !began_after_loss(view, group);
+        && !was_lost_without_leases(view, group);
     let is_down = node_condition(view, group.node_id) == NodeCondition::Down;
     let what = match unfenced(view, group) {
         Some(writer) => format!("{writer} still runs"),
@@ -212,7 +219,7 @@ fn unavailable(view: &View, volume: &Volume) -> String {
         }
         _ if !is_up(view, &volume.node_id) => "is down",
         _ if is_lost(view, &volume.node_id) => "has a failed disk",
-        Newest::ReplicaOn(_) if volume.is_live_on(&volume.node_id) => "has older data than a copy",
+        Newest::CopyOn(_) if volume.is_live_on(&volume.node_id) => "has older data than a copy",
         _ => "no longer has it, or another volume of its service",
     };
     format!(
@@ -232,9 +239,17 @@ pub(super) fn unfenced<'a>(view: &'a View, group: &Group<'a>) -> Option<String> 
     slot.map(|(user, _)| user.name()).or_else(container)
 }
 
-/// Whether the users of a group have only asked for leases since its node was lost. The managers
-/// may have forgotten the tasks that ran there without one.
-pub(super) fn began_after_loss(view: &View, group: &Group<'_>) -> bool {
+/// Whether the node of a group was lost before it had learned that its volumes fail over, or before
+/// their users had asked for leases. The managers may have forgotten the tasks that ran there
+/// without one.
+pub(super) fn was_lost_without_leases(view: &View, group: &Group<'_>) -> bool {
+    let mut holdings = group
+        .volumes
+        .iter()
+        .filter_map(|volume| volume.on(group.node_id));
+    if holdings.any(|holding| holding.requires_leases == Some(false)) {
+        return true;
+    }
     let users = group.users.iter();
     let revisions = users.flat_map(|user| view.revisions_of(&user.service.id));
     let leased = revisions.filter(|revision| revision.task.placement.at_most_one);
@@ -262,9 +277,11 @@ fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str
             && offers_replica(view, &other.node_id)
             && volume.replica_ms(&other.node_id).is_some()
     });
-    let is_spare = matches!(newest(view, volume), Newest::ReplicaOn(_))
-        && !volume.is_live_on(node_id)
-        && has_other_replica;
+    let is_spare = has_other_replica
+        && match newest(view, volume) {
+            Newest::CopyOn(best) => best == node_id || !volume.is_live_on(node_id),
+            _ => false,
+        };
     match user_of(view, volume).filter(|_| !is_spare) {
         Some(user) => Err(format!("{user} uses it; remove that service first")),
         None => Ok(node_id),
@@ -293,31 +310,33 @@ fn relocation<'a>(
 }
 
 fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str, String> {
-    let has_replica =
-        |node: &Node| (to.is_empty() || node.id == to) && group.replica_ms(&node.id).is_some();
+    let has_copy =
+        |node: &Node| (to.is_empty() || node.id == to) && group.copy_ms(view, &node.id).is_some();
     if group.can_move(view) {
         Err(format!(
             "{} has it and is not down; `minictl volume move` takes it elsewhere without losing anything",
             node_name(view, group.node_id)
         ))
-    } else if view.nodes().iter().any(|node| has_replica(node)) {
+    } else if view.nodes().iter().any(|node| has_copy(node)) {
         // The node in the record has only a replica if the volume has moved since a restored
         // backup.
         let home = view
             .nodes()
             .get(group.node_id)
-            .filter(|node| has_replica(node));
+            .filter(|node| has_copy(node));
         let is_best = |node: &&Arc<Node>| {
             offers_replica(view, &node.id) && group.require_newest(view, &node.id).is_ok()
         };
         let node_id = match home.filter(is_best) {
             Some(home) => group.require_followers().map(|()| &home.id)?,
-            None => &relocation(view, group, to, has_replica)?.id,
+            None => &relocation(view, group, to, has_copy)?.id,
         };
         group.require_newest(view, node_id)?;
         // Such a copy can neither be used nor removed, so naming a node is the way to give it up.
         let is_stranded = |other: &&Arc<Node>| {
-            !is_lost(view, &other.id) && group.freshness(&other.id) > group.freshness(node_id)
+            let is_home = other.id == group.node_id && group.is_available(view);
+            let is_newer = group.freshness(view, &other.id) > group.freshness(view, node_id);
+            !is_lost(view, &other.id) && (is_home || is_newer)
         };
         match view.nodes().iter().find(is_stranded) {
             Some(other) if to.is_empty() => Err(format!(
@@ -349,6 +368,12 @@ fn restore<'a>(
 ) -> Result<&'a str, String> {
     let volume = group.volumes[0];
     let snapshot = volume.snapshot(&request.snapshot);
+    if let Some(successor) = successor(view, volume) {
+        return Err(format!(
+            "that snapshot is of an earlier volume with this name; to go back to it, remove the current one with `minictl volume rm --node {} {}` first",
+            successor.node_name, volume.name
+        ));
+    }
     match snapshot {
         Some((snapshot, _)) => {
             let others = snapshot
@@ -391,4 +416,15 @@ fn restore<'a>(
         format!("{why}; to go on without that, use `minictl service move --without-data` first")
     })?;
     Ok(&relocation(view, group, to, |_| true)?.id)
+}
+
+/// The volume that has taken the name of one that was removed.
+fn successor<'a>(view: &'a View, volume: &Volume) -> Option<&'a Volume> {
+    let current = named(view, &volume.name);
+    if volume.is_live_on(&volume.node_id) || current.iter().any(|other| other.id == volume.id) {
+        return None;
+    }
+    current
+        .into_iter()
+        .find(|other| other.is_live_on(&other.node_id))
 }

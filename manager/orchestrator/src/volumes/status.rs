@@ -85,7 +85,7 @@ fn summary(view: &View, volume: &Volume, is_used: bool, has_problems: bool) -> S
         _ if !is_up(view, &volume.node_id) => "its node is down",
         _ if is_lost(view, &volume.node_id) => "its disk has failed",
         _ if !is_live && !is_used => "removed; copies are left",
-        Newest::ReplicaOn(node_id) => {
+        Newest::CopyOn(node_id) => {
             return format!("newest copy on {}", node_name(view, node_id));
         }
         Newest::Unavailable => "missing",
@@ -209,14 +209,15 @@ fn of_holding(
         && let Some(Err(why)) = evacuation(view, policies, volume, now_ms)
     {
         problems.push(if has_broken_disk(view, node_id) {
-            format!("volume {name} stays on {node}, whose disk is broken: {why}; try `minictl volume move {name} NODE`, or give up its last writes with `minictl volume promote {name}`")
+            format!("volume {name} stays on {node}, whose disk is broken: {why}; try `minictl volume move {name} NODE`, or give up its last writes with `minictl volume promote {name} NODE`")
         } else {
             format!("volume {name} stays on {node}, which is drained: {why}; `minictl node drain {node}` tries again")
         });
     }
-    if newest(view, volume) == Newest::ReplicaOn(node_id)
+    if newest(view, volume) == Newest::CopyOn(node_id)
         && !is_lost(view, &volume.node_id)
         && relocation_of(view, volume).is_none()
+        && on_node(view, name, &volume.node_id).is_some_and(|current| current.id == volume.id)
         && data::has_user(view, name, &volume.node_id)
     {
         problems.push(format!(

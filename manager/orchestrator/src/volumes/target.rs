@@ -121,7 +121,7 @@ pub(super) fn choose<'a>(
     };
     let best = suitable
         .into_iter()
-        .min_by_key(|node| (Reverse(group.freshness(&node.id)), bytes(node)));
+        .min_by_key(|node| (Reverse(group.freshness(view, &node.id)), bytes(node)));
     reasons.sort();
     reasons.truncate(MAX_NAMED);
     best.ok_or_else(|| match reasons.is_empty() {

@@ -148,7 +148,8 @@ impl Engine {
         self.layout.volume_leases()
     }
 
-    fn leased_volumes(&self) -> Result<BTreeSet<String>> {
+    /// Returns the IDs that [`Engine::set_leased_volumes`] was last given.
+    pub fn leased_volumes(&self) -> Result<BTreeSet<String>> {
         Ok(json::read(&self.layout.leased_volumes())?.unwrap_or_default())
     }
 }

@@ -84,6 +84,8 @@ impl Volumes {
                 tracing::warn!(%failure, "can't note which volumes need a lease");
             }
             self.orders.send_replace(Some(Arc::new(orders)));
+            // A volume only fails over once the managers have heard that it needs leases here.
+            self.changed.notify_one();
         }
         Err(Status::unavailable("the manager has ended the stream"))
     }

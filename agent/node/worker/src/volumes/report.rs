@@ -1,6 +1,6 @@
 //! Tells the leader which volumes and copies this node has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use api::v1::VolumeReport;
@@ -41,10 +41,9 @@ impl Volumes {
     async fn report(&self, sent: &mut Option<(VolumeReport, Instant)>) -> Result<(), Status> {
         // The steps come first, so that the disk shows all that they claim.
         let news = lock(&self.news).clone();
-        let look = |engine: &Engine| Ok((engine.volume_copies()?, engine.unleased_writers()?));
-        let seen = self.blocking(look).await;
-        let (copies, unleased) = seen.map_err(|failure| Status::internal(failure.to_string()))?;
-        let report = describe(copies, &unleased, news);
+        let seen = self.blocking(Seen::on).await;
+        let seen = seen.map_err(|failure| Status::internal(failure.to_string()))?;
+        let report = describe(seen, news);
         sent.take_if(|(known, at)| *known != report || at.elapsed() > REPEAT_INTERVAL);
         if sent.is_none() {
             self.link()?.leader.report(report.clone()).await?;
@@ -77,18 +76,32 @@ fn is_named(copy: &StoredCopy) -> bool {
     copy.volume.anonymous_of.is_none() && !matches!(copy.place, Place::Staged(_))
 }
 
-/// `unleased` is the result of [`Engine::unleased_writers`].
-fn describe(
+/// What the host has.
+struct Seen {
     copies: Vec<StoredCopy>,
-    unleased: &BTreeMap<String, String>,
-    mut news: News,
-) -> VolumeReport {
+    /// The IDs of the volumes whose writers need a lease.
+    leased: BTreeSet<String>,
+    /// The result of [`Engine::unleased_writers`].
+    unleased: BTreeMap<String, String>,
+}
+
+impl Seen {
+    fn on(engine: &Engine) -> engine::Result<Seen> {
+        Ok(Seen {
+            copies: engine.volume_copies()?,
+            leased: engine.leased_volumes()?,
+            unleased: engine.unleased_writers()?,
+        })
+    }
+}
+
+fn describe(seen: Seen, mut news: News) -> VolumeReport {
     let mut volumes = BTreeMap::new();
     for StoredCopy {
         volume,
         place,
         info,
-    } in copies.into_iter().filter(is_named)
+    } in seen.copies.into_iter().filter(is_named)
     {
         let described = volumes
             .entry(volume.id())
@@ -113,7 +126,8 @@ fn describe(
                 holding.live = true;
                 holding.bytes = news.sizes.remove(&described.id).unwrap_or(0);
                 holding.generation = info.live_generation;
-                holding.unleased_writer = unleased.get(&described.name).cloned();
+                holding.unleased_writer = seen.unleased.get(&described.name).cloned();
+                holding.requires_leases = Some(seen.leased.contains(&described.id));
             }
             Place::Replica => {
                 holding.replica = Some(Replica {

@@ -42,7 +42,9 @@ impl Volumes {
         report(StepReport::default());
         let result = match order.phase() {
             OperationPhase::Copy => self.copy(&order).await.map(|()| StepReport::default()),
-            OperationPhase::Finish => self.finish(&order).await.map(at),
+            OperationPhase::Finish if order.request.kind() == Move => {
+                self.finish(&order).await.map(at)
+            }
             _ => self.work_here(order.clone()).await,
         };
         let result = result.unwrap_or_else(|failure| StepReport {
@@ -146,6 +148,14 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
         volumes.iter().try_for_each(work).map(|()| at(0))
     };
     match request.kind() {
+        _ if order.phase() == OperationPhase::Finish => {
+            engine.require_unused(&volumes).map(|()| at(0))
+        }
+        Promote if order.reuses_volumes => match order.phase() {
+            OperationPhase::Activate => engine.resume_volumes(&volumes, order.generation),
+            _ => engine.require_unused(&volumes),
+        }
+        .map(|()| at(0)),
         kind if order.phase() == OperationPhase::Activate => {
             let from = if kind == Promote {
                 Place::Replica

@@ -190,6 +190,32 @@ impl Engine {
             .try_for_each(|(volume, copy)| self.install(volume, &copy.directory, &replaced))
     }
 
+    /// Lets volumes that this host was about to give up begin a new `generation`.
+    ///
+    /// # Errors
+    /// A container runs with one of them, or the host no longer has it.
+    pub fn resume_volumes(&self, volumes: &[Volume], generation: u64) -> Result<()> {
+        let _locks = self.require_stopped("use", volumes)?;
+        for volume in volumes {
+            self.live(volume)?
+                .ok_or_else(|| refusal("use", volume, "it is no longer on this host"))?;
+        }
+        for volume in volumes {
+            let live = self.directory_of(volume, &Place::Live)?;
+            let info = CopyInfo {
+                live_generation: generation,
+                ..read_info(&live)?
+            };
+            write_info(&live, &info)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a container runs with one of the volumes that another host is about to take over.
+    pub fn require_unused(&self, volumes: &[Volume]) -> Result<()> {
+        self.require_stopped("give up", volumes).map(drop)
+    }
+
     /// The generation of a live volume; 0 if this host doesn't have it.
     pub(super) fn generation(&self, volume: &Volume) -> Result<u64> {
         Ok(read_info(&self.directory_of(volume, &Place::Live)?)?.live_generation)
@@ -201,8 +227,8 @@ impl Engine {
         for volume in volumes {
             let live = self.directory_of(volume, &Place::Live)?;
             let note = live.join(CAPTURED);
-            // A power cut may have left it empty.
-            let last_ms = json::read_text(&note)?.and_then(|text| text.parse::<i64>().ok());
+            // If a power cut has left it empty, the last capture may have been at any time.
+            let last_ms = json::read_text(&note)?.map(|text| text.parse().unwrap_or(i64::MAX));
             if last_ms.is_some_and(|last_ms| last_ms > at_ms) {
                 let mut info = read_info(&live)?;
                 info.live_generation += 1;
