@@ -127,6 +127,12 @@ impl NodeVolumes {
             .iter()
             .map(|it| key(if is_promotion { "" } else { &order.operation }, it));
         match order.phase() {
+            _ if order.reuses_volumes => {
+                let mut volumes = order.volumes.iter();
+                let has_all = volumes.all(|volume| self.live.contains_key(&volume.name));
+                has_all.then_some(0)
+            }
+            OperationPhase::Finish if order.request.kind() != OperationKind::Move => Some(0),
             OperationPhase::Prepare if is_promotion => {
                 keys.map(|it| Some(self.copies.get(&it)?.1)).min()?
             }

@@ -1,7 +1,7 @@
 //! Some of the scripts that `make scenarios` runs by the thousand.
 
 use scenario::campaign::findings;
-use scenario::{Stage, generate};
+use scenario::{Row, Stage, generate};
 use world::operator::Simulation;
 
 /// Shrunk scripts that have broken a promise.
@@ -31,6 +31,14 @@ const FOUND: &[&str] = &[
     "up shop copies=1; up shop copies=0",
     "up shop backup=true; up shop backup=false",
     "up shop; keep-failing shop; rollback shop",
+    "up shop copies=1; power-off copy; break-disk home; up shop failover=true; power-off home; return-first; wait; repair-disk",
+    "up shop copies=2 failover=true; leave node3; break-disk home; cut-off home; rejoin; repair-disk",
+    "up shop copies=1 failover=true; break-disk home; move copy; move copy; fill-disk home; down shop; move copy; prune home; up shop; repair-disk",
+    "up shop copies=1; cut-off copy; cut-off home; down shop; promote; remove-node home; return-first; return-first; promote-on copy",
+    "up shop copies=1; run; leave home; break-disk home; promote",
+    "up shop; snapshot; up shop failover=true; remove-node home; run; rejoin; restore-snapshot; up blog volume=external copies=2",
+    "up shop copies=1; scale-to-0 shop; cut-off home & up shop failover=true; run; wait",
+    "up shop copies=1; power-off node4; down shop; snapshot; remove-volume home; up shop; move copy; restore-snapshot",
 ];
 
 #[test]
@@ -58,6 +66,28 @@ fn random_commands_break_no_promise() {
 #[test]
 fn simulated_rows_follow_a_move_and_a_failover() {
     let script = "up shop copies=2 failover=true; move copy; snapshot; power-off home; wait";
+    // The row before the power cut had not been replicated.
+    assert_eq!(lines_after(script), [0, 1, 4]);
+    let rows = rows_after(script);
+    assert_ne!(rows[0].node, rows[1].node);
+    assert_ne!(rows[1].node, rows[2].node);
+}
+
+/// It would also break no promise to wait for ever.
+#[test]
+fn a_failover_uses_the_files_that_a_repaired_disk_has_kept() {
+    let script = "up shop copies=1; power-off copy; break-disk home; up shop failover=true; \
+        power-off home; return-first; wait; repair-disk";
+    assert_eq!(lines_after(script), [0, 1, 7]);
+}
+
+/// Runs a script, and returns the lines whose rows the task has at its end.
+fn lines_after(script: &str) -> Vec<usize> {
+    let rows = rows_after(script);
+    rows.iter().map(|row| row.line).collect()
+}
+
+fn rows_after(script: &str) -> Vec<Row> {
     let mut simulation = Simulation::default();
     scenario::run(&mut simulation, &script.parse().unwrap(), false, |_, _| {
         true
@@ -65,10 +95,5 @@ fn simulated_rows_follow_a_move_and_a_failover() {
     let seen = scenario::Driver::observe(&mut simulation);
     let mut writers = seen.containers().filter(|(_, found)| found.mount.is_some());
     let (host, _) = writers.next().expect("a task writes");
-    let rows = host.live("shop_data").expect("it has the volume");
-    let lines: Vec<usize> = rows.iter().map(|row| row.line).collect();
-    // The row before the power cut had not been replicated.
-    assert_eq!(lines, [0, 1, 4]);
-    assert_ne!(rows[0].node, rows[1].node);
-    assert_ne!(rows[1].node, rows[2].node);
+    host.live("shop_data").expect("it has the volume").to_vec()
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::deployments::Deployments;
 use super::line::Line;
 use crate::action::{Action, Outcome, Reply, VolumeAction};
-use crate::observation::{Container, Disk, Host, Node, Observation, Owner, Role, Row};
+use crate::observation::{Container, Disk, Host, Membership, Node, Observation, Owner, Role, Row};
 use crate::violation::{Kind, Violation};
 
 /// What was written to the volumes of stacks.
@@ -244,9 +244,15 @@ impl Data {
             if stored.is_empty() {
                 return false;
             }
-            let mut live = now.hosts.iter().filter_map(|host| host.live(volume));
+            // Restored managers don't know a node that has joined after their backup.
+            if line.restores_managers() && now.host(history.home).membership == Membership::Outside
+            {
+                return false;
+            }
+            let hosts = now.hosts.iter();
+            let mut counting = hosts.filter(|host| host.answers() || host.node == history.home);
             !may_be_deleted(line, now, volume, history)
-                || live.any(|rows| rows.starts_with(&history.rows))
+                || counting.any(|host| history.is_on(host, volume))
         });
         self.mounts.retain(|(owner, name, node), _| {
             let mut templates = now.services.iter().map(|service| &service.template);
@@ -265,7 +271,8 @@ impl Data {
                 let key = service_key(host, container);
                 self.mounts.insert(key, volume.to_owned());
             }
-            if container.is_task() {
+            // The managers may know nothing of a volume that was only seen on a lost host.
+            if container.is_task() && (host.answers() || self.volumes.contains_key(volume)) {
                 let history = self.volumes.entry(volume.to_owned()).or_insert(History {
                     rows: Vec::new(),
                     home: host.node,
@@ -441,7 +448,7 @@ fn may_be_deleted(line: &Line, now: &Observation, volume: &str, history: &Histor
         Action::Prune(node) => {
             let host = now.host(*node);
             let cannot_know = !host.answers() && !history.is_known_as_used;
-            is_unused() || cannot_know || host.membership == crate::Membership::Outside
+            is_unused() || cannot_know || host.membership == Membership::Outside
         }
         Action::Volume(named, VolumeAction::Remove(_)) => {
             let mut containers = line.before.containers();

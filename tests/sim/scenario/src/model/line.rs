@@ -20,6 +20,11 @@ impl Line {
         }
     }
 
+    pub(super) fn restores_managers(&self) -> bool {
+        let mut actions = self.commands.iter().map(|(action, _)| action);
+        actions.any(|action| matches!(action, Action::RestoreManagers))
+    }
+
     pub(super) fn warns_about(&self, name: &str) -> bool {
         let mut replies = self.commands.iter().map(|(_, reply)| reply);
         replies.any(|reply| reply.outcome != Outcome::Refused && reply.warns_about(name))

@@ -142,6 +142,12 @@ impl Disk {
         Ok(())
     }
 
+    /// Lets a volume that it was about to give up begin a new generation.
+    pub(super) fn resume(&mut self, volume: &Volume, generation: u64) -> Result<(), String> {
+        self.writable_live(volume)?.live_generation = generation;
+        Ok(())
+    }
+
     fn writable_live(&mut self, volume: &Volume) -> Result<&mut Directory, String> {
         self.require_writable()?;
         let mut copies = self.copies.iter_mut();

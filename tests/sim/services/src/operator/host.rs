@@ -178,10 +178,10 @@ impl Host {
     /// Returns its volumes as a worker reports them.
     pub(super) fn volumes(&self) -> Vec<Volume> {
         self.disk.report(|volume| {
+            let is_leased = self.jobs.orders.leased.contains(&volume.id);
+            let is_live = self.disk.get(volume, &scenario::Role::Live).is_ok();
             let is_unleased = |guest: &&Guest| {
-                guest.volume.id == volume.id
-                    && guest.lease_ms.is_none()
-                    && self.jobs.orders.leased.contains(&volume.id)
+                is_leased && guest.volume.id == volume.id && guest.lease_ms.is_none()
             };
             let unleased = self.guests.iter().find(is_unleased);
             Holding {
@@ -193,6 +193,7 @@ impl Host {
                     .unwrap_or_default(),
                 image_error: self.jobs.image_errors.get(&volume.id).cloned(),
                 unleased_writer: unleased.map(|guest| guest.who.service.clone()),
+                requires_leases: is_live.then_some(is_leased),
                 ..Holding::default()
             }
         })

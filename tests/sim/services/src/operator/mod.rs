@@ -328,8 +328,11 @@ impl Simulation {
         let Some(transactions) = round else {
             return false;
         };
-        for changes in transactions {
-            self.commit(changes);
+        for (index, changes) in transactions.into_iter().enumerate() {
+            // The plan for volumes may be overtaken by that of a service, and is then made again.
+            if let Err(refusal) = self.try_commit(changes) {
+                assert!(index > 0, "a plan is refused: {refusal}");
+            }
         }
         true
     }
@@ -348,8 +351,14 @@ impl Simulation {
     }
 
     fn commit(&mut self, changes: Vec<Change>) {
+        if let Err(refusal) = self.try_commit(changes) {
+            panic!("a transaction is refused: {refusal}");
+        }
+    }
+
+    fn try_commit(&mut self, changes: Vec<Change>) -> Result<(), String> {
         if changes.is_empty() {
-            return;
+            return Ok(());
         }
         self.state.advance(1, self.state.version() + 1);
         let applied = self.state.apply(Transaction {
@@ -358,8 +367,9 @@ impl Simulation {
             ..Transaction::default()
         });
         if let Some(refusal) = applied.reply.refusal {
-            panic!("a transaction is refused: {refusal}");
+            return Err(refusal.to_string());
         }
         self.leader.observe(&applied.events);
+        Ok(())
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::volume::{ReplicationOrder, StepOrder, VolumePeer};
+use model::volume::{IncomingVolumes, ReplicationOrder, StepOrder, VolumePeer};
 use model::{OperationKind, OperationPhase, StepReport, Volume, VolumeOrders};
 use scenario::{Role, Row};
 
@@ -134,6 +134,18 @@ impl Simulation {
         let mut hosts = self.hosts.iter();
         let target = hosts.position(|host| host.session() == Some(&peer.node_id));
         let target = target.ok_or_else(|| format!("{} can't be reached", peer.name))?;
+        let accepts = |incoming: &IncomingVolumes| {
+            self.hosts[index].id.as_ref() == Some(&incoming.from)
+                && incoming.operation == operation.unwrap_or_default()
+        };
+        let incoming = &self.hosts[target].jobs.orders.incoming;
+        let is_expected = |volume| {
+            let mut accepted = incoming.iter().filter(|incoming| accepts(incoming));
+            accepted.any(|incoming| incoming.volumes.contains(volume))
+        };
+        if !volumes.iter().all(is_expected) {
+            return Err(format!("{} does not expect it", peer.name));
+        }
         let (role, origin) = match operation {
             Some(id) => (Role::Staged(id.to_owned()), Origin::Requested),
             None => (Role::Replica, Origin::Replicated),
@@ -204,6 +216,11 @@ impl Simulation {
             return Err("a container runs with it".to_owned());
         }
         match phase {
+            OperationPhase::Finish if order.request.kind() != OperationKind::Move => Ok(None),
+            OperationPhase::Activate if order.reuses_volumes => {
+                self.hosts[index].disk.resume(volume, order.generation)?;
+                Ok(None)
+            }
             OperationPhase::Copy | OperationPhase::Finish => {
                 let volumes = std::slice::from_ref(volume);
                 self.send(index, &order.target, volumes, Some(&order.operation))?;
@@ -243,6 +260,7 @@ impl Simulation {
         let snapshot = Role::Snapshot(order.request.snapshot.clone());
         match order.request.kind() {
             OperationKind::Move => disk.put(Directory::new(volume, staged, Vec::new(), 0))?,
+            OperationKind::Promote if order.reuses_volumes => {}
             OperationKind::Promote => return Ok(Some(disk.get(volume, &Role::Replica)?.taken_ms)),
             OperationKind::Restore => {
                 let (rows, taken_ms) = if order.request.snapshot.is_empty() {
