@@ -96,8 +96,8 @@ pub struct Holding {
     /// started before the volume needed one.
     #[prost(string, optional, tag = "9")]
     pub unleased_writer: Option<String>,
-    /// Whether the node makes every container that writes to the live volume run under a lease.
-    /// Older versions don't say.
+    /// Whether every task that writes to the live volume has a lease, and every container that is
+    /// started will. Older versions don't say.
     #[prost(bool, optional, tag = "10")]
     pub requires_leases: Option<bool>,
 }

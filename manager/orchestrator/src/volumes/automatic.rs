@@ -153,7 +153,7 @@ pub(super) fn failover<'a>(
         )));
     } else if !is_up(view, group.node_id) && was_lost_without_leases(view, group) {
         return Some(Err(format!(
-            "{0} was lost before it knew of `failover`, so containers may still run there; switch it off, and run `minictl volume promote {1}`",
+            "{0} was lost before `failover` was in force there, so containers may still run on it; switch it off, and run `minictl volume promote {1}`",
             volume.node_name, volume.name
         )));
     } else if !is_up(view, group.node_id) && group.tasks(view).any(|(_, task)| may_live(view, task))

@@ -3,12 +3,13 @@
 use model::OperationKind::{Backup, ListBackups, Move, Promote, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
 use model::volume::FormerNode;
-use model::{DataClaim, StepReport, Task, TaskState, Volume, VolumeOperation};
+use model::{DataClaim, Service, StepReport, Task, TaskState, Volume, VolumeOperation};
 use store::{Change, View};
 
 use super::group::{Group, has_broken_disk, is_up};
 use super::newest::{generation, is_lost};
-use super::request::Refused;
+use super::policy::Policies;
+use super::request::{Refused, split_warning};
 use crate::service::slots::{
     NodeCondition, failure, is_runnable, may_live, node_condition, node_name,
 };
@@ -60,7 +61,8 @@ struct Step<'a> {
     group: Group<'a>,
     operation: VolumeOperation,
     volumes: Vec<Volume>,
-    claims: Vec<Change>,
+    /// The changes of claims and services.
+    others: Vec<Change>,
 }
 
 impl<'a> Step<'a> {
@@ -74,7 +76,7 @@ impl<'a> Step<'a> {
             group,
             operation: known.clone(),
             volumes,
-            claims: Vec::new(),
+            others: Vec::new(),
         }
     }
 
@@ -100,6 +102,12 @@ impl<'a> Step<'a> {
             Prepare if kind == Move => self.enter(Copy),
             Prepare | Copy if self.group.running_job(view).is_some() => {}
             Prepare | Copy => self.stop()?,
+            Stop if self.may_split_unannounced() => {
+                let from = node_name(view, &known.from);
+                return Err(format!(
+                    "{from} went down meanwhile, and its containers may still run; repeat this to go on anyway"
+                ));
+            }
             Stop => match self.running() {
                 None if kind == Move || self.leaves_working_node() => self.enter(Finish),
                 None => self.activate(),
@@ -150,6 +158,17 @@ impl<'a> Step<'a> {
             }
             _ => return Ok(()),
         })
+    }
+
+    /// Whether a person has asked for this before the source was lost, and so was not warned that
+    /// its containers may go on writing.
+    fn may_split_unannounced(&self) -> bool {
+        let (view, known) = (self.view, self.known);
+        !known.automatic
+            && known.warnings.is_empty()
+            && !is_up(view, &known.from)
+            && !self.group.volumes.is_empty()
+            && split_warning(view, &Policies::of(view), &self.group).is_some()
     }
 
     /// Whether a restore takes the volumes from a node on which other containers could go on
@@ -272,7 +291,7 @@ impl<'a> Step<'a> {
             let claims = view
                 .claims_to(&volume.name)
                 .filter(|it| it.node_id == known.from || data::node_of(view, it) == known.from);
-            self.claims.extend(claims.map(|claim| {
+            self.others.extend(claims.map(|claim| {
                 Change::update(DataClaim {
                     node_id: known.to.clone(),
                     node_name: node_name.clone(),
@@ -280,8 +299,26 @@ impl<'a> Step<'a> {
                 })
             }));
         }
+        self.retry_users();
         self.enter(Start);
         self.stay_if_drained();
+    }
+
+    /// Ends the delay of tasks that have failed on the old files, or for the lack of them.
+    fn retry_users(&mut self) {
+        let view = self.view;
+        let mut services: Vec<&Service> =
+            self.group.users.iter().map(|user| user.service).collect();
+        services.dedup_by_key(|service| service.id.clone());
+        for service in services {
+            let mut tasks = view.tasks_of(&service.id);
+            if tasks.any(|task| task.not_before_ms > self.now_ms) {
+                self.others.push(Change::update(Service {
+                    retry_version: view.version(),
+                    ..service.clone()
+                }));
+            }
+        }
     }
 
     /// Lets the tasks that were stopped for this operation start again, also on a drained node.
@@ -409,10 +446,10 @@ impl<'a> Step<'a> {
             .into_iter()
             .zip(self.group.volumes)
             .filter(|(new, old)| new != *old);
-        self.claims
+        self.others
             .extend(changed.map(|(new, _)| Change::update(new)));
-        self.claims
+        self.others
             .extend((self.operation != *self.known).then(|| Change::update(self.operation)));
-        self.claims
+        self.others
     }
 }

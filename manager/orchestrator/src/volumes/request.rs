@@ -191,7 +191,11 @@ pub(super) fn plan<'a>(
 
 /// The warning for taking over from a node that may only be cut off. Without leases, even the tasks
 /// of a service that was removed meanwhile may still run there.
-fn split_warning(view: &View, policies: &Policies<'_>, group: &Group<'_>) -> Option<String> {
+pub(super) fn split_warning(
+    view: &View,
+    policies: &Policies<'_>,
+    group: &Group<'_>,
+) -> Option<String> {
     let volume = group.volumes[0];
     let replication = policies.replication(volume);
     let has_leases = replication.is_some_and(|(_, policy)| policy.failover_age_ms > 0)
@@ -239,9 +243,9 @@ pub(super) fn unfenced<'a>(view: &'a View, group: &Group<'a>) -> Option<String> 
     slot.map(|(user, _)| user.name()).or_else(container)
 }
 
-/// Whether the node of a group was lost before it had learned that its volumes fail over, or before
-/// their users had asked for leases. The managers may have forgotten the tasks that ran there
-/// without one.
+/// Whether the node of a group was lost before it had said that its volumes are only written under
+/// leases, or before their users had asked for leases. The managers may have forgotten the tasks
+/// that ran there without one.
 pub(super) fn was_lost_without_leases(view: &View, group: &Group<'_>) -> bool {
     let mut holdings = group
         .volumes

@@ -148,8 +148,23 @@ impl Engine {
         self.layout.volume_leases()
     }
 
-    /// Returns the IDs that [`Engine::set_leased_volumes`] was last given.
-    pub fn leased_volumes(&self) -> Result<BTreeSet<String>> {
+    /// Returns the IDs of the volumes that need a lease, and that no task writes to without one.
+    pub fn fenced_volumes(&self) -> Result<BTreeSet<String>> {
+        let mut fenced = self.leased_volumes()?;
+        if fenced.is_empty() {
+            return Ok(fenced);
+        }
+        for record in running(self)? {
+            if record.spec.of_cluster && record.spec.lease_file.is_none() {
+                for name in written(&record) {
+                    fenced.remove(&self.volume(name)?.id());
+                }
+            }
+        }
+        Ok(fenced)
+    }
+
+    fn leased_volumes(&self) -> Result<BTreeSet<String>> {
         Ok(json::read(&self.layout.leased_volumes())?.unwrap_or_default())
     }
 }

@@ -79,8 +79,8 @@ fn is_named(copy: &StoredCopy) -> bool {
 /// What the host has.
 struct Seen {
     copies: Vec<StoredCopy>,
-    /// The IDs of the volumes whose writers need a lease.
-    leased: BTreeSet<String>,
+    /// The result of [`Engine::fenced_volumes`].
+    fenced: BTreeSet<String>,
     /// The result of [`Engine::unleased_writers`].
     unleased: BTreeMap<String, String>,
 }
@@ -89,7 +89,7 @@ impl Seen {
     fn on(engine: &Engine) -> engine::Result<Seen> {
         Ok(Seen {
             copies: engine.volume_copies()?,
-            leased: engine.leased_volumes()?,
+            fenced: engine.fenced_volumes()?,
             unleased: engine.unleased_writers()?,
         })
     }
@@ -127,7 +127,7 @@ fn describe(seen: Seen, mut news: News) -> VolumeReport {
                 holding.bytes = news.sizes.remove(&described.id).unwrap_or(0);
                 holding.generation = info.live_generation;
                 holding.unleased_writer = seen.unleased.get(&described.name).cloned();
-                holding.requires_leases = Some(seen.leased.contains(&described.id));
+                holding.requires_leases = Some(seen.fenced.contains(&described.id));
             }
             Place::Replica => {
                 holding.replica = Some(Replica {
