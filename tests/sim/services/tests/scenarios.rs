@@ -39,6 +39,9 @@ const FOUND: &[&str] = &[
     "up shop; snapshot; up shop failover=true; remove-node home; run; rejoin; restore-snapshot; up blog volume=external copies=2",
     "up shop copies=1; scale-to-0 shop; cut-off home & up shop failover=true; run; wait",
     "up shop copies=1; power-off node4; down shop; snapshot; remove-volume home; up shop; move copy; restore-snapshot",
+    "up shop; snapshot; move copy; cut-off home & restore-snapshot",
+    "keep-failing shop; up blog volume=external; up blog failover=true; up shop; up blog copies=2; cut-off home; up shop; up-prune shop service=store",
+    "up shop; up shop service=store; save-managers; drain home; power-off home; restore-managers; up shop; drain home; return-first",
 ];
 
 #[test]

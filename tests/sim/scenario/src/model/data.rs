@@ -19,6 +19,8 @@ pub(super) struct Data {
     /// The line of the last backup of the managers.
     saved_line: usize,
     has_clock_jumped: bool,
+    /// The rows that volumes had on nodes which restored managers didn't know.
+    forgotten: BTreeMap<String, Vec<Row>>,
 }
 
 /// A service. That of a project belongs to one host.
@@ -34,8 +36,8 @@ struct History {
     backup: Option<Vec<Row>>,
     /// Whether a restore may have replaced its rows by unknown ones.
     is_uncertain: bool,
-    /// Whether a service mounted it when its host last answered.
-    is_known_as_used: bool,
+    /// The hosts that last answered while no service mounted it.
+    known_as_unused: BTreeSet<Node>,
 }
 
 impl Data {
@@ -181,7 +183,11 @@ impl Data {
         let expected = &self.volumes[volume].rows;
         let rows = host.live(volume)?;
         let found = common_length(rows, expected);
-        if found == expected.len() {
+        // Of two lines of descent, the product goes back to the one that it had been following.
+        let forgotten = self.forgotten.get(volume);
+        let is_found_again =
+            forgotten.is_some_and(|old| rows.starts_with(old) && !expected.starts_with(old));
+        if found == expected.len() || is_found_again {
             return None;
         }
         let has_more = |other: &&Host| {
@@ -247,6 +253,7 @@ impl Data {
             // Restored managers don't know a node that has joined after their backup.
             if line.restores_managers() && now.host(history.home).membership == Membership::Outside
             {
+                self.forgotten.insert(volume.clone(), history.rows.clone());
                 return false;
             }
             let hosts = now.hosts.iter();
@@ -279,7 +286,7 @@ impl Data {
                     kept: BTreeSet::new(),
                     backup: None,
                     is_uncertain: false,
-                    is_known_as_used: true,
+                    known_as_unused: BTreeSet::new(),
                 });
                 history.kept.extend(rows);
             }
@@ -294,8 +301,12 @@ impl Data {
             } else if let Some(host) = history.idle_holder(now, volume) {
                 history.home = host.node;
             }
-            if now.host(history.home).answers() {
-                history.is_known_as_used = now.users(volume).next().is_some();
+            for host in now.hosts.iter().filter(|host| host.answers()) {
+                if now.users(volume).next().is_some() {
+                    history.known_as_unused.remove(&host.node);
+                } else {
+                    history.known_as_unused.insert(host.node);
+                }
             }
         }
     }
@@ -447,7 +458,7 @@ fn may_be_deleted(line: &Line, now: &Observation, volume: &str, history: &Histor
     line.commands.iter().any(|(action, reply)| match action {
         Action::Prune(node) => {
             let host = now.host(*node);
-            let cannot_know = !host.answers() && !history.is_known_as_used;
+            let cannot_know = !host.answers() && history.known_as_unused.contains(node);
             is_unused() || cannot_know || host.membership == Membership::Outside
         }
         Action::Volume(named, VolumeAction::Remove(_)) => {

@@ -184,6 +184,9 @@ impl Host {
                 is_leased && guest.volume.id == volume.id && guest.lease_ms.is_none()
             };
             let unleased = self.guests.iter().find(is_unleased);
+            let has_unleased_task = self.tasks.values().any(|task| {
+                task.runs() && task.lease_ms.is_none() && task.who.volume() == Some(&volume.name)
+            });
             Holding {
                 error: self
                     .jobs
@@ -193,7 +196,7 @@ impl Host {
                     .unwrap_or_default(),
                 image_error: self.jobs.image_errors.get(&volume.id).cloned(),
                 unleased_writer: unleased.map(|guest| guest.who.service.clone()),
-                requires_leases: is_live.then_some(is_leased),
+                requires_leases: is_live.then_some(is_leased && !has_unleased_task),
                 ..Holding::default()
             }
         })

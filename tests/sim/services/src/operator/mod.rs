@@ -268,6 +268,8 @@ impl Simulation {
         let session = self.hosts[index].session().cloned();
         let view = session.is_some().then_some(&self.state);
         let statuses = self.hosts[index].run_tasks(view, self.is_registry_away, self.now_ms);
+        // Its report says whether its tasks have leases.
+        self.hosts[index].has_news |= !statuses.is_empty();
         self.commit(statuses);
         if let Some(id) = &session {
             self.hosts[index].has_news |= self.obey(index);
