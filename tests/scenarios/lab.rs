@@ -133,8 +133,8 @@ impl Lab {
 
     /// Waits until the managers know which hosts are lost, and have relocated what they want to.
     fn wait_until_noticed(&self) {
-        wait::within(NOTICE_TIMEOUT, || {
-            (self.managers_know_hosts() && !self.is_relocating()).then_some(())
+        ask_until(NOTICE_TIMEOUT, || {
+            self.managers_know_hosts() && !self.is_relocating()
         });
     }
 }
@@ -161,9 +161,7 @@ impl Driver for Lab {
             .iter()
             .any(|action| matches!(action, Action::Deploy { .. }))
         {
-            wait::within(REPORT_TIMEOUT, || {
-                self.managers_know_volumes().then_some(())
-            });
+            ask_until(REPORT_TIMEOUT, || self.managers_know_volumes());
         }
         if actions.iter().any(changes_nodes) {
             self.wait_until_noticed();
@@ -184,6 +182,18 @@ impl Driver for Lab {
         thread::sleep(PAUSE);
         std::mem::replace(&mut self.paused_at, Instant::now()).elapsed()
     }
+}
+
+/// Waits until the managers give an answer, or the time is over. Asking without a pause would take
+/// the processors from the other labs.
+fn ask_until(limit: Duration, is_answered: impl Fn() -> bool) {
+    wait::within(limit, || {
+        if is_answered() {
+            return Some(());
+        }
+        thread::sleep(PAUSE);
+        None
+    });
 }
 
 /// Whether the managers only learn the effect of an action after it has returned.
