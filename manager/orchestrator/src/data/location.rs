@@ -10,7 +10,7 @@ use model::{
 };
 use store::View;
 
-use super::storage::holders;
+use super::storage::{holders, is_outdated};
 use super::users::{leaving, stays};
 use super::{
     DataMount, Source, is_active, is_path, is_stranded, may_have_data, mounts, node_of, own_claim,
@@ -322,7 +322,7 @@ fn copies(view: &View, service_name: &str, source: &str, claims: &[&DataClaim]) 
     let readers: Vec<_> = with(DataAccess::Reader).collect();
     let mut nodes = need(view, service_name, source, &readers).nodes;
     let mut current = holders(view, source);
-    current.retain(|node| !crate::volumes::is_outdated(view, source, &node.id));
+    current.retain(|node| !is_outdated(view, source, node));
     nodes.extend(names(view, current.into_iter()));
     Need {
         source: source.to_owned(),

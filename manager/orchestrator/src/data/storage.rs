@@ -85,3 +85,15 @@ pub(super) fn holders<'a>(view: &'a View, source: &str) -> Vec<&'a Node> {
         .filter(|it| it.has_empty_directory(source))
         .collect()
 }
+
+/// Whether a node should have given up its volume with this name, and another one has later files.
+pub(super) fn is_outdated(view: &View, name: &str, node: &Node) -> bool {
+    view.volumes_named(name).any(|volume| {
+        let own = volume.on(&node.id).filter(|holding| holding.live);
+        let mut former = volume.former_nodes.iter();
+        let mut live = volume.holdings.iter().filter(|holding| holding.live);
+        volume.node_id != node.id
+            && former.any(|former| former.name == node.description.hostname)
+            && own.is_some_and(|own| live.any(|other| other.generation > own.generation))
+    })
+}

@@ -42,7 +42,6 @@ pub use departure::{Departure, departure, leave_behind};
 pub use group::relocation_of;
 pub(crate) use lease::needs_lease;
 pub use lease::{Fences, holds_leases, may_lease, may_lease_volume};
-pub(crate) use newest::is_outdated;
 pub use orders::orders;
 pub(crate) use orders::upcoming_images;
 pub use policy::Policies;

@@ -98,15 +98,6 @@ pub(super) fn earlier_volume<'a>(
     former(volume, view.nodes().get(node_id)?)
 }
 
-/// Whether a node has a volume with this name of which another node has a later generation.
-pub(crate) fn is_outdated(view: &View, name: &str, node_id: &str) -> bool {
-    view.volumes_named(name).any(|volume| {
-        let own = volume.on(node_id).map_or(0, |holding| holding.generation);
-        let is_later = |other: &Holding| other.live && other.generation > own;
-        earlier_volume(view, volume, node_id).is_some() && volume.holdings.iter().any(is_later)
-    })
-}
-
 /// The highest generation that the record or the volume's own node knows.
 pub(super) fn generation(volume: &Volume) -> u64 {
     let home = volume.on(&volume.node_id).filter(|holding| holding.live);
