@@ -148,3 +148,33 @@ fn times_at_the_ends_of_the_range_do_no_harm() {
     assert!(schedule.next_after(i64::MIN / 2).is_some());
     assert_eq!(schedule.next_after(-1), Some(0));
 }
+
+#[test]
+fn a_time_zone_follows_its_summer_time() {
+    fn check(schedule: &str, from: &str, expected: &[&str]) {
+        let schedule = Schedule::parse(&format!("CRON_TZ=Europe/Berlin {schedule}")).unwrap();
+        let mut ms = from.parse::<jiff::Timestamp>().unwrap().as_millisecond();
+        for expected in expected {
+            ms = schedule.next_after(ms).unwrap();
+            let next = jiff::Timestamp::from_millisecond(ms).unwrap();
+            assert_eq!(next.strftime("%m-%d %H:%M").to_string(), *expected);
+        }
+    }
+    let (spring, autumn) = ("2026-03-28T00:00:00Z", "2026-10-24T23:45:00Z");
+    check(
+        "30 2 * * *",
+        spring,
+        &["03-28 01:30", "03-29 01:30", "03-30 00:30"],
+    );
+    check("30 2 * * *", autumn, &["10-25 00:30", "10-26 01:30"]);
+    check(
+        "30 * * * *",
+        autumn,
+        &["10-25 00:30", "10-25 01:30", "10-25 02:30"],
+    );
+    check("@yearly", spring, &["12-31 23:00"]);
+    assert_eq!(
+        Schedule::parse("TZ=Berlin @daily"),
+        Err(super::ScheduleError::UnknownZone("Berlin".to_owned()))
+    );
+}

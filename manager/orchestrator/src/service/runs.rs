@@ -9,6 +9,9 @@ use super::rules::Rules;
 use super::slots::Slots;
 use crate::gate::condition::run_failure;
 
+/// A clock that goes back by less than this repeats no run.
+const CLOCK_TOLERANCE_MS: i64 = 5 * 60_000;
+
 /// Starts a run that is due, unless one is still in progress. Stores when the next one is due.
 pub(super) fn start_due<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
     let service = &draft.service;
@@ -31,7 +34,10 @@ pub(super) fn start_due<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
             draft.service.job_iteration += 1;
         }
     }
-    if is_due || draft.service.next_run_ms == 0 {
+    // It was planned while the clock was ahead.
+    let latest_ms = schedule.next_after(draft.now_ms + CLOCK_TOLERANCE_MS);
+    let is_too_late = latest_ms.is_some_and(|latest_ms| draft.service.next_run_ms > latest_ms);
+    if is_due || is_too_late || draft.service.next_run_ms == 0 {
         draft.service.next_run_ms = schedule.next_after(draft.now_ms).unwrap_or(0);
     }
     if draft.service.next_run_ms != 0 {

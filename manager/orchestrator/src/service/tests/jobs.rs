@@ -257,6 +257,19 @@ fn what_was_missed_is_run_once() {
 }
 
 #[test]
+fn runs_go_on_after_the_clock_was_ahead() {
+    let mut world = World::new(1);
+    let id = world.up(hourly(job(DONE, 1, 0)));
+    world.run();
+    let ahead_ms = 72 * 3_600_000;
+    world.now_ms += ahead_ms;
+    world.run();
+    world.now_ms -= ahead_ms;
+    world.run();
+    assert_eq!(world.service(&id).next_run_ms, 3_600_000);
+}
+
+#[test]
 fn schedules_come_and_go() {
     let mut world = World::new(1);
     let id = world.up(job(DONE, 1, 0));
