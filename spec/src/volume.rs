@@ -16,6 +16,10 @@ pub const AFTER_SNAPSHOT_LABEL: &str = "mini.snapshot.after";
 /// The label of a container with the longest time for which a snapshot may freeze it.
 pub const MAX_PAUSE_LABEL: &str = "mini.snapshot.max-pause";
 
+/// The label of a volume that a slot keeps in place of an anonymous one. Its value is the path in
+/// the container.
+pub const TARGET_LABEL: &str = "mini.volume.target";
+
 /// The name under which a host lists its replica of a volume among the snapshots.
 pub const REPLICA: &str = "replica";
 
@@ -25,6 +29,13 @@ pub fn restored_together(others: &[&str]) -> String {
     format!(
         "it was copied together with {}; add --all to restore all of them, or --only for just this one",
         others.join(", ")
+    )
+}
+
+/// Why a volume is not restored from a `source` whose containers have other volumes below it.
+pub fn other_mounts(source: &str) -> String {
+    format!(
+        "other anonymous volumes are mounted below it than below {source}; start both services once, or add --ignore-mounts to leave these volumes out"
     )
 }
 

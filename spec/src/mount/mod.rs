@@ -480,6 +480,25 @@ fn absolute(target: &str) -> Result<PathBuf, MountError> {
     }
 }
 
+/// Whether every host has this path for itself, so that mounting it leaves no data behind.
+pub fn is_system_path(path: &Path) -> bool {
+    const SYSTEM_PATHS: [&str; 8] = [
+        "/dev",
+        "/etc/localtime",
+        "/etc/timezone",
+        "/lib/modules",
+        "/proc",
+        "/run",
+        "/sys",
+        "/var/run",
+    ];
+    path == Path::new("/")
+        || path
+            .extension()
+            .is_some_and(|extension| extension == "sock")
+        || SYSTEM_PATHS.iter().any(|system| path.starts_with(system))
+}
+
 /// Removes `.`, `..` and doubled slashes, without looking at the file system.
 pub fn normal(path: &Path) -> PathBuf {
     let mut result = PathBuf::new();

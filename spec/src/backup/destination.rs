@@ -1,23 +1,10 @@
-//! Backups of volumes: where they go, when they are due, and the jobs of the process that makes
-//! them. One host and a cluster follow the same rules.
+//! Where backups go, and the secret that opens them.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::duration::rough;
-use crate::schedule::Schedule;
-
-/// The file beside the `_data` of a volume that has the keys of its repository. No backup has it.
-pub const SCHEDULE_FILE: &str = "backup.json";
-
-/// In place of a time, it asks for the newest backup.
-pub const LATEST: i64 = i64::MAX;
-
-const MINUTE_MS: i64 = 60_000;
-
-/// The pause before a backup that has failed is tried again.
-const RETRY_MS: i64 = 15 * MINUTE_MS;
+use super::retention::Keep;
 
 /// A destination that can't be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -120,23 +107,6 @@ impl Keys {
     }
 }
 
-/// How many backups are kept, as by `restic forget`. If all numbers are 0, all backups are.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Keep {
-    /// The newest ones.
-    pub last: u32,
-    /// The last one of each hour.
-    pub hourly: u32,
-    /// The last one of each day, in UTC.
-    pub daily: u32,
-    /// The last one of each week.
-    pub weekly: u32,
-    /// The last one of each month.
-    pub monthly: u32,
-    /// The last one of each year.
-    pub yearly: u32,
-}
-
 /// Where the backups of a volume go. It has no `Debug`, because it contains the password.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Destination {
@@ -148,103 +118,15 @@ pub struct Destination {
     pub keep: Keep,
 }
 
-/// Work on the repository of one volume.
-#[derive(Serialize, Deserialize)]
-pub struct Job {
-    /// Where the repository is.
-    pub destination: Destination,
-    /// The name of the volume, and of its repository.
-    pub volume: String,
-    /// What to do.
-    pub action: Action,
-}
-
-impl Job {
-    /// The repository, as `restic --repo` takes it.
-    pub fn repository(&self) -> String {
-        format!(
-            "{}/{}",
-            self.destination.to.trim_end_matches('/'),
-            self.volume
-        )
-    }
-}
-
-/// What a [`Job`] does.
-#[derive(Serialize, Deserialize)]
-pub enum Action {
-    /// Makes a backup, and deletes old ones. Creates the repository if it is missing.
-    Save {
-        /// A directory that doesn't change, with the volume's files in `_data`.
-        source: PathBuf,
-        /// For [`Backup::volume_id`].
-        volume_id: String,
-        /// For [`Backup::taken_ms`].
-        taken_ms: i64,
-    },
-    /// Lists the backups.
-    List,
-    /// Restores a backup.
-    Restore {
-        /// Its ID.
-        id: String,
-        /// An empty directory.
-        target: PathBuf,
-    },
-}
-
-/// One backup: a snapshot, in restic's words.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Backup {
-    /// 64 hexadecimal digits.
-    pub id: String,
-    /// The instant that it shows: milliseconds since 1970 (UTC).
-    pub taken_ms: i64,
-    /// Tells apart volumes that have had the same name.
-    pub volume_id: String,
-    /// The host that has made it.
-    pub host: String,
-    /// The length of its files.
-    pub bytes: u64,
-    /// What it has added to the repository.
-    pub added_bytes: u64,
-}
-
-/// How the backups of a volume have gone. Times are milliseconds since 1970 (UTC), 0 for never.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct History {
-    /// Since when backups go to the current destination.
-    pub since_ms: i64,
-    /// The instant that the last good backup shows.
-    pub good_ms: i64,
-    /// When the last attempt has ended.
-    pub tried_ms: i64,
-    /// Why that has failed; empty if it hasn't.
-    pub error: String,
-}
-
-impl History {
-    /// When the next backup should begin. One that was missed is made up for.
-    pub fn due_ms(&self, schedule: &Schedule) -> Option<i64> {
-        let regular = schedule.next_after(self.since_ms.max(self.tried_ms));
-        let retry = (!self.error.is_empty()).then_some(self.tried_ms + RETRY_MS);
-        regular.into_iter().chain(retry).min()
+impl Destination {
+    /// Whether both lead to the same repositories.
+    pub fn has_place_of(&self, other: &Destination) -> bool {
+        self.repository("") == other.repository("")
     }
 
-    /// Why a person is needed, as the rest of a sentence about the volume. A backup may take a
-    /// quarter of its interval, but at least 5 minutes and at most 6 hours.
-    pub fn problem(&self, schedule: &Schedule, now_ms: i64) -> Option<String> {
-        let last = match self.good_ms {
-            0 => "it has no good one yet".to_owned(),
-            good_ms => format!("the last good one is {} old", rough(now_ms - good_ms)),
-        };
-        if !self.error.is_empty() {
-            return Some(format!("its backup has failed, and {last}: {}", self.error));
-        }
-        let due_ms = self.due_ms(schedule)?;
-        let interval_ms = schedule.next_after(due_ms)? - due_ms;
-        let is_late = now_ms > due_ms + (interval_ms / 4).clamp(5 * MINUTE_MS, 360 * MINUTE_MS);
-        is_late.then(|| format!("its backup is late, and {last}"))
+    /// Returns the repository of the volumes with this name, as `restic --repo` takes it.
+    pub fn repository(&self, volume: &str) -> String {
+        format!("{}/{volume}", self.to.trim_end_matches('/'))
     }
 }
 
@@ -299,32 +181,6 @@ mod tests {
         assert_eq!(
             password("RESTIC_PASSWORD=a", "s3:h/b"),
             Err(BackupError::Missing("AWS_ACCESS_KEY_ID"))
-        );
-    }
-
-    #[test]
-    fn missed_and_failed_backups_are_due_and_are_problems() {
-        const HOUR: i64 = 60 * MINUTE_MS;
-        let nightly = Schedule::parse("0 3 * * *").unwrap();
-        let mut history = History {
-            since_ms: HOUR,
-            good_ms: 3 * HOUR,
-            tried_ms: 4 * HOUR,
-            error: String::new(),
-        };
-        assert_eq!(history.due_ms(&nightly), Some(27 * HOUR));
-        assert_eq!(history.problem(&nightly, 33 * HOUR), None);
-        assert_eq!(
-            history.problem(&nightly, 34 * HOUR).unwrap(),
-            "its backup is late, and the last good one is 31h old"
-        );
-        history.error = "no room".into();
-        assert_eq!(history.due_ms(&nightly), Some(4 * HOUR + RETRY_MS));
-        assert!(
-            history
-                .problem(&nightly, 4 * HOUR)
-                .unwrap()
-                .ends_with("60m old: no room")
         );
     }
 }

@@ -1,0 +1,26 @@
+//! The rules for backups of volumes, which one host and a cluster share.
+//!
+//! | question | file |
+//! |---|---|
+//! | Where do they go? | `destination` |
+//! | Which mounts are in a backup, and which are left out? | `coverage` |
+//! | What is due, and what needs a person? | `history` |
+//! | Which backups expire? | `retention` |
+//! | Who may write to a repository, and which backup is restored? | `ownership` |
+//! | What does the process that works on a repository get and answer? | `job` |
+
+mod coverage;
+mod destination;
+mod history;
+mod job;
+mod ownership;
+mod record;
+mod retention;
+
+pub use coverage::{Content, LeftOut, Nested, WrittenMount, left_out, nested};
+pub use destination::{BackupError, Destination, Keys, Location};
+pub use history::{Attempt, Drill, Duty, History, PARTS, Plan, Proof, Trouble};
+pub use job::{Action, Directory, Job, Restore, Save};
+pub use ownership::{LATEST, Wanted, choose, permit};
+pub use record::{Backup, Cause, Consent, Failure, Outcome, Report};
+pub use retention::{Keep, expired, shrunk_from};

@@ -1,0 +1,170 @@
+//! A repository has one writer, and a restore prefers the backups of its own volume.
+
+use serde::{Deserialize, Serialize};
+
+use super::history::History;
+use super::record::{Backup, Cause, Consent, Failure};
+
+/// In place of a time, it asks for the newest backup.
+pub const LATEST: i64 = i64::MAX;
+
+/// Decides whether a volume may add a backup to a repository. `writer` is the ID of the volume that
+/// has been writing there.
+///
+/// # Errors
+/// The repository belongs to another volume, or has lost all backups of this one.
+pub fn permit(
+    backups: &[Backup],
+    writer: Option<&str>,
+    volume_id: &str,
+    history: &History,
+    consent: Option<Consent>,
+) -> Result<(), Failure> {
+    if consent == Some(Consent::TakeOver) {
+        return Ok(());
+    }
+    if let Some(writer) = writer.filter(|writer| *writer != volume_id) {
+        let last = backups.iter().rfind(|backup| backup.volume_id == writer);
+        let place = last.map_or(String::new(), |last| format!(", last on {}", last.host));
+        let message = format!("another volume with this name writes its backups there{place}");
+        return Err(Failure::new(Cause::Foreign, message));
+    }
+    if consent == Some(Consent::StartOver) {
+        return Ok(());
+    }
+    history.require_backups(backups, volume_id)
+}
+
+/// Names one of the backups of a repository. Times are milliseconds since 1970 (UTC).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Wanted {
+    /// The one that was made last.
+    Latest,
+    /// The last one until this time.
+    Until(i64),
+    /// The one that shows exactly this instant, because it was made together with another one.
+    Instant(i64),
+    /// The one whose ID begins like this.
+    Id(String),
+}
+
+impl Wanted {
+    /// Reads the two fields of a request: an ID, which may be empty, and a time or [`LATEST`].
+    pub fn new(id: &str, until_ms: i64) -> Wanted {
+        match until_ms {
+            _ if !id.is_empty() => Wanted::Id(id.to_owned()),
+            LATEST => Wanted::Latest,
+            _ => Wanted::Until(until_ms),
+        }
+    }
+}
+
+/// Finds a backup among all those of a repository, which are sorted oldest first.
+///
+/// A time only means the backups of this volume. For a volume that has never had any, as in a new
+/// cluster, it means those of the repository's `writer`.
+///
+/// # Errors
+/// There is no such backup, or an ID is ambiguous.
+pub fn choose<'a>(
+    backups: &'a [Backup],
+    wanted: &Wanted,
+    writer: Option<&str>,
+    volume_id: &str,
+    history: &History,
+) -> Result<&'a Backup, Failure> {
+    let missing = |message: &str| Failure::new(Cause::Other, message);
+    if let Wanted::Id(id) = wanted {
+        let mut matching = backups.iter().filter(|backup| backup.id.starts_with(id));
+        return match (matching.next(), matching.next()) {
+            (Some(backup), None) => Ok(backup),
+            (Some(_), Some(_)) => Err(missing(&format!("several backups begin with {id}"))),
+            (None, _) => Err(missing(&format!("there is no backup {id}"))),
+        };
+    }
+    history.require_backups(backups, volume_id)?;
+    let has_own = backups.iter().any(|backup| backup.volume_id == volume_id);
+    let owner = if has_own { Some(volume_id) } else { writer };
+    let mut own = backups
+        .iter()
+        .filter(|backup| Some(&*backup.volume_id) == owner);
+    match *wanted {
+        _ if backups.is_empty() => Err(missing("it has no backups")),
+        Wanted::Instant(ms) => {
+            let found = backups.iter().rfind(|backup| backup.taken_ms == ms);
+            own.rfind(|backup| backup.taken_ms == ms).or(found).ok_or_else(|| missing(
+                "it has no backup from the same instant as the other volumes of its service; choose another time, or restore each with --only",
+            ))
+        }
+        Wanted::Until(ms) => own
+            .filter(|backup| backup.taken_ms <= ms)
+            .max_by_key(|backup| backup.taken_ms)
+            .ok_or_else(|| missing("all of its backups are newer")),
+        _ => own
+            .next_back()
+            .ok_or_else(|| missing("its writer has made no backup yet; choose one by its ID")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn backups() -> Vec<Backup> {
+        let rows = [
+            ("a1", "ours", 10),
+            ("a2", "ours", 999),
+            ("a3", "ours", 30),
+            ("b1", "theirs", 30),
+        ];
+        let backup = |(id, volume_id, taken_ms): (&str, &str, i64)| Backup {
+            id: id.to_owned(),
+            volume_id: volume_id.to_owned(),
+            taken_ms,
+            ..Backup::default()
+        };
+        rows.map(backup).into()
+    }
+
+    fn after_a_backup() -> History {
+        History {
+            good_ms: 1,
+            ..History::default()
+        }
+    }
+
+    #[test]
+    fn a_time_never_means_the_data_of_another_volume() {
+        let all = backups();
+        let chosen = |wanted, volume_id, history: &History| {
+            let found = choose(&all, &wanted, Some("theirs"), volume_id, history);
+            found.ok().map(|backup| backup.id.as_str())
+        };
+        let (new, old) = (History::default(), after_a_backup());
+        // The second backup was made while the clock was ahead.
+        assert_eq!(chosen(Wanted::Latest, "ours", &old), Some("a3"));
+        assert_eq!(chosen(Wanted::Until(30), "ours", &old), Some("a3"));
+        assert_eq!(chosen(Wanted::Until(9), "ours", &old), None);
+        assert_eq!(chosen(Wanted::Instant(30), "ours", &old), Some("a3"));
+        assert_eq!(chosen(Wanted::Id("b".into()), "ours", &old), Some("b1"));
+        assert_eq!(chosen(Wanted::Id("a".into()), "ours", &old), None);
+        assert_eq!(chosen(Wanted::Latest, "third", &new), Some("b1"));
+        assert_eq!(chosen(Wanted::Latest, "third", &old), None);
+    }
+
+    #[test]
+    fn only_a_person_takes_a_repository_over_or_starts_it_again() {
+        let refusal = |backups: &[Backup], writer, consent| {
+            let permitted = permit(backups, writer, "ours", &after_a_backup(), consent);
+            permitted.err().map(|failure| failure.cause)
+        };
+        let all = backups();
+        assert_eq!(refusal(&all, Some("ours"), None), None);
+        for consent in [None, Some(Consent::StartOver), Some(Consent::AcceptSize)] {
+            assert_eq!(refusal(&all, Some("theirs"), consent), Some(Cause::Foreign));
+        }
+        assert_eq!(refusal(&all, Some("theirs"), Some(Consent::TakeOver)), None);
+        assert_eq!(refusal(&[], None, None), Some(Cause::Lost));
+        assert_eq!(refusal(&[], None, Some(Consent::StartOver)), None);
+    }
+}

@@ -1,0 +1,130 @@
+//! Backups, and the results of work on them.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+/// One backup: a snapshot, in restic's words.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Backup {
+    /// 64 hexadecimal digits.
+    pub id: String,
+    /// Counts the backups of a repository from 1, so that their order doesn't depend on clocks. It
+    /// is 0 for those that other programs or older versions have made.
+    pub number: u64,
+    /// The instant that it shows: milliseconds since 1970 (UTC).
+    pub taken_ms: i64,
+    /// Tells apart volumes that have had the same name.
+    pub volume_id: String,
+    /// The host that has made it.
+    pub host: String,
+    /// The length of its files.
+    pub bytes: u64,
+    /// What it has added to the repository.
+    pub added_bytes: u64,
+    /// The directories whose files came from [nested](super::nested) volumes.
+    pub mounts: Vec<PathBuf>,
+    /// Whether damage has destroyed some of its files for good.
+    pub is_incomplete: bool,
+}
+
+impl Backup {
+    /// Returns the key by which backups are sorted, oldest first.
+    pub fn order(&self) -> (u64, i64) {
+        (self.number, self.taken_ms)
+    }
+
+    /// Returns the beginning of its ID, as lists show it.
+    pub fn short_id(&self) -> &str {
+        self.id.get(..8).unwrap_or(&self.id)
+    }
+}
+
+/// The result of some work on the repository of one volume.
+pub type Outcome = Result<Report, Failure>;
+
+/// What successful work has to say.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The backup that was made, read back or restored; for a list all of them, oldest first.
+    pub backups: Vec<Backup>,
+    /// The ID of the volume that writes to the repository. Only a list has it.
+    pub writer: Option<String>,
+    /// The last backup of full size, if the new one is only a fraction of that.
+    pub shrunk_from: Option<Backup>,
+    /// How many of the repository's [parts](super::PARTS) were read back.
+    pub parts_read: u32,
+    /// What a person should know.
+    pub warnings: Vec<String>,
+}
+
+impl Report {
+    /// Reports work on one backup.
+    pub fn of(backup: Backup) -> Report {
+        Report {
+            backups: vec![backup],
+            ..Report::default()
+        }
+    }
+}
+
+/// Why work on a repository has failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{message}")]
+pub struct Failure {
+    /// What decides the next step.
+    pub cause: Cause,
+    /// The same for people.
+    pub message: String,
+}
+
+impl Failure {
+    /// Describes a failure.
+    pub fn new(cause: Cause, message: impl Into<String>) -> Failure {
+        Failure {
+            cause,
+            message: message.into(),
+        }
+    }
+}
+
+/// The kinds of failures.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// Anything else. It may work at the next attempt.
+    #[default]
+    Other,
+    /// Another volume writes to the repository.
+    Foreign,
+    /// The repository has none of the backups that were made.
+    Lost,
+    /// Files of the repository are missing, or have changed.
+    Damage,
+    /// A person has ended the work.
+    Cancelled,
+}
+
+/// What a backup only does if a person asks for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Consent {
+    /// Become the writer of a repository that belongs to another volume.
+    TakeOver,
+    /// Go on although the earlier backups are gone.
+    StartOver,
+    /// Take the size of this backup as the normal one.
+    AcceptSize,
+}
+
+impl Consent {
+    /// Returns the command that gives it for a volume.
+    pub fn command(self, volume: &str) -> String {
+        let option = match self {
+            Consent::TakeOver => "--take-over",
+            Consent::StartOver => "--start-over",
+            Consent::AcceptSize => "--accept-size",
+        };
+        format!("minictl volume backup {option} {volume}")
+    }
+}
