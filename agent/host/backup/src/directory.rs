@@ -70,7 +70,12 @@ impl Storage for Directory {
         files::create_private_directory(parent)
             .and_then(|()| mirror::check_room(&File::open(parent)?, content.len() as u64))
             .and_then(|()| files::replace(&path, &content, Durable::Yes))
-            .map_err(at(parent))
+            .map_err(at(parent))?;
+        // It is read back from the disk, not from memory. This is only advice to the kernel.
+        if let Ok(file) = File::open(&path) {
+            let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+        }
+        Ok(())
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! The file that holds a repository's master key, encrypted with its password.
+//! A repository's master key: the file that holds it, and encryption with it.
 //!
 //! `rustic_core` would choose scrypt parameters that take 128 MiB whenever the repository is
 //! opened.
@@ -18,14 +18,12 @@ const SCRYPT: (u8, u32, u32) = (15, 8, 4);
 /// Returns the name and the content of a key file.
 pub(crate) fn seal(master: &MasterKey, password: &str) -> io::Result<(Id, Vec<u8>)> {
     let (log_n, r, p) = SCRYPT;
-    let (mut salt, mut nonce, mut key) = ([0; 64], [0; 16], [0; 64]);
+    let mut salt = [0; 64];
     SystemRandom::new().fill(&mut salt).map_err(failed)?;
-    SystemRandom::new().fill(&mut nonce).map_err(failed)?;
+    let mut key = [0; 64];
     let params = scrypt::Params::new(log_n, r, p).map_err(failed)?;
     scrypt::scrypt(password.as_bytes(), &salt, &params, &mut key).map_err(failed)?;
-    let sealed = Aes256CtrPoly1305Aes::new(&key.into())
-        .encrypt(&nonce.into(), &*serde_json::to_vec(master)?)
-        .map_err(failed)?;
+    let data = Cipher(key).encrypt(&serde_json::to_vec(master)?)?;
     let file = serde_json::to_vec(&KeyFile {
         hostname: None,
         username: None,
@@ -34,12 +32,47 @@ pub(crate) fn seal(master: &MasterKey, password: &str) -> io::Result<(Id, Vec<u8
         n: 1 << log_n,
         r,
         p,
-        data: [&nonce[..], &sealed].concat(),
+        data,
         salt: salt.into(),
     })?;
-    Ok((Id::new(Sha256::digest(&file).into()), file))
+    Ok((name_of(&file), file))
+}
+
+/// Returns the name of the file with this content.
+pub(crate) fn name_of(content: &[u8]) -> Id {
+    Id::new(Sha256::digest(content).into())
+}
+
+/// Encrypts the parts of a repository that `rustic_core` doesn't write: locks and repaired packs.
+#[derive(Clone)]
+pub(crate) struct Cipher([u8; 64]);
+
+impl Cipher {
+    pub(crate) fn new(master: &MasterKey) -> io::Result<Cipher> {
+        let key = [&master.encrypt[..], &master.mac.k, &master.mac.r].concat();
+        let key = key.try_into().map_err(|_| failed("the key is too short"))?;
+        Ok(Cipher(key))
+    }
+
+    /// Returns a nonce, the encrypted text and its signature.
+    pub(crate) fn encrypt(&self, text: &[u8]) -> io::Result<Vec<u8>> {
+        let mut nonce = [0; 16];
+        SystemRandom::new().fill(&mut nonce).map_err(failed)?;
+        let sealed = Aes256CtrPoly1305Aes::new(&self.0.into())
+            .encrypt(&nonce.into(), text)
+            .map_err(failed)?;
+        Ok([&nonce[..], &sealed].concat())
+    }
+
+    /// Returns `None` if the bytes have been changed.
+    pub(crate) fn decrypt(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+        let (nonce, sealed) = bytes.split_first_chunk::<16>()?;
+        Aes256CtrPoly1305Aes::new(&self.0.into())
+            .decrypt(&(*nonce).into(), sealed)
+            .ok()
+    }
 }
 
 fn failed(error: impl std::fmt::Display) -> io::Error {
-    io::Error::other(format!("encrypt the key of the repository: {error}"))
+    io::Error::other(format!("encrypt a file of the repository: {error}"))
 }

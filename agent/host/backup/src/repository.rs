@@ -1,23 +1,21 @@
-//! Opens a repository, and carries out a job.
+//! Opens or creates a repository, and lists its backups.
 
-use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use rustic_core::jiff::tz::TimeZone;
-use rustic_core::jiff::{Span, Timestamp, Zoned};
-use rustic_core::repofile::{Chunker, MasterKey, SnapshotFile};
+use rustic_core::repofile::{Chunker, MasterKey, RepoFile, SnapshotFile};
 use rustic_core::{
-    BackupOptions, ConfigOptions, Credentials, FileType, KeepOptions, KeyOptions, OpenStatus,
-    PathList, PruneOptions, ReadBackend, RepairIndexOptions, Repository, RepositoryBackends,
-    RepositoryOptions, RusticError, SnapshotOptions, TimeOption, WriteBackend,
+    ConfigOptions, Credentials, FileType, Id, KeyOptions, OpenStatus, ReadBackend,
+    RepositoryBackends, RepositoryOptions, WriteBackend,
 };
-use spec::backup::{Action, Backup, Job, Keep, Keys, Location};
+use spec::backup::{Backup, Cause, Destination, Keys, Location};
+use sys::parallel::at_most;
 
 use crate::directory::Directory;
+use crate::error::{Error, Result};
+use crate::key::{self, Cipher};
 use crate::s3::S3;
-use crate::storage::{Backend, Storage, TIMEOUT, within};
-use crate::{key, restore, warnings};
+use crate::storage::{Backend, Bounded, Storage, TIMEOUT, within};
+use crate::tags;
 
 /// Databases change scattered pages in place. With restic's chunks of 1 MiB, a few thousand changed
 /// rows would upload a whole table again.
@@ -26,210 +24,211 @@ const CHUNK_SIZE: &str = "32KiB";
 /// Several packs are in memory at once.
 const PACK_SIZE: &str = "4MiB";
 
-/// Begins the tag with the ID of the volume.
-const VOLUME_TAG: &str = "volume:";
+/// The file that says that somebody has found damage.
+pub(crate) const NEEDS_REPAIR: &str = "needs-repair";
 
-/// Why a job has failed.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// The location or the keys are invalid.
-    #[error(transparent)]
-    Invalid(#[from] spec::backup::BackupError),
-    /// No key of the repository fits.
-    #[error("wrong password: use the one with which the first backup was made")]
-    WrongPassword,
-    /// The storage or a local disk has failed.
-    #[error(transparent)]
-    Io(#[from] io::Error),
-    /// The repository can't be used.
-    #[error("{0}")]
-    Repository(String),
+/// How many small files are read at once.
+pub(crate) const DOWNLOADS: usize = 16;
+
+/// The place of a repository, which may not exist yet.
+pub(crate) struct Place {
+    pub(crate) backend: Arc<Backend>,
+    password: String,
 }
 
-impl From<Box<RusticError>> for Error {
-    fn from(error: Box<RusticError>) -> Error {
-        match error.is_incorrect_password() {
-            true => Error::WrongPassword,
-            false => Error::Repository(error.display_log()),
-        }
+/// A repository whose key is known.
+pub(crate) struct Repository {
+    pub(crate) backend: Arc<Backend>,
+    pub(crate) cipher: Cipher,
+    pub(crate) files: rustic_core::Repository<OpenStatus>,
+}
+
+/// The backups of a repository.
+#[derive(Default)]
+pub(crate) struct Listing {
+    /// Oldest first.
+    pub(crate) backups: Vec<Backup>,
+    /// The same in the library's form.
+    pub(crate) snapshots: Vec<SnapshotFile>,
+    /// The files in `snapshots/` that are damaged.
+    pub(crate) unreadable: Vec<Id>,
+}
+
+impl Listing {
+    pub(crate) fn snapshot(&self, backup: &Backup) -> &SnapshotFile {
+        let index = self.backups.iter().position(|other| other.id == backup.id);
+        &self.snapshots[index.expect("the backup is from this listing")]
     }
 }
 
-/// Carries out a job, and returns the backups that it has made, listed or restored, oldest first.
-/// A process can call this once.
-///
-/// # Errors
-/// See [`Error`]. Earlier backups stay usable.
-pub fn run(job: &Job) -> Result<Vec<Backup>, Error> {
-    let location = Location::parse(&job.destination.to)?;
-    let keys = Keys::parse(&job.destination.secret, &location)?;
-    let storage: Arc<dyn Storage> = match &location {
-        Location::Directory(parent) => {
-            let (parent, name) = (parent.clone(), job.volume.clone());
-            Arc::new(within(TIMEOUT, move || Directory::open(&parent, &name))?)
+impl Place {
+    /// Finds the repository of the volumes with a name.
+    pub(crate) fn of(destination: &Destination, volume: &str) -> Result<Place> {
+        let location = Location::parse(&destination.to)?;
+        let keys = Keys::parse(&destination.secret, &location)?;
+        let name = volume.to_owned();
+        let storage: Arc<dyn Storage> = match location {
+            Location::Directory(parent) => {
+                Arc::new(within(TIMEOUT, move || Directory::open(&parent, &name))?)
+            }
+            Location::S3 {
+                endpoint,
+                bucket,
+                prefix,
+            } => Arc::new(S3::open(&endpoint, &bucket, prefix + &name, &keys)?),
+        };
+        let bounded = Arc::new(Bounded {
+            storage,
+            limit: TIMEOUT,
+        });
+        Ok(Place {
+            backend: Arc::new(Backend::new(destination.repository(volume), bounded)),
+            password: keys.password,
+        })
+    }
+
+    /// Returns `None` if there is no repository.
+    pub(crate) fn open(&self) -> Result<Option<Repository>> {
+        let closed = closed(&self.backend)?;
+        if closed.config_id()?.is_none() {
+            if self.backend.list(FileType::Snapshot)?.is_empty() {
+                return Ok(None);
+            }
+            let why = "it has backups, but its file `config` is missing; put that back";
+            return Err(Error::Repository(why.to_owned()));
         }
-        Location::S3 {
-            endpoint,
-            bucket,
-            prefix,
-        } => Arc::new(S3::open(
-            endpoint,
-            bucket,
-            format!("{prefix}{}", job.volume),
-            &keys,
-        )?),
-    };
-    let backend = Arc::new(Backend {
-        location: job.repository(),
-        storage,
-        failure: OnceLock::new(),
-    });
-    let done = carry_out(job, &backend, &keys.password);
-    backend.failure.get().map_or(
-        done,
-        |failure| Err(io::Error::other(failure.clone()).into()),
-    )
+        self.hide_damaged_keys()?;
+        let files = closed.open(&Credentials::Password(self.password.clone()))?;
+        Repository::new(self.backend.clone(), files).map(Some)
+    }
+
+    fn hide_damaged_keys(&self) -> Result<()> {
+        for id in self.backend.list(FileType::Key)? {
+            let content = self.backend.fetch(FileType::Key, id, None)?;
+            if content.is_none_or(|content| key::name_of(&content) != id) {
+                self.backend.hidden().insert(id);
+            }
+        }
+        if self.backend.list(FileType::Key)?.is_empty() {
+            let why = "its file in `keys` is missing or damaged; put that back";
+            return Err(Error::Repository(why.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// The caller must be the only writer.
+    pub(crate) fn create(&self) -> Result<Repository> {
+        let mut config = ConfigOptions::default();
+        config.set_chunker = Some(Chunker::FixedSize);
+        config.set_chunk_size = CHUNK_SIZE.parse().ok();
+        config.set_datapack_size = PACK_SIZE.parse().ok();
+        config.set_datapack_growfactor = Some(0);
+        // The key of an interrupted attempt would fit the password, but not the new repository.
+        for key in self.backend.list(FileType::Key)? {
+            self.backend.remove(FileType::Key, &key, false)?;
+        }
+        let master = MasterKey::new();
+        let (id, file) = key::seal(&master, &self.password)?;
+        self.backend
+            .write_bytes(FileType::Key, &id, false, file.into())?;
+        let credentials = Credentials::Masterkey(master);
+        let files = closed(&self.backend)?.init(&credentials, &KeyOptions::default(), &config)?;
+        Repository::new(self.backend.clone(), files)
+    }
+
+    /// Replaces the library's error by the failure of the storage that has caused it. If the result
+    /// shows damage, the next backup is told to repair it.
+    pub(crate) fn conclude<T>(&self, result: Result<T>) -> Result<T> {
+        self.backend.check()?;
+        if matches!(&result, Err(Error::Refused(failure)) if failure.cause == Cause::Damage) {
+            // Whoever may only read can't tell the writer, who finds it within a month.
+            let _ = self.backend.storage.write(NEEDS_REPAIR, "\n".into());
+        }
+        result
+    }
 }
 
-fn carry_out(job: &Job, backend: &Arc<Backend>, password: &str) -> Result<Vec<Backup>, Error> {
+fn closed(backend: &Arc<Backend>) -> Result<rustic_core::Repository<()>> {
     let options = RepositoryOptions::default().no_cache(true);
-    let closed = Repository::new(&options, &RepositoryBackends::new(backend.clone(), None))?;
-    let repository = match (closed.config_id()?, &job.action) {
-        (Some(_), _) => closed.open(&Credentials::Password(password.to_owned()))?,
-        (None, _) if !backend.list(FileType::Snapshot)?.is_empty() => {
-            return Err(Error::Repository(
-                "it has backups, but its file `config` is missing; put that back".to_owned(),
-            ));
-        }
-        (None, Action::Save { .. }) => create(closed, backend, password)?,
-        (None, _) => return Ok(Vec::new()),
-    };
-    let mut snapshots = match &job.action {
-        Action::Save {
-            source,
-            volume_id,
-            taken_ms,
-        } => {
-            let (saved, repository) = save(repository, source, volume_id, *taken_ms)?;
-            forget(&repository, volume_id, job.destination.keep)?;
-            vec![saved]
-        }
-        Action::List => repository.get_all_snapshots()?,
-        Action::Restore { id, target } => {
-            let snapshot = repository.get_snapshot_from_str(id, |_| true)?;
-            restore::restore(&repository.to_indexed()?, &snapshot, target)?;
-            vec![snapshot]
-        }
-    };
-    snapshots.sort_by(|one, other| one.time.cmp(&other.time));
-    Ok(snapshots.iter().map(describe).collect())
+    let backends = RepositoryBackends::new(backend.clone(), None);
+    Ok(rustic_core::Repository::new(&options, &backends)?)
 }
 
-fn create(
-    closed: Repository<()>,
-    backend: &Backend,
-    password: &str,
-) -> Result<Repository<OpenStatus>, Error> {
-    let mut config = ConfigOptions::default();
-    config.set_chunker = Some(Chunker::FixedSize);
-    config.set_chunk_size = CHUNK_SIZE.parse().ok();
-    config.set_datapack_size = PACK_SIZE.parse().ok();
-    config.set_datapack_growfactor = Some(0);
-    // The key of an interrupted attempt would fit the password, but not the new repository.
-    for key in backend.list(FileType::Key)? {
-        backend.remove(FileType::Key, &key, false)?;
+impl Repository {
+    fn new(
+        backend: Arc<Backend>,
+        files: rustic_core::Repository<OpenStatus>,
+    ) -> Result<Repository> {
+        Ok(Repository {
+            backend,
+            cipher: Cipher::new(&files.key())?,
+            files,
+        })
     }
-    let master = MasterKey::new();
-    let (id, file) = key::seal(&master, password)?;
-    backend.write_bytes(FileType::Key, &id, false, file.into())?;
-    Ok(closed.init(
-        &Credentials::Masterkey(master),
-        &KeyOptions::default(),
-        &config,
-    )?)
-}
 
-fn save(
-    repository: Repository<OpenStatus>,
-    source: &Path,
-    volume_id: &str,
-    taken_ms: i64,
-) -> Result<(SnapshotFile, Repository<OpenStatus>), Error> {
-    let mut snapshot = SnapshotOptions::default()
-        .add_tags(&format!("{VOLUME_TAG}{volume_id}"))?
-        .to_snapshot()?;
-    snapshot.time = Timestamp::from_millisecond(taken_ms)
-        .map_err(io::Error::other)?
-        .to_zoned(TimeZone::UTC);
-    let mut options = BackupOptions::default().as_path(PathBuf::from("/"));
-    // A file that is written through a mapping can change and keep its times.
-    options.parent_opts.force = true;
-    options.ignore_save_opts.set_ctime = Some(TimeOption::Mtime);
-    let schedule = source.join(spec::backup::SCHEDULE_FILE);
-    options.excludes.globs = vec![format!("!{}", literal_glob(&schedule))];
-    // Packs that the storage has lost are uploaded again, and those of a failed attempt are not.
-    repository.repair_index(&RepairIndexOptions::default(), false)?;
-    warnings::listen()?;
-    let repository = repository.to_indexed_ids()?;
-    let saved = repository.backup(&options, &PathList::from_iter([source]), snapshot)?;
-    Ok((saved, repository.drop_index()))
-}
+    /// Returns another handle, because the library uses one up to load the index.
+    pub(crate) fn handle(&self) -> Result<rustic_core::Repository<OpenStatus>> {
+        Ok(closed(&self.backend)?.open(&Credentials::Masterkey(self.files.key()))?)
+    }
 
-/// Returns a pattern that matches only this path: see gitignore(5).
-fn literal_glob(path: &Path) -> String {
-    let mut glob = String::new();
-    for character in path.to_string_lossy().chars() {
-        if r"\*?[]{}".contains(character) {
-            glob.push('\\');
+    pub(crate) fn listing(&self) -> Result<Listing> {
+        let mut snapshots = Vec::new();
+        let unreadable = self.read_all(DOWNLOADS, |id, snapshot: SnapshotFile| {
+            snapshots.push(SnapshotFile {
+                id: id.into(),
+                ..snapshot
+            });
+        })?;
+        snapshots.sort_by_cached_key(|snapshot| tags::describe(snapshot).order());
+        Ok(Listing {
+            backups: snapshots.iter().map(tags::describe).collect(),
+            snapshots,
+            unreadable,
+        })
+    }
+
+    /// Reads all files of a kind, some `at_once`. Returns those that are damaged, and hides them
+    /// from the library, so that they spoil nothing else.
+    pub(crate) fn read_all<F: RepoFile>(
+        &self,
+        at_once: usize,
+        mut each: impl FnMut(Id, F),
+    ) -> Result<Vec<Id>> {
+        let mut unreadable = Vec::new();
+        for batch in self.backend.list(F::TYPE)?.chunks(at_once) {
+            let read = |id: &Id| self.files.get_file::<F>(&(*id).into());
+            for (id, file) in batch.iter().zip(at_most(at_once, batch, read)) {
+                match file {
+                    Ok(file) => each(*id, file),
+                    Err(_) => unreadable.push(*id),
+                }
+            }
         }
-        glob.push(character);
+        self.backend.check()?;
+        if !unreadable.is_empty() {
+            // The writer may just have deleted them.
+            let listed = self.backend.list(F::TYPE)?;
+            unreadable.retain(|id| listed.contains(id));
+            self.backend.hidden().extend(&unreadable);
+        }
+        Ok(unreadable)
     }
-    glob
-}
 
-/// Deletes old backups of this volume. Those of an earlier volume with the same name stay, so that
-/// the empty database of a new cluster can't push them out.
-fn forget(repository: &Repository<OpenStatus>, volume_id: &str, keep: Keep) -> Result<(), Error> {
-    if keep == Keep::default() {
-        return Ok(());
-    }
-    let count = |count: u32| (count > 0).then(|| i32::try_from(count).unwrap_or(i32::MAX));
-    // Otherwise a backup right after an accident would replace the good one of the same day.
-    let by_calendar = Keep { last: 0, ..keep } != Keep::default();
-    let rules = KeepOptions::default()
-        .keep_within(by_calendar.then(|| Span::new().hours(24)))
-        .keep_last(count(keep.last))
-        .keep_hourly(count(keep.hourly))
-        .keep_daily(count(keep.daily))
-        .keep_weekly(count(keep.weekly))
-        .keep_monthly(count(keep.monthly))
-        .keep_yearly(count(keep.yearly));
-    // A backup from a host with a wrong clock must not count as the newest for ever.
-    let now = Zoned::now();
-    let own = repository
-        .get_matching_snapshots(|it| describe(it).volume_id == volume_id && it.time <= now)?;
-    let old = rules.apply(own, &now)?.into_iter().filter(|it| !it.keep);
-    let old: Vec<_> = old.map(|it| it.snapshot.id).collect();
-    if !old.is_empty() {
-        repository.delete_snapshots(&old)?;
-        let options = PruneOptions::default();
-        repository.prune(&options, repository.prune_plan(&options)?)?;
-    }
-    Ok(())
-}
-
-fn describe(snapshot: &SnapshotFile) -> Backup {
-    let summary = snapshot.summary.as_ref();
-    let volume_id = snapshot
-        .tags
-        .iter()
-        .find_map(|tag| tag.strip_prefix(VOLUME_TAG));
-    Backup {
-        id: snapshot.id.to_hex().to_string(),
-        taken_ms: snapshot.time.timestamp().as_millisecond(),
-        volume_id: volume_id.unwrap_or_default().to_owned(),
-        host: snapshot.hostname.clone(),
-        bytes: summary.map_or(0, |it| it.total_bytes_processed),
-        added_bytes: summary.map_or(0, |it| it.data_added_packed),
+    /// Returns those of some files whose content doesn't match their names. Missing ones count too.
+    pub(crate) fn find_damaged(&self, files: &[(FileType, Id)]) -> Result<Vec<(FileType, Id)>> {
+        /// Packs are large, and are read whole.
+        const AT_ONCE: usize = 4;
+        let is_intact = |&(kind, id): &(FileType, Id)| -> Result<bool> {
+            let content = self.backend.fetch(kind, id, None)?;
+            Ok(content.is_some_and(|content| key::name_of(&content) == id))
+        };
+        let mut damaged = Vec::new();
+        for (file, first) in files.iter().zip(at_most(AT_ONCE, files, is_intact)) {
+            // The fault may have been on the way here.
+            if !first? && !is_intact(file)? {
+                damaged.push(*file);
+            }
+        }
+        Ok(damaged)
     }
 }

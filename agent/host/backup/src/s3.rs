@@ -73,6 +73,12 @@ impl S3 {
             });
             let (why, may_pass) = match reply {
                 Ok((status, body)) if status.is_success() => return Ok(body),
+                Ok((status @ StatusCode::NOT_FOUND, body)) => {
+                    return Err(io::Error::new(
+                        io::ErrorKind::NotFound,
+                        refusal(status, &body),
+                    ));
+                }
                 Ok((status, body)) => (
                     refusal(status, &body),
                     status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS,

@@ -1,14 +1,16 @@
 //! The layout of a repository, on any storage of named files.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock, mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
 
 use bytes::Bytes;
 use rustic_core::{
     BytesList, ErrorKind, FileType, Id, ReadBackend, RusticError, RusticResult, WriteBackend,
 };
+use sys::files::if_there;
 
 use crate::warnings;
 
@@ -32,38 +34,140 @@ pub(crate) fn within<T: Send + 'static>(
 pub(crate) trait Storage: Send + Sync + 'static {
     /// The file names and sizes of all files at or below a path.
     fn list(&self, path: &str) -> io::Result<Vec<(String, u64)>>;
+    /// A missing file gives [`io::ErrorKind::NotFound`].
     fn read(&self, path: &str, range: Option<Range<u64>>) -> io::Result<Bytes>;
     /// The file appears completely and durably, or not at all.
     fn write(&self, path: &str, content: Bytes) -> io::Result<()>;
     fn remove(&self, path: &str) -> io::Result<()>;
 }
 
-pub(crate) struct Backend {
-    pub(crate) location: String,
+/// A storage whose calls end within a time limit.
+pub(crate) struct Bounded {
     pub(crate) storage: Arc<dyn Storage>,
-    /// The first failure. `rustic_core` often reports only that one of its threads has ended.
-    pub(crate) failure: OnceLock<String>,
+    pub(crate) limit: Duration,
 }
 
-impl Backend {
-    /// After a failure, nothing more is tried.
-    fn attempt<T: Send + 'static>(
+impl Bounded {
+    fn call<T: Send + 'static>(
         &self,
-        action: impl FnOnce(&dyn Storage) -> io::Result<T> + Send + 'static,
-    ) -> RusticResult<T> {
+        path: &str,
+        call: impl FnOnce(&dyn Storage, &str) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
         let storage = self.storage.clone();
-        let failure = match self.failure.get() {
-            Some(failure) => failure,
-            None => match within(TIMEOUT, move || action(&*storage)) {
-                Ok(done) => return Ok(done),
-                Err(error) => self.failure.get_or_init(|| error.to_string()),
-            },
-        };
-        Err(RusticError::new(ErrorKind::Backend, failure.as_str()))
+        let path = path.to_owned();
+        within(self.limit, move || call(&*storage, &path))
     }
 }
 
-fn path(kind: FileType, id: Id) -> String {
+impl Storage for Bounded {
+    fn list(&self, path: &str) -> io::Result<Vec<(String, u64)>> {
+        self.call(path, |storage, path| storage.list(path))
+    }
+
+    fn read(&self, path: &str, range: Option<Range<u64>>) -> io::Result<Bytes> {
+        self.call(path, |storage, path| storage.read(path, range))
+    }
+
+    fn write(&self, path: &str, content: Bytes) -> io::Result<()> {
+        self.call(path, |storage, path| storage.write(path, content))
+    }
+
+    fn remove(&self, path: &str) -> io::Result<()> {
+        self.call(path, |storage, path| storage.remove(path))
+    }
+}
+
+/// What `rustic_core` sees of a storage.
+pub(crate) struct Backend {
+    location: String,
+    pub(crate) storage: Arc<dyn Storage>,
+    /// The first failure. `rustic_core` often reports only that one of its threads has ended.
+    failure: OnceLock<String>,
+    /// The files that lists leave out, because the library would fail on them.
+    hidden: Mutex<BTreeSet<Id>>,
+    /// The packs, indexes and backups that were written, and have not been read back.
+    written: Mutex<Vec<(FileType, Id)>>,
+    prefetched: Mutex<Vec<Prefetched>>,
+}
+
+/// A part of a pack that is about to be read in small pieces.
+pub(crate) struct Prefetched {
+    pub(crate) pack: Id,
+    pub(crate) offset: u64,
+    pub(crate) bytes: Bytes,
+}
+
+impl Backend {
+    pub(crate) fn new(location: String, storage: Arc<dyn Storage>) -> Backend {
+        Backend {
+            location,
+            storage,
+            failure: OnceLock::new(),
+            hidden: Mutex::default(),
+            written: Mutex::default(),
+            prefetched: Mutex::default(),
+        }
+    }
+
+    /// Fails if the storage has failed. Then an error of the library says nothing about damage.
+    pub(crate) fn check(&self) -> io::Result<()> {
+        match self.failure.get() {
+            Some(failure) => Err(io::Error::other(failure.clone())),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the files that lists leave out.
+    pub(crate) fn hidden(&self) -> MutexGuard<'_, BTreeSet<Id>> {
+        locked(&self.hidden)
+    }
+
+    /// Returns the packs, indexes and backups that were written since the last call.
+    pub(crate) fn take_written(&self) -> Vec<(FileType, Id)> {
+        std::mem::take(&mut locked(&self.written))
+    }
+
+    /// Answers reads from these bytes, until the next call.
+    pub(crate) fn set_prefetched(&self, parts: Vec<Prefetched>) {
+        *locked(&self.prefetched) = parts;
+    }
+
+    /// Reads a file, or a part of it; `None` if it is missing or too short.
+    pub(crate) fn fetch(
+        &self,
+        kind: FileType,
+        id: Id,
+        range: Option<Range<u64>>,
+    ) -> RusticResult<Option<Bytes>> {
+        self.attempt(|storage| match storage.read(&path(kind, id), range) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
+            read => if_there(read),
+        })
+    }
+
+    fn require(&self, kind: FileType, id: Id, range: Option<Range<u64>>) -> RusticResult<Bytes> {
+        self.fetch(kind, id, range)?.ok_or_else(|| {
+            let message = format!("{} is missing or too short", path(kind, id));
+            RusticError::new(ErrorKind::Backend, message)
+        })
+    }
+
+    /// After a failure, nothing more is tried.
+    fn attempt<T>(&self, action: impl FnOnce(&dyn Storage) -> io::Result<T>) -> RusticResult<T> {
+        let done = self.check().and_then(|()| action(&*self.storage));
+        done.map_err(|error| {
+            let failure = self.failure.get_or_init(|| error.to_string());
+            RusticError::new(ErrorKind::Backend, failure.as_str())
+        })
+    }
+}
+
+pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns the path of a file in the repository.
+pub(crate) fn path(kind: FileType, id: Id) -> String {
     let name = id.to_hex();
     match kind {
         FileType::Config => "config".to_owned(),
@@ -78,11 +182,12 @@ impl ReadBackend for Backend {
     }
 
     fn list_with_size(&self, kind: FileType) -> RusticResult<Vec<(Id, u32)>> {
-        let files = self.attempt(move |storage| storage.list(kind.dirname()))?;
+        let files = self.attempt(|storage| storage.list(kind.dirname()))?;
+        let hidden = self.hidden();
         let ours = files.into_iter().filter_map(|(name, size)| {
             let id = match kind {
                 FileType::Config => (name == "config").then(Id::default),
-                _ => name.parse().ok(),
+                _ => name.parse().ok().filter(|id| !hidden.contains(id)),
             };
             Some((id?, u32::try_from(size).unwrap_or(u32::MAX)))
         });
@@ -90,7 +195,7 @@ impl ReadBackend for Backend {
     }
 
     fn read_full(&self, kind: FileType, &id: &Id) -> RusticResult<Bytes> {
-        self.attempt(move |storage| storage.read(&path(kind, id), None))
+        self.require(kind, id, None)
     }
 
     fn read_partial(
@@ -102,7 +207,12 @@ impl ReadBackend for Backend {
         length: u32,
     ) -> RusticResult<Bytes> {
         let range = u64::from(offset)..u64::from(offset) + u64::from(length);
-        self.attempt(move |storage| storage.read(&path(kind, id), Some(range)))
+        let known = locked(&self.prefetched).iter().find_map(|part| {
+            let start = range.start.checked_sub(part.offset)? as usize;
+            let end = start + length as usize;
+            (part.pack == id && end <= part.bytes.len()).then(|| part.bytes.slice(start..end))
+        });
+        known.map_or_else(|| self.require(kind, id, Some(range)), Ok)
     }
 
     fn warmup_path(&self, kind: FileType, &id: &Id) -> String {
@@ -118,16 +228,21 @@ impl WriteBackend for Backend {
         _: bool,
         content: BytesList,
     ) -> RusticResult<()> {
-        self.attempt(move |storage| match (kind, warnings::first()) {
+        self.attempt(|storage| match (kind, warnings::first()) {
             (FileType::Snapshot, Some(warning)) => Err(io::Error::other(format!(
                 "the backup is incomplete: {warning}"
             ))),
             _ => storage.write(&path(kind, id), content.into_vec().concat().into()),
-        })
+        })?;
+        if matches!(kind, FileType::Pack | FileType::Index | FileType::Snapshot) {
+            locked(&self.written).push((kind, id));
+        }
+        Ok(())
     }
 
     fn remove(&self, kind: FileType, &id: &Id, _: bool) -> RusticResult<()> {
-        self.attempt(move |storage| storage.remove(&path(kind, id)))
+        locked(&self.written).retain(|written| *written != (kind, id));
+        self.attempt(|storage| storage.remove(&path(kind, id)))
     }
 }
 

@@ -1,0 +1,180 @@
+//! Makes a backup, reads it back, and deletes those that have expired.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustic_core::jiff::Timestamp;
+use rustic_core::jiff::tz::TimeZone;
+use rustic_core::repofile::SnapshotFile;
+use rustic_core::{BackupOptions, PruneOptions, SnapshotOptions};
+use spec::backup::{Backup, Consent, Job, Report, Save, expired, permit, shrunk_from};
+use sys::files::if_there;
+
+use crate::error::{Error, Result};
+use crate::lock::{HeldLocks, Lock};
+use crate::read_back::require_written;
+use crate::repair::{repair_backups, repair_files};
+use crate::repository::{Listing, NEEDS_REPAIR, Place, Repository};
+use crate::source::{DATA, Source};
+use crate::survey::{Completeness, Survey};
+use crate::{tags, warnings, writer};
+
+/// How long a job waits for a lock that it can't do without.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
+pub(crate) fn save(place: &Place, job: &Job, request: &Save, held: &HeldLocks) -> Result<Report> {
+    let repository = match place.open()? {
+        Some(repository) => repository,
+        None => {
+            become_writer(place, job, request, &[])?;
+            place.create()?
+        }
+    };
+    let lock = Lock::shared(&repository, held, PATIENCE)?;
+    let listing = repository.listing()?;
+    become_writer(place, job, request, &listing.backups)?;
+    let was_damaged = prepare(&repository, &lock, &listing, job)?;
+
+    let saved = upload(&repository, &listing, job, request)?;
+    if let Err(error) = lock
+        .require_held()
+        .and_then(|()| verify(&repository, &saved, request))
+    {
+        // It must not pass for a good one.
+        repository.files.delete_snapshots(&[saved.id])?;
+        return Err(error);
+    }
+    let mut report = Report::of(tags::describe(&saved));
+    if request.consent != Some(Consent::AcceptSize) {
+        let mut earlier = listing.backups.iter();
+        let previous = earlier.rfind(|backup| backup.volume_id == job.volume_id);
+        let full = job.history.shrunk_from.as_ref().or(previous);
+        report.shrunk_from = shrunk_from(full, &report.backups[0]).cloned();
+    }
+    if was_damaged {
+        report.warnings = repair_backups(&repository)?;
+        if_there(repository.backend.storage.remove(NEEDS_REPAIR))?;
+    }
+    match expire(&repository, &lock, job, report.shrunk_from.as_ref()) {
+        Err(locked @ Error::Locked(_)) => {
+            let warning = format!("old backups stay until the next one, because {locked}");
+            report.warnings.push(warning);
+        }
+        done => done?,
+    }
+    require_written(&repository)?;
+    Ok(report)
+}
+
+fn become_writer(place: &Place, job: &Job, request: &Save, backups: &[Backup]) -> Result<()> {
+    let storage = &*place.backend.storage;
+    let current = writer::find(storage, backups, &job.volume_id)?;
+    permit(
+        backups,
+        current.as_deref(),
+        &job.volume_id,
+        &job.history,
+        request.consent,
+    )?;
+    let takes_over = request.consent == Some(Consent::TakeOver);
+    writer::claim(storage, &job.volume_id, takes_over)
+}
+
+/// Makes sure that the new backup builds on no damaged data, and lets it use the uploads of an
+/// interrupted one. Returns whether there was damage; the lock is then an exclusive one.
+fn prepare(repository: &Repository, lock: &Lock, listing: &Listing, job: &Job) -> Result<bool> {
+    let survey = Survey::of(repository)?;
+    let is_reported = !repository.backend.storage.list(NEEDS_REPAIR)?.is_empty();
+    let is_damaged = is_reported
+        || job.history.damage.is_some()
+        || survey.has_damage()
+        || !listing.unreadable.is_empty();
+    if is_damaged {
+        lock.make_exclusive(PATIENCE)?;
+        repair_files(repository, listing, &survey, true)?;
+    } else if survey.is_untidy() {
+        match lock.make_exclusive(Duration::ZERO) {
+            Err(Error::Locked(_)) => return Ok(false),
+            taken => taken?,
+        }
+        repair_files(repository, listing, &survey, false)?;
+        lock.make_shared()?;
+    }
+    Ok(is_damaged)
+}
+
+fn upload(
+    repository: &Repository,
+    listing: &Listing,
+    job: &Job,
+    request: &Save,
+) -> Result<SnapshotFile> {
+    let number = listing.backups.last().map_or(0, |last| last.number) + 1;
+    let mut snapshot = SnapshotOptions::default().to_snapshot()?;
+    snapshot.tags = tags::of(&job.volume_id, number, &mounts(request));
+    snapshot.time = Timestamp::from_millisecond(request.taken_ms)
+        .map_err(io::Error::other)?
+        .to_zoned(TimeZone::UTC);
+    let mut options = BackupOptions::default();
+    // A file that is written through a mapping can change and keep its times.
+    options.parent_opts.force = true;
+    let source = Source::new(&request.sources)?;
+    let index = repository.handle()?.to_indexed_ids()?;
+    let archive = || index.archive(&options, &source, snapshot, &[PathBuf::from("/")]);
+    Ok(warnings::listen_during(archive)??)
+}
+
+fn mounts(request: &Save) -> Vec<PathBuf> {
+    let paths = request.sources.iter().map(|source| source.path.clone());
+    paths.filter(|path| !path.as_os_str().is_empty()).collect()
+}
+
+/// Reads what is new back, and checks that the repository has all the rest.
+fn verify(repository: &Repository, saved: &SnapshotFile, request: &Save) -> Result<()> {
+    require_written(repository)?;
+    let index = repository.handle()?.to_indexed()?;
+    if !Completeness::new(repository, &index).has_all_of(saved.tree)? {
+        return Err(Error::damage(
+            "data that the new backup builds on is damaged",
+        ));
+    }
+    for source in &request.sources {
+        let node = index.node_from_path(saved.tree, &Path::new(DATA).join(&source.path));
+        if !node.is_ok_and(|node| node.is_dir()) {
+            let path = source.path.display();
+            return Err(Error::Repository(format!(
+                "/{path} is no directory of the volume, so what is mounted there can't be backed up"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Deletes old backups of this volume. Those of an earlier volume with the same name stay, so that
+/// the empty database of a new cluster can't push them out.
+fn expire(repository: &Repository, lock: &Lock, job: &Job, full: Option<&Backup>) -> Result<()> {
+    let listing = repository.listing()?;
+    let mut own = listing.backups.clone();
+    own.retain(|backup| backup.volume_id == job.volume_id);
+    // The new backup, which always stays, is the last one that was read back.
+    let drilled = job.history.drilled.as_ref();
+    let proven: Vec<&str> = drilled.iter().map(|proof| &*proof.backup_id).collect();
+    let now_ms = Timestamp::now().as_millisecond();
+    let old = expired(&own, job.destination.keep, &proven, full, now_ms);
+    if old.is_empty() {
+        return Ok(());
+    }
+    lock.make_exclusive(Duration::ZERO)?;
+    let ids: Vec<_> = old.iter().map(|old| listing.snapshot(old).id).collect();
+    repository.files.delete_snapshots(&ids)?;
+    let options = PruneOptions::default();
+    // The plan reads every backup, and fails if one is not complete.
+    let plan = repository.files.prune_plan(&options).map_err(|error| {
+        Error::damage(format!(
+            "old data can't be deleted: {}",
+            error.display_log()
+        ))
+    })?;
+    Ok(repository.files.prune(&options, plan)?)
+}

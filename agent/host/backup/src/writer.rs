@@ -1,0 +1,54 @@
+//! The mark of the one volume that writes to a repository.
+//!
+//! Not every storage can create a file only if it is missing. So a volume writes its mark, and
+//! removes it again if it then finds another one. Of two that come at once, at most one stays.
+
+use std::io;
+
+use bytes::Bytes;
+use spec::backup::{Backup, Cause, Failure};
+
+use crate::error::Result;
+use crate::storage::Storage;
+
+const WRITERS: &str = "writers";
+
+/// Returns the ID of the volume that writes to a repository, as the volume `volume_id` sees it.
+pub(crate) fn find(
+    storage: &dyn Storage,
+    backups: &[Backup],
+    volume_id: &str,
+) -> io::Result<Option<String>> {
+    let marked = marked(storage)?;
+    let other = marked.iter().find(|id| *id != volume_id);
+    // Older versions have left no mark.
+    let own = backups.iter().find(|backup| backup.volume_id == volume_id);
+    let unmarked = own.or(backups.last()).map(|backup| &backup.volume_id);
+    Ok(other.or(marked.first()).or(unmarked).cloned())
+}
+
+/// Marks a volume as the writer. It only replaces another one if it `takes_over`.
+pub(crate) fn claim(storage: &dyn Storage, volume_id: &str, takes_over: bool) -> Result<()> {
+    let path = |id: &str| format!("{WRITERS}/{id}");
+    let before = marked(storage)?;
+    if before == [volume_id] {
+        return Ok(());
+    }
+    storage.write(&path(volume_id), Bytes::from_static(b"\n"))?;
+    for other in before.iter().filter(|id| takes_over && *id != volume_id) {
+        storage.remove(&path(other))?;
+    }
+    if marked(storage)? != [volume_id] {
+        storage.remove(&path(volume_id))?;
+        let why = "another volume with this name has begun to write there at the same time";
+        return Err(Failure::new(Cause::Foreign, why).into());
+    }
+    Ok(())
+}
+
+fn marked(storage: &dyn Storage) -> io::Result<Vec<String>> {
+    let names = storage.list(WRITERS)?.into_iter().map(|(name, _)| name);
+    // A file that is being written has another name.
+    let is_id = |name: &String| name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    Ok(names.filter(is_id).collect())
+}
