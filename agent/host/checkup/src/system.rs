@@ -65,7 +65,7 @@ fn backups(engine: &Engine, containers: &[Container]) -> engine::Result<Vec<Prob
                 |mount| matches!(&mount.kind, MountKind::Volume { name, .. } if *name == volume.name),
             )
         };
-        if let Some(problem) = engine.backup_problem(&volume) {
+        for problem in engine.backup_problems(&volume) {
             problems.push(problem.affecting(ids(containers, mounts_it)));
         }
     }

@@ -92,6 +92,14 @@ pub enum Error {
     /// Something of the machine is missing.
     #[error("{0}")]
     Environment(String),
+    /// Work on the backups of a volume has failed.
+    #[error("{failure}")]
+    Backup {
+        /// The ID of the volume.
+        volume_id: String,
+        /// Why.
+        failure: spec::backup::Failure,
+    },
     /// The container's first process could not be executed.
     #[error("can't start container {container}: {message}")]
     Start {
@@ -215,9 +223,10 @@ impl Error {
             Error::NotFound { .. } | Error::NoImage(_) => ErrorKind::NotFound,
             Error::NameTaken { .. } | Error::State { .. } => ErrorKind::Conflict,
             Error::Refused(_) => ErrorKind::Refused,
-            Error::Environment(_) | Error::Io { .. } | Error::Volume { .. } => {
-                ErrorKind::Environment
-            }
+            Error::Environment(_)
+            | Error::Io { .. }
+            | Error::Volume { .. }
+            | Error::Backup { .. } => ErrorKind::Environment,
             Error::Start { kind, .. } => *kind,
             Error::Damaged { .. }
             | Error::DamagedContainer { .. }

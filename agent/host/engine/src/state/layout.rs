@@ -296,6 +296,21 @@ impl Layout {
         self.run.join("backup.lock")
     }
 
+    /// Exists, and is locked, while a process works on the backups of a volume.
+    pub(crate) fn backup_mark(&self, volume_id: &str) -> PathBuf {
+        self.run.join(format!("backup-{volume_id}.lock"))
+    }
+
+    /// Is locked during a drill.
+    pub(crate) fn drill_lock(&self) -> PathBuf {
+        self.run.join("drill.lock")
+    }
+
+    /// The directory with the lease and the secret variables of a drill's container.
+    pub(crate) fn drill(&self) -> PathBuf {
+        self.run.join("drill")
+    }
+
     /// The AppArmor profile as it was loaded last.
     pub(crate) fn apparmor_profile(&self) -> PathBuf {
         self.run.join("apparmor-profile")

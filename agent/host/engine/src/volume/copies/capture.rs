@@ -1,5 +1,6 @@
 //! Copies volumes as they are at one instant, while their containers run.
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use mirror::{Mirror, Pass};
@@ -73,6 +74,20 @@ impl Capture {
             let paused = writers.frozen(max_pause, || self.pass(engine, Pass::Last))?;
             Ok(Taken { at_ms, paused })
         })
+    }
+
+    /// Whether it copies all of these volumes.
+    pub(super) fn has_all(&self, volumes: &[Volume]) -> bool {
+        let has = |volume: &Volume| self.volumes.iter().any(|own| own.id() == volume.id());
+        volumes.iter().all(has)
+    }
+
+    /// Returns the ID of each volume, with the directory of its copy.
+    pub(super) fn directories(&self) -> Vec<(String, PathBuf)> {
+        let copies = self.volumes.iter().zip(&self.copies);
+        copies
+            .map(|(volume, (draft, _))| (volume.id(), draft.directory.clone()))
+            .collect()
     }
 
     fn pass(&mut self, engine: &Engine, pass: Pass) -> Result<()> {

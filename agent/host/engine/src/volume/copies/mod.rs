@@ -18,15 +18,18 @@ mod capture;
 mod freeze;
 mod replace;
 mod replica;
+mod restore;
 mod snapshot;
 mod store;
 #[cfg(test)]
 mod tests;
 mod transfer;
 
-pub use backup::{BackupSchedule, ScheduledBackups};
+pub use backup::{
+    BackedUp, BackupSchedule, Cancellation, NestedVolume, Protected, ScheduledBackups,
+};
 pub use capture::{Capture, Taken};
-pub use replace::RestoreSource;
+pub use restore::{Download, Restore};
 pub use snapshot::snapshot_name;
 pub use store::{CopyInfo, Origin, Place, StoredCopy};
 pub use transfer::{Sender, Wire};

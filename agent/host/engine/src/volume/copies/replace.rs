@@ -2,16 +2,13 @@
 
 use std::path::Path;
 
-use mirror::{Mirror, Pass};
 use rustix::fs::RenameFlags;
-use spec::backup::Destination;
 use sys::files::Durable;
 
 use super::backup::SCHEDULE;
+use super::restore::Restore;
 use super::snapshot::snapshot_name;
-use super::store::{
-    CopyInfo, DATA, Draft, Origin, Place, now_ms, read_info, refusal, sync_file_system, write_info,
-};
+use super::store::{CopyInfo, Origin, Place, now_ms, read_info, refusal, write_info};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
@@ -24,24 +21,16 @@ const BEFORE_RESTORE: &str = "before-restore-";
 /// In the directory of a live volume: the instant of the last capture for its replicas.
 const CAPTURED: &str = "captured";
 
-/// Where the files of a volume are restored from.
-pub enum RestoreSource {
-    /// A snapshot or the replica of this volume.
-    Copy(Volume, Place),
-    /// The last backup until this time, in milliseconds since 1970 (UTC).
-    Backup(Destination, i64),
-}
-
 impl Engine {
     /// Replaces the files of volumes, or creates the volumes. What they had is kept as a snapshot.
     /// Returns the instant that they show now.
     ///
     /// # Errors
     /// A container runs with one of them, or a source is missing or damaged. Nothing has changed.
-    pub fn restore_volumes(&self, sources: &[(Volume, RestoreSource)]) -> Result<i64> {
-        let volumes = Vec::from_iter(sources.iter().map(|(volume, _)| volume.clone()));
+    pub fn restore_volumes(&self, restore: &Restore) -> Result<i64> {
+        let volumes = restore.volumes();
         drop(self.require_stopped("restore", &volumes)?);
-        let (drafts, taken_ms) = self.fetch(sources)?;
+        let (drafts, taken_ms) = self.fetch(restore)?;
         let _locks = self.require_stopped("restore", &volumes)?;
         let replaced = replaced(&volumes);
         for (volume, draft) in volumes.iter().zip(&drafts) {
@@ -80,9 +69,9 @@ impl Engine {
     }
 
     /// The first half of a restore, for [`Engine::activate_volumes`]. Containers may run.
-    pub fn stage_volumes(&self, sources: &[(Volume, RestoreSource)], place: &Place) -> Result<i64> {
-        let (drafts, taken_ms) = self.fetch(sources)?;
-        for ((volume, _), draft) in sources.iter().zip(drafts) {
+    pub fn stage_volumes(&self, restore: &Restore, place: &Place) -> Result<i64> {
+        let (drafts, taken_ms) = self.fetch(restore)?;
+        for (volume, draft) in restore.volumes().iter().zip(drafts) {
             self.remove_volume_copy(volume, place)?;
             self.rename_copy(
                 &draft.directory,
@@ -91,46 +80,6 @@ impl Engine {
             )?;
         }
         Ok(taken_ms)
-    }
-
-    fn fetch(&self, sources: &[(Volume, RestoreSource)]) -> Result<(Vec<Draft>, i64)> {
-        let (mut drafts, mut instant) = (Vec::new(), None);
-        for (volume, source) in sources {
-            let draft = Draft::new(self, volume)?;
-            let taken_ms = match source {
-                RestoreSource::Copy(of, place) => self.copy_snapshot(of, place, &draft)?,
-                RestoreSource::Backup(destination, at_ms) => {
-                    self.download(volume, destination, instant.unwrap_or(*at_ms), &draft)?
-                }
-            };
-            if *instant.get_or_insert(taken_ms) != taken_ms {
-                return Err(refusal(
-                    "restore",
-                    volume,
-                    "it has no copy from the same instant as the other volumes of its service; choose another time, or restore each with --only",
-                ));
-            }
-            write_info(
-                &draft.directory,
-                &CopyInfo {
-                    taken_ms,
-                    ..CopyInfo::default()
-                },
-            )?;
-            drafts.push(draft);
-        }
-        Ok((drafts, instant.unwrap_or_default()))
-    }
-
-    fn copy_snapshot(&self, volume: &Volume, place: &Place, to: &Draft) -> Result<i64> {
-        let mut snapshot = self
-            .open_copies(std::slice::from_ref(volume), place)?
-            .remove(0);
-        snapshot.require_intact(self, volume)?;
-        let copied = Mirror::new(to.data()).update(&snapshot.directory.join(DATA), Pass::Last);
-        copied.map_err(Error::io("restore volume", &volume.name))?;
-        sync_file_system(&to.directory)?;
-        Ok(snapshot.info.taken_ms)
     }
 
     /// Makes copies that show the instant `taken_ms` the volumes, in a new `generation`. What these

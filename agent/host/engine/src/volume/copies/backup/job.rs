@@ -1,0 +1,215 @@
+//! Runs the process that works on a repository, until it ends or is cancelled.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use spec::backup::{Action, Cause, Destination, Directory, Failure, History, Job, Outcome, Plan};
+use sys::error::chain;
+
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::state::json;
+use crate::state::lock::{self, Lock};
+use crate::volume::Volume;
+
+/// How often work looks whether it was cancelled.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A volume with all that is needed to work on its backups.
+#[derive(Clone)]
+pub struct Protected {
+    /// The volume.
+    pub volume: Volume,
+    /// The volumes whose files are part of its backups.
+    pub nested: Vec<NestedVolume>,
+    /// Where its backups are.
+    pub destination: Destination,
+    /// How they are made and tried out.
+    pub plan: Plan,
+    /// How they have gone.
+    pub history: History,
+}
+
+/// See [`spec::backup::Nested`].
+#[derive(Clone, Debug)]
+pub struct NestedVolume {
+    /// Where containers see it, relative to the named volume.
+    pub path: PathBuf,
+    /// The anonymous volume.
+    pub volume: Volume,
+}
+
+impl Protected {
+    /// Returns the volume with an empty path, and then its nested ones.
+    pub(in crate::volume) fn parts(&self) -> impl Iterator<Item = (&Path, &Volume)> {
+        let nested = self.nested.iter();
+        let nested = nested.map(|nested| (nested.path.as_path(), &nested.volume));
+        std::iter::once((Path::new(""), &self.volume)).chain(nested)
+    }
+
+    /// Adds the name of the repository to a failure.
+    pub(super) fn in_repository(&self, failure: Failure) -> Failure {
+        let repository = self.destination.repository(&self.volume.name);
+        let message = format!("repository {repository}: {}", failure.message);
+        Failure { message, ..failure }
+    }
+}
+
+pub(in crate::volume) fn directory(path: &Path, parent: PathBuf) -> Directory {
+    Directory {
+        path: path.to_owned(),
+        parent,
+    }
+}
+
+/// Lets another thread end some work on backups.
+#[derive(Clone, Debug, Default)]
+pub struct Cancellation(Arc<AtomicBool>);
+
+impl Cancellation {
+    /// Ends the work soon. It then fails with [`Cause::Cancelled`].
+    pub fn cancel(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// The right to work on the backups of some volumes. Each has a locked file meanwhile, which
+/// another process removes to cancel the work.
+#[derive(Default)]
+pub(in crate::volume) struct Turn {
+    marks: Vec<(PathBuf, Lock)>,
+    cancellation: Cancellation,
+}
+
+impl Turn {
+    pub(super) fn wait(
+        engine: &Engine,
+        volumes: &[Protected],
+        cancellation: &Cancellation,
+    ) -> Result<Turn> {
+        let marks = volumes
+            .iter()
+            .map(|one| engine.layout.backup_mark(&one.volume.id()));
+        let mut paths: Vec<PathBuf> = marks.collect();
+        // Everybody locks them in the same order.
+        paths.sort();
+        let mut turn = Turn {
+            marks: Vec::new(),
+            cancellation: cancellation.clone(),
+        };
+        for path in paths {
+            let lock = loop {
+                sys::lock::open(&path).map_err(Error::io("create", &path))?;
+                if let Some(lock) = Lock::wait(&path)? {
+                    break lock;
+                }
+            };
+            turn.marks.push((path, lock));
+        }
+        Ok(turn)
+    }
+
+    /// Fails if the work was cancelled.
+    pub(super) fn check(&self) -> Result<(), Failure> {
+        let is_cancelled = self.cancellation.0.load(Ordering::Relaxed)
+            || self.marks.iter().any(|(_, lock)| !lock.is_linked());
+        if is_cancelled {
+            return Err(Failure::new(Cause::Cancelled, "it was cancelled"));
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        for (path, _) in self.marks.iter().filter(|(_, lock)| lock.is_linked()) {
+            // A mark that is not locked means nothing.
+            let _ = json::remove(path);
+        }
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        match error {
+            Error::Backup { failure, .. } => failure,
+            other => Failure::new(Cause::Other, chain(&other)),
+        }
+    }
+}
+
+impl Engine {
+    /// Cancels the backup, the check or the drill of a volume that another process of this host is
+    /// working on, and waits for its end. Returns whether there was one.
+    pub fn cancel_backup(&self, volume: &Volume) -> Result<bool> {
+        let path = self.layout.backup_mark(&volume.id());
+        let mark = sys::files::if_there(std::fs::File::open(&path));
+        let Some(mark) = mark.map_err(Error::io("open", &path))? else {
+            return Ok(false);
+        };
+        if !lock::is_held(&path)? {
+            return Ok(false);
+        }
+        json::remove(&path)?;
+        sys::lock::wait_until_free(&mark).map_err(Error::io("lock", &path))?;
+        Ok(true)
+    }
+
+    pub(in crate::volume) fn run_job(
+        &self,
+        of: &Protected,
+        action: Action,
+        turn: &Turn,
+    ) -> Outcome {
+        let failed = |why: String| of.in_repository(Failure::new(Cause::Other, why));
+        let job = Job {
+            destination: of.destination.clone(),
+            // It becomes part of a path, and may have come from another host.
+            volume: spec::mount::volume_name(&of.volume.name)
+                .map_err(|why| failed(why.to_string()))?,
+            volume_id: of.volume.id(),
+            history: of.history.clone(),
+            action,
+        };
+        turn.check()?;
+        let output = self.output_of(&job, turn);
+        let output = output.map_err(|error| failed(chain(&error)))?;
+        match serde_json::from_slice::<Outcome>(&output.stdout) {
+            Ok(outcome) => outcome.map_err(|failure| of.in_repository(failure)),
+            Err(_) => {
+                turn.check()?;
+                let said = String::from_utf8_lossy(&output.stderr).replace('\n', " ");
+                let why = format!("its process has ended ({}) {said:.500}", output.status);
+                Err(failed(why.trim_end().to_owned()))
+            }
+        }
+    }
+
+    fn output_of(&self, job: &Job, turn: &Turn) -> io::Result<Output> {
+        let words = self.internal_command("backup");
+        let mut child = Command::new(&words[0])
+            .args(&words[1..])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()?;
+        // The process ends when this is closed, so it doesn't outlive us.
+        let mut input = child.stdin.take();
+        let (sender, ended) = mpsc::channel();
+        std::thread::Builder::new().spawn(move || sender.send(child.wait_with_output()))?;
+        let pipe = input.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+        writeln!(pipe, "{}", serde_json::to_string(job)?)?;
+        loop {
+            match ended.recv_timeout(POLL_INTERVAL) {
+                Ok(output) => return output,
+                Err(RecvTimeoutError::Timeout) => drop(input.take_if(|_| turn.check().is_err())),
+                Err(RecvTimeoutError::Disconnected) => return Err(io::ErrorKind::BrokenPipe.into()),
+            }
+        }
+    }
+}

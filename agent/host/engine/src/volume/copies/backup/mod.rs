@@ -1,0 +1,15 @@
+//! Backups of this host's volumes. Another process works on the repository: see the crate `backup`.
+//! The rules are in [`spec::backup`].
+
+mod drill;
+mod job;
+mod mounts;
+mod save;
+mod schedule;
+mod scheduled;
+
+pub use job::{Cancellation, NestedVolume, Protected};
+pub(super) use job::{Turn, directory};
+pub use save::BackedUp;
+pub(super) use schedule::SCHEDULE;
+pub use schedule::{BackupSchedule, ScheduledBackups};

@@ -1,0 +1,191 @@
+//! Makes, lists and reads back the backups of volumes.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use spec::backup::{Action, Consent, Duty, Failure, Outcome, Report, Save, permit};
+use sys::error::chain;
+
+use super::job::{Cancellation, Protected, Turn, directory};
+use crate::engine::Engine;
+use crate::error::{Error, ErrorKind, Result};
+use crate::state::lock::Lock;
+use crate::volume::Volume;
+use crate::volume::copies::capture::{Capture, Taken};
+use crate::volume::copies::store::{Place, now_ms, refusal};
+
+/// The result of backing up some volumes.
+pub struct BackedUp {
+    /// One for each volume.
+    pub outcomes: Vec<Outcome>,
+    /// How long containers were frozen.
+    pub paused: Duration,
+}
+
+/// The files of some volumes, which show one instant and don't change.
+struct Still {
+    taken: Taken,
+    /// The ID of each volume, and the directory that has its `_data`.
+    directories: Vec<(String, PathBuf)>,
+    _capture: Option<Capture>,
+    _locks: Vec<Lock>,
+}
+
+impl Engine {
+    /// Backs up volumes as they are at one instant. Each has an outcome of its own. A `consent` is
+    /// about the first one.
+    ///
+    /// A `lent` capture that has all the volumes is used in place of a new one, which saves its
+    /// room on the disk. It is dropped if the disk fails.
+    pub fn back_up(
+        &self,
+        volumes: &[Protected],
+        consent: Option<Consent>,
+        lent: &mut Option<Capture>,
+        cancellation: &Cancellation,
+    ) -> BackedUp {
+        let mut paused = Duration::ZERO;
+        let mut upload = || -> Result<Vec<Outcome>, Failure> {
+            let turn = Turn::wait(self, volumes, cancellation)?;
+            let consent_of = |index| consent.filter(|_| index == 0);
+            // Containers are not frozen again and again for a destination that is still unusable.
+            let probe = |(index, one): (usize, &Protected)| match one.history.error.as_str() {
+                "" => Ok(Report::default()),
+                _ => self.probe(one, consent_of(index), &turn),
+            };
+            let probed: Vec<Outcome> = volumes.iter().enumerate().map(probe).collect();
+            if probed.iter().all(Result::is_err) {
+                return Ok(probed);
+            }
+            // One at a time, so that the disk holds one set of copies.
+            let path = self.layout.backup_lock();
+            let locked = sys::lock::open(&path).and_then(sys::lock::Lock::wait);
+            let _copies = locked.map_err(Error::io("lock", &path))?;
+            turn.check()?;
+            let still = self.hold_still(volumes, lent)?;
+            paused = still.taken.paused;
+            let save = |(index, probed): (usize, Outcome)| {
+                probed.and_then(|_| self.save(&volumes[index], &still, consent_of(index), &turn))
+            };
+            Ok(probed.into_iter().enumerate().map(save).collect())
+        };
+        let outcomes = upload().unwrap_or_else(|failure| vec![Err(failure); volumes.len()]);
+        let record = |(one, outcome)| self.record(one, Duty::BackUp, outcome);
+        BackedUp {
+            outcomes: volumes.iter().zip(outcomes).map(record).collect(),
+            paused,
+        }
+    }
+
+    fn hold_still(&self, protected: &[Protected], lent: &mut Option<Capture>) -> Result<Still> {
+        let parts = protected.iter().flat_map(Protected::parts);
+        let volumes: Vec<Volume> = parts.map(|(_, volume)| volume.clone()).collect();
+        let take = |capture: &mut Capture| -> Result<Still> {
+            Ok(Still {
+                taken: capture.take(self, None)?,
+                directories: capture.directories(),
+                _capture: None,
+                _locks: Vec::new(),
+            })
+        };
+        let captured = match lent.as_mut().filter(|capture| capture.has_all(&volumes)) {
+            Some(capture) => take(capture),
+            None => Capture::new(self, volumes.clone()).and_then(|mut capture| {
+                let mut still = take(&mut capture)?;
+                still._capture = Some(capture);
+                Ok(still)
+            }),
+        };
+        match captured {
+            Err(error) if error.kind() == ErrorKind::Environment => {
+                let has_room = self.has_room_for_copies();
+                lent.take();
+                if has_room {
+                    return Err(error);
+                }
+                self.keep_stopped(&volumes, &error)
+            }
+            captured => captured,
+        }
+    }
+
+    /// Without a copy, the files only show one instant if nothing writes to them.
+    fn keep_stopped(&self, volumes: &[Volume], cause: &Error) -> Result<Still> {
+        let (locks, running) = self.block_starts(volumes)?;
+        let names: Vec<String> = running.into_iter().map(|record| record.name).collect();
+        if !names.is_empty() {
+            let why = format!(
+                "its disk takes no copy of it ({}); make room, or run `minictl stop {}` to back it up without one",
+                chain(cause),
+                names.join(" ")
+            );
+            return Err(refusal("back up", &volumes[0], why));
+        }
+        let live = |volume: &Volume| Ok((volume.id(), self.directory_of(volume, &Place::Live)?));
+        Ok(Still {
+            taken: Taken {
+                at_ms: now_ms(),
+                ..Taken::default()
+            },
+            directories: volumes.iter().map(live).collect::<Result<_>>()?,
+            _capture: None,
+            _locks: locks,
+        })
+    }
+
+    fn save(
+        &self,
+        of: &Protected,
+        still: &Still,
+        consent: Option<Consent>,
+        turn: &Turn,
+    ) -> Outcome {
+        let source = |(path, volume): (_, &Volume)| {
+            let found = still.directories.iter().find(|(id, _)| *id == volume.id());
+            directory(path, found.expect("every part is held still").1.clone())
+        };
+        let request = Save {
+            sources: of.parts().map(source).collect(),
+            taken_ms: still.taken.at_ms,
+            consent,
+        };
+        self.run_job(of, Action::Save(request), turn)
+    }
+
+    /// Lists the backups of all volumes that have had the name of this one.
+    pub fn list_backups(&self, of: &Protected) -> Outcome {
+        self.run_job(of, Action::List, &Turn::default())
+    }
+
+    /// Finds out whether a backup could be made, without making one.
+    pub fn probe_backups(&self, of: &Protected) -> Outcome {
+        self.record(of, Duty::Probe, self.probe(of, None, &Turn::default()))
+    }
+
+    fn probe(&self, of: &Protected, consent: Option<Consent>, turn: &Turn) -> Outcome {
+        let listed = self.run_job(of, Action::List, turn)?;
+        let writer = listed.writer.as_deref();
+        let permitted = permit(
+            &listed.backups,
+            writer,
+            &of.volume.id(),
+            &of.history,
+            consent,
+        );
+        permitted.map_err(|failure| of.in_repository(failure))?;
+        Ok(Report::default())
+    }
+
+    /// Checks that all backups of a volume are complete, and reads some
+    /// [parts](spec::backup::PARTS) of their data.
+    pub fn read_back(
+        &self,
+        of: &Protected,
+        parts: Vec<u32>,
+        cancellation: &Cancellation,
+    ) -> Outcome {
+        let turn = Turn::wait(self, std::slice::from_ref(of), cancellation)?;
+        let outcome = self.run_job(of, Action::ReadBack(parts), &turn);
+        self.record(of, Duty::ReadBack, outcome)
+    }
+}
