@@ -120,6 +120,8 @@ fn proto_files_and_model_say_the_same() {
         "DataAccess" => model::DataAccess::is_valid(number),
         "OperationKind" => model::OperationKind::is_valid(number),
         "OperationPhase" => model::OperationPhase::is_valid(number),
+        "BackupFault" => model::volume::BackupFault::is_valid(number),
+        "BackupConsent" => model::volume::BackupConsent::is_valid(number),
         "ClaimState" => model::ClaimState::is_valid(number),
         other => panic!("the enum {other} is not in this table"),
     };

@@ -40,7 +40,7 @@ pub use cluster::{Cluster, ClusterSpec, JoinTokens, Revocation, RootCa, RootRota
 pub use config::{Config, ConfigSpec};
 pub use container::{
     CommandLine, ContainerError, ContainerSpec, FileError, FileKind, FileReference, HealthCheck,
-    MountKind, MountSpec, MountedFile, RegistryAuth, is_system_path,
+    MountKind, MountSpec, MountedFile, RegistryAuth,
 };
 pub use endpoint::{
     Endpoint, EndpointAddress, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
@@ -72,8 +72,8 @@ pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec};
 pub use storage::NodeStorage;
 pub use task::{Cause, Health, Task, TaskAddress, TaskState, TaskStatus};
 pub use volume::{
-    OperationKind, OperationPhase, StepReport, Volume, VolumeOperation, VolumeOrders, VolumePolicy,
-    VolumeRequest,
+    BackupAccess, OperationKind, OperationPhase, StepReport, Volume, VolumeOperation, VolumeOrders,
+    VolumePolicy, VolumeRequest,
 };
 
 spec::into_message!(
@@ -89,7 +89,8 @@ spec::into_message!(
 /// The feature level of this program. The cluster's level is raised when every manager supports it,
 /// and a manager refuses to start if the cluster's level is higher than its own.
 ///
-/// Level 9 has added [volumes](volume::VOLUMES_LEVEL), level 10 [HTTPS](site::HTTPS_LEVEL), and
+/// Level 9 has added [volumes](volume::VOLUMES_LEVEL), level 10 [HTTPS](site::HTTPS_LEVEL),
 /// level 11 [deploy keys](key::KEYS_LEVEL), [alerts](alerting::ALERTING_LEVEL) and
-/// [log drivers](retention::LOGS_LEVEL). Nothing depends on the lower ones.
-pub const FEATURE_LEVEL: u32 = 11;
+/// [log drivers](retention::LOGS_LEVEL), and level 12
+/// [proven backups](volume::PROVEN_BACKUPS_LEVEL). Nothing depends on the lower ones.
+pub const FEATURE_LEVEL: u32 = 12;

@@ -8,7 +8,7 @@ use std::fmt;
 use std::path::Path;
 
 use bytes::Bytes;
-use spec::mount::normal;
+use spec::mount::{is_system_path, normal};
 use spec::volume::VolumeOptions;
 
 pub use config::ContainerError;
@@ -253,25 +253,6 @@ impl MountSpec {
             }
         }
     }
-}
-
-/// Whether every host has this path for itself, so that mounting it leaves no data behind.
-pub fn is_system_path(path: &Path) -> bool {
-    const SYSTEM_PATHS: [&str; 8] = [
-        "/dev",
-        "/etc/localtime",
-        "/etc/timezone",
-        "/lib/modules",
-        "/proc",
-        "/run",
-        "/sys",
-        "/var/run",
-    ];
-    path == Path::new("/")
-        || path
-            .extension()
-            .is_some_and(|extension| extension == "sock")
-        || SYSTEM_PATHS.iter().any(|system| path.starts_with(system))
 }
 
 /// What is mounted.

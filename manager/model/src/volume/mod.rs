@@ -1,20 +1,25 @@
 //! Volumes as objects of the cluster. Times are milliseconds since 1970 (UTC).
 
+mod backups;
 mod object;
 mod operation;
 mod orders;
 mod policy;
 mod writer;
 
+pub use backups::{
+    BackupAttempt, BackupFault, BackupHistory, BackupProof, BackupResult, PROVEN_BACKUPS_LEVEL,
+    StoredBackup,
+};
 pub use object::{FormerNode, Holding, Replica, Volume, VolumeSnapshot};
 pub use operation::{
-    OperationKind, OperationPhase, StepReport, StoredBackup, VolumeOperation, VolumeRequest,
+    BackupConsent, OperationKind, OperationPhase, StepReport, VolumeOperation, VolumeRequest,
 };
 pub use orders::{
-    BackupAccess, IncomingVolumes, ReplicationOrder, Retirement, StandbyImage, StepOrder,
-    VolumeOrders, VolumePeer,
+    BackupAccess, IncomingVolumes, NestedMount, ReplicationOrder, Retirement, StandbyImage,
+    StepOrder, VolumeOrders, VolumePeer,
 };
-pub use policy::{BackupHistory, BackupPolicy, ReplicationPolicy, Retention, VolumePolicy};
+pub use policy::{BackupPolicy, DrillPolicy, ReplicationPolicy, Retention, VolumePolicy};
 pub use writer::VolumeWriter;
 
 /// The feature level from which a cluster has these objects, and a node obeys leases.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::policy::BackupHistory;
+use super::backups::BackupHistory;
 use crate::Meta;
 
 /// A named volume with its copies. It exists for as long as a node reports anything of it.

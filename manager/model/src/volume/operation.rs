@@ -1,5 +1,8 @@
 //! Work on volumes that takes time, and goes on under a new leader.
 
+use spec::backup::{Consent, Duty};
+
+use super::backups::{BackupResult, StoredBackup};
 use crate::Meta;
 
 /// What a person or the managers want done.
@@ -17,10 +20,10 @@ pub struct VolumeRequest {
     /// The node that should have it afterwards; empty to let the managers choose.
     #[prost(string, tag = "4")]
     pub to: String,
-    /// The name of a snapshot. Without one, a restore uses a backup.
+    /// The name of a snapshot.
     #[prost(string, tag = "5")]
     pub snapshot: String,
-    /// A restore uses the last backup until this time.
+    /// A restore uses the last backup until this time; 0 if it doesn't.
     #[prost(int64, tag = "6")]
     pub at_ms: i64,
     /// Restore only this volume, although others were copied with it.
@@ -32,6 +35,70 @@ pub struct VolumeRequest {
     /// The longest pause for a snapshot; 0 for what the containers say.
     #[prost(uint64, tag = "9")]
     pub max_pause_ms: u64,
+    /// A restore uses the backup whose ID begins like this; may be empty.
+    #[prost(string, tag = "10")]
+    pub backup_id: String,
+    /// A restore takes the files of the volume with this name; empty for its own. Without a
+    /// snapshot or a backup, it takes them as they are now.
+    #[prost(string, tag = "11")]
+    pub source: String,
+    /// A restore leaves the nested volumes out.
+    #[prost(bool, tag = "12")]
+    pub ignore_mounts: bool,
+    /// What a backup is allowed to do.
+    #[prost(enumeration = "BackupConsent", tag = "13")]
+    pub consent: i32,
+    /// A drill runs this shell command in place of its usual check.
+    #[prost(string, optional, tag = "14")]
+    pub check: Option<String>,
+}
+
+/// The stored form of an optional [`Consent`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum BackupConsent {
+    /// Nothing unusual.
+    None = 0,
+    /// See [`Consent::TakeOver`].
+    TakeOver = 1,
+    /// See [`Consent::StartOver`].
+    StartOver = 2,
+    /// See [`Consent::AcceptSize`].
+    AcceptSize = 3,
+}
+
+impl From<Option<Consent>> for BackupConsent {
+    fn from(consent: Option<Consent>) -> BackupConsent {
+        match consent {
+            None => BackupConsent::None,
+            Some(Consent::TakeOver) => BackupConsent::TakeOver,
+            Some(Consent::StartOver) => BackupConsent::StartOver,
+            Some(Consent::AcceptSize) => BackupConsent::AcceptSize,
+        }
+    }
+}
+
+impl From<BackupConsent> for Option<Consent> {
+    fn from(stored: BackupConsent) -> Option<Consent> {
+        match stored {
+            BackupConsent::None => None,
+            BackupConsent::TakeOver => Some(Consent::TakeOver),
+            BackupConsent::StartOver => Some(Consent::StartOver),
+            BackupConsent::AcceptSize => Some(Consent::AcceptSize),
+        }
+    }
+}
+
+impl VolumeRequest {
+    /// Whether it needs the repository of a volume's backups.
+    pub fn uses_backups(&self) -> bool {
+        match self.kind() {
+            OperationKind::Restore => {
+                self.snapshot.is_empty() && (self.at_ms != 0 || !self.backup_id.is_empty())
+            }
+            kind => kind == OperationKind::ListBackups || kind.is_duty(),
+        }
+    }
 }
 
 /// The kinds of operations.
@@ -54,6 +121,10 @@ pub enum OperationKind {
     Promote = 6,
     /// Replaces volumes by snapshots or backups.
     Restore = 7,
+    /// Reads the backups of a volume back.
+    Verify = 8,
+    /// Starts the image of a volume's service on its last backup.
+    Drill = 9,
 }
 
 /// The phases of an operation, in order. One that relocates nothing only has the first.
@@ -125,6 +196,9 @@ pub struct VolumeOperation {
     /// not replicas.
     #[prost(bool, tag = "15")]
     pub reuses_volumes: bool,
+    /// The volumes whose files a restore takes, if they are not its own.
+    #[prost(string, repeated, tag = "16")]
+    pub source_ids: Vec<String>,
 }
 
 /// A node's report on its part in an operation.
@@ -151,56 +225,20 @@ pub struct StepReport {
     /// How long it has frozen containers.
     #[prost(uint64, tag = "7")]
     pub paused_ms: u64,
-    /// The backups that it has made or listed, oldest first.
+    /// The backups that it has listed, oldest first.
     #[prost(message, repeated, tag = "8")]
     pub backups: Vec<StoredBackup>,
-}
-
-/// The stored form of [`spec::backup::Backup`].
-#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct StoredBackup {
-    /// Its ID in the repository.
-    #[prost(string, tag = "1")]
-    pub id: String,
-    /// The instant that it shows.
-    #[prost(int64, tag = "2")]
-    pub taken_ms: i64,
-    /// The volume that it was made of.
-    #[prost(string, tag = "3")]
-    pub volume_id: String,
-    /// The host that has made it.
-    #[prost(string, tag = "4")]
-    pub host: String,
-    /// The length of its files.
-    #[prost(uint64, tag = "5")]
-    pub bytes: u64,
-    /// What it has added to the repository.
-    #[prost(uint64, tag = "6")]
-    pub added_bytes: u64,
-}
-
-impl From<spec::backup::Backup> for StoredBackup {
-    fn from(backup: spec::backup::Backup) -> StoredBackup {
-        let spec::backup::Backup {
-            id,
-            taken_ms,
-            volume_id,
-            host,
-            bytes,
-            added_bytes,
-        } = backup;
-        StoredBackup {
-            id,
-            taken_ms,
-            volume_id,
-            host,
-            bytes,
-            added_bytes,
-        }
-    }
+    /// How the work on the backups of each volume has gone. Older versions don't say.
+    #[prost(message, repeated, tag = "9")]
+    pub results: Vec<BackupResult>,
 }
 
 impl OperationKind {
+    /// Whether it makes backups or proves them, which may take long and can be cancelled.
+    pub fn is_duty(self) -> bool {
+        matches!(self, Self::Backup | Self::Verify | Self::Drill)
+    }
+
     /// Whether it stops tasks, and starts them on other files.
     pub fn relocates(self) -> bool {
         matches!(self, Self::Move | Self::Promote | Self::Restore)
@@ -211,6 +249,17 @@ impl VolumeOperation {
     /// Its kind.
     pub fn kind(&self) -> OperationKind {
         self.request.kind()
+    }
+
+    /// Returns the duty of a volume's backups that it carries out, if any.
+    pub fn duty(&self) -> Option<Duty> {
+        match self.kind() {
+            OperationKind::ListBackups if self.automatic => Some(Duty::Probe),
+            OperationKind::Backup => Some(Duty::BackUp),
+            OperationKind::Verify => Some(Duty::ReadBack),
+            OperationKind::Drill => Some(Duty::Drill),
+            _ => None,
+        }
     }
 
     /// Whether it is over.

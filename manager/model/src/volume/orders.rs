@@ -1,5 +1,6 @@
 //! What the managers want of a node's volumes. Orders follow from the state, and are not stored.
 
+use super::backups::BackupHistory;
 use super::object::{FormerNode, Volume};
 use super::operation::{OperationPhase, VolumeRequest};
 use super::policy::{BackupPolicy, ReplicationPolicy};
@@ -73,7 +74,7 @@ pub struct StepOrder {
     /// The images to pull, with their credentials.
     #[prost(message, repeated, tag = "7")]
     pub containers: Vec<ContainerSpec>,
-    /// For each volume, if the step needs its backups.
+    /// For each volume that is not nested, if the step needs its backups.
     #[prost(message, repeated, tag = "8")]
     pub backups: Vec<BackupAccess>,
     /// The [generation](Volume::generation) that the activated copies begin.
@@ -82,6 +83,12 @@ pub struct StepOrder {
     /// See [`VolumeOperation::reuses_volumes`](super::VolumeOperation::reuses_volumes).
     #[prost(bool, tag = "10")]
     pub reuses_volumes: bool,
+    /// For each volume, the one whose files a restore takes; empty if they take their own.
+    #[prost(message, repeated, tag = "11")]
+    pub sources: Vec<Volume>,
+    /// Whether the managers have begun it by themselves.
+    #[prost(bool, tag = "12")]
+    pub automatic: bool,
 }
 
 /// All that is needed to reach the backups of a volume.
@@ -93,6 +100,26 @@ pub struct BackupAccess {
     /// The password and the keys.
     #[prost(message, required, tag = "2")]
     pub secret: SecretSpec,
+    /// The volume that they were made of. Older versions leave it empty.
+    #[prost(message, required, tag = "3")]
+    pub volume: Volume,
+    /// How they have gone.
+    #[prost(message, required, tag = "4")]
+    pub history: BackupHistory,
+    /// The nested volumes of the volume that is backed up or restored.
+    #[prost(message, repeated, tag = "5")]
+    pub nested: Vec<NestedMount>,
+}
+
+/// The stored form of [`spec::backup::Nested`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct NestedMount {
+    /// Where containers see it, relative to the named volume.
+    #[prost(string, tag = "1")]
+    pub path: String,
+    /// The anonymous volume.
+    #[prost(message, required, tag = "2")]
+    pub volume: Volume,
 }
 
 /// A node that receives volumes.

@@ -1,6 +1,8 @@
 //! How a service wants its volumes protected.
 
-use spec::backup::{Destination, History, Keep};
+use std::time::Duration;
+
+use spec::backup::{Destination, Drill, Keep, Plan};
 
 use crate::SecretSpec;
 
@@ -41,7 +43,7 @@ pub struct BackupPolicy {
     /// A [`spec::backup::Location`].
     #[prost(string, tag = "1")]
     pub to: String,
-    /// The five fields of cron, in UTC.
+    /// A [`spec::schedule::Schedule`].
     #[prost(string, tag = "2")]
     pub schedule: String,
     /// The name of the secret with the [`spec::backup::Keys`].
@@ -50,6 +52,26 @@ pub struct BackupPolicy {
     /// Which backups are kept.
     #[prost(message, required, tag = "4")]
     pub keep: Retention,
+    /// How they are tried out.
+    #[prost(message, optional, tag = "5")]
+    pub drill: Option<DrillPolicy>,
+    /// The mounts of its services that need no backup, by their paths in the containers.
+    #[prost(string, repeated, tag = "6")]
+    pub without: Vec<String>,
+}
+
+/// The stored form of [`Drill`].
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct DrillPolicy {
+    /// When a drill begins by itself.
+    #[prost(string, optional, tag = "1")]
+    pub schedule: Option<String>,
+    /// A shell command that must succeed in the container.
+    #[prost(string, optional, tag = "2")]
+    pub check: Option<String>,
+    /// How long the container may take to become healthy and to pass its check.
+    #[prost(uint64, optional, tag = "3")]
+    pub timeout_ms: Option<u64>,
 }
 
 /// The stored form of [`Keep`].
@@ -75,26 +97,6 @@ pub struct Retention {
     pub yearly: u32,
 }
 
-/// The stored form of [`History`].
-#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct BackupHistory {
-    /// The destination that this is about.
-    #[prost(string, tag = "1")]
-    pub to: String,
-    /// Since when backups go there.
-    #[prost(int64, tag = "2")]
-    pub since_ms: i64,
-    /// The instant that the last good backup shows.
-    #[prost(int64, tag = "3")]
-    pub good_ms: i64,
-    /// When the last attempt has ended.
-    #[prost(int64, tag = "4")]
-    pub tried_ms: i64,
-    /// Why that has failed.
-    #[prost(string, tag = "5")]
-    pub error: String,
-}
-
 impl VolumePolicy {
     /// Whether the managers promote a copy by themselves if the volume's node is lost.
     pub fn fails_over(&self) -> bool {
@@ -104,6 +106,20 @@ impl VolumePolicy {
 }
 
 impl BackupPolicy {
+    /// Returns when backups are made and tried out.
+    pub fn plan(&self) -> Plan {
+        let drill = self.drill.clone().unwrap_or_default();
+        Plan {
+            cron: self.schedule.clone(),
+            drill: Drill {
+                schedule: drill.schedule,
+                check: drill.check,
+                timeout: drill.timeout_ms.map(Duration::from_millis),
+            },
+            without: self.without.clone(),
+        }
+    }
+
     /// Its destination, given its secret.
     pub fn destination(&self, secret: &SecretSpec) -> Destination {
         let Retention {
@@ -125,17 +141,6 @@ impl BackupPolicy {
                 monthly,
                 yearly,
             },
-        }
-    }
-}
-
-impl From<&BackupHistory> for History {
-    fn from(stored: &BackupHistory) -> History {
-        History {
-            since_ms: stored.since_ms,
-            good_ms: stored.good_ms,
-            tried_ms: stored.tried_ms,
-            error: stored.error.clone(),
         }
     }
 }

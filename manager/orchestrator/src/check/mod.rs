@@ -14,7 +14,6 @@ use model::{
     Autoscale, EndpointMode, Node, PortProtocol, PortSpec, PublishMode, RestartCondition, Service,
     ServiceMode, ServiceSpec, UpdateConfig,
 };
-use spec::schedule::Schedule;
 use store::{Change, View};
 
 use crate::constraint::{Constraint, Key};
@@ -108,7 +107,7 @@ fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
     if let Some(autoscale) = &spec.autoscale {
         autoscaling(autoscale, spec, warnings)?;
     }
-    schedule(spec)?;
+    schedule(view, spec)?;
     container::warn(spec, warnings);
     Ok(())
 }
@@ -504,7 +503,7 @@ fn autoscaling(
     Ok(())
 }
 
-fn schedule(spec: &ServiceSpec) -> Result<(), String> {
+fn schedule(view: &View, spec: &ServiceSpec) -> Result<(), String> {
     if spec.schedule.is_empty() {
         return Ok(());
     }
@@ -514,7 +513,6 @@ fn schedule(spec: &ServiceSpec) -> Result<(), String> {
                 .to_owned(),
         );
     }
-    Schedule::parse(&spec.schedule)
-        .map(drop)
+    volumes::check_schedule(view, &spec.schedule)
         .map_err(|error| format!("schedule `{}`: {error}", spec.schedule))
 }

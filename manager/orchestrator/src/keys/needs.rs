@@ -191,6 +191,8 @@ impl Needs<'_> {
                 secret,
                 schedule: _,
                 keep: _,
+                drill: _,
+                without: _,
             }) = backup
             {
                 self.add("backup", to);

@@ -26,6 +26,8 @@ const MAX_CHANGES: usize = 10_000;
 pub const MIN_PAUSE_MS: i64 = 10;
 /// The maximum delay before a refused plan is made again, in milliseconds.
 const MAX_BACKOFF_MS: i64 = 1000;
+/// A clock that goes back by more milliseconds than this has jumped.
+const JUMP_MS: i64 = 5000;
 
 /// What a round needs from the leader, besides the state and the time.
 pub trait Leader {
@@ -75,6 +77,7 @@ pub struct Planner {
     unacknowledged: BTreeMap<String, u64>,
     /// How many plans in a row were not committed.
     refused: BTreeMap<Key, u32>,
+    last_round_ms: i64,
 }
 
 impl Planner {
@@ -126,7 +129,9 @@ impl Planner {
         acks: &Acks,
         now_ms: i64,
     ) -> Round {
-        self.process_events(view, new_events);
+        // After the clock has gone back, all timers are too late.
+        let has_gone_back = now_ms < std::mem::replace(&mut self.last_round_ms, now_ms) - JUMP_MS;
+        self.process_events(view, new_events.filter(|_| !has_gone_back));
         self.process_acks(view, acks.of_all(view));
         for key in self.timers.take(now_ms) {
             self.mark_dirty(key);

@@ -4,9 +4,9 @@ use model::volume::{BackupHistory, FormerNode, LEASE_MS, ReplicationPolicy};
 use model::{DataClaim, OperationKind, Volume, VolumeOperation, VolumeRequest};
 use spec::backup::History;
 use spec::duration::rough;
-use spec::schedule::Schedule;
 use store::{Change, View};
 
+use super::duties;
 use super::group::{
     Group, has_broken_disk, is_claimed, is_up, on_node, operations_on, relocation_of,
 };
@@ -86,33 +86,9 @@ fn next_operation(
             .iter()
             .find_map(|it| evacuation(view, policies, it, now_ms)?.ok())
     };
-    promotion.or_else(drained).or_else(|| {
-        policies.backups.values().find_map(|(volume, policy)| {
-            // A new destination is tried at once, so that a mistake doesn't wait for the schedule.
-            if volume.backups.tried_ms == 0
-                && is_up(view, &volume.node_id)
-                && operations_on(view, volume).all(VolumeOperation::has_ended)
-            {
-                let check = request(OperationKind::ListBackups, volume);
-                return plan(view, policies, volume, &check, now_ms).ok();
-            }
-            let due_ms =
-                History::from(&volume.backups).due_ms(&Schedule::parse(&policy.schedule).ok()?)?;
-            if due_ms > now_ms {
-                timers.recheck_at(due_ms);
-                return None;
-            }
-            // If it can't begin for long, it is reported as late.
-            plan(
-                view,
-                policies,
-                volume,
-                &request(OperationKind::Backup, volume),
-                now_ms,
-            )
-            .ok()
-        })
-    })
+    promotion
+        .or_else(drained)
+        .or_else(|| duties::next(view, policies, now_ms, timers))
 }
 
 pub(super) fn request(kind: OperationKind, volume: &Volume) -> VolumeRequest {
@@ -282,11 +258,7 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Ve
         .backup(known)
         .filter(|it| it.to != known.backups.to)
     {
-        volume.backups = BackupHistory {
-            to: policy.to.clone(),
-            since_ms: now_ms,
-            ..BackupHistory::default()
-        };
+        volume.backups = BackupHistory::new(policy.to.clone(), History::since(now_ms));
     }
     changes.extend((volume != *known).then(|| Change::update(volume)));
     changes

@@ -1,11 +1,15 @@
 //! Refuses policies and leases that could not be kept.
 
-use model::volume::{BackupPolicy, LEASE_MS, ReplicationPolicy, VOLUMES_LEVEL};
+use model::volume::{
+    BackupPolicy, LEASE_MS, PROVEN_BACKUPS_LEVEL, ReplicationPolicy, VOLUMES_LEVEL,
+};
 use model::{ServiceSpec, UpdateOrder};
-use spec::backup::{Keys, Location};
+use spec::backup::{Keys, Location, left_out};
 use spec::duration::rough;
 use spec::schedule::Schedule;
 use store::View;
+
+use super::coverage::declared_mounts;
 
 const MIN_INTERVAL_MS: u64 = 1000;
 
@@ -58,7 +62,32 @@ pub(crate) fn check(
             .try_for_each(|it| backup(view, it))
             .map_err(named)?;
     }
+    let missed = left_out(&declared_mounts(&spec.task.container.mounts), |name| {
+        let policy = spec.volumes.iter().find(|policy| policy.source == name)?;
+        Some(&policy.backup.as_ref()?.without[..])
+    });
+    warnings.extend(missed.map(|mounts| mounts.to_string()));
     Ok(())
+}
+
+/// Checks the schedule of a job or of backups.
+pub(crate) fn schedule(view: &View, text: &str) -> Result<(), String> {
+    if Schedule::parse(text)?.has_zone() {
+        require_level(view, "time zones")?;
+    }
+    Ok(())
+}
+
+/// An older manager would never run such a schedule, and would forget the new settings.
+fn require_level(view: &View, what: &str) -> Result<(), String> {
+    let mut nodes = view.nodes().iter();
+    match nodes.find(|node| node.description.feature_level < PROVEN_BACKUPS_LEVEL) {
+        Some(old) => Err(format!(
+            "node {} runs a version without {what}; upgrade or remove it",
+            old.description.hostname
+        )),
+        None => Ok(()),
+    }
 }
 
 fn replication(policy: &ReplicationPolicy) -> Result<(), String> {
@@ -79,7 +108,17 @@ fn replication(policy: &ReplicationPolicy) -> Result<(), String> {
 }
 
 fn backup(view: &View, policy: &BackupPolicy) -> Result<(), String> {
-    Schedule::parse(&policy.schedule)?;
+    schedule(view, &policy.schedule)?;
+    if let Some(text) = policy
+        .drill
+        .as_ref()
+        .and_then(|drill| drill.schedule.as_ref())
+    {
+        schedule(view, text)?;
+    }
+    if policy.drill.is_some() || !policy.without.is_empty() {
+        require_level(view, "`drill` and `without`")?;
+    }
     let secret = view.secrets().named(&policy.secret);
     let secret =
         secret.ok_or_else(|| format!("there is no secret `{}`; create it", policy.secret))?;

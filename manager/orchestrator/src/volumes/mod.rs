@@ -23,7 +23,10 @@
 
 mod automatic;
 mod check;
+mod coverage;
 mod departure;
+mod description;
+mod duties;
 mod group;
 mod lease;
 mod newest;
@@ -33,12 +36,14 @@ mod progress;
 mod protection;
 mod report;
 mod request;
+mod restore;
 mod status;
 mod target;
 
 pub use automatic::reconcile;
-pub(crate) use check::check;
+pub(crate) use check::{check, schedule as check_schedule};
 pub use departure::{Departure, departure, leave_behind};
+pub use description::describe;
 pub use group::relocation_of;
 pub(crate) use lease::needs_lease;
 pub use lease::{Fences, holds_leases, may_lease, may_lease_volume};
@@ -48,5 +53,5 @@ pub use policy::Policies;
 pub use progress::cancel;
 pub use protection::ended_protection;
 pub use report::report;
-pub use request::{Refused, begin, create};
-pub use status::{VolumeStatus, describe, node_problems, service_problems, status};
+pub use request::{Refused, backup_access, begin, create};
+pub use status::{VolumeStatus, node_problems, service_problems, status};

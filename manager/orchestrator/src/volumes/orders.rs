@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use model::OperationKind::{Backup, ListBackups, Move, Restore};
+use model::OperationKind::{Move, Restore};
 use model::OperationPhase::{Activate, Copy, Finish, Prepare, Start, Stop};
 use model::volume::{
-    BackupAccess, Holding, IncomingVolumes, ReplicationOrder, ReplicationPolicy, Retirement,
-    StandbyImage, StepOrder, VolumePeer,
+    BackupAccess, Holding, IncomingVolumes, NestedMount, ReplicationOrder, ReplicationPolicy,
+    Retirement, StandbyImage, StepOrder, VolumePeer,
 };
 use model::{ContainerSpec, Service, Volume, VolumeOperation, VolumeOrders};
 use store::View;
 
+use super::coverage::nested;
 use super::group::{Group, has_broken_disk, is_claimed, relocation_of};
 use super::newest::{Newest, earlier_volume, freshness, is_lost, newest};
 use super::policy::Policies;
@@ -150,20 +151,15 @@ impl Orders<'_> {
             .iter()
             .filter(|user| is_arriving && user.should_run());
         let containers = users.map(|user| image_of(user.service));
-        let uses_backups = matches!(kind, Backup | ListBackups | Restore)
-            && phase == Prepare
-            && request.snapshot.is_empty();
-        let backups = group
-            .volumes
-            .iter()
-            .filter(|_| uses_backups)
-            .filter_map(|volume| {
-                let policy = policies.backup(volume)?.clone();
-                Some(BackupAccess {
-                    secret: view.secrets().named(&policy.secret)?.spec.clone(),
-                    policy,
-                })
-            });
+        let sources = operation.source_ids.iter();
+        let sources: Vec<&Volume> = sources
+            .filter_map(|id| Some(&**view.volumes().get(id)?))
+            .collect();
+        let backups = if request.uses_backups() && phase == Prepare {
+            backups(view, policies, operation, &group.volumes, &sources)
+        } else {
+            Vec::new()
+        };
         let step = StepOrder {
             operation: id.clone(),
             phase: phase.into(),
@@ -179,7 +175,9 @@ impl Orders<'_> {
             reuses_volumes: operation.reuses_volumes,
             target: self.peer(to),
             containers: containers.collect(),
-            backups: backups.collect(),
+            backups,
+            sources: sources.iter().map(|source| source.identity()).collect(),
+            automatic: operation.automatic,
         };
         self.of(actor).steps.push(step);
     }
@@ -227,6 +225,35 @@ impl Orders<'_> {
             peers,
         });
     }
+}
+
+/// Returns the access to the backups of each of an operation's `volumes` that has any, or else to
+/// those of the volume that it is restored from.
+fn backups(
+    view: &View,
+    policies: &Policies<'_>,
+    operation: &VolumeOperation,
+    volumes: &[&Volume],
+    sources: &[&Volume],
+) -> Vec<BackupAccess> {
+    let access = |(source, volume): (&&Volume, &&Volume)| {
+        let mut access = policies.access(view, source)?;
+        let mut inner = nested(view, volume, &access.policy.without);
+        if operation.kind() == Restore {
+            inner.retain(|nested| operation.volume_ids.contains(&nested.volume.id));
+        }
+        access.nested.extend(inner.iter().map(|nested| NestedMount {
+            path: nested.path.display().to_string(),
+            volume: nested.volume.identity(),
+        }));
+        Some(access)
+    };
+    let owners = if operation.request.source.is_empty() {
+        volumes
+    } else {
+        sources
+    };
+    owners.iter().zip(volumes).filter_map(access).collect()
 }
 
 fn retirement(view: &View, volume: &Volume, holding: &Holding) -> Option<Retirement> {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::volume::{BackupPolicy, ReplicationPolicy};
+use model::volume::{BackupAccess, BackupPolicy, ReplicationPolicy};
 use model::{Service, Volume, VolumePolicy};
 use store::View;
 
@@ -65,6 +65,19 @@ impl<'a> Policies<'a> {
 
     pub(super) fn backup(&self, volume: &Volume) -> Option<&'a BackupPolicy> {
         self.backups.get(&*volume.id).map(|(_, policy)| *policy)
+    }
+
+    /// Returns what a node needs to reach the backups of a volume, without its nested volumes.
+    pub(super) fn access(&self, view: &View, volume: &Volume) -> Option<BackupAccess> {
+        let policy = self.backup(volume)?;
+        let history = Some(&volume.backups).filter(|history| history.to == policy.to);
+        Some(BackupAccess {
+            secret: view.secrets().named(&policy.secret)?.spec.clone(),
+            policy: policy.clone(),
+            volume: volume.identity(),
+            history: history.cloned().unwrap_or_default(),
+            nested: Vec::new(),
+        })
     }
 
     pub(super) fn replication(&self, volume: &Volume) -> Option<&(Group<'a>, ReplicationPolicy)> {

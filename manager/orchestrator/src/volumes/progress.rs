@@ -1,9 +1,10 @@
 //! Takes an operation from one phase to the next.
 
-use model::OperationKind::{Backup, ListBackups, Move, Promote, Restore};
+use model::OperationKind::{Backup, Move, Promote, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
-use model::volume::FormerNode;
+use model::volume::{BackupHistory, FormerNode};
 use model::{DataClaim, Service, StepReport, Task, TaskState, Volume, VolumeOperation};
+use spec::backup::{Cause, Failure, History, Report};
 use store::{Change, View};
 
 use super::group::{Group, has_broken_disk, is_up};
@@ -33,17 +34,22 @@ pub(super) fn advance(view: &View, operation: &VolumeOperation, now_ms: i64) -> 
     step.changes()
 }
 
-/// Gives up a relocation, unless the target may have taken over.
+/// Gives up work on backups, or a relocation unless the target may have taken over.
 pub fn cancel(
     view: &View,
     operation: &VolumeOperation,
     now_ms: i64,
 ) -> Result<Vec<Change>, Refused> {
     if operation.phase() >= Activate {
-        let why = "it is too late to cancel: its files have been replaced".to_owned();
+        let why = if operation.kind().relocates() {
+            "it is too late to cancel: its files have been replaced".to_owned()
+        } else {
+            "it is too late to cancel: that has just ended".to_owned()
+        };
         return Err(Refused::Because(operation.request.volume.clone(), why));
     }
     let mut step = Step::new(view, operation, now_ms);
+    step.cause = Cause::Cancelled;
     step.fail("it was cancelled");
     Ok(step.changes())
 }
@@ -63,6 +69,8 @@ struct Step<'a> {
     volumes: Vec<Volume>,
     /// The changes of claims and services.
     others: Vec<Change>,
+    /// The kind of a failure that no node has reported.
+    cause: Cause,
 }
 
 impl<'a> Step<'a> {
@@ -77,6 +85,7 @@ impl<'a> Step<'a> {
             operation: known.clone(),
             volumes,
             others: Vec::new(),
+            cause: Cause::Other,
         }
     }
 
@@ -420,24 +429,44 @@ impl<'a> Step<'a> {
     }
 
     fn end(&mut self) {
-        let known = self.known;
-        for history in self.volumes.iter_mut().map(|it| &mut it.backups) {
-            // The destination may have been changed since it began.
-            let is_current = history.since_ms <= known.meta.created_ms;
-            history.tried_ms = match known.kind() {
-                Backup => self.now_ms,
-                // The check of a new destination doesn't postpone the first backup.
-                ListBackups if known.automatic && is_current && history.tried_ms == 0 => {
-                    history.since_ms
-                }
-                _ => continue,
-            };
-            history.error.clone_from(&self.operation.error);
-            if history.error.is_empty() && is_current && known.kind() == Backup {
-                history.good_ms = self.operation.taken_ms;
-            }
+        // A drill is only about its first volume.
+        let count = match self.known.kind() {
+            Backup | Restore => self.volumes.len(),
+            _ => 1,
+        };
+        for index in 0..count.min(self.volumes.len()) {
+            let volume = &self.volumes[index];
+            let history = self.history_after(volume);
+            self.volumes[index].backups = BackupHistory::new(volume.backups.to.clone(), history);
         }
         self.enter(Ended);
+    }
+
+    /// Returns the history of a volume's backups with the outcome of this operation.
+    fn history_after(&self, volume: &Volume) -> History {
+        let mut history = History::from(&volume.backups);
+        let report = &self.known.report;
+        let mut results = report.results.iter();
+        let result = results.find(|result| result.volume_id == volume.id);
+        let outcome = match result {
+            // The destination has been changed since it began.
+            Some(result) if result.to != volume.backups.to => return history,
+            Some(result) => result.outcome(),
+            None if !self.operation.error.is_empty() => {
+                Err(Failure::new(self.cause, &self.operation.error))
+            }
+            None => Ok(Report::default()),
+        };
+        match (self.known.duty(), &outcome) {
+            (Some(duty), _) => history.record(duty, &outcome, self.now_ms),
+            (None, Err(failure)) => history.note_damage(failure, self.now_ms),
+            (None, Ok(_)) => {}
+        }
+        // An older version has made a backup, and has not read it back.
+        if self.known.kind() == Backup && result.is_none() && outcome.is_ok() {
+            history.good_ms = self.operation.taken_ms;
+        }
+        history
     }
 
     fn changes(mut self) -> Vec<Change> {

@@ -3,15 +3,17 @@
 use std::sync::Arc;
 
 use model::OperationKind::{
-    Backup, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot,
+    Backup, Drill, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
 };
+use model::volume::{BackupAccess, BackupConsent, PROVEN_BACKUPS_LEVEL};
 use model::{Node, Volume, VolumeOperation, VolumeRequest};
 use store::{Change, View};
 
 use super::group::{Group, is_up, named, on_node, operations_on};
 use super::newest::{Newest, is_lost, newest, offers_replica};
 use super::policy::{LEFT_OUT, Policies};
-use super::target::{choose, suits};
+use super::restore::{restore, source_of};
+use super::target::relocation;
 use crate::service::slots::{NodeCondition, has_lease, node_condition, node_name};
 
 /// A request that can't be carried out.
@@ -57,7 +59,8 @@ fn find<'a>(view: &'a View, request: &VolumeRequest) -> Result<&'a Volume, Refus
     }
     match request.kind() {
         kind @ (Restore | RemoveSnapshot)
-            if kind == RemoveSnapshot || !request.snapshot.is_empty() =>
+            if kind == RemoveSnapshot
+                || (!request.snapshot.is_empty() && request.source.is_empty()) =>
         {
             found.retain(|it| {
                 it.snapshot(&request.snapshot)
@@ -107,14 +110,11 @@ pub(super) fn plan<'a>(
 ) -> Result<VolumeOperation, String> {
     let kind = request.kind();
     let mut group = Group::around(view, volume);
-    let uses_backups =
-        matches!(kind, Backup | ListBackups) || (kind == Restore && request.snapshot.is_empty());
+    if request.uses_backups() {
+        require_backups(policies, source_of(view, volume, request)?, volume)?;
+    }
     if volume.has_options && kind != Remove {
         return Err("it has driver options, so its files are stored elsewhere".to_owned());
-    } else if uses_backups && policies.left_out.contains(&*volume.id) {
-        return Err(LEFT_OUT.to_owned());
-    } else if uses_backups && policies.backup(volume).is_none() {
-        return Err("no service has backups of it; add `x-backup` to it in the compose file, and deploy that".to_owned());
     } else if kind != ListBackups
         && let Some(other) = group.relocation(view)
     {
@@ -127,7 +127,18 @@ pub(super) fn plan<'a>(
         return Err(unavailable(view, volume));
     }
 
+    let is_running = |other: &VolumeOperation| other.kind() == kind && !other.has_ended();
+    if kind.is_duty() && operations_on(view, volume).any(is_running) {
+        let what = match kind {
+            Backup => "a backup of it",
+            Verify => "a check of its backups",
+            _ => "a drill of it",
+        };
+        return Err(format!("{what} is running; try again when that has ended"));
+    }
+
     let mut warnings = Vec::new();
+    let mut sources = Vec::new();
     let to = match kind {
         ListBackups if is_up(view, group.node_id) => group.node_id,
         ListBackups => {
@@ -135,9 +146,6 @@ pub(super) fn plan<'a>(
             managers
                 .find(|it| it.status.gets_traffic())
                 .map_or(group.node_id, |it| &it.id)
-        }
-        Backup if operations_on(view, volume).any(|it| it.kind() == Backup && !it.has_ended()) => {
-            return Err("a backup of it is running; try again when that has ended".to_owned());
         }
         Snapshot
             if group
@@ -150,14 +158,18 @@ pub(super) fn plan<'a>(
                 request.snapshot
             ));
         }
-        Backup | Snapshot => group.node_id,
+        Backup | Verify | Drill | Snapshot => group.node_id,
         RemoveSnapshot => volume
             .snapshot(&request.snapshot)
             .map_or("", |(_, node)| node),
         Remove => removal(view, volume, &request.on)?,
         Move => &relocation(view, &group, &request.to, |_| true)?.id,
         Promote => promotion(view, &group, &request.to)?,
-        Restore => restore(view, policies, &mut group, request)?,
+        Restore => {
+            let planned = restore(view, policies, &mut group, request)?;
+            sources = planned.sources;
+            planned.to
+        }
     };
     if !is_up(view, to) {
         return Err(format!(
@@ -165,15 +177,17 @@ pub(super) fn plan<'a>(
             node_name(view, to)
         ));
     }
+    require_version(view, request, to)?;
     match kind {
-        ListBackups | RemoveSnapshot | Remove => group.volumes.truncate(1),
-        Backup => group.volumes.retain(|it| policies.backup(it).is_some()),
+        ListBackups | Verify | RemoveSnapshot | Remove => group.volumes.truncate(1),
+        Backup | Drill => group.volumes.retain(|it| policies.backup(it).is_some()),
         Promote | Restore => warnings.extend(split_warning(view, policies, &group)),
         Snapshot | Move => {}
     }
     let reuses_volumes = kind == Promote && group.was_on(view, to);
     Ok(VolumeOperation {
         reuses_volumes,
+        source_ids: sources.iter().map(|source| source.id.clone()).collect(),
         // Of any other copy, its node says which instant it shows.
         taken_ms: group
             .copy_ms(view, to)
@@ -187,6 +201,55 @@ pub(super) fn plan<'a>(
         warnings,
         ..VolumeOperation::default()
     })
+}
+
+/// Fails unless the `source` of the backups that are needed for a volume has any.
+fn require_backups(
+    policies: &Policies<'_>,
+    source: &Volume,
+    volume: &Volume,
+) -> Result<(), String> {
+    let subject = if source.id == volume.id {
+        "it"
+    } else {
+        &source.name
+    };
+    if policies.left_out.contains(&*source.id) {
+        Err(LEFT_OUT.to_owned())
+    } else if policies.backup(source).is_none() && !source.has_options {
+        Err(format!(
+            "no service has backups of {subject}; add `x-backup` to it in the compose file, and deploy that"
+        ))
+    } else {
+        Ok(())
+    }
+}
+
+/// An older node would take these requests for others.
+fn require_version(view: &View, request: &VolumeRequest, node_id: &str) -> Result<(), String> {
+    let is_new = matches!(request.kind(), Verify | Drill)
+        || request.consent() != BackupConsent::None
+        || !request.backup_id.is_empty()
+        || !request.source.is_empty();
+    let node = view.nodes().get(node_id);
+    match node.filter(|node| is_new && node.description.feature_level < PROVEN_BACKUPS_LEVEL) {
+        Some(old) => Err(format!(
+            "{} runs a version that can't do that; upgrade it",
+            old.description.hostname
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Returns all that is needed to read the backups of the volume that a request names.
+pub fn backup_access(view: &View, request: &VolumeRequest) -> Result<BackupAccess, Refused> {
+    let volume = find(view, request)?;
+    let policies = Policies::of(view);
+    let access = require_backups(&policies, volume, volume).and_then(|()| {
+        let access = policies.access(view, volume);
+        access.ok_or_else(|| "the secret of its backups is missing".to_owned())
+    });
+    access.map_err(|why| Refused::Because(volume.name.clone(), why))
 }
 
 /// The warning for taking over from a node that may only be cut off. Without leases, even the tasks
@@ -292,27 +355,6 @@ fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str
     }
 }
 
-/// The node that was asked for, or the best one that passes `filter`.
-fn relocation<'a>(
-    view: &'a View,
-    group: &Group<'_>,
-    to: &str,
-    filter: impl Fn(&Node) -> bool,
-) -> Result<&'a Node, String> {
-    group.require_portable(view)?;
-    let Some(node) = view.nodes().get(to) else {
-        return choose(view, group, filter).map_err(|why| format!("no node can take it: {why}"));
-    };
-    let suitable = if to == group.node_id {
-        Err("has it already".to_owned())
-    } else {
-        suits(view, group, node)
-    };
-    suitable
-        .map(|()| &**node)
-        .map_err(|why| format!("{} {why}", node_name(view, to)))
-}
-
 fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str, String> {
     let has_copy =
         |node: &Node| (to.is_empty() || node.id == to) && group.copy_ms(view, &node.id).is_some();
@@ -361,74 +403,4 @@ fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str,
             "{nodes} complete copy of it; bring its node back, or see `minictl volume restore`"
         ))
     }
-}
-
-/// Reduces the group to the volumes that are restored, and returns the node for them.
-fn restore<'a>(
-    view: &'a View,
-    policies: &Policies<'_>,
-    group: &mut Group<'a>,
-    request: &VolumeRequest,
-) -> Result<&'a str, String> {
-    let volume = group.volumes[0];
-    let snapshot = volume.snapshot(&request.snapshot);
-    if let Some(successor) = successor(view, volume) {
-        return Err(format!(
-            "that snapshot is of an earlier volume with this name; to go back to it, remove the current one with `minictl volume rm --node {} {}` first",
-            successor.node_name, volume.name
-        ));
-    }
-    match snapshot {
-        Some((snapshot, _)) => {
-            let others = snapshot
-                .group
-                .iter()
-                .filter(|id| **id != volume.id)
-                .filter_map(|id| view.volumes().get(id));
-            group.volumes.splice(1.., others.map(AsRef::as_ref));
-        }
-        None => group.volumes.retain(|it| policies.backup(it).is_some()),
-    }
-    let others = Vec::from_iter(group.volumes[1..].iter().map(|it| &*it.name));
-    if request.only {
-        group.volumes.truncate(1);
-    } else if !others.is_empty() && !request.all {
-        return Err(spec::volume::restored_together(&others));
-    } else if group.relocation(view).is_some()
-        || group.volumes.iter().any(|it| it.node_id != group.node_id)
-    {
-        return Err(
-            "the volumes of its snapshot are busy or on different nodes; restore each with --only"
-                .to_owned(),
-        );
-    }
-    let to = match snapshot {
-        Some((_, node)) if request.to.is_empty() || request.to == node => node,
-        Some((_, node)) => {
-            return Err(format!(
-                "its snapshot is on {}; restore it there, and then move it",
-                node_name(view, node)
-            ));
-        }
-        None if request.to.is_empty() && is_up(view, group.node_id) => group.node_id,
-        None => &request.to,
-    };
-    if to == group.node_id {
-        return group.require_followers().map(|()| group.node_id);
-    }
-    group.require_portable(view).map_err(|why| {
-        format!("{why}; to go on without that, use `minictl service move --without-data` first")
-    })?;
-    Ok(&relocation(view, group, to, |_| true)?.id)
-}
-
-/// The volume that has taken the name of one that was removed.
-fn successor<'a>(view: &'a View, volume: &Volume) -> Option<&'a Volume> {
-    let current = named(view, &volume.name);
-    if volume.is_live_on(&volume.node_id) || current.iter().any(|other| other.id == volume.id) {
-        return None;
-    }
-    current
-        .into_iter()
-        .find(|other| other.is_live_on(&other.node_id))
 }

@@ -1,20 +1,15 @@
 //! What people are told about volumes.
 
-use model::OperationKind::{
-    Backup, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot,
-};
-use model::OperationPhase::{Activate, Copy, Ended, Finish, Prepare, Start, Stop};
 use model::volume::ReplicationPolicy;
-use model::{Node, Service, Volume, VolumeOperation};
+use model::{Node, Service, Volume};
 use spec::backup::History;
 use spec::duration::rough;
-use spec::schedule::Schedule;
-use spec::units::decimal;
 use store::View;
 
 use super::automatic::{evacuation, failover};
+use super::coverage::left_out;
+use super::description::describe;
 use super::group::{Group, has_broken_disk, is_up, named, on_node, operations_on, relocation_of};
-use super::lease::holds_leases;
 use super::newest::{Newest, is_lost, newest};
 use super::policy::{LEFT_OUT, Policies, of_service};
 use super::target::{choose, holders, name_taken};
@@ -35,6 +30,8 @@ pub struct VolumeStatus {
     pub leaves: String,
     /// Whether it has a schedule for backups.
     pub has_backups: bool,
+    /// The IDs of its backups, checks and drills that are under way.
+    pub duties: Vec<String>,
     /// What needs a person, as sentences that name the volume.
     pub problems: Vec<String>,
 }
@@ -73,6 +70,10 @@ pub fn status(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64
         users: users.iter().map(data::User::name).collect(),
         summary,
         has_backups: policies.backup(volume).is_some(),
+        duties: operations_on(view, volume)
+            .filter(|operation| operation.kind().is_duty() && !operation.has_ended())
+            .map(|operation| operation.id.clone())
+            .collect(),
         problems,
     }
 }
@@ -94,48 +95,6 @@ fn summary(view: &View, volume: &Volume, is_used: bool, has_problems: bool) -> S
         Newest::AtHome => "no service uses it",
     };
     text.to_owned()
-}
-
-/// What an operation is doing.
-pub fn describe(view: &View, operation: &VolumeOperation) -> String {
-    let (to, group) = (
-        node_name(view, &operation.to),
-        Group::of(view, operation, &operation.from),
-    );
-    let what = match operation.kind() {
-        ListBackups => return "listing its backups".to_owned(),
-        Backup => return "backing up".to_owned(),
-        Snapshot => return "taking a snapshot".to_owned(),
-        RemoveSnapshot | Remove => return format!("deleting files on {to}"),
-        Move if operation.error.is_empty() => format!("moving to {to}"),
-        Move => format!("moving back to {to}"),
-        Promote => format!("promoting the copy on {to}"),
-        Restore => format!("restoring on {to}"),
-    };
-    let sizes = group.volumes.iter().filter_map(|it| it.on(&operation.from));
-    let size = sizes.fold(0, |sum: u64, it| sum.saturating_add(it.bytes));
-    let how = match (
-        operation.phase(),
-        group.running_job(view).filter(|_| operation.report.done),
-    ) {
-        (Prepare | Copy, Some(job)) => format!("waiting for the job {job} to end"),
-        (Prepare, _) => "preparing".to_owned(),
-        (Copy, _) if operation.report.bytes == 0 => "copying".to_owned(),
-        (Copy, _) => format!(
-            "copying, {} of about {}",
-            decimal(operation.report.bytes),
-            decimal(size.max(operation.report.bytes))
-        ),
-        (Stop, _) if !is_up(view, &operation.from) && holds_leases(view, &operation.from) => {
-            "waiting for the leases of its tasks to expire".to_owned()
-        }
-        (Stop, _) => "stopping its tasks".to_owned(),
-        (Finish, _) => "sending the last changes".to_owned(),
-        (Activate, _) => "switching over".to_owned(),
-        (Start, _) => "starting its tasks".to_owned(),
-        (Ended, _) => "ended".to_owned(),
-    };
-    format!("{what}: {how}")
 }
 
 /// Where the volumes of a service are not protected as it has asked.
@@ -165,7 +124,10 @@ pub fn service_problems(
             "volume {name} is neither replicated nor backed up: {why}"
         )]
     });
-    problems.collect()
+    let left_out = left_out(view, policies, service);
+    problems
+        .chain(left_out.map(|mounts| mounts.to_string()))
+        .collect()
 }
 
 /// The volumes that can't leave a drained node, and the data that it has kept after a failover.
@@ -229,12 +191,14 @@ fn of_holding(
 }
 
 fn of_policies(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64) -> Vec<String> {
-    let schedule = policies
-        .backup(volume)
-        .filter(|it| it.to == volume.backups.to)
-        .and_then(|it| Schedule::parse(&it.schedule).ok());
-    let mut problems =
-        Vec::from_iter(schedule.and_then(|it| History::from(&volume.backups).problem(&it, now_ms)));
+    let mut problems = Vec::new();
+    if let Some(policy) = policies.backup(volume)
+        && policy.to == volume.backups.to
+    {
+        let history = History::from(&volume.backups);
+        let troubles = history.troubles(&volume.name, &policy.plan(), now_ms);
+        problems.extend(troubles.iter().map(ToString::to_string));
+    }
     if policies.left_out.contains(&*volume.id) {
         problems.push(format!("on {}, {LEFT_OUT}", volume.node_name));
     }

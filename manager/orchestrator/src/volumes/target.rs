@@ -170,3 +170,24 @@ pub(super) fn holders<'a>(view: &'a View, group: &Group<'_>, copies: u32) -> Vec
         .filter(|node| keeps(node) || can_run(view, group, node).is_ok());
     able.take(copies as usize).collect()
 }
+
+/// The node that was asked for, or the best one that passes `filter`.
+pub(super) fn relocation<'a>(
+    view: &'a View,
+    group: &Group<'_>,
+    to: &str,
+    filter: impl Fn(&Node) -> bool,
+) -> Result<&'a Node, String> {
+    group.require_portable(view)?;
+    let Some(node) = view.nodes().get(to) else {
+        return choose(view, group, filter).map_err(|why| format!("no node can take it: {why}"));
+    };
+    let suitable = if to == group.node_id {
+        Err("has it already".to_owned())
+    } else {
+        suits(view, group, node)
+    };
+    suitable
+        .map(|()| &**node)
+        .map_err(|why| format!("{} {why}", node_name(view, to)))
+}

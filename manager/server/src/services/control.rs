@@ -119,6 +119,15 @@ impl Service for Control {
             .map(Response::new)
     }
 
+    async fn get_backup_access(
+        &self,
+        request: Request<model::VolumeRequest>,
+    ) -> Answer<model::BackupAccess> {
+        volumes::backup_access(&self.0, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
     async fn create_key(&self, request: Request<CreateKeyRequest>) -> Answer<CreateKeyReply> {
         let id = request_id(&request)?;
         keys::create(&self.0, &id, request.into_inner())

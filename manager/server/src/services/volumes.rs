@@ -1,7 +1,7 @@
 //! Volumes of the cluster: lists them, and begins, shows and cancels operations.
 
 use api::v1::{CopySummary, ListVolumesReply, OperationView, VolumeSummary};
-use model::{Volume, VolumeOperation, VolumeRequest};
+use model::{BackupAccess, Volume, VolumeOperation, VolumeRequest};
 use orchestrator::volumes::{self, Policies, Refused};
 use store::View;
 use tonic::Status;
@@ -55,6 +55,17 @@ pub(super) async fn cancel(
     let cancel = |view: &View| volumes::cancel(view, find(view, id)?, now_ms()).map_err(refusal);
     manager.change(request_id, cancel).await?;
     get(manager, id).await
+}
+
+pub(super) async fn backup_access(
+    manager: &Manager,
+    mut request: VolumeRequest,
+) -> Result<BackupAccess, Status> {
+    let view = manager.read().await?;
+    if !request.on.is_empty() {
+        request.on = find_node(&view, &request.on)?.id.clone();
+    }
+    volumes::backup_access(&view, &request).map_err(refusal)
 }
 
 pub(super) async fn get(manager: &Manager, id: &str) -> Result<OperationView, Status> {
@@ -142,6 +153,17 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
         snapshots,
         has_backups: status.has_backups,
         backup_ms: volume.backups.good_ms,
+        verified_ms: volume
+            .backups
+            .verified
+            .as_ref()
+            .map_or(0, |proof| proof.at_ms),
+        drilled_ms: volume
+            .backups
+            .drilled
+            .as_ref()
+            .map_or(0, |proof| proof.at_ms),
+        duties: status.duties,
         status: status.summary,
         problems: status.problems,
         relocation: volumes::relocation_of(view, volume)

@@ -1,0 +1,57 @@
+//! Says what an operation on volumes is doing.
+
+use model::OperationKind::{
+    Backup, Drill, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
+};
+use model::OperationPhase::{Activate, Copy, Ended, Finish, Prepare, Start, Stop};
+use model::VolumeOperation;
+use spec::units::decimal;
+use store::View;
+
+use super::group::{Group, is_up};
+use super::lease::holds_leases;
+use crate::service::slots::node_name;
+
+/// What an operation is doing.
+pub fn describe(view: &View, operation: &VolumeOperation) -> String {
+    let (to, group) = (
+        node_name(view, &operation.to),
+        Group::of(view, operation, &operation.from),
+    );
+    let what = match operation.kind() {
+        ListBackups => return "listing its backups".to_owned(),
+        Backup => return "backing up".to_owned(),
+        Verify => return "reading its backups back".to_owned(),
+        Drill => return "trying out its last backup".to_owned(),
+        Snapshot => return "taking a snapshot".to_owned(),
+        RemoveSnapshot | Remove => return format!("deleting files on {to}"),
+        Move if operation.error.is_empty() => format!("moving to {to}"),
+        Move => format!("moving back to {to}"),
+        Promote => format!("promoting the copy on {to}"),
+        Restore => format!("restoring on {to}"),
+    };
+    let sizes = group.volumes.iter().filter_map(|it| it.on(&operation.from));
+    let size = sizes.fold(0, |sum: u64, it| sum.saturating_add(it.bytes));
+    let how = match (
+        operation.phase(),
+        group.running_job(view).filter(|_| operation.report.done),
+    ) {
+        (Prepare | Copy, Some(job)) => format!("waiting for the job {job} to end"),
+        (Prepare, _) => "preparing".to_owned(),
+        (Copy, _) if operation.report.bytes == 0 => "copying".to_owned(),
+        (Copy, _) => format!(
+            "copying, {} of about {}",
+            decimal(operation.report.bytes),
+            decimal(size.max(operation.report.bytes))
+        ),
+        (Stop, _) if !is_up(view, &operation.from) && holds_leases(view, &operation.from) => {
+            "waiting for the leases of its tasks to expire".to_owned()
+        }
+        (Stop, _) => "stopping its tasks".to_owned(),
+        (Finish, _) => "sending the last changes".to_owned(),
+        (Activate, _) => "switching over".to_owned(),
+        (Start, _) => "starting its tasks".to_owned(),
+        (Ended, _) => "ended".to_owned(),
+    };
+    format!("{what}: {how}")
+}
