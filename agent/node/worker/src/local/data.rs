@@ -6,17 +6,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use engine::{Engine, ErrorKind, MountKind, Record};
+use model::anonymous_volume;
 use model::template::TemplateValues;
-use model::{anonymous_volume, is_system_path};
-use spec::mount::{MountSource, MountSpec, normal};
-use spec::volume::VolumeSpec;
+use spec::mount::{MountSource, MountSpec, is_system_path, normal};
+use spec::volume::{TARGET_LABEL, VolumeSpec};
 
 use crate::assigned_task::AssignedTask;
 use crate::failure::Failure;
-
-/// The label of a volume that a slot keeps in place of an anonymous one. Its value is the path in
-/// the container.
-const ANONYMOUS_LABEL: &str = "mini.volume.target";
 
 /// Whether the tasks of a slot share their anonymous volumes. Each run of a job, and each task of a
 /// stateless service, gets new ones.
@@ -60,7 +56,7 @@ pub(super) fn name_anonymous_volumes(
                 assigned.task.slot,
                 &target,
             ));
-            made.labels.insert(ANONYMOUS_LABEL.to_owned(), target);
+            made.labels.insert(TARGET_LABEL.to_owned(), target);
         }
     }
 }
@@ -132,7 +128,7 @@ pub(super) fn anonymous_volumes(record: &Record) -> Vec<String> {
         .mounts
         .iter()
         .filter_map(|mount| match &mount.source {
-            MountSource::Volume { made, .. } => made.labels.get(ANONYMOUS_LABEL).cloned(),
+            MountSource::Volume { made, .. } => made.labels.get(TARGET_LABEL).cloned(),
             MountSource::Bind { .. } | MountSource::Tmpfs { .. } => None,
         });
     targets.collect()

@@ -5,6 +5,7 @@
 //! Without a leader, the last orders hold. Data goes straight to other nodes (`transfer`), which
 //! take it if their own orders say so.
 
+mod backups;
 mod leases;
 mod orders;
 mod replicate;

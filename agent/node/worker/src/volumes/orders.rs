@@ -219,6 +219,7 @@ impl Volumes {
     async fn sweep_once(&self) -> Result<(), Failure> {
         let list = |engine: &engine::Engine| {
             engine.sweep_volumes();
+            engine.remove_abandoned_drill()?;
             engine.volume_copies()
         };
         for copy in self.blocking(list).await? {

@@ -9,9 +9,10 @@ use engine::copies::{Capture, Sender, Taken};
 use engine::{Engine, ErrorKind};
 use futures_util::future::join_all;
 use model::volume::ReplicationOrder;
+use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, timeout};
 
-use super::state::{Volumes, local};
+use super::state::{SharedCapture, Volumes, local};
 use super::transfer::Outgoing;
 use crate::failure::Failure;
 
@@ -21,10 +22,16 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Whatever the interval, containers run at least this many times as long as they are frozen.
 const REST_FACTOR: u32 = 4;
 
+/// How long replication without failover waits for a backup that uses its capture.
+const BACKUP_PATIENCE: Duration = Duration::from_secs(60);
+
 /// What one round leaves to the next, so that only changes are copied.
 #[derive(Default)]
 struct Memory {
+    /// The capture during a round.
     capture: Option<Capture>,
+    /// Its place between rounds, where a backup can borrow it.
+    shared: Option<Arc<SharedCapture>>,
     /// By node ID.
     senders: BTreeMap<String, Sender>,
 }
@@ -32,8 +39,8 @@ struct Memory {
 impl Drop for Memory {
     fn drop(&mut self) {
         // Deleting its files may take long.
-        let capture = self.capture.take();
-        std::thread::spawn(move || drop(capture));
+        let captures = (self.capture.take(), self.shared.take());
+        std::thread::spawn(move || drop(captures));
     }
 }
 
@@ -44,7 +51,13 @@ impl Volumes {
             let orders = self.current_orders();
             let order = orders.replications.iter().find(|it| it.volumes == volumes);
             let wait = match order.filter(|it| !it.peers.is_empty()) {
-                Some(order) => self.round(order, &mut memory).await,
+                Some(order) => {
+                    let mut place = self.reclaim_capture(order, &mut memory).await;
+                    memory.capture = place.take();
+                    let wait = self.round(order, &mut memory).await;
+                    *place = memory.capture.take();
+                    wait
+                }
                 None => {
                     self.set_error(&volumes, "");
                     Duration::MAX
@@ -59,6 +72,26 @@ impl Volumes {
             // A new peer or policy ends the wait.
             let _ = timeout(wait, changed).await.map(drop);
         }
+    }
+
+    /// Waits until no backup uses the capture. If that would let the replicas get too old for a
+    /// failover, the backup keeps it, and replication begins a new one.
+    async fn reclaim_capture(
+        &self,
+        order: &ReplicationOrder,
+        memory: &mut Memory,
+    ) -> OwnedMutexGuard<Option<Capture>> {
+        let patience = match order.policy.failover_age_ms {
+            0 => BACKUP_PATIENCE,
+            age_ms => Duration::from_millis(age_ms.saturating_sub(order.policy.every_ms) / 2),
+        };
+        if let Some(shared) = memory.shared.clone()
+            && let Ok(place) = timeout(patience, shared.lock_owned()).await
+        {
+            return place;
+        }
+        let shared = memory.shared.insert(self.share_capture(&order.volumes));
+        shared.clone().lock_owned().await
     }
 
     /// Returns how long to wait until the next one.

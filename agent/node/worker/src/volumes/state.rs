@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use api::v1::volumes_client::VolumesClient;
 use engine::Engine;
-use engine::copies::Sender;
+use engine::copies::{Capture, Sender};
 use model::{StepReport, VolumeOrders};
 use tokio::sync::{Notify, watch};
 use tonic::Status;
@@ -29,7 +29,12 @@ pub struct Volumes {
     pub(super) changed: Notify,
     /// By the ID of a move: what its target has.
     pub(super) senders: Mutex<BTreeMap<String, Sender>>,
+    /// The captures that replication sends from, by the IDs of their volumes.
+    pub(super) captures: Mutex<BTreeMap<Vec<String>, Weak<SharedCapture>>>,
 }
+
+/// A capture that replication lends to backups, so that the disk needs no room for another one.
+pub(super) type SharedCapture = tokio::sync::Mutex<Option<Capture>>;
 
 /// The connections to the leader and to other nodes.
 #[derive(Clone)]
@@ -61,6 +66,7 @@ impl Volumes {
             news: Mutex::default(),
             changed: Notify::new(),
             senders: Mutex::default(),
+            captures: Mutex::default(),
         }
     }
 
@@ -79,6 +85,25 @@ impl Volumes {
 
     pub(super) fn current_orders(&self) -> Arc<VolumeOrders> {
         self.orders.borrow().clone().unwrap_or_default()
+    }
+
+    /// Makes a place for the capture of a replicated group, which backups can find.
+    pub(super) fn share_capture(&self, volumes: &[model::Volume]) -> Arc<SharedCapture> {
+        let shared = Arc::default();
+        let ids = volumes.iter().map(|volume| volume.id.clone()).collect();
+        let mut captures = lock(&self.captures);
+        captures.retain(|_, other| other.strong_count() > 0);
+        captures.insert(ids, Arc::downgrade(&shared));
+        shared
+    }
+
+    /// Finds the capture of a replicated group that has all of these volumes.
+    pub(super) fn shared_capture(&self, volumes: &[model::Volume]) -> Option<Arc<SharedCapture>> {
+        let captures = lock(&self.captures);
+        let mut fitting = captures
+            .iter()
+            .filter(|(ids, _)| volumes.iter().all(|volume| ids.contains(&volume.id)));
+        fitting.find_map(|(_, shared)| shared.upgrade())
     }
 
     /// Reports how work on some volumes has gone; `error` is empty after a success.

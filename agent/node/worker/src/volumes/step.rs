@@ -4,13 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
-use engine::copies::{Place, RestoreSource, Sender, Taken};
+use engine::copies::{Place, Sender, Taken};
 use model::OperationKind::{
-    Backup, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot,
+    Backup, Drill, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
 };
-use model::volume::{BackupAccess, StepOrder};
+use model::volume::StepOrder;
 use model::{OperationPhase, StepReport};
-use spec::backup::Destination;
 use tokio::time::{Instant, sleep};
 
 use super::state::{Volumes, local};
@@ -24,9 +23,6 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// After a pass this short, another one would not shorten the downtime.
 const SHORT_PASS: Duration = Duration::from_millis(200);
-
-/// The most backups that a report lists.
-const MAX_BACKUPS: usize = 5000;
 
 impl Volumes {
     pub(super) async fn step(self: Arc<Self>, order: StepOrder) {
@@ -108,6 +104,9 @@ impl Volumes {
                 )
                 .await?;
         }
+        if order.request.uses_backups() && order.phase() == OperationPhase::Prepare {
+            return self.use_backups(order).await;
+        }
         self.blocking(move |engine| on_disk(engine, &order)).await
     }
 }
@@ -174,24 +173,26 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
         }
         Move => for_each(&|it| engine.expect_volume(it, &staged)),
         Promote => engine.verify_replicas(&volumes).map(at),
-        Restore if request.snapshot.is_empty() => {
-            let sources = destinations(order)?
-                .into_iter()
-                .map(|(it, from)| (it, RestoreSource::Backup(from, request.at_ms)));
-            engine
-                .stage_volumes(&Vec::from_iter(sources), &staged)
-                .map(at)
-        }
         Restore => {
-            let sources = volumes.iter().map(|it| {
-                (
-                    it.clone(),
-                    RestoreSource::Copy(it.clone(), snapshot.clone()),
-                )
-            });
-            engine
-                .stage_volumes(&Vec::from_iter(sources), &staged)
-                .map(at)
+            let sources = if request.source.is_empty() {
+                volumes.clone()
+            } else {
+                order.sources.iter().map(local).collect()
+            };
+            if sources.len() != volumes.len() {
+                let why = "the volume to restore it from has been removed";
+                return Err(engine::Error::Invalid(why.to_owned()));
+            }
+            let restore = engine::copies::Restore::Copies {
+                targets: volumes,
+                sources,
+                place: if request.snapshot.is_empty() {
+                    Place::Live
+                } else {
+                    snapshot
+                },
+            };
+            engine.stage_volumes(&restore, &staged).map(at)
         }
         Snapshot => {
             let limit =
@@ -206,37 +207,8 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
                 .iter()
                 .try_for_each(|place| engine.remove_volume_copy(it, place))
         }),
-        Backup => {
-            let (taken, backups) = engine.back_up(&destinations(order)?)?;
-            Ok(StepReport {
-                backups: backups.into_iter().map(Into::into).collect(),
-                ..frozen(taken)
-            })
-        }
-        ListBackups => {
-            let mut report = at(0);
-            for (volume, destination) in destinations(order)? {
-                let newest = engine
-                    .backups(&volume.name, &destination)?
-                    .into_iter()
-                    .rev()
-                    .take(MAX_BACKUPS);
-                report.backups.extend(newest.rev().map(Into::into));
-            }
-            Ok(report)
-        }
+        ListBackups | Backup | Verify | Drill => Err(engine::Error::Invalid(
+            "work on backups has only one phase".to_owned(),
+        )),
     }
-}
-
-fn destinations(order: &StepOrder) -> engine::Result<Vec<(engine::Volume, Destination)>> {
-    if order.backups.len() != order.volumes.len() {
-        return Err(engine::Error::Invalid(
-            "the settings of its backups have been removed".to_owned(),
-        ));
-    }
-    let destinations = order
-        .backups
-        .iter()
-        .map(|BackupAccess { policy, secret }| policy.destination(secret));
-    Ok(order.volumes.iter().map(local).zip(destinations).collect())
 }
