@@ -192,7 +192,7 @@ impl Runner<'_> {
             let secret = project.secrets.iter().find(|it| it.name == policy.secret)?;
             Some(BackupSchedule {
                 destination: policy.destination(secret),
-                cron: policy.schedule.clone(),
+                plan: policy.plan(),
             })
         });
         let stored = self.engine.volume(&volume.name)?;
@@ -208,6 +208,16 @@ impl Runner<'_> {
             ));
         }
         Ok(self.engine.schedule_backups(&stored, schedule)?)
+    }
+
+    /// Names the mounts that the backups of a service's volumes leave out. Only its container shows
+    /// those that the image declares.
+    pub(crate) fn warn_of_left_out_mounts(&self, service: &str, container: &engine::Container) {
+        match self.engine.left_out_of_backups(&container.record) {
+            Ok(None) => {}
+            Ok(Some(left_out)) => self.warn(&format!("service {service}: {left_out}")),
+            Err(error) => self.warn(&sys::error::chain(&error)),
+        }
     }
 
     fn labelled(&self, given: &Labels, label: &str, key: &str) -> Labels {

@@ -90,6 +90,11 @@ impl Runner<'_> {
         let mut results = in_parallel(services, |service| run.service(service));
         results.push(self.remove_unused_files());
         drop(lock);
+        for service in services {
+            if let Some(container) = run.containers_of(&service.name).first() {
+                self.warn_of_left_out_mounts(&service.name, container);
+            }
+        }
         if options.wait && results.iter().all(Result::is_ok) {
             results = in_parallel(services, |service| {
                 self.wait_until_ready(

@@ -53,7 +53,7 @@ impl Files {
             let ours = fs::metadata(subpath.map_or(source.to_owned(), |it| source.join(it)));
             // An editor replaces a mounted file, and a restart in Docker would get the new one too.
             let identity = |it: Metadata| it.is_dir().then(|| (it.dev(), it.ino()));
-            model::is_system_path(source)
+            spec::mount::is_system_path(source)
                 || ours.is_ok_and(|ours| {
                     status(target).is_ok_and(|theirs| identity(ours) == identity(theirs))
                 })

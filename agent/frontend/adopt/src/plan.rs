@@ -243,7 +243,7 @@ fn overlap(one: &Path, other: &Path) -> bool {
 
 /// Whether bind mounts of these two paths can have the same data.
 pub(crate) fn share_data(one: &Path, other: &Path) -> bool {
-    overlap(one, other) && !model::is_system_path(one) && !model::is_system_path(other)
+    overlap(one, other) && !spec::mount::is_system_path(one) && !spec::mount::is_system_path(other)
 }
 
 /// Splits items into the groups that are tied together, directly or through others.

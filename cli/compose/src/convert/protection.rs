@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::volume::{BackupPolicy, ReplicationPolicy, Retention};
+use model::volume::{BackupPolicy, DrillPolicy, ReplicationPolicy, Retention};
 use model::{ContainerSpec, ServiceSpec, VolumePolicy};
 use spec::backup::{Keys, Location};
 use spec::schedule::Schedule;
@@ -90,6 +90,8 @@ fn backup(view: &View<'_>, secrets: &mut Files<'_>) -> Result<BackupPolicy> {
         "the name of a secret with a line RESTIC_PASSWORD=...",
     );
     let keep = fields.or_default("keep", retention)?;
+    let drill = given(&fields, "drill")?.as_ref().map(drill).transpose()?;
+    let without = fields.or_default("without", container_paths)?;
     fields.finish()?;
     let (to, schedule, secret) = (to?, schedule?, secret?);
     let location = to.read(Location::parse)?;
@@ -104,7 +106,31 @@ fn backup(view: &View<'_>, secrets: &mut Files<'_>) -> Result<BackupPolicy> {
         schedule: schedule.string()?,
         secret: name,
         keep,
+        drill,
+        without,
     })
+}
+
+fn drill(view: &View<'_>) -> Result<DrillPolicy> {
+    let fields = view.fields()?;
+    let schedule = |view: &View<'_>| view.read(Schedule::parse).and_then(|_| view.string());
+    let policy = DrillPolicy {
+        schedule: fields.maybe("schedule", schedule)?,
+        check: fields.maybe("check", View::string)?,
+        timeout_ms: fields.maybe("timeout", positive)?,
+    };
+    fields.finish().map(|()| policy)
+}
+
+fn container_paths(view: &View<'_>) -> Result<Vec<String>> {
+    let path = |item: &View<'_>| {
+        Some(item.string()?)
+            .filter(|path| path.starts_with('/'))
+            .ok_or_else(|| {
+                item.fault("must be the path of a mount in the container, such as /var/log")
+            })
+    };
+    view.items()?.iter().map(path).collect()
 }
 
 fn retention(view: &View<'_>) -> Result<Retention> {

@@ -145,6 +145,14 @@ fn protection_that_would_not_work_is_refused() {
         ),
         ("x-backup: {to: /b, secret: key}", "must have `schedule`"),
         (
+            "x-backup: {drill: {schedule: 'TZ=Mars @daily'}}",
+            "unknown time zone `Mars`",
+        ),
+        (
+            "x-backup: {without: [cache]}",
+            "must be the path of a mount",
+        ),
+        (
             "x-backup: {to: /b, schedule: '@daily', secret: key}",
             "RESTIC_PASSWORD",
         ),

@@ -238,7 +238,7 @@ impl<'a> Host<'a> {
         for path in mounts
             .map(|it| it["Source"].string())
             .chain(devices)
-            .filter(|it| !model::is_system_path(it.as_ref()))
+            .filter(|it| !spec::mount::is_system_path(it.as_ref()))
         {
             let real =
                 if_there(std::fs::canonicalize(&path)).map_err(Error::io("resolve", &path))?;

@@ -31,7 +31,7 @@ impl Planner<'_> {
                 if mount["Type"] == "bind" {
                     self.report
                         .bind(&name, source, mount["RW"] == true, &node.inventory.docker);
-                    has_data |= mount["RW"] == true && !model::is_system_path(source);
+                    has_data |= mount["RW"] == true && !spec::mount::is_system_path(source);
                 }
                 let Some(volume) = mount["Name"].as_str() else {
                     continue;
