@@ -30,7 +30,7 @@ pub(crate) fn list(client: &Client) -> Result<Vec<VolumeSummary>, Failure> {
     Ok(reply?.volumes)
 }
 
-/// An operation that has succeeded.
+/// An operation that has ended.
 pub(crate) struct Done {
     pub(crate) operation: VolumeOperation,
     /// The names of its volumes.
@@ -39,8 +39,29 @@ pub(crate) struct Done {
     pub(crate) node: String,
 }
 
-/// Carries out an operation.
+impl Done {
+    /// Fails if the operation has failed.
+    pub(crate) fn require_success(self, client: &Client) -> Result<Done, Failure> {
+        let operation = &self.operation;
+        if operation.error.is_empty() {
+            return Ok(self);
+        }
+        let place = whereabouts(client, operation);
+        Err(format!(
+            "volume {}: {}{place}",
+            operation.request.volume, operation.error
+        )
+        .into())
+    }
+}
+
+/// Carries out an operation, and fails if that does.
 pub(crate) fn run(client: &Client, request: &VolumeRequest) -> Result<Done, Failure> {
+    run_to_end(client, request)?.require_success(client)
+}
+
+/// Carries out an operation, and returns it even if it has failed.
+pub(crate) fn run_to_end(client: &Client, request: &VolumeRequest) -> Result<Done, Failure> {
     let began = Instant::now();
     let operation = loop {
         match client.call(request.clone(), |channel, request| async move {
@@ -53,11 +74,16 @@ pub(crate) fn run(client: &Client, request: &VolumeRequest) -> Result<Done, Fail
         }
     };
     operation.warnings.iter().for_each(|warning| warn(warning));
-    follow(client, &operation.id)
+    wait_for_end(client, &operation.id)
 }
 
-/// Waits for the end of an operation. The progress of a relocation goes to standard error.
+/// Waits for the end of an operation, and fails if that does.
 pub(crate) fn follow(client: &Client, id: &str) -> Result<Done, Failure> {
+    wait_for_end(client, id)?.require_success(client)
+}
+
+/// The progress of a relocation goes to standard error.
+fn wait_for_end(client: &Client, id: &str) -> Result<Done, Failure> {
     let mut shown = String::new();
     loop {
         let request = OperationRequest { id: id.to_owned() };
@@ -75,27 +101,16 @@ pub(crate) fn follow(client: &Client, id: &str) -> Result<Done, Failure> {
                 failure.into_message()
             )
         })?;
-        let (operation, names) = (operation.unwrap_or_default(), volumes.join(", "));
-        match (operation.has_ended(), operation.error.as_str()) {
-            (true, "") => {
-                return Ok(Done {
-                    operation,
-                    volumes,
-                    node: to,
-                });
-            }
-            (true, error) => {
-                return Err(format!(
-                    "volume {}: {error}{}",
-                    operation.request.volume,
-                    whereabouts(client, &operation)
-                )
-                .into());
-            }
-            _ if operation.kind().relocates() && status != shown => {
-                print_stderr(&format!("{names}: {status}\n"))
-            }
-            _ => {}
+        let operation = operation.unwrap_or_default();
+        if operation.has_ended() {
+            return Ok(Done {
+                operation,
+                volumes,
+                node: to,
+            });
+        }
+        if operation.kind().relocates() && status != shown {
+            print_stderr(&format!("{}: {status}\n", volumes.join(", ")));
         }
         shown = status;
         sleep(POLL_INTERVAL);

@@ -71,7 +71,9 @@ pub(crate) fn forwarding(verb: &str) -> Option<Forwarding> {
             "cp" | "down" | "exec" | "export" | "import" | "load" | "save" | "why" => (true, false),
             _ => (noun == "compose", false),
         },
-        ("alert", "set") | ("volume", "backup" | "backups" | "restore") => (true, false),
+        ("alert", "set")
+        | ("volume", "backup" | "backups" | "restore")
+        | ("volume", "drill" | "extract" | "files" | "verify") => (true, false),
         ("manifest", _) => (false, true),
         ("alert" | "network" | "system" | "volume", _) => (false, false),
         _ => return None,
@@ -95,6 +97,7 @@ fn reach(verb: &str) -> Reach {
         | ("network", "create" | "inspect" | "ls" | "rm")
         | ("volume", "backup" | "backups" | "cancel" | "ls" | "move" | "promote" | "restore")
         | ("volume", "rm" | "rm-snapshot" | "snapshot" | "snapshots")
+        | ("volume", "drill" | "extract" | "files" | "verify")
         | ("system", "doctor" | "events") => Reach::Daemon,
         _ => Reach::ThisHost,
     }

@@ -35,6 +35,12 @@ pub(super) fn offer(words: &Words) -> Result<(), Failure> {
             words.is_on("--archive"),
         ),
         ("config" | "export" | "save", _) => expect_file(words, "--output"),
+        ("extract", [_, _, target]) if target != Path::new("-") => {
+            if target.symlink_metadata().is_ok() {
+                return Err(format!("{} exists; name a new path", target.display()).into());
+            }
+            caller::expect(target, Destination::File);
+        }
         ("import", [path, ..]) => caller::offer(path, Source::default()),
         ("load", _) if let Some(path) = words.paths("--input").pop() => {
             caller::offer(&path, Source::default())

@@ -2,9 +2,11 @@
 
 use std::io;
 
-use crate::failure::{Failure, Outcome, print};
+use backup::HeldLocks;
 
-/// Carry out the job on standard input, and print the backups as JSON
+use crate::failure::{Outcome, print};
+
+/// Carry out the job on standard input, and print its outcome as JSON
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {}
 
@@ -12,12 +14,13 @@ pub(crate) fn work() -> Outcome {
     let mut line = String::new();
     io::stdin().read_line(&mut line)?;
     let job = serde_json::from_str(&line).map_err(io::Error::from)?;
-    std::thread::spawn(|| {
-        // The input ends when the caller dies, whose files are then deleted.
+    let held = HeldLocks::default();
+    let watched = held.clone();
+    std::thread::spawn(move || {
+        // The input ends when the job is cancelled, or when the caller dies.
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
-        std::process::exit(1)
+        watched.release_and_exit(1)
     });
-    let backups = backup::run(&job).map_err(|error| Failure::of(&error))?;
-    print(&serde_json::json!(backups).to_string())?;
+    print(&serde_json::json!(backup::run(&job, &held)).to_string())?;
     Ok(0)
 }

@@ -1,16 +1,17 @@
 //! `minictl volume backups`.
 
 use model::OperationKind;
-use model::volume::StoredBackup;
-use serde_json::json;
+use serde_json::{Value, json};
+use spec::backup::{Backup, Proof};
 use spec::units::decimal;
 
 use super::cluster;
-use super::instant::{age, time};
+use super::instant::{age, last_verified, time};
 use super::repository::RepositoryArgs;
 use crate::context::Context;
-use crate::failure::{Outcome, print, warn};
+use crate::failure::{Failure, Outcome, print, warn};
 use crate::output::format::{Columns, listing};
+use crate::remote::Client;
 
 /// List the backups of a volume, oldest first
 #[derive(Debug, clap::Args)]
@@ -39,45 +40,86 @@ const COLUMNS: Columns = Columns {
     shown: &["Time", "Age", "Size", "Uploaded", "ID", "Of"],
 };
 
+/// The backups under the name of a volume.
+struct Listed {
+    backups: Vec<Backup>,
+    warnings: Vec<String>,
+    volume_id: String,
+    last_verified: Option<String>,
+}
+
 pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
     let name = &args.volume;
-    let (backups, ids): (Vec<StoredBackup>, _) =
-        if let Some(client) = args.repository.managers(name, context)? {
-            let request = cluster::request(
-                OperationKind::ListBackups,
-                name,
-                args.repository.scope.node.as_ref(),
-            );
-            let operation = cluster::run(&client, &request)?.operation;
-            (operation.report.backups, operation.volume_ids)
-        } else {
-            let engine = context.engine()?;
-            let backups = engine.backups(name, &args.repository.require(&engine, name)?)?;
-            (
-                backups.into_iter().map(Into::into).collect(),
-                engine.volumes()?.iter().map(engine::Volume::id).collect(),
-            )
-        };
-    if backups.is_empty() {
+    let listed = match args.repository.managers(name, context)? {
+        Some(client) => in_cluster(args, &client)?,
+        None => on_host(args, context)?,
+    };
+    for warning in &listed.warnings {
+        warn(warning);
+    }
+    if listed.backups.is_empty() {
         warn(&format!(
             "there are no backups under the name {name}; to find those of another cluster, use the same name for the stack"
         ));
     }
-    let rows = backups.iter().map(|it| {
-        json!({
-            "ID": format!("{:.8}", it.id),
-            "Time": time(it.taken_ms),
-            "Age": age(it.taken_ms),
-            "Size": decimal(it.bytes),
-            "Uploaded": decimal(it.added_bytes),
-            "Host": it.host,
-            "Of": if ids.contains(&it.volume_id) { "this volume" } else { "an earlier volume" },
-        })
-    });
-    print(&listing(
-        &Vec::from_iter(rows),
-        &COLUMNS,
-        args.format.as_deref(),
-    )?)?;
+    let backups = listed.backups.iter();
+    let rows: Vec<Value> = backups.map(|one| row(one, &listed.volume_id)).collect();
+    print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
+    if let Some(text) = listed.last_verified.filter(|_| args.format.is_none()) {
+        print(&format!("\nLast verified: {text}\n"))?;
+    }
     Ok(0)
+}
+
+fn in_cluster(args: &Args, client: &Client) -> Result<Listed, Failure> {
+    let node = args.repository.scope.node.as_ref();
+    let request = cluster::request(OperationKind::ListBackups, &args.volume, node);
+    let mut operation = cluster::run(client, &request)?.operation;
+    let volume_id = operation.volume_ids.pop().unwrap_or_default();
+    let mut volumes = cluster::list(client)?.into_iter();
+    let summary = volumes.find(|volume| volume.id == volume_id);
+    let report = operation.report;
+    Ok(Listed {
+        backups: report.backups.into_iter().map(Into::into).collect(),
+        warnings: (report.results.into_iter())
+            .flat_map(|result| result.warnings)
+            .collect(),
+        last_verified: summary.and_then(|one| last_verified(one.verified_ms, one.drilled_ms)),
+        volume_id,
+    })
+}
+
+fn on_host(args: &Args, context: &Context) -> Result<Listed, Failure> {
+    let engine = context.engine()?;
+    let protected = args.repository.one(&engine, &args.volume)?;
+    let report = engine.list_backups(&protected);
+    let report = report.map_err(|failure| Failure::of(&failure))?;
+    let at_ms = |proof: &Option<Proof>| proof.as_ref().map_or(0, |proof| proof.at_ms);
+    let history = &protected.history;
+    Ok(Listed {
+        backups: report.backups,
+        warnings: report.warnings,
+        volume_id: protected.volume.id(),
+        last_verified: last_verified(at_ms(&history.verified), at_ms(&history.drilled)),
+    })
+}
+
+fn row(backup: &Backup, volume_id: &str) -> Value {
+    let mut owner = if backup.volume_id == volume_id {
+        "this volume".to_owned()
+    } else {
+        format!("another volume, on {}", backup.host)
+    };
+    if backup.is_incomplete {
+        owner += " (incomplete)";
+    }
+    json!({
+        "ID": backup.short_id(),
+        "Time": time(backup.taken_ms),
+        "Age": age(backup.taken_ms),
+        "Size": decimal(backup.bytes),
+        "Uploaded": decimal(backup.added_bytes),
+        "Host": backup.host,
+        "Of": owner,
+    })
 }

@@ -2,39 +2,66 @@
 
 use api::v1::OperationRequest;
 
-use super::cluster;
+use super::cluster::{self, Scope};
 use crate::context::Context;
-use crate::failure::{Outcome, print};
+use crate::failure::{Failure, Outcome, print};
 use crate::remote::Client;
 
-/// Cancel the move, promotion or restore of a volume
+/// Cancel the backup, check, drill, move, promotion or restore of a volume
+///
+/// On one host, a restore ends when you interrupt its command.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl volume cancel shop_pgdata")]
 pub(crate) struct Args {
+    #[command(flatten)]
+    scope: Scope,
     /// Name of the volume
     #[arg(value_name = "VOLUME")]
     volume: String,
 }
 
 pub(crate) fn cancel(args: &Args, context: &Context) -> Outcome {
-    let client = Client::of(context)?;
+    let name = &args.volume;
+    let idle = || format!("no work on a volume {name} is under way that can be cancelled");
+    let cancelled = format!("Cancelled the work on the backups of {name}\n");
+    let Some(client) = args.scope.managers(name, context)? else {
+        let engine = context.engine()?;
+        if !engine.cancel_backup(&engine.volume(name)?)? {
+            return Err(idle().into());
+        }
+        return print(&cancelled).map(|()| 0);
+    };
     let mut busy = cluster::list(&client)?;
-    busy.retain(|it| it.name == args.volume && !it.relocation.is_empty());
+    busy.retain(|volume| {
+        volume.name == *name
+            && args
+                .scope
+                .node
+                .as_ref()
+                .is_none_or(|node| [&volume.node, &volume.node_id].contains(&node))
+            && !(volume.relocation.is_empty() && volume.duties.is_empty())
+    });
     if busy.is_empty() {
-        return Err(format!(
-            "no volume {} is being moved, promoted or restored",
-            args.volume
-        )
-        .into());
+        return Err(idle().into());
     }
     for volume in busy {
-        let request = OperationRequest {
-            id: volume.relocation,
-        };
-        client.call(request, |channel, request| async move {
-            api::control(channel).cancel_operation(request).await
-        })?;
-        print(&format!("{} stays on {}\n", volume.name, volume.node))?;
+        // A backup that is running beside a move is not what the person means.
+        if volume.relocation.is_empty() {
+            for id in volume.duties {
+                cancel_operation(&client, id)?;
+            }
+            print(&cancelled)?;
+        } else {
+            cancel_operation(&client, volume.relocation)?;
+            print(&format!("{} stays on {}\n", volume.name, volume.node))?;
+        }
     }
     Ok(0)
+}
+
+fn cancel_operation(client: &Client, id: String) -> Result<(), Failure> {
+    let reply = client.call(OperationRequest { id }, |channel, request| async move {
+        api::control(channel).cancel_operation(request).await
+    });
+    reply.map(drop)
 }

@@ -11,3 +11,13 @@ pub(super) fn time(ms: i64) -> String {
 pub(super) fn age(ms: i64) -> String {
     spec::duration::rough(Timestamp::now().as_millisecond().saturating_sub(ms))
 }
+
+/// `read back 5m ago, drilled 2d ago`, for two times that are 0 for never.
+pub(super) fn last_verified(read_back_ms: i64, drilled_ms: i64) -> Option<String> {
+    let proofs = [("read back", read_back_ms), ("drilled", drilled_ms)];
+    let given = proofs.into_iter().filter(|(_, ms)| *ms != 0);
+    let parts: Vec<String> = given
+        .map(|(how, ms)| format!("{how} {} ago", age(ms)))
+        .collect();
+    (!parts.is_empty()).then(|| parts.join(", "))
+}

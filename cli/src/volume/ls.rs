@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use spec::units::decimal;
 
 use super::cluster;
-use super::instant::{age, time};
+use super::instant::{age, last_verified, time};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, or_warn, print, warn};
 use crate::output::age::moment_of;
@@ -58,12 +58,13 @@ const IN_CLUSTER: Columns = Columns {
         ("Users", "USED BY"),
         ("Copies", "COPIES"),
         ("Backup", "LAST BACKUP"),
+        ("Verified", "LAST VERIFIED"),
         ("Status", "STATUS"),
         ("Problems", "PROBLEMS"),
         ("WentBackTo", "WENT BACK TO"),
     ],
     shown: &[
-        "Name", "Node", "Size", "Users", "Copies", "Backup", "Status",
+        "Name", "Node", "Size", "Users", "Copies", "Backup", "Verified", "Status",
     ],
 };
 
@@ -120,7 +121,7 @@ fn report_problems(engine: &Engine) -> Result<(), Failure> {
         Failure::from(error).report();
     }
     for volume in engine.volumes()? {
-        if let Some(problem) = engine.backup_problem(&volume) {
+        for problem in engine.backup_problems(&volume) {
             warn(&problem.to_string());
         }
     }
@@ -194,6 +195,7 @@ fn cluster_row(volume: &VolumeSummary) -> Value {
         "Users": or_dash(volume.users.join(", ")),
         "Copies": or_dash(Vec::from_iter(copies).join(", ")),
         "Backup": or_dash(backup),
+        "Verified": or_dash(last_verified(volume.verified_ms, volume.drilled_ms).unwrap_or_default()),
         "Status": or_dash(status),
         "Problems": volume.problems.join("; "),
         "WentBackTo": moment_of(volume.rewound_to_ms),

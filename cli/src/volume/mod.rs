@@ -5,9 +5,13 @@ mod backups;
 mod cancel;
 mod cluster;
 pub(crate) mod create;
+mod drill;
+mod extract;
+mod files;
 pub(crate) mod inspect;
 mod instant;
 pub(crate) mod ls;
+mod outcome;
 mod promote;
 pub(crate) mod prune;
 mod relocate;
@@ -17,6 +21,7 @@ pub(crate) mod rm;
 mod rm_snapshot;
 mod snapshot;
 mod snapshots;
+mod verify;
 
 use clap::Subcommand;
 
@@ -38,6 +43,10 @@ pub(crate) enum VolumeCommand {
     RmSnapshot(rm_snapshot::Args),
     Backup(backup::Args),
     Backups(backups::Args),
+    Verify(verify::Args),
+    Drill(drill::Args),
+    Files(files::Args),
+    Extract(extract::Args),
     Restore(restore::Args),
     Move(relocate::Args),
     Promote(promote::Args),
@@ -56,6 +65,10 @@ pub(crate) fn perform(command: VolumeCommand, context: &Context) -> Outcome {
         VolumeCommand::RmSnapshot(args) => rm_snapshot::remove(&args, context),
         VolumeCommand::Backup(args) => backup::back_up(&args, context),
         VolumeCommand::Backups(args) => backups::list(&args, context),
+        VolumeCommand::Verify(args) => verify::verify(&args, context),
+        VolumeCommand::Drill(args) => drill::drill(args, context),
+        VolumeCommand::Files(args) => files::list(&args, context),
+        VolumeCommand::Extract(args) => extract::extract(&args, context),
         VolumeCommand::Restore(args) => restore::restore(&args, context),
         VolumeCommand::Move(args) => relocate::relocate(args, context),
         VolumeCommand::Promote(args) => promote::promote(args, context),

@@ -1,13 +1,19 @@
-//! Where the backups of a volume of this host are.
+//! Where the backups of a volume are, and which one is meant.
 
 use std::path::PathBuf;
 
-use engine::Engine;
-use spec::backup::{Destination, Keep, Keys, Location};
+use clap::builder::NonEmptyStringValueParser;
+use engine::copies::Protected;
+use engine::{Engine, ErrorKind, Volume};
+use jiff::Timestamp;
+use model::OperationKind;
+use spec::backup::{Destination, Keep, Keys, LATEST, Location, Wanted};
 
+use super::cluster;
 use crate::caller::FILES;
 use crate::context::Context;
-use crate::failure::Failure;
+use crate::failure::{Failure, warn};
+use crate::output::age::parse_moment;
 use crate::remote::Client;
 
 /// Names backups without a compose file.
@@ -26,7 +32,7 @@ pub(super) struct RepositoryArgs {
     #[arg(long, value_name = "FILE", requires = "repo")]
     secret_file: Option<PathBuf>,
     #[command(flatten)]
-    pub(super) scope: super::cluster::Scope,
+    pub(super) scope: cluster::Scope,
 }
 
 impl RepositoryArgs {
@@ -50,12 +56,15 @@ impl RepositoryArgs {
         }
     }
 
-    /// The destination that was given, or that of the volume's schedule.
-    pub(super) fn find(&self, engine: &Engine, name: &str) -> Result<Option<Destination>, Failure> {
+    /// Whether `--repo` was given.
+    pub(super) fn is_given(&self) -> bool {
+        self.repo.is_some()
+    }
+
+    /// The destination that was given.
+    fn given(&self) -> Result<Option<Destination>, Failure> {
         let Some((to, path)) = self.repo.clone().zip(self.secret_file.as_ref()) else {
-            return Ok(engine
-                .scheduled_backups(&engine.volume(name)?)?
-                .map(|it| it.schedule.destination));
+            return Ok(None);
         };
         let secret = FILES.read_to_string(path).map_err(sys::error::at(path))?;
         Location::parse(&to)
@@ -68,26 +77,99 @@ impl RepositoryArgs {
         }))
     }
 
-    pub(super) fn require(&self, engine: &Engine, name: &str) -> Result<Destination, Failure> {
-        self.find(engine, name)?.ok_or_else(|| Failure::new(format!(
+    /// Returns a volume of this host with its backups. With `--repo`, it need not exist.
+    pub(super) fn one(&self, engine: &Engine, name: &str) -> Result<Protected, Failure> {
+        let given = self.given()?;
+        let volume = match given {
+            Some(_) => existing_or_new(engine, name)?,
+            None => engine.volume(name)?,
+        };
+        engine.protected(volume, given)?.ok_or_else(|| Failure::new(format!(
             "this host has no backups of volume {name}; add `x-backup` to it in the compose file, or use --repo; for a stack, run this on a manager"
         )))
     }
 
-    /// Those of some volumes that have a destination. The first one must.
-    pub(super) fn of_group(
-        &self,
-        engine: &Engine,
-        group: Vec<engine::Volume>,
-    ) -> Result<Vec<(engine::Volume, Destination)>, Failure> {
-        let mut found = Vec::new();
-        for volume in group {
-            let destination = match found.is_empty() {
-                true => Some(self.require(engine, &volume.name)?),
-                false => self.find(engine, &volume.name)?,
-            };
-            found.extend(destination.map(|destination| (volume, destination)));
+    /// Returns the same, and then the other volumes of its containers that have backups.
+    pub(super) fn group(&self, engine: &Engine, name: &str) -> Result<Vec<Protected>, Failure> {
+        let mut group = vec![self.one(engine, name)?];
+        let others = match engine.volume_group(name) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            found => found?.split_off(1),
+        };
+        // Nobody could find the backups of a volume with a random name again.
+        for other in others.into_iter().filter(|other| !other.is_anonymous()) {
+            group.extend(engine.protected(other, self.given()?)?);
         }
-        Ok(found)
+        Ok(group)
+    }
+
+    /// Opens a backup in this process, whether the volume is this host's or the cluster's.
+    pub(super) fn browse(
+        &self,
+        name: &str,
+        choice: &ChoiceArgs,
+        context: &Context,
+    ) -> Result<backup::Browser, Failure> {
+        let (destination, volume_id) = if let Some(client) = self.managers(name, context)? {
+            let node = self.scope.node.as_ref();
+            let request = cluster::request(OperationKind::ListBackups, name, node);
+            let access = client.call(request, |channel, request| async move {
+                api::control(channel).get_backup_access(request).await
+            })?;
+            (access.policy.destination(&access.secret), access.volume.id)
+        } else {
+            let protected = self.one(&context.engine()?, name)?;
+            (protected.destination, protected.volume.id())
+        };
+        let name = spec::mount::volume_name(name).map_err(Failure::new)?;
+        let wanted = choice.wanted().unwrap_or(Wanted::Latest);
+        let browser = backup::Browser::open(&destination, &name, &volume_id, &wanted);
+        let browser = browser.map_err(|error| {
+            let repository = destination.repository(&name);
+            format!("repository {repository}: {}", sys::error::chain(&error))
+        })?;
+        if browser.backup().is_incomplete {
+            warn("damage has destroyed some files of this backup; their names end with .repaired");
+        }
+        Ok(browser)
+    }
+}
+
+/// Returns the volume with a name, or one that a restore can create.
+pub(super) fn existing_or_new(engine: &Engine, name: &str) -> engine::Result<Volume> {
+    match engine.volume(name) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Volume::new(
+            name.to_owned(),
+            Timestamp::now(),
+            Default::default(),
+        )),
+        found => found,
+    }
+}
+
+/// Names one of the backups of a volume.
+#[derive(Debug, clap::Args)]
+pub(super) struct ChoiceArgs {
+    /// Use the last backup until this time: 2026-01-02T03:04:05Z, an age such as 36h, or latest
+    #[arg(long, value_name = "TIME", value_parser = instant)]
+    pub(super) at: Option<i64>,
+    /// Use the backup with this ID, which `volume backups` shows
+    #[arg(long, value_name = "ID", conflicts_with = "at", value_parser = NonEmptyStringValueParser::new())]
+    pub(super) backup: Option<String>,
+}
+
+impl ChoiceArgs {
+    /// Returns `None` if no option was given.
+    pub(super) fn wanted(&self) -> Option<Wanted> {
+        let id = self.backup.clone().map(Wanted::Id);
+        id.or(self.at.map(|until_ms| Wanted::new("", until_ms)))
+    }
+}
+
+/// Includes all of that second, because lists show no fractions.
+fn instant(text: &str) -> Result<i64, String> {
+    match text {
+        "latest" => Ok(LATEST),
+        _ => Ok(parse_moment(text, Timestamp::now())?.as_second() * 1000 + 999),
     }
 }

@@ -1,20 +1,20 @@
 //! `minictl volume restore`.
 
 use clap::builder::NonEmptyStringValueParser;
-use engine::copies::RestoreSource;
+use engine::copies::{Download, Place, Restore};
 use engine::{Engine, ErrorKind, Volume};
 use jiff::Timestamp;
 use model::{OperationKind, VolumeRequest};
+use spec::backup::Wanted;
 
 use super::cluster;
 use super::instant::{age, time};
-use super::repository::RepositoryArgs;
+use super::repository::{ChoiceArgs, RepositoryArgs, existing_or_new};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
-use crate::output::age::parse_moment;
 use crate::remote::Client;
 
-/// Restore a volume from a snapshot or a backup
+/// Restore a volume from a snapshot, a backup or another volume
 ///
 /// The files that the volume has now are kept as a snapshot. In a cluster, its tasks are stopped
 /// once the restored files are ready, and started again. On one host, stop its containers first.
@@ -23,11 +23,14 @@ use crate::remote::Client;
 Examples:
   minictl volume restore shop_pgdata before-upgrade
   minictl volume restore --at latest shop_pgdata
-  minictl volume restore --at 2026-01-02T03:00:00Z --to node2 shop_pgdata")]
+  minictl volume restore --backup 3f2a9c1e --to node2 shop_pgdata
+  minictl volume restore --from shop_pgdata --at latest staging_pgdata")]
 pub(crate) struct Args {
-    /// Use the last backup until this time: 2026-01-02T03:04:05Z, an age such as 36h, or latest
-    #[arg(long, value_name = "TIME", value_parser = instant)]
-    at: Option<i64>,
+    #[command(flatten)]
+    choice: ChoiceArgs,
+    /// Use the backup or snapshot of this other volume, or without one its files as they are now
+    #[arg(long, value_name = "VOLUME", conflicts_with = "all", value_parser = NonEmptyStringValueParser::new())]
+    from: Option<String>,
     /// Restore it on this node, and run its tasks there
     #[arg(long, value_name = "NODE", conflicts_with_all = ["repo", "local"], value_parser = NonEmptyStringValueParser::new())]
     to: Option<String>,
@@ -37,61 +40,49 @@ pub(crate) struct Args {
     /// Don't restore those
     #[arg(long, conflicts_with = "all")]
     only: bool,
+    /// Put all files of a backup into this volume, and leave the anonymous volumes below it as they
+    /// are
+    #[arg(long)]
+    ignore_mounts: bool,
     #[command(flatten)]
     repository: RepositoryArgs,
     /// Name of the volume
     #[arg(value_name = "VOLUME")]
     volume: String,
     /// Name of the snapshot
-    #[arg(value_name = "SNAPSHOT", required_unless_present = "at", conflicts_with_all = ["at", "repo"], value_parser = NonEmptyStringValueParser::new())]
+    #[arg(value_name = "SNAPSHOT", required_unless_present_any = ["at", "backup", "from"], conflicts_with_all = ["at", "backup", "repo"], value_parser = NonEmptyStringValueParser::new())]
     snapshot: Option<String>,
 }
 
-/// Includes all of that second, because lists show no fractions.
-fn instant(text: &str) -> Result<i64, String> {
-    match text {
-        "latest" => Ok(spec::backup::LATEST),
-        _ => Ok(parse_moment(text, Timestamp::now())?.as_second() * 1000 + 999),
-    }
-}
-
 pub(crate) fn restore(args: &Args, context: &Context) -> Outcome {
+    if args.repository.is_given() && args.choice.wanted().is_none() {
+        return Err(Failure::new("--repo needs --at or --backup"));
+    }
     let managers = match args.to {
         Some(_) => Some(Client::of(context)?),
         None => args.repository.managers(&args.volume, context)?,
     };
     let (what, taken_ms) = if let Some(client) = managers {
+        let node = args.repository.scope.node.as_ref();
         let request = VolumeRequest {
             to: args.to.clone().unwrap_or_default(),
             snapshot: args.snapshot.clone().unwrap_or_default(),
-            at_ms: args.at.unwrap_or_default(),
+            at_ms: args.choice.at.unwrap_or_default(),
+            backup_id: args.choice.backup.clone().unwrap_or_default(),
+            source: args.from.clone().unwrap_or_default(),
             only: args.only,
             all: args.all,
-            ..cluster::request(
-                OperationKind::Restore,
-                &args.volume,
-                args.repository.scope.node.as_ref(),
-            )
+            ignore_mounts: args.ignore_mounts,
+            ..cluster::request(OperationKind::Restore, &args.volume, node)
         };
         let done = cluster::run(&client, &request)?;
-        (
-            format!("{} on {}", done.volumes.join(", "), done.node),
-            done.operation.taken_ms,
-        )
+        let what = format!("{} on {}", done.volumes.join(", "), done.node);
+        (what, done.operation.taken_ms)
     } else {
         let engine = context.engine()?;
-        let mut sources = sources(args, &engine)?;
-        sources.truncate(if args.only { 1 } else { sources.len() });
-        let names = Vec::from_iter(sources.iter().map(|(volume, _)| &*volume.name));
-        if names.len() > 1 && !args.all {
-            return Err(format!(
-                "volume {}: {}",
-                args.volume,
-                spec::volume::restored_together(&names[1..])
-            )
-            .into());
-        }
-        (names.join(", "), engine.restore_volumes(&sources)?)
+        let restore = on_host(args, &engine)?;
+        let names: Vec<String> = restore.volumes().iter().map(shown_name).collect();
+        (names.join(", "), engine.restore_volumes(&restore)?)
     };
     print(&format!(
         "Restored {what} as of {} ({} ago)\n",
@@ -102,36 +93,123 @@ pub(crate) fn restore(args: &Args, context: &Context) -> Outcome {
     Ok(0)
 }
 
-fn sources(args: &Args, engine: &Engine) -> Result<Vec<(Volume, RestoreSource)>, Failure> {
-    let new = |name: &str, labels| Volume::new(name.to_owned(), Timestamp::now(), labels);
-    let Some(snapshot) = &args.snapshot else {
-        let group = existing(engine.volume_group(&args.volume))?
-            .unwrap_or_else(|| vec![new(&args.volume, Default::default())]);
-        let found = args.repository.of_group(engine, group)?.into_iter();
-        return Ok(found
-            .map(|(volume, from)| {
-                (
-                    volume,
-                    RestoreSource::Backup(from, args.at.unwrap_or_default()),
-                )
-            })
-            .collect());
+fn shown_name(volume: &Volume) -> String {
+    if volume.is_anonymous() {
+        format!("{:.12}", volume.name)
+    } else {
+        volume.name.clone()
+    }
+}
+
+fn on_host(args: &Args, engine: &Engine) -> Result<Restore, Failure> {
+    match (args.choice.wanted(), &args.from) {
+        (_, Some(source)) if *source == args.volume => {
+            Err(format!("volume {source} can't be restored from itself; leave --from out").into())
+        }
+        (Some(wanted), _) => from_backups(args, engine, wanted),
+        (None, Some(source)) => from_other_volume(args, engine, source),
+        (None, None) => from_snapshot(args, engine, args.snapshot.as_deref().unwrap_or_default()),
+    }
+}
+
+fn from_backups(args: &Args, engine: &Engine, wanted: Wanted) -> Result<Restore, Failure> {
+    let mut downloads: Vec<Download> = match &args.from {
+        Some(source) => {
+            let source = args.repository.one(engine, source)?;
+            let target = existing_or_new(engine, &args.volume)?;
+            vec![Download {
+                nested: engine.nested_volumes(&target, &source.plan.without)?,
+                source,
+                target,
+            }]
+        }
+        None => {
+            let mut group = args.repository.group(engine, &args.volume)?;
+            keep_wanted(args, &mut group, |one| &one.volume.name)?;
+            group.into_iter().map(Download::in_place).collect()
+        }
     };
-    let found = super::snapshots::find(engine, &args.volume, snapshot)?;
+    if args.ignore_mounts {
+        for download in &mut downloads {
+            download.nested.clear();
+        }
+    }
+    Ok(Restore::Backups {
+        downloads,
+        wanted,
+        ignores_mounts: args.ignore_mounts,
+    })
+}
+
+fn from_snapshot(args: &Args, engine: &Engine, snapshot: &str) -> Result<Restore, Failure> {
+    let mut found = super::snapshots::find(engine, &args.volume, snapshot)?;
     if found.len() < found[0].info.group.len() && !args.only {
         return Err(format!("volume {}: a snapshot that was taken together with this one is missing; add --only to go on", args.volume).into());
     }
-    let sources = found.into_iter().map(|copy| {
-        let (name, labels) = (&copy.volume.name, copy.volume.labels.clone());
-        let volume = existing(engine.volume(name))?.unwrap_or_else(|| new(name, labels));
-        Ok((volume, RestoreSource::Copy(copy.volume, copy.place)))
-    });
-    sources.collect()
+    keep_wanted(args, &mut found, |copy| &copy.volume.name)?;
+    let place = found[0].place.clone();
+    let sources: Vec<Volume> = found.into_iter().map(|copy| copy.volume).collect();
+    let target = |source: &Volume| match engine.volume(&source.name) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Volume::new(
+            source.name.clone(),
+            Timestamp::now(),
+            source.labels.clone(),
+        )),
+        found => found,
+    };
+    Ok(Restore::Copies {
+        targets: sources.iter().map(target).collect::<Result<_, _>>()?,
+        sources,
+        place,
+    })
 }
 
-fn existing<T>(found: engine::Result<T>) -> engine::Result<Option<T>> {
-    match found {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        found => found.map(Some),
+fn from_other_volume(args: &Args, engine: &Engine, name: &str) -> Result<Restore, Failure> {
+    let (source, place) = match &args.snapshot {
+        Some(snapshot) => {
+            let copy = super::snapshots::find(engine, name, snapshot)?.remove(0);
+            (copy.volume, copy.place)
+        }
+        None => (engine.volume(name)?, Place::Live),
+    };
+    let mut targets = vec![existing_or_new(engine, &args.volume)?];
+    let mut sources = vec![source];
+    if !args.ignore_mounts {
+        let mut ours = engine.nested_volumes(&targets[0], &[])?;
+        let mut theirs = engine.nested_volumes(&sources[0], &[])?;
+        ours.sort_by(|one, other| one.path.cmp(&other.path));
+        theirs.sort_by(|one, other| one.path.cmp(&other.path));
+        if !ours
+            .iter()
+            .map(|one| &one.path)
+            .eq(theirs.iter().map(|one| &one.path))
+        {
+            let why = spec::volume::other_mounts(name);
+            return Err(format!("volume {}: {why}", args.volume).into());
+        }
+        targets.extend(ours.into_iter().map(|nested| nested.volume));
+        sources.extend(theirs.into_iter().map(|nested| nested.volume));
     }
+    Ok(Restore::Copies {
+        targets,
+        sources,
+        place,
+    })
+}
+
+/// Keeps the first of some volumes that were copied together, or all. The person has to say which.
+fn keep_wanted<T>(
+    args: &Args,
+    group: &mut Vec<T>,
+    name_of: fn(&T) -> &String,
+) -> Result<(), Failure> {
+    if args.only {
+        group.truncate(1);
+    }
+    let others: Vec<&str> = group[1..].iter().map(|one| name_of(one).as_str()).collect();
+    if others.is_empty() || args.all {
+        return Ok(());
+    }
+    let why = spec::volume::restored_together(&others);
+    Err(format!("volume {}: {why}", args.volume).into())
 }

@@ -133,7 +133,9 @@ function drawVolumes() {
     const [size, unit] = units.find(([size]) => value >= 2 * size) ?? units.at(-1);
     return `${Math.max(Math.ceil(value / size), 0)} ${unit}`;
   };
-  const age = (ms) => `${rough(Date.now() + clockOffsetMs - ms, [[864e5, "d"], [36e5, "h"], [6e4, "min"], [1e3, "s"]])} old`;
+  const since = (ms) => rough(Date.now() + clockOffsetMs - ms, [[864e5, "d"], [36e5, "h"], [6e4, "min"], [1e3, "s"]]);
+  const age = (ms) => `${since(ms)} old`;
+  const ago = (ms) => `${since(ms)} ago`;
   const copy = (it) => `${it.node} (${[it.taken_ms && age(it.taken_ms), it.note].filter(Boolean).join(", ")})`;
   const listed = [...volumes.values()].filter((it) => matches(it.name, it.node, ...it.users)).sort(byName);
   const rows = listed.map((it) => ({
@@ -145,6 +147,7 @@ function drawVolumes() {
       it.users.join(", "),
       it.copies.map(copy).join(", "),
       it.backup_ms ? age(it.backup_ms) : it.has_backups && "none yet",
+      [it.verified_ms && `read back ${ago(it.verified_ms)}`, it.drilled_ms && `drilled ${ago(it.drilled_ms)}`].filter(Boolean).join(", "),
       it.status,
     ],
   }));

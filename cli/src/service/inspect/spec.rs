@@ -82,6 +82,12 @@ fn volume_policy(of: &model::VolumePolicy) -> Value {
                 "Last": of.keep.last, "Hourly": of.keep.hourly, "Daily": of.keep.daily,
                 "Weekly": of.keep.weekly, "Monthly": of.keep.monthly, "Yearly": of.keep.yearly,
             },
+            "Drill": of.drill.as_ref().map(|drill| json!({
+                "Schedule": drill.schedule,
+                "Check": drill.check,
+                "Timeout": drill.timeout_ms.map(|ms| ms.saturating_mul(NANOS)),
+            })),
+            "Without": of.without,
         })),
     })
 }

@@ -18,7 +18,7 @@ pub(crate) struct GateOptions {
     /// Make dependent services wait for this many healthy tasks (default: all)
     #[arg(long, value_name = "NUMBER")]
     min_healthy: Option<u64>,
-    /// Run a job on a schedule: five cron fields in UTC; '' for once
+    /// Run a job on a schedule: [CRON_TZ=ZONE] and five cron fields; '' for once
     #[arg(long, value_name = "SCHEDULE")]
     schedule: Option<String>,
     /// Scale automatically: min=2,max=10,cpu=60%,memory=70%,rps=100,cooldown=1m, or none
