@@ -158,7 +158,10 @@ impl Lab {
             VolumeAction::Cancel => format!("cancel {volume}"),
             VolumeAction::Snapshot(name) => format!("snapshot --name {name} {volume}"),
             VolumeAction::RestoreSnapshot(name) => format!("restore {volume} {name}"),
-            VolumeAction::Backup => format!("backup {volume}"),
+            VolumeAction::Backup { takes_over: false } => format!("backup {volume}"),
+            VolumeAction::Backup { takes_over: true } => format!("backup --take-over {volume}"),
+            VolumeAction::Verify => format!("verify {volume}"),
+            VolumeAction::Drill => format!("drill {volume}"),
             VolumeAction::RestoreBackup => format!("restore --at latest {volume}"),
             VolumeAction::Remove(node) => format!("rm --node {} {volume}", self.id_of(*node)),
         };

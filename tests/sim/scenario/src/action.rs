@@ -114,7 +114,14 @@ pub enum VolumeAction {
     /// Restores the snapshot with this name.
     RestoreSnapshot(String),
     /// Backs it up.
-    Backup,
+    Backup {
+        /// Whether it may write to the repository of an earlier volume with its name.
+        takes_over: bool,
+    },
+    /// Reads its backups back.
+    Verify,
+    /// Starts its service's image on the latest backup.
+    Drill,
     /// Restores the latest backup.
     RestoreBackup,
     /// Removes it, or its replica, from a node.

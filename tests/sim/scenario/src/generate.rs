@@ -116,9 +116,9 @@ impl Generator {
     fn makes_sense(&self, verb: Verb) -> bool {
         let needs_one_of: &[Verb] = match verb {
             Verb::RestoreSnapshot => &[Verb::Snapshot],
-            Verb::RestoreBackup => &[Verb::Backup],
+            Verb::RestoreBackup | Verb::Verify | Verb::Drill => &[Verb::Backup],
             Verb::RestoreManagers => &[Verb::SaveManagers],
-            Verb::Backup => return self.file.backup,
+            Verb::Backup | Verb::TakeOver => return self.file.backup,
             Verb::BreakSite => return self.file.site,
             Verb::Wait => &[Verb::PowerOff, Verb::CutOff],
             Verb::Promote | Verb::PromoteOn => &[

@@ -160,7 +160,10 @@ impl Operator {
             Verb::RestoreSnapshot => {
                 on_volume(VolumeAction::RestoreSnapshot(self.snapshot.clone()?))
             }
-            Verb::Backup => on_volume(VolumeAction::Backup),
+            Verb::Backup => on_volume(VolumeAction::Backup { takes_over: false }),
+            Verb::TakeOver => on_volume(VolumeAction::Backup { takes_over: true }),
+            Verb::Verify => on_volume(VolumeAction::Verify),
+            Verb::Drill => on_volume(VolumeAction::Drill),
             Verb::RestoreBackup => on_volume(VolumeAction::RestoreBackup),
             Verb::Prune => Action::Prune(running?),
             Verb::RemoveVolume => on_volume(VolumeAction::Remove(node)),

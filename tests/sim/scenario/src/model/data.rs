@@ -18,7 +18,6 @@ pub(super) struct Data {
     mounts: BTreeMap<ServiceKey, String>,
     /// The line of the last backup of the managers.
     saved_line: usize,
-    has_clock_jumped: bool,
     /// The rows that volumes had on nodes which restored managers didn't know.
     forgotten: BTreeMap<String, Vec<Row>>,
 }
@@ -76,7 +75,6 @@ impl Data {
                     self.volumes
                         .retain(|_, history| history.kept.first().is_some_and(is_older));
                 }
-                Action::JumpClock(..) => self.has_clock_jumped = true,
                 Action::SaveManagers => self.saved_line = line.index,
                 _ => {}
             }
@@ -95,9 +93,8 @@ impl Data {
                 self.promotable.insert(volume.to_owned());
                 return;
             }
-            VolumeAction::Backup => {
-                // Backups are ordered by the clocks of their hosts.
-                let is_known = is_certain && !history.is_uncertain && !self.has_clock_jumped;
+            VolumeAction::Backup { .. } => {
+                let is_known = is_certain && !history.is_uncertain;
                 history.backup = is_known.then(|| history.rows.clone());
                 return;
             }

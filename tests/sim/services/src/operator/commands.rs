@@ -12,6 +12,7 @@ use orchestrator::stack::{self, DeploymentPlan};
 use orchestrator::volumes::{self, Fences, Policies};
 use orchestrator::{check, service};
 use scenario::{Action, File, FileSettings, Link, Node, Outcome, Owner, Reply, Role, VolumeAction};
+use spec::backup::Consent;
 use store::Change;
 
 use super::Simulation;
@@ -272,7 +273,12 @@ impl Simulation {
                 request.snapshot.clone_from(snapshot);
                 OperationKind::Restore
             }
-            VolumeAction::Backup => OperationKind::Backup,
+            VolumeAction::Backup { takes_over } => {
+                request.set_consent(takes_over.then_some(Consent::TakeOver).into());
+                OperationKind::Backup
+            }
+            VolumeAction::Verify => OperationKind::Verify,
+            VolumeAction::Drill => OperationKind::Drill,
             VolumeAction::RestoreBackup => {
                 request.at_ms = i64::MAX;
                 OperationKind::Restore

@@ -9,11 +9,13 @@
 //! | `host` | the tasks and leases of `worker` |
 //! | `jobs`, `orders` | the volumes of `worker` |
 //! | `disk` | the volumes and copies of `engine` |
+//! | `backups` | the repositories of `backup` |
 //! | `observe` | the managers' list of problems |
 //!
 //! Unlike in [`World`](crate::World), nothing is late or fails at random. All chance is in the
 //! script, so a shrunk script fails in the same way every time.
 
+mod backups;
 mod commands;
 mod disk;
 mod host;
@@ -33,8 +35,8 @@ use store::{Change, State, Transaction};
 
 use crate::leader::Leader;
 use crate::rng::Rng;
+use backups::Repositories;
 use host::Host;
-use orders::Repository;
 
 /// The time at which simulations begin: 2001-09-09, in milliseconds since 1970 (UTC).
 const START_MS: i64 = 1_000_000_000_000;
@@ -72,7 +74,7 @@ pub struct Simulation {
     planned_version: Option<u64>,
     /// In the order of [`Node::ALL`].
     hosts: Vec<Host>,
-    repository: Repository,
+    repositories: Repositories,
     is_registry_away: bool,
 }
 
@@ -88,7 +90,7 @@ impl Default for Simulation {
             ordered_version: None,
             planned_version: None,
             hosts: Node::ALL.map(Host::new).into(),
-            repository: Repository::default(),
+            repositories: Repositories::default(),
             is_registry_away: false,
         };
         simulation.commit(vec![Change::create(Cluster {

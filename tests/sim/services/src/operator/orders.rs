@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::volume::{IncomingVolumes, ReplicationOrder, StepOrder, VolumePeer};
 use model::{OperationKind, OperationPhase, StepReport, Volume, VolumeOrders};
-use scenario::{Role, Row};
+use scenario::Role;
 
 use super::Simulation;
 use super::disk::{Directory, Origin};
@@ -12,16 +12,6 @@ use super::jobs::Progress;
 
 /// How long a step of an operation takes.
 const STEP_MS: i64 = 200;
-
-/// The backups of all volumes, oldest first.
-#[derive(Default)]
-pub(super) struct Repository(Vec<Backup>);
-
-struct Backup {
-    volume: Volume,
-    rows: Vec<Row>,
-    taken_ms: i64,
-}
 
 impl Simulation {
     /// Does what is due of a host's orders, and returns whether it has something to report.
@@ -185,18 +175,24 @@ impl Simulation {
         if !matches!(progress, Progress::EndsAt(ms) if *ms <= self.now_ms) {
             return false;
         }
-        let mut report = StepReport {
-            operation: order.operation.clone(),
-            phase: order.phase,
-            done: true,
-            ..StepReport::default()
-        };
+        let mut report = StepReport::default();
         for volume in &order.volumes {
             match self.step(index, order, volume) {
                 Ok(taken_ms) => report.taken_ms = taken_ms.unwrap_or_default(),
                 Err(error) => report.error = error,
             }
         }
+        let is_prepared = order.phase() == OperationPhase::Prepare && report.error.is_empty();
+        if is_prepared && order.request.uses_backups() {
+            let clock_ms = self.clock_ms(index);
+            report = (self.repositories).step(order, &mut self.hosts[index].disk, clock_ms);
+        }
+        let report = StepReport {
+            operation: order.operation.clone(),
+            phase: order.phase,
+            done: true,
+            ..report
+        };
         let steps = &mut self.hosts[index].jobs.steps;
         steps.insert(key, Progress::Ended(report));
         true
@@ -262,29 +258,16 @@ impl Simulation {
             OperationKind::Move => disk.put(Directory::new(volume, staged, Vec::new(), 0))?,
             OperationKind::Promote if order.reuses_volumes => {}
             OperationKind::Promote => return Ok(Some(disk.get(volume, &Role::Replica)?.taken_ms)),
-            OperationKind::Restore => {
-                let (rows, taken_ms) = if order.request.snapshot.is_empty() {
-                    let backup = self.repository.latest(&volume.name)?;
-                    (backup.rows.clone(), backup.taken_ms)
-                } else {
-                    let copy = disk.get(volume, &snapshot)?;
-                    (copy.rows.clone(), copy.taken_ms)
-                };
+            OperationKind::Restore if !order.request.uses_backups() => {
+                let copy = disk.get(volume, &snapshot)?;
+                let rows = copy.rows.clone();
+                let taken_ms = copy.taken_ms;
                 disk.put(Directory::new(volume, staged, rows, taken_ms))?;
                 return Ok(Some(taken_ms));
             }
             OperationKind::Snapshot => {
                 let rows = disk.get(volume, &Role::Live)?.rows.clone();
                 disk.put(Directory::new(volume, snapshot, rows, clock_ms))?;
-                return Ok(Some(clock_ms));
-            }
-            OperationKind::Backup => {
-                disk.require_writable()?;
-                self.repository.0.push(Backup {
-                    volume: volume.clone(),
-                    rows: disk.get(volume, &Role::Live)?.rows.clone(),
-                    taken_ms: clock_ms,
-                });
                 return Ok(Some(clock_ms));
             }
             OperationKind::Remove if is_mounted && disk.get(volume, &Role::Live).is_ok() => {
@@ -295,21 +278,13 @@ impl Simulation {
                 disk.remove(volume, &Role::Replica)?;
             }
             OperationKind::RemoveSnapshot => disk.remove(volume, &snapshot)?,
-            OperationKind::ListBackups => {}
+            // The repositories do the rest.
+            OperationKind::ListBackups
+            | OperationKind::Backup
+            | OperationKind::Verify
+            | OperationKind::Drill
+            | OperationKind::Restore => {}
         }
         Ok(None)
-    }
-}
-
-impl Repository {
-    /// Returns the backup with the latest time, by the clock of the host that has made it.
-    fn latest(&self, name: &str) -> Result<&Backup, String> {
-        let own = || self.0.iter().filter(|backup| backup.volume.name == name);
-        let latest = own().max_by_key(|backup| backup.taken_ms);
-        let latest = latest.ok_or("it has no backup")?;
-        if own().any(|backup| backup.volume.id != latest.volume.id) {
-            return Err("several volumes with this name have backups".to_owned());
-        }
-        Ok(latest)
     }
 }

@@ -1,0 +1,91 @@
+//! The repositories of a simulated cluster. The decisions are those of [`spec::backup`].
+
+use std::collections::BTreeMap;
+
+use model::volume::{BackupAccess, BackupResult, StepOrder};
+use model::{OperationKind, StepReport};
+use scenario::{Role, Row};
+use spec::backup::{Backup, Cause, Failure, History, Outcome, Report, Wanted, choose, permit};
+
+use super::disk::{Directory, Disk};
+
+/// By the name of the volume.
+#[derive(Default)]
+pub(super) struct Repositories(BTreeMap<String, Repository>);
+
+#[derive(Default)]
+struct Repository {
+    writer: Option<String>,
+    /// Oldest first.
+    backups: Vec<Backup>,
+    /// By the ID of the backup.
+    rows: BTreeMap<String, Vec<Row>>,
+}
+
+impl Repositories {
+    /// Carries out a step that needs backups, on a host with this disk and clock.
+    pub(super) fn step(&mut self, order: &StepOrder, disk: &mut Disk, clock_ms: i64) -> StepReport {
+        let mut report = StepReport::default();
+        if order.backups.is_empty() {
+            report.error = "the settings of its backups have just been changed".to_owned();
+        }
+        for access in &order.backups {
+            let repository = self.0.entry(access.volume.name.clone()).or_default();
+            let outcome = repository.carry_out(order, access, disk, clock_ms);
+            match &outcome {
+                Ok(done) => report.taken_ms = done.backups.last().map_or(0, |one| one.taken_ms),
+                Err(failure) => report.error = failure.to_string(),
+            }
+            let result =
+                BackupResult::new(access.volume.id.clone(), access.policy.to.clone(), outcome);
+            report.results.push(result);
+        }
+        report
+    }
+}
+
+impl Repository {
+    fn carry_out(
+        &mut self,
+        order: &StepOrder,
+        access: &BackupAccess,
+        disk: &mut Disk,
+        clock_ms: i64,
+    ) -> Outcome {
+        let failed = |why: String| Failure::new(Cause::Other, why);
+        let volume = &access.volume;
+        let history = History::from(&access.history);
+        let writer = self.writer.as_deref();
+        let permitted = |consent| permit(&self.backups, writer, &volume.id, &history, consent);
+        let latest = || choose(&self.backups, &Wanted::Latest, writer, &volume.id, &history);
+        match order.request.kind() {
+            OperationKind::Backup => {
+                permitted(order.request.consent().into())?;
+                disk.require_writable().map_err(failed)?;
+                let rows = disk.get(volume, &Role::Live).map_err(failed)?.rows.clone();
+                let number = self.backups.len() as u64 + 1;
+                let backup = Backup {
+                    id: number.to_string(),
+                    number,
+                    taken_ms: clock_ms,
+                    volume_id: volume.id.clone(),
+                    ..Backup::default()
+                };
+                self.writer = Some(volume.id.clone());
+                self.rows.insert(backup.id.clone(), rows);
+                self.backups.push(backup.clone());
+                Ok(Report::of(backup))
+            }
+            OperationKind::Restore => {
+                let backup = latest()?;
+                let staged = Role::Staged(order.operation.clone());
+                let rows = self.rows[&backup.id].clone();
+                disk.put(Directory::new(volume, staged, rows, backup.taken_ms))
+                    .map_err(failed)?;
+                Ok(Report::of(backup.clone()))
+            }
+            OperationKind::Verify | OperationKind::Drill => latest().cloned().map(Report::of),
+            _ => permitted(None).map(|()| Report::default()),
+        }
+    }
+}
