@@ -183,6 +183,8 @@ fn line_for(host: &Host, verb: &str) -> String {
         .map(|word| match word.trim_matches(['<', '>', '.']) {
             "PORT" => "80",
             "URL" => "ssh://x",
+            // The file `x` exists, and is not overwritten.
+            "TARGET" if verb == "volume extract" => "-",
             "SERVICE=NUMBER" => "x=1",
             "worker|manager" => "worker",
             name if name.starts_with(char::is_uppercase) => "x",

@@ -3,6 +3,7 @@
 //! Every test has its own host and fails if it leaves anything behind.
 
 mod adopt;
+mod backups;
 mod build;
 mod caller;
 mod commit;

@@ -331,8 +331,10 @@ fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
          volumes: {{v: {{x-backup: {policy}}}}}\nsecrets: {{keys: {{content: RESTIC_PASSWORD=a}}}}"
     ));
     host.script("minictl up -d").ok();
-    host.minictl("volume backup --due").ok().prints("");
-    host.script(r#"sed -i 's/"since_ms":[0-9]*/"since_ms":1/' data/volumes/p_v/backup.json"#)
+    host.script("mkdir backups; minictl volume backup --due; rmdir backups")
+        .ok()
+        .prints("");
+    host.script(r#"sed -i 's/"tried_ms":[0-9]*/"tried_ms":1/' data/volumes/p_v/backup.json"#)
         .ok();
     host.minictl("doctor")
         .code(1)
@@ -348,14 +350,18 @@ fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
     host.script("mkdir backups; minictl volume backup p_v; minictl volume backup p_v")
         .ok();
     assert!(!host.minictl("doctor").stdout.contains("backup"));
-    // A new, empty volume neither pushes the old backup out, nor is taken for it.
-    host.script("minictl down -v; minictl up -d; minictl volume backup p_v; minictl down")
-        .ok();
-    host.minictl("volume backups --format {{.Of}} p_v")
+    // A new, empty volume writes only when it is told to, and doesn't push the old backup out.
+    host.script("minictl down -v; minictl up -d").ok();
+    host.minictl("volume backup p_v")
+        .refused(1, &["another volume", "--take-over p_v"]);
+    host.minictl("volume backup --take-over p_v").ok();
+    let owners = host
+        .minictl("volume backups --format {{.Of}} p_v")
         .ok()
-        .prints("an earlier volume\nthis volume");
-    host.minictl("volume restore --at latest p_v")
-        .refused(1, &["choose a time"]);
+        .lines();
+    assert!(owners[0].starts_with("another volume"), "{owners:?}");
+    assert_eq!(owners[1..], ["this volume"]);
+    host.script("minictl down").ok();
 }
 
 #[test]

@@ -4,6 +4,7 @@
 
 mod adopt;
 mod alerts;
+mod backups;
 mod bad_nodes;
 mod contexts;
 mod data;

@@ -225,7 +225,7 @@ fn a_new_cluster_restores_from_s3_with_the_compose_file_and_the_password() {
     const SECRET: &str = "RESTIC_PASSWORD=word\nAWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=key";
     let policy = |schedule| {
         format!(
-            "x-backup: {{to: 's3:http://10.66.0.11:8333/backups', schedule: '{schedule}', secret: keys}}"
+            "x-backup: {{to: 's3:http://10.66.0.11:8333/backups', schedule: '{schedule}', secret: keys, without: [/other]}}"
         )
     };
     let Some(old) = LedgerCluster::start(1, 1) else {
@@ -285,10 +285,14 @@ fn a_new_cluster_restores_from_s3_with_the_compose_file_and_the_password() {
     new.deploy("sqlite", &policy("0 0 1 1 *"), SECRET);
     new.minictl("volume backups s_data")
         .ok()
-        .has("an earlier volume");
+        .has("another volume");
     new.minictl("volume restore --at latest s_data").ok();
     assert!(new.entries().iter().rfind(|it| it.is_start).unwrap().row >= rows);
     new.minictl("service exec s_db test -s /data/large").ok();
+    new.minictl("volume backup s_data")
+        .refused(1, &["--take-over"]);
+    new.minictl("volume backup --take-over s_data").ok();
+    new.minictl("volume verify s_data").ok();
 }
 
 #[test]
@@ -298,7 +302,7 @@ fn a_backup_that_cannot_work_is_reported_before_it_is_due() {
     };
     let directory = lab.cluster.host().path("backups");
     let policy = format!(
-        "x-backup: {{to: {}, schedule: '@yearly', keep: {{daily: 1}}, secret: keys}}",
+        "x-backup: {{to: {}, schedule: '@yearly', keep: {{daily: 1}}, secret: keys, without: [/other]}}",
         directory.display()
     );
     lab.deploy("sqlite", &policy, "RESTIC_PASSWORD=word");
