@@ -12,7 +12,7 @@
 //!
 //! ```text
 //! writers/ID    the volume that may add backups
-//! needs-repair  somebody has found damage
+//! needs-repair  a reader has found damage
 //! damaged/NAME  the files that a repair has taken out
 //! ```
 //!

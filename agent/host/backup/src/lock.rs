@@ -1,6 +1,6 @@
 //! restic's [locks], which `rustic_core` doesn't know.
 //!
-//! Whoever reads or adds data has a shared lock, and whoever deletes data an exclusive one. A
+//! Reading or adding data takes a shared lock, and deleting data takes an exclusive one. A
 //! process writes its lock, and gives it up if it then finds one that excludes it.
 //!
 //! [locks]: https://restic.readthedocs.io/en/stable/100_references.html#locks
@@ -195,7 +195,7 @@ impl Lock {
         self.held.write(&self.storage, &self.cipher, Mode::Shared)
     }
 
-    /// Fails if somebody has removed the lock, and so may have deleted data meanwhile.
+    /// Fails if another process has removed the lock, and so may have deleted data meanwhile.
     pub(crate) fn require_held(&self) -> Result<()> {
         let held = locked(&self.held.0);
         let path = held.as_ref().map_or(LOCKS, |held| &held.path);

@@ -24,7 +24,7 @@ const CHUNK_SIZE: &str = "32KiB";
 /// Several packs are in memory at once.
 const PACK_SIZE: &str = "4MiB";
 
-/// The file that says that somebody has found damage.
+/// The file that tells the next backup to repair damage.
 pub(crate) const NEEDS_REPAIR: &str = "needs-repair";
 
 /// How many small files are read at once.
@@ -141,7 +141,7 @@ impl Place {
     pub(crate) fn conclude<T>(&self, result: Result<T>) -> Result<T> {
         self.backend.check()?;
         if matches!(&result, Err(Error::Refused(failure)) if failure.cause == Cause::Damage) {
-            // Whoever may only read can't tell the writer, who finds it within a month.
+            // This fails with read-only access. The writer then finds the damage within a month.
             let _ = self.backend.storage.write(NEEDS_REPAIR, "\n".into());
         }
         result

@@ -144,7 +144,7 @@ fn verify(repository: &Repository, saved: &SnapshotFile, request: &Save) -> Resu
         if !node.is_ok_and(|node| node.is_dir()) {
             let path = source.path.display();
             return Err(Error::Repository(format!(
-                "/{path} is no directory of the volume, so what is mounted there can't be backed up"
+                "/{path} is not a directory of the volume, so the mount there can't be backed up"
             )));
         }
     }
