@@ -1,4 +1,7 @@
-//! The point at which a disk needs attention, which is the same on a host and in a cluster.
+//! The points at which a disk needs attention or is cleaned up, which are the same on a host and
+//! in a cluster.
+
+use std::time::{Duration, SystemTime};
 
 /// The advice for a disk that is nearly full.
 pub const MAKE_ROOM: &str = "make room; `minictl system df` shows what uses it, and `minictl image prune -a` deletes all images that no container uses";
@@ -15,4 +18,20 @@ pub const FAILED: &str = "failed";
 /// Whether at least 95 % of `total` bytes are used.
 pub fn is_nearly_full(used: u64, total: u64) -> bool {
     total > 0 && used >= total - total / 20
+}
+
+/// When a host removes the images and the build cache that it can get again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CacheLimits {
+    /// How long they stay after their last use.
+    pub age: Duration,
+    /// With fewer free bytes than this, they are removed earlier.
+    pub min_free_bytes: u64,
+}
+
+impl CacheLimits {
+    /// Returns the time before which a last use is too long ago.
+    pub fn oldest(self, now: SystemTime) -> SystemTime {
+        now.checked_sub(self.age).unwrap_or(SystemTime::UNIX_EPOCH)
+    }
 }

@@ -20,8 +20,19 @@ pub const MAX_PAUSE_LABEL: &str = "mini.snapshot.max-pause";
 /// the container.
 pub const TARGET_LABEL: &str = "mini.volume.target";
 
+/// The label of a volume that stands for the directory of a bind mount, so that this can be backed
+/// up. Its value is the path on the host. It only counts together with the options for that path.
+pub const DIRECTORY_LABEL: &str = "mini.volume.directory";
+
 /// The name under which a host lists its replica of a volume among the snapshots.
 pub const REPLICA: &str = "replica";
+
+/// Returns 32 hexadecimal digits that all copies of a volume share, and that no other volume with
+/// its name has. `created_ns` is in nanoseconds since 1970 (UTC).
+pub fn id(name: &str, created_ns: i128) -> String {
+    let identity = format!("{name} {created_ns}");
+    blake3::hash(identity.as_bytes()).to_hex()[..32].to_owned()
+}
 
 /// Why a volume is not restored without a word on the `others` that were copied at the same
 /// instant.
@@ -79,6 +90,17 @@ pub struct VolumeSpec {
 }
 
 impl VolumeSpec {
+    /// Describes a volume that stands for a directory of the host: see [`DIRECTORY_LABEL`].
+    pub fn for_directory(path: &str, mut labels: BTreeMap<String, String>) -> VolumeSpec {
+        labels.insert(DIRECTORY_LABEL.to_owned(), path.to_owned());
+        let options = [("type", "none"), ("o", "bind"), ("device", path)];
+        let options = options.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        VolumeSpec {
+            labels,
+            options: VolumeOptions(options.into()),
+        }
+    }
+
     /// Whether nothing was said.
     pub fn is_plain(&self) -> bool {
         self.labels.is_empty() && self.options.is_empty()

@@ -62,7 +62,7 @@ impl fmt::Display for LeftOut {
         let paths = paths.collect::<Vec<_>>().join(", ");
         write!(
             f,
-            "no backup has what it writes to {paths}; keep that in a volume with `x-backup`, mount it read-only, or add `without: [{paths}]` to `x-backup`"
+            "no backup has what it writes to {paths}; give that `x-backup` too, mount it read-only, or add `without: [{paths}]` to `x-backup`"
         )
     }
 }

@@ -9,20 +9,28 @@ use super::destination::Destination;
 use super::history::History;
 use super::ownership::Wanted;
 use super::record::Consent;
+use super::subject::BackupOf;
 
-/// Work on the repository of one volume.
+/// Work on one repository.
 #[derive(Serialize, Deserialize)]
 pub struct Job {
-    /// Where the repository is.
-    pub destination: Destination,
-    /// The name of the volume, and of its repository.
-    pub volume: String,
-    /// The ID of the volume.
-    pub volume_id: String,
-    /// How its backups have gone so far.
-    pub history: History,
+    /// The repository.
+    pub repository: Repository,
     /// What to do.
     pub action: Action,
+}
+
+/// A repository, as one of those who use it knows it.
+#[derive(Serialize, Deserialize)]
+pub struct Repository {
+    /// Where it is.
+    pub destination: Destination,
+    /// What it has the backups of.
+    pub of: BackupOf,
+    /// The ID under which these are written: see [`Backup::owner_id`](super::Backup::owner_id).
+    pub owner_id: String,
+    /// How they have gone so far.
+    pub history: History,
 }
 
 /// What a [`Job`] does.
@@ -31,6 +39,8 @@ pub enum Action {
     /// Repairs the repository if it is damaged, makes a backup, reads what is new back, and deletes
     /// the backups that have expired. Creates the repository if it is missing.
     Save(Save),
+    /// Finds out whether a backup could be made with this consent, without making one.
+    Probe(Option<Consent>),
     /// Lists the backups.
     List,
     /// Checks that all backups are complete, and reads the data of these [parts](super::PARTS).

@@ -1,4 +1,4 @@
-//! The rules for backups of volumes, which one host and a cluster share.
+//! The rules for backups, which one host and a cluster share.
 //!
 //! | question | file |
 //! |---|---|
@@ -16,11 +16,13 @@ mod job;
 mod ownership;
 mod record;
 mod retention;
+mod subject;
 
 pub use coverage::{Content, LeftOut, Nested, WrittenMount, left_out, nested};
 pub use destination::{BackupError, Destination, Keys, Location};
 pub use history::{Attempt, Drill, Duty, History, PARTS, Plan, Proof, Trouble};
-pub use job::{Action, Directory, Job, Restore, Save};
-pub use ownership::{LATEST, Wanted, choose, permit};
+pub use job::{Action, Directory, Job, Repository, Restore, Save};
+pub use ownership::{LATEST, Wanted, choose, owner_id, permit};
 pub use record::{Backup, Cause, Consent, Failure, Outcome, Report};
 pub use retention::{Keep, expired, shrunk_from};
+pub use subject::BackupOf;

@@ -8,6 +8,13 @@ use super::record::{Backup, Cause, Consent, Failure};
 /// In place of a time, it asks for the newest backup.
 pub const LATEST: i64 = i64::MAX;
 
+/// Makes an [ID for the writer of backups](Backup::owner_id) from other IDs. It has only
+/// hexadecimal digits, by which repositories tell it from temporary files.
+pub fn owner_id(parts: &[&str]) -> String {
+    let bytes = parts.iter().flat_map(|part| part.bytes());
+    bytes.map(|byte| format!("{byte:02x}")).collect()
+}
+
 /// Decides whether a volume may add a backup to a repository. `writer` is the ID of the volume that
 /// has been writing there.
 ///
@@ -16,23 +23,23 @@ pub const LATEST: i64 = i64::MAX;
 pub fn permit(
     backups: &[Backup],
     writer: Option<&str>,
-    volume_id: &str,
+    owner_id: &str,
     history: &History,
     consent: Option<Consent>,
 ) -> Result<(), Failure> {
     if consent == Some(Consent::TakeOver) {
         return Ok(());
     }
-    if let Some(writer) = writer.filter(|writer| *writer != volume_id) {
-        let last = backups.iter().rfind(|backup| backup.volume_id == writer);
+    if let Some(writer) = writer.filter(|writer| *writer != owner_id) {
+        let last = backups.iter().rfind(|backup| backup.owner_id == writer);
         let place = last.map_or(String::new(), |last| format!(", last on {}", last.host));
-        let message = format!("another volume with this name writes its backups there{place}");
+        let message = format!("it has another writer{place}");
         return Err(Failure::new(Cause::Foreign, message));
     }
     if consent == Some(Consent::StartOver) {
         return Ok(());
     }
-    history.require_backups(backups, volume_id)
+    history.require_backups(backups, owner_id)
 }
 
 /// Names one of the backups of a repository. Times are milliseconds since 1970 (UTC).
@@ -40,6 +47,9 @@ pub fn permit(
 pub enum Wanted {
     /// The one that was made last.
     Latest,
+    /// The last one of the repository's writer. A restored cluster may not know that another volume
+    /// has taken the place of the one in its state.
+    OfWriter,
     /// The last one until this time.
     Until(i64),
     /// The one that shows exactly this instant, because it was made together with another one.
@@ -70,7 +80,7 @@ pub fn choose<'a>(
     backups: &'a [Backup],
     wanted: &Wanted,
     writer: Option<&str>,
-    volume_id: &str,
+    owner_id: &str,
     history: &History,
 ) -> Result<&'a Backup, Failure> {
     let missing = |message: &str| Failure::new(Cause::Other, message);
@@ -82,12 +92,18 @@ pub fn choose<'a>(
             (None, _) => Err(missing(&format!("there is no backup {id}"))),
         };
     }
-    history.require_backups(backups, volume_id)?;
-    let has_own = backups.iter().any(|backup| backup.volume_id == volume_id);
-    let owner = if has_own { Some(volume_id) } else { writer };
+    let mut of_writer = backups
+        .iter()
+        .filter(|backup| Some(&*backup.owner_id) == writer);
+    if let (Wanted::OfWriter, Some(last)) = (wanted, of_writer.next_back()) {
+        return Ok(last);
+    }
+    history.require_backups(backups, owner_id)?;
+    let has_own = backups.iter().any(|backup| backup.owner_id == owner_id);
+    let owner = if has_own { Some(owner_id) } else { writer };
     let mut own = backups
         .iter()
-        .filter(|backup| Some(&*backup.volume_id) == owner);
+        .filter(|backup| Some(&*backup.owner_id) == owner);
     match *wanted {
         _ if backups.is_empty() => Err(missing("it has no backups")),
         Wanted::Instant(ms) => {
@@ -117,9 +133,9 @@ mod tests {
             ("a3", "ours", 30),
             ("b1", "theirs", 30),
         ];
-        let backup = |(id, volume_id, taken_ms): (&str, &str, i64)| Backup {
+        let backup = |(id, owner_id, taken_ms): (&str, &str, i64)| Backup {
             id: id.to_owned(),
-            volume_id: volume_id.to_owned(),
+            owner_id: owner_id.to_owned(),
             taken_ms,
             ..Backup::default()
         };
@@ -136,8 +152,8 @@ mod tests {
     #[test]
     fn a_time_never_means_the_data_of_another_volume() {
         let all = backups();
-        let chosen = |wanted, volume_id, history: &History| {
-            let found = choose(&all, &wanted, Some("theirs"), volume_id, history);
+        let chosen = |wanted, owner_id, history: &History| {
+            let found = choose(&all, &wanted, Some("theirs"), owner_id, history);
             found.ok().map(|backup| backup.id.as_str())
         };
         let (new, old) = (History::default(), after_a_backup());

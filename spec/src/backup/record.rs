@@ -15,8 +15,9 @@ pub struct Backup {
     pub number: u64,
     /// The instant that it shows: milliseconds since 1970 (UTC).
     pub taken_ms: i64,
-    /// Tells apart volumes that have had the same name.
-    pub volume_id: String,
+    /// Tells apart the volumes that have had the same name, and the clusters that have used one
+    /// destination. It is the ID of the volume, unless a restored cluster has given it another.
+    pub owner_id: String,
     /// The host that has made it.
     pub host: String,
     /// The length of its files.
@@ -49,8 +50,6 @@ pub type Outcome = Result<Report, Failure>;
 pub struct Report {
     /// The backup that was made, read back or restored; for a list all of them, oldest first.
     pub backups: Vec<Backup>,
-    /// The ID of the volume that writes to the repository. Only a list has it.
-    pub writer: Option<String>,
     /// The last backup of full size, if the new one is only a fraction of that.
     pub shrunk_from: Option<Backup>,
     /// How many of the repository's [parts](super::PARTS) were read back.
@@ -117,14 +116,24 @@ pub enum Consent {
     AcceptSize,
 }
 
+impl Cause {
+    /// Returns what a person can allow, so that a backup no longer fails for this cause.
+    pub fn consent(self) -> Option<Consent> {
+        match self {
+            Cause::Foreign => Some(Consent::TakeOver),
+            Cause::Lost => Some(Consent::StartOver),
+            Cause::Other | Cause::Damage | Cause::Cancelled => None,
+        }
+    }
+}
+
 impl Consent {
-    /// Returns the command that gives it for a volume.
-    pub fn command(self, volume: &str) -> String {
-        let option = match self {
+    /// Returns the option that gives it.
+    pub fn option(self) -> &'static str {
+        match self {
             Consent::TakeOver => "--take-over",
             Consent::StartOver => "--start-over",
             Consent::AcceptSize => "--accept-size",
-        };
-        format!("minictl volume backup {option} {volume}")
+        }
     }
 }

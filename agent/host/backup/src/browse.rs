@@ -47,7 +47,7 @@ impl Browser {
     pub fn open(
         destination: &Destination,
         volume: &str,
-        volume_id: &str,
+        owner_id: &str,
         wanted: &Wanted,
     ) -> Result<Browser> {
         let place = Place::of(destination, volume)?;
@@ -56,7 +56,7 @@ impl Browser {
             Some(repository) => place.conclude(repository.listing())?,
             None => Listing::default(),
         };
-        let (backup, snapshot) = find(&place, &listing, wanted, volume_id, &History::default())?;
+        let (backup, snapshot) = find(&place, &listing, wanted, owner_id, &History::default())?;
         Ok(Browser {
             backup: backup.clone(),
             root: snapshot.tree,

@@ -2,7 +2,9 @@
 
 use rustic_core::repofile::SnapshotFile;
 use rustic_core::{FileType, Id};
-use spec::backup::{Action, Backup, History, Job, Outcome, Report, Wanted, choose};
+use spec::backup::{
+    Action, Backup, History, Job, Outcome, Report, Repository, Wanted, choose, permit,
+};
 
 use crate::error::Result;
 use crate::lock::{HeldLocks, Lock};
@@ -18,7 +20,10 @@ use crate::writer;
 /// # Errors
 /// Earlier backups stay usable.
 pub fn run(job: &Job, held: &HeldLocks) -> Outcome {
-    let place = Place::of(&job.destination, &job.volume)?;
+    let place = Place::of(
+        &job.repository.destination,
+        job.repository.of.repository_name(),
+    )?;
     let done = match &job.action {
         Action::Save(request) => save(&place, job, request, held),
         _ => read(&place, job, held),
@@ -29,7 +34,7 @@ pub fn run(job: &Job, held: &HeldLocks) -> Outcome {
 fn read(place: &Place, job: &Job, held: &HeldLocks) -> Result<Report> {
     let repository = place.open()?;
     let _lock = match (&repository, &job.action) {
-        (None, _) | (_, Action::List) => None,
+        (None, _) | (_, Action::List | Action::Probe(_)) => None,
         (Some(repository), _) => Lock::for_reading(repository, held, PATIENCE)?,
     };
     let listing = match &repository {
@@ -42,8 +47,8 @@ fn read(place: &Place, job: &Job, held: &HeldLocks) -> Result<Report> {
                 place,
                 &listing,
                 &request.wanted,
-                &job.volume_id,
-                &job.history,
+                &job.repository.owner_id,
+                &job.repository.history,
             )?;
             let repository = repository.expect("a repository that has a backup exists");
             restore(&repository, backup, snapshot, request)?;
@@ -52,22 +57,40 @@ fn read(place: &Place, job: &Job, held: &HeldLocks) -> Result<Report> {
         (Action::ReadBack(parts), repository) => {
             // A damaged file may be what hides the backups.
             if listing.unreadable.is_empty() {
-                job.history
-                    .require_backups(&listing.backups, &job.volume_id)?;
+                job.repository
+                    .history
+                    .require_backups(&listing.backups, &job.repository.owner_id)?;
             }
             match repository {
                 Some(repository) => read_back(repository, &listing, job, parts),
                 None => Ok(Report::default()),
             }
         }
+        (Action::Probe(consent), _) => {
+            let backups = &listing.backups;
+            let writer = writer::find(&*place.backend.storage, backups, &job.repository.owner_id)?;
+            permit(
+                backups,
+                writer.as_deref(),
+                &job.repository.owner_id,
+                &job.repository.history,
+                *consent,
+            )?;
+            Ok(Report::default())
+        }
         _ => {
+            if listing.backups.is_empty() && listing.unreadable.is_empty() {
+                let Repository {
+                    history, owner_id, ..
+                } = &job.repository;
+                history.require_backups(&[], owner_id)?;
+            }
             let unreadable = listing.unreadable.iter();
             let warning = |id: &Id| {
                 let path = path(FileType::Snapshot, *id);
                 format!("the file {path} is damaged, and is left out")
             };
             Ok(Report {
-                writer: writer::find(&*place.backend.storage, &listing.backups, &job.volume_id)?,
                 warnings: unreadable.map(warning).collect(),
                 backups: listing.backups,
                 ..Report::default()
@@ -81,15 +104,15 @@ pub(crate) fn find<'a>(
     place: &Place,
     listing: &'a Listing,
     wanted: &Wanted,
-    volume_id: &str,
+    owner_id: &str,
     history: &History,
 ) -> Result<(&'a Backup, &'a SnapshotFile)> {
-    let writer = writer::find(&*place.backend.storage, &listing.backups, volume_id)?;
+    let writer = writer::find(&*place.backend.storage, &listing.backups, owner_id)?;
     let backup = choose(
         &listing.backups,
         wanted,
         writer.as_deref(),
-        volume_id,
+        owner_id,
         history,
     )?;
     Ok((backup, listing.snapshot(backup)))

@@ -44,7 +44,7 @@ pub(crate) fn read_back(
         .filter(|backup| !backup.is_incomplete);
     let own = complete
         .clone()
-        .rfind(|backup| backup.volume_id == job.volume_id);
+        .rfind(|backup| backup.owner_id == job.repository.owner_id);
     Ok(Report {
         backups: own.or(complete.next_back()).cloned().into_iter().collect(),
         parts_read: parts.len() as u32,

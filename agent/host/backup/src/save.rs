@@ -48,8 +48,8 @@ pub(crate) fn save(place: &Place, job: &Job, request: &Save, held: &HeldLocks) -
     let mut report = Report::of(tags::describe(&saved));
     if request.consent != Some(Consent::AcceptSize) {
         let mut earlier = listing.backups.iter();
-        let previous = earlier.rfind(|backup| backup.volume_id == job.volume_id);
-        let full = job.history.shrunk_from.as_ref().or(previous);
+        let previous = earlier.rfind(|backup| backup.owner_id == job.repository.owner_id);
+        let full = job.repository.history.shrunk_from.as_ref().or(previous);
         report.shrunk_from = shrunk_from(full, &report.backups[0]).cloned();
     }
     if was_damaged {
@@ -69,16 +69,16 @@ pub(crate) fn save(place: &Place, job: &Job, request: &Save, held: &HeldLocks) -
 
 fn become_writer(place: &Place, job: &Job, request: &Save, backups: &[Backup]) -> Result<()> {
     let storage = &*place.backend.storage;
-    let current = writer::find(storage, backups, &job.volume_id)?;
+    let current = writer::find(storage, backups, &job.repository.owner_id)?;
     permit(
         backups,
         current.as_deref(),
-        &job.volume_id,
-        &job.history,
+        &job.repository.owner_id,
+        &job.repository.history,
         request.consent,
     )?;
     let takes_over = request.consent == Some(Consent::TakeOver);
-    writer::claim(storage, &job.volume_id, takes_over)
+    writer::claim(storage, &job.repository.owner_id, takes_over)
 }
 
 /// Makes sure that the new backup builds on no damaged data, and lets it use the uploads of an
@@ -87,7 +87,7 @@ fn prepare(repository: &Repository, lock: &Lock, listing: &Listing, job: &Job) -
     let survey = Survey::of(repository)?;
     let is_reported = !repository.backend.storage.list(NEEDS_REPAIR)?.is_empty();
     let is_damaged = is_reported
-        || job.history.damage.is_some()
+        || job.repository.history.damage.is_some()
         || survey.has_damage()
         || !listing.unreadable.is_empty();
     if is_damaged {
@@ -112,7 +112,7 @@ fn upload(
 ) -> Result<SnapshotFile> {
     let number = listing.backups.last().map_or(0, |last| last.number) + 1;
     let mut snapshot = SnapshotOptions::default().to_snapshot()?;
-    snapshot.tags = tags::of(&job.volume_id, number, &mounts(request));
+    snapshot.tags = tags::of(&job.repository.owner_id, number, &mounts(request));
     snapshot.time = Timestamp::from_millisecond(request.taken_ms)
         .map_err(io::Error::other)?
         .to_zoned(TimeZone::UTC);
@@ -156,12 +156,12 @@ fn verify(repository: &Repository, saved: &SnapshotFile, request: &Save) -> Resu
 fn expire(repository: &Repository, lock: &Lock, job: &Job, full: Option<&Backup>) -> Result<()> {
     let listing = repository.listing()?;
     let mut own = listing.backups.clone();
-    own.retain(|backup| backup.volume_id == job.volume_id);
+    own.retain(|backup| backup.owner_id == job.repository.owner_id);
     // The new backup, which always stays, is the last one that was read back.
-    let drilled = job.history.drilled.as_ref();
+    let drilled = job.repository.history.drilled.as_ref();
     let proven: Vec<&str> = drilled.iter().map(|proof| &*proof.backup_id).collect();
     let now_ms = Timestamp::now().as_millisecond();
-    let old = expired(&own, job.destination.keep, &proven, full, now_ms);
+    let old = expired(&own, job.repository.destination.keep, &proven, full, now_ms);
     if old.is_empty() {
         return Ok(());
     }

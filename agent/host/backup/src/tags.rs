@@ -13,9 +13,9 @@ const MOUNT: &str = "mount:";
 /// Marks a backup whose destroyed files were taken out. `restic repair snapshots` uses it too.
 pub(crate) const REPAIRED: &str = "repaired";
 
-pub(crate) fn of(volume_id: &str, number: u64, mounts: &[PathBuf]) -> StringList {
+pub(crate) fn of(owner_id: &str, number: u64, mounts: &[PathBuf]) -> StringList {
     let mut tags = StringList::default();
-    tags.add(format!("{VOLUME}{volume_id}"));
+    tags.add(format!("{VOLUME}{owner_id}"));
     tags.add(format!("{NUMBER}{number}"));
     for path in mounts {
         tags.add(format!("{MOUNT}{}", path.display()));
@@ -35,7 +35,7 @@ pub(crate) fn describe(snapshot: &SnapshotFile) -> Backup {
             .find_map(|text| text.parse().ok())
             .unwrap_or(0),
         taken_ms: snapshot.time.timestamp().as_millisecond(),
-        volume_id: values(VOLUME).next().unwrap_or_default().to_owned(),
+        owner_id: values(VOLUME).next().unwrap_or_default().to_owned(),
         host: snapshot.hostname.clone(),
         bytes: summary.map_or(0, |summary| summary.total_bytes_processed),
         added_bytes: summary.map_or(0, |summary| summary.data_added_packed),

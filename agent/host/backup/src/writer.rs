@@ -13,34 +13,34 @@ use crate::storage::Storage;
 
 const WRITERS: &str = "writers";
 
-/// Returns the ID of the volume that writes to a repository, as the volume `volume_id` sees it.
+/// Returns the ID of the volume that writes to a repository, as the volume `owner_id` sees it.
 pub(crate) fn find(
     storage: &dyn Storage,
     backups: &[Backup],
-    volume_id: &str,
+    owner_id: &str,
 ) -> io::Result<Option<String>> {
     let marked = marked(storage)?;
-    let other = marked.iter().find(|id| *id != volume_id);
+    let other = marked.iter().find(|id| *id != owner_id);
     // Older versions have left no mark.
-    let own = backups.iter().find(|backup| backup.volume_id == volume_id);
-    let unmarked = own.or(backups.last()).map(|backup| &backup.volume_id);
+    let own = backups.iter().find(|backup| backup.owner_id == owner_id);
+    let unmarked = own.or(backups.last()).map(|backup| &backup.owner_id);
     Ok(other.or(marked.first()).or(unmarked).cloned())
 }
 
 /// Marks a volume as the writer. It only replaces another one if it `takes_over`.
-pub(crate) fn claim(storage: &dyn Storage, volume_id: &str, takes_over: bool) -> Result<()> {
+pub(crate) fn claim(storage: &dyn Storage, owner_id: &str, takes_over: bool) -> Result<()> {
     let path = |id: &str| format!("{WRITERS}/{id}");
     let before = marked(storage)?;
-    if before == [volume_id] {
+    if before == [owner_id] {
         return Ok(());
     }
-    storage.write(&path(volume_id), Bytes::from_static(b"\n"))?;
-    for other in before.iter().filter(|id| takes_over && *id != volume_id) {
+    storage.write(&path(owner_id), Bytes::from_static(b"\n"))?;
+    for other in before.iter().filter(|id| takes_over && *id != owner_id) {
         storage.remove(&path(other))?;
     }
-    if marked(storage)? != [volume_id] {
-        storage.remove(&path(volume_id))?;
-        let why = "another volume with this name has begun to write there at the same time";
+    if marked(storage)? != [owner_id] {
+        storage.remove(&path(owner_id))?;
+        let why = "another writer has begun to use it at the same time";
         return Err(Failure::new(Cause::Foreign, why).into());
     }
     Ok(())

@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::backup::record::{Backup, Cause, Consent, Failure, Outcome, Report};
+use crate::backup::subject::BackupOf;
 use crate::duration::rough;
 use crate::schedule::Schedule;
 use crate::units::decimal;
@@ -189,6 +190,28 @@ impl History {
         }
     }
 
+    /// Returns how a duty has last ended; `None` if it never has.
+    pub fn last_attempt(&self, duty: Duty) -> Option<Attempt> {
+        match duty {
+            Duty::Probe | Duty::BackUp => {
+                let error = Some(self.error.clone()).filter(|error| !error.is_empty());
+                (self.good_ms != 0 || error.is_some()).then_some(Attempt {
+                    ended_ms: self.tried_ms,
+                    error,
+                })
+            }
+            Duty::ReadBack => {
+                // Each new backup is read back too.
+                let of_backup = self.verified.as_ref().map(|proof| Attempt {
+                    ended_ms: proof.at_ms,
+                    error: None,
+                });
+                self.damage.clone().or(self.read_back.clone()).or(of_backup)
+            }
+            Duty::Drill => self.drill.clone(),
+        }
+    }
+
     /// Returns the [parts](PARTS) to read back now: one for each day since the last.
     pub fn parts_due(&self, now_ms: i64) -> Vec<u32> {
         let days = (now_ms - self.part_read_ms.unwrap_or(self.since_ms)) / DAY_MS;
@@ -278,20 +301,18 @@ impl History {
     }
 
     /// Fails if a repository has none of the backups that the volume has made.
-    pub fn require_backups(&self, backups: &[Backup], volume_id: &str) -> Result<(), Failure> {
-        if self.good_ms == 0 || backups.iter().any(|backup| backup.volume_id == volume_id) {
+    pub fn require_backups(&self, backups: &[Backup], owner_id: &str) -> Result<(), Failure> {
+        if self.good_ms == 0 || backups.iter().any(|backup| backup.owner_id == owner_id) {
             return Ok(());
         }
-        let message = "the backups that were made there are gone; is the right disk mounted?";
+        let message = "the backups that were made there are gone, or their disk is not mounted";
         Err(Failure::new(Cause::Lost, message))
     }
 
     /// Returns what needs a person.
-    pub fn troubles(&self, volume: &str, plan: &Plan, now_ms: i64) -> Vec<Trouble> {
-        let mut troubles: Vec<Trouble> = self
-            .backup_trouble(volume, plan, now_ms)
-            .into_iter()
-            .collect();
+    pub fn troubles(&self, of: &BackupOf, plan: &Plan, now_ms: i64) -> Vec<Trouble> {
+        let mut troubles: Vec<Trouble> =
+            self.backup_trouble(of, plan, now_ms).into_iter().collect();
         let mut add = |cause, advice, command| {
             troubles.push(Trouble {
                 cause,
@@ -304,7 +325,7 @@ impl History {
             add(
                 format!("its backups are damaged: {damage}"),
                 "the next backup repairs that, or at once {}",
-                format!("minictl volume backup {volume}"),
+                of.backup_command(None),
             );
         }
         if let Some(full) = &self.shrunk_from {
@@ -314,44 +335,60 @@ impl History {
                     decimal(full.bytes),
                     full.short_id()
                 ),
-                "restore that one, or if the volume was meant to shrink, run {}",
-                Consent::AcceptSize.command(volume),
+                "restore that one, or if it was meant to shrink, run {}",
+                of.backup_command(Some(Consent::AcceptSize)),
             );
         }
         if let Some(error) = error_of(&self.read_back).filter(|error| **error != self.error) {
             add(
                 format!("its backups can't be read back: {error}"),
                 "when the cause is gone, run {}",
-                format!("minictl volume verify {volume}"),
+                of.verify_command(),
             );
         }
         if let Some(error) = error_of(&self.drill) {
             add(
                 format!("the drill of its backup has failed: {error}"),
                 "when the cause is gone, run {}",
-                format!("minictl volume drill {volume}"),
+                format!("minictl volume drill {}", of.repository_name()),
             );
         }
         troubles
     }
 
     /// A backup may take a quarter of its interval, but at least 5 minutes and at most 6 hours.
-    fn backup_trouble(&self, volume: &str, plan: &Plan, now_ms: i64) -> Option<Trouble> {
+    fn backup_trouble(&self, of: &BackupOf, plan: &Plan, now_ms: i64) -> Option<Trouble> {
         let last = match self.good_ms {
             0 => "it has no good one yet".to_owned(),
             good_ms => format!("the last good one is {} old", rough(now_ms - good_ms)),
         };
         if !self.error.is_empty() {
-            let cause = format!("its backup has failed, and {last}: {}", self.error);
-            return Some(Trouble::of_backup(cause, self.cause, volume));
+            let cause = if self.cause == Cause::Foreign && self.good_ms == 0 {
+                format!("it makes no backups yet: {}", self.error)
+            } else {
+                format!("its backup has failed, and {last}: {}", self.error)
+            };
+            return Some(Trouble::of_backup(cause, self.cause, of));
         }
+        let schedule = match Schedule::parse(&plan.cron) {
+            Ok(schedule) => schedule,
+            // A time zone may have been known where the schedule was checked, and not here.
+            Err(why) => {
+                return Some(Trouble {
+                    cause: format!("its schedule can't be followed, and {last}: {why}"),
+                    advice: "change the schedule, and back it up now with {}",
+                    command: of.backup_command(None),
+                    is_late: false,
+                });
+            }
+        };
         let due_ms = self.due_ms(Duty::BackUp, plan, now_ms)?;
-        let interval_ms = Schedule::parse(&plan.cron).ok()?.next_after(due_ms)? - due_ms;
+        let interval_ms = schedule.next_after(due_ms)? - due_ms;
         let is_late = now_ms > due_ms + (interval_ms / 4).clamp(5 * MINUTE_MS, 360 * MINUTE_MS);
         is_late.then(|| Trouble {
             cause: format!("its backup is late, and {last}"),
             advice: "back it up now with {}",
-            command: format!("minictl volume backup {volume}"),
+            command: of.backup_command(None),
             is_late: true,
         })
     }
@@ -359,25 +396,18 @@ impl History {
 
 impl Trouble {
     /// Adds the advice for a backup that has failed.
-    pub fn of_backup(cause: String, kind: Cause, volume: &str) -> Trouble {
-        let (advice, command) = match kind {
-            Cause::Foreign => (
-                "give this volume another `to`, or if the other one is no longer in use, run {}",
-                Consent::TakeOver.command(volume),
-            ),
-            Cause::Lost => (
-                "bring them back, or begin again with {}",
-                Consent::StartOver.command(volume),
-            ),
-            _ => (
-                "when the cause is gone, back it up with {}",
-                format!("minictl volume backup {volume}"),
-            ),
+    pub fn of_backup(cause: String, kind: Cause, of: &BackupOf) -> Trouble {
+        let advice = match kind {
+            Cause::Foreign => {
+                "choose another destination, or if that writer is no longer in use, restore what you need from it, and then run {}"
+            }
+            Cause::Lost => "bring them back, or begin again with {}",
+            _ => "when the cause is gone, back it up with {}",
         };
         Trouble {
             cause,
             advice,
-            command,
+            command: of.backup_command(kind.consent()),
             is_late: false,
         }
     }

@@ -37,7 +37,7 @@ fn next_duty(history: &History, plan: &Plan, now_ms: i64) -> Option<(Duty, i64)>
 }
 
 fn causes(history: &History, now_ms: i64) -> Vec<String> {
-    let troubles = history.troubles("v", &nightly(), now_ms);
+    let troubles = history.troubles(&BackupOf::Volume("v".to_owned()), &nightly(), now_ms);
     troubles.into_iter().map(|trouble| trouble.cause).collect()
 }
 
@@ -121,4 +121,19 @@ fn damage_is_a_problem_until_a_backup_has_repaired_it() {
     );
     history.record(Duty::BackUp, &success(6 * HOUR), 6 * HOUR);
     assert!(causes(&history, 6 * HOUR).is_empty());
+}
+
+#[test]
+fn a_schedule_that_cannot_be_read_is_a_problem() {
+    let plan = Plan {
+        cron: "CRON_TZ=Nowhere/Town 0 3 * * *".to_owned(),
+        ..Plan::default()
+    };
+    let troubles = History::since(0).troubles(&BackupOf::Cluster, &plan, 0);
+    assert!(
+        troubles[0]
+            .cause
+            .starts_with("its schedule can't be followed")
+    );
+    assert_eq!(troubles[0].command, "minictl cluster backup --now");
 }
