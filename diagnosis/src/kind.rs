@@ -60,6 +60,8 @@ kinds! {
     Certificate = "certificate", Problem;
     /// A volume is not backed up or replicated as it should be, or data can't leave a node.
     Volume = "volume", Problem;
+    /// The cluster's own backups fail, are late, or are damaged.
+    ClusterBackup = "cluster-backup", Problem;
     /// A network, a route or a published port can't be set up.
     Network = "network", Problem;
     /// A disk is nearly full, full or read-only.

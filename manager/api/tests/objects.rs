@@ -97,6 +97,7 @@ fn proto_files_and_model_say_the_same() {
     check::<model::site::AcmeSettings>(&pool, "AcmeSettings");
     check::<model::site::KeyPair>(&pool, "KeyPair");
     check::<model::VolumeOrders>(&pool, "VolumeOrders");
+    check::<model::periodic::PeriodicJob>(&pool, "PeriodicJob");
     let known = |kind: &str, number: i32| match kind {
         "NodeRole" => model::NodeRole::is_valid(number),
         "Availability" => model::Availability::is_valid(number),
@@ -122,6 +123,8 @@ fn proto_files_and_model_say_the_same() {
         "OperationPhase" => model::OperationPhase::is_valid(number),
         "BackupFault" => model::volume::BackupFault::is_valid(number),
         "BackupConsent" => model::volume::BackupConsent::is_valid(number),
+        "Inheritance" => model::volume::Inheritance::is_valid(number),
+        "PeriodicWork" => model::periodic::PeriodicWork::is_valid(number),
         "ClaimState" => model::ClaimState::is_valid(number),
         other => panic!("the enum {other} is not in this table"),
     };

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::Meta;
+use spec::backup::{BackupOf, History, Repository};
+
+use crate::volume::{BackupHistory, BackupPolicy};
+use crate::{Meta, SecretSpec};
 
 /// The cluster: settings, certificate authority and join tokens. There is exactly one.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -53,6 +56,39 @@ pub struct Cluster {
     /// The deploy keys that were not revoked.
     #[prost(message, repeated, tag = "15")]
     pub deploy_keys: Vec<crate::DeployKey>,
+    /// Its own backups, if they are scheduled.
+    #[prost(message, optional, boxed, tag = "16")]
+    pub backups: Option<Box<ClusterBackups>>,
+    /// Drawn when it is restored or forced, so that it is not taken for the original, which has the
+    /// same ID.
+    #[prost(string, tag = "17")]
+    pub incarnation: String,
+}
+
+/// Where and when a cluster backs itself up, and how that has gone.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ClusterBackups {
+    /// The destination, the schedule, and which backups stay. It names no secret.
+    #[prost(message, required, tag = "1")]
+    pub policy: BackupPolicy,
+    /// The password and the keys.
+    #[prost(message, required, tag = "2")]
+    pub secret: SecretSpec,
+    /// The results.
+    #[prost(message, required, tag = "3")]
+    pub history: BackupHistory,
+}
+
+impl ClusterBackups {
+    /// Returns its repository, for the writer with this ID.
+    pub fn repository(&self, owner_id: String) -> Repository {
+        Repository {
+            destination: self.policy.destination(&self.secret),
+            of: BackupOf::Cluster,
+            owner_id,
+            history: History::from(&self.history),
+        }
+    }
 }
 
 /// Settings of a cluster.
@@ -155,6 +191,11 @@ pub struct Revocation {
 const DEFAULT_LIFE_S: u64 = 90 * 24 * 3600;
 
 impl Cluster {
+    /// Returns the ID under which its own backups are written.
+    pub fn backup_owner(&self) -> String {
+        spec::backup::owner_id(&[&self.id, &self.incarnation])
+    }
+
     /// Replaces the settings, but keeps those that an earlier `minictl` doesn't know. Certificates
     /// that were already issued keep their validity.
     pub fn replace_spec(&mut self, spec: ClusterSpec) {

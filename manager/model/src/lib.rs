@@ -20,6 +20,7 @@ mod meta;
 pub mod network;
 pub mod node;
 pub mod notation;
+pub mod periodic;
 mod port;
 pub mod reason;
 pub mod restart;
@@ -36,7 +37,9 @@ pub mod volume;
 
 pub use alerting::Alerting;
 pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume, is_anonymous_volume_of};
-pub use cluster::{Cluster, ClusterSpec, JoinTokens, Revocation, RootCa, RootRotation};
+pub use cluster::{
+    Cluster, ClusterBackups, ClusterSpec, JoinTokens, Revocation, RootCa, RootRotation,
+};
 pub use config::{Config, ConfigSpec};
 pub use container::{
     CommandLine, ContainerError, ContainerSpec, FileError, FileKind, FileReference, HealthCheck,
@@ -55,6 +58,7 @@ pub use node::{
     AddressRange, Availability, Certificate, ManagerMember, Node, NodeDescription, NodeRole,
     NodeSpec, NodeState, NodeStatus, Platform, Resources,
 };
+pub use periodic::PeriodicJob;
 pub use port::HostIpError;
 pub use reason::{Reason, ReasonKind};
 pub use retention::DiskRetention;
@@ -72,8 +76,9 @@ pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec};
 pub use storage::NodeStorage;
 pub use task::{Cause, Health, Task, TaskAddress, TaskState, TaskStatus};
 pub use volume::{
-    BackupAccess, OperationKind, OperationPhase, StepReport, Volume, VolumeOperation, VolumeOrders,
-    VolumePolicy, VolumeRequest,
+    BackupAccess, BackupConsent, BackupResult, OperationKind, OperationPhase, StepReport,
+    StoredAttempt, StoredBackup, Volume, VolumeOperation, VolumeOrders, VolumePolicy,
+    VolumeRequest,
 };
 
 spec::into_message!(

@@ -1,5 +1,9 @@
 //! How long nodes keep what no task needs any more.
 
+use std::time::Duration;
+
+use spec::disk::CacheLimits;
+
 /// The feature level that has added [`DiskRetention`], the logs of removed tasks, and log drivers.
 pub const LOGS_LEVEL: u32 = 11;
 
@@ -20,6 +24,16 @@ pub struct DiskRetention {
     /// With fewer free bytes than this, they are removed earlier.
     #[prost(uint64, tag = "4")]
     pub min_free_bytes: u64,
+}
+
+impl DiskRetention {
+    /// Returns the limits for images and the build cache.
+    pub fn cache_limits(self) -> CacheLimits {
+        CacheLimits {
+            age: Duration::from_secs(self.image_age_s),
+            min_free_bytes: self.min_free_bytes,
+        }
+    }
 }
 
 impl crate::ClusterSpec {

@@ -221,6 +221,7 @@ impl MountSpec {
             kind: _,
             // It says who creates the volume, not how it is mounted.
             external: _,
+            directory_volume,
         } = self;
         let keys = MountKeys {
             kind: match self.kind() {
@@ -236,7 +237,10 @@ impl MountSpec {
             create: *create_source,
             nocopy: *no_copy,
             subpath: None,
-            labels: labels.clone(),
+            labels: match directory_volume {
+                Some(_) => Default::default(),
+                None => labels.clone(),
+            },
             options: driver_options.clone(),
             size: positive(*tmpfs_bytes).map(ByteSize),
             mode: *tmpfs_mode,

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use spec::mount::{is_system_path, normal};
-use spec::volume::VolumeOptions;
+use spec::volume::{VolumeOptions, VolumeSpec};
 
 pub use config::ContainerError;
 pub use file::{FileError, FileKind, MountedFile};
@@ -229,9 +229,26 @@ pub struct MountSpec {
     /// The volume must already exist on the node, and is never created.
     #[prost(bool, tag = "14")]
     pub external: bool,
+    /// For a path of the node: the name of the volume that stands for it, so that it can be backed
+    /// up. It gets the `labels`.
+    #[prost(string, optional, tag = "15")]
+    pub directory_volume: Option<String>,
 }
 
 impl MountSpec {
+    /// Returns the name and the settings of the volume that stands for its path, if it has one.
+    pub fn volume_for_directory(&self) -> Option<(&str, VolumeSpec)> {
+        let name = self.directory_volume.as_deref()?;
+        let path = normal(Path::new(&self.source)).display().to_string();
+        Some((name, VolumeSpec::for_directory(&path, self.labels.clone())))
+    }
+
+    /// Returns its [`local_source`](Self::local_source), and the volume that stands for that.
+    pub fn local_sources(&self) -> impl Iterator<Item = String> + use<> {
+        let source = self.local_source().into_iter();
+        source.chain(self.directory_volume.clone())
+    }
+
     /// The name of the volume, or the path, if the mount has data that only one node has. `None`
     /// for memory, network file systems, system paths and anonymous volumes.
     pub fn local_source(&self) -> Option<String> {

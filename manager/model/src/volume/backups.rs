@@ -15,9 +15,9 @@ pub struct StoredBackup {
     /// The instant that it shows.
     #[prost(int64, tag = "2")]
     pub taken_ms: i64,
-    /// The volume that it was made of.
+    /// The ID under which it was written.
     #[prost(string, tag = "3")]
-    pub volume_id: String,
+    pub owner_id: String,
     /// The host that has made it.
     #[prost(string, tag = "4")]
     pub host: String,
@@ -61,7 +61,7 @@ pub struct BackupHistory {
     pub cause: i32,
     /// The damage that was found since the last good backup.
     #[prost(message, optional, tag = "7")]
-    pub damage: Option<BackupAttempt>,
+    pub damage: Option<StoredAttempt>,
     /// The last backup of full size, while the new ones are only a fraction of that.
     #[prost(message, optional, tag = "8")]
     pub shrunk_from: Option<StoredBackup>,
@@ -73,10 +73,10 @@ pub struct BackupHistory {
     pub drilled: Option<BackupProof>,
     /// The last attempt to read the repository back.
     #[prost(message, optional, tag = "11")]
-    pub read_back: Option<BackupAttempt>,
+    pub read_back: Option<StoredAttempt>,
     /// The last drill.
     #[prost(message, optional, tag = "12")]
-    pub drill: Option<BackupAttempt>,
+    pub drill: Option<StoredAttempt>,
     /// The part of the repository that is read back next.
     #[prost(uint32, tag = "13")]
     pub next_part: u32,
@@ -87,7 +87,7 @@ pub struct BackupHistory {
 
 /// The stored form of [`Attempt`].
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct BackupAttempt {
+pub struct StoredAttempt {
     /// When it has ended.
     #[prost(int64, tag = "1")]
     pub ended_ms: i64,
@@ -183,7 +183,6 @@ impl BackupResult {
         }
         Ok(Report {
             backups: self.backup.iter().cloned().map(Into::into).collect(),
-            writer: None,
             shrunk_from: self.shrunk_from.clone().map(Into::into),
             parts_read: self.parts_read,
             warnings: self.warnings.clone(),
@@ -194,7 +193,6 @@ impl BackupResult {
 impl BackupHistory {
     /// Stores the history of the backups that go `to` a destination.
     pub fn new(to: String, history: History) -> BackupHistory {
-        let attempt = |Attempt { ended_ms, error }| BackupAttempt { ended_ms, error };
         let proof = |Proof { backup_id, at_ms }| BackupProof { backup_id, at_ms };
         BackupHistory {
             to,
@@ -203,12 +201,12 @@ impl BackupHistory {
             tried_ms: history.tried_ms,
             error: history.error,
             cause: BackupFault::from(history.cause).into(),
-            damage: history.damage.map(attempt),
+            damage: history.damage.map(Into::into),
             shrunk_from: history.shrunk_from.map(Into::into),
             verified: history.verified.map(proof),
             drilled: history.drilled.map(proof),
-            read_back: history.read_back.map(attempt),
-            drill: history.drill.map(attempt),
+            read_back: history.read_back.map(Into::into),
+            drill: history.drill.map(Into::into),
             next_part: history.next_part,
             part_read_ms: history.part_read_ms,
         }
@@ -217,7 +215,7 @@ impl BackupHistory {
 
 impl From<&BackupHistory> for History {
     fn from(stored: &BackupHistory) -> History {
-        let attempt = |BackupAttempt { ended_ms, error }| Attempt { ended_ms, error };
+        let attempt = |StoredAttempt { ended_ms, error }| Attempt { ended_ms, error };
         let proof = |BackupProof { backup_id, at_ms }| Proof { backup_id, at_ms };
         let cause = stored.cause().into();
         let stored = stored.clone();
@@ -239,6 +237,12 @@ impl From<&BackupHistory> for History {
     }
 }
 
+impl From<Attempt> for StoredAttempt {
+    fn from(Attempt { ended_ms, error }: Attempt) -> StoredAttempt {
+        StoredAttempt { ended_ms, error }
+    }
+}
+
 impl From<Backup> for StoredBackup {
     fn from(backup: Backup) -> StoredBackup {
         let mounts = backup.mounts.iter();
@@ -246,7 +250,7 @@ impl From<Backup> for StoredBackup {
             mounts: mounts.map(|path| path.display().to_string()).collect(),
             id: backup.id,
             taken_ms: backup.taken_ms,
-            volume_id: backup.volume_id,
+            owner_id: backup.owner_id,
             host: backup.host,
             bytes: backup.bytes,
             added_bytes: backup.added_bytes,
@@ -262,7 +266,7 @@ impl From<StoredBackup> for Backup {
             mounts: stored.mounts.into_iter().map(Into::into).collect(),
             id: stored.id,
             taken_ms: stored.taken_ms,
-            volume_id: stored.volume_id,
+            owner_id: stored.owner_id,
             host: stored.host,
             bytes: stored.bytes,
             added_bytes: stored.added_bytes,

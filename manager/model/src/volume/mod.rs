@@ -8,10 +8,10 @@ mod policy;
 mod writer;
 
 pub use backups::{
-    BackupAttempt, BackupFault, BackupHistory, BackupProof, BackupResult, PROVEN_BACKUPS_LEVEL,
+    BackupFault, BackupHistory, BackupProof, BackupResult, PROVEN_BACKUPS_LEVEL, StoredAttempt,
     StoredBackup,
 };
-pub use object::{FormerNode, Holding, Replica, Volume, VolumeSnapshot};
+pub use object::{FormerNode, Holding, Inheritance, Replica, Volume, VolumeSnapshot};
 pub use operation::{
     BackupConsent, OperationKind, OperationPhase, StepReport, VolumeOperation, VolumeRequest,
 };

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use spec::volume::DIRECTORY_LABEL;
+
 use super::backups::BackupHistory;
 use crate::Meta;
 
@@ -24,7 +26,7 @@ pub struct Volume {
     /// Its labels.
     #[prost(btree_map = "string, string", tag = "5")]
     pub labels: BTreeMap<String, String>,
-    /// Whether it mounts something else, and so can't be copied.
+    /// Whether it mounts something else: see [`Volume::is_stored_elsewhere`].
     #[prost(bool, tag = "6")]
     pub has_options: bool,
     /// The node whose files count.
@@ -63,6 +65,24 @@ pub struct Volume {
     /// along.
     #[prost(bool, tag = "17")]
     pub left_behind: bool,
+    /// Whether the managers only know it from a backup of the cluster.
+    #[prost(enumeration = "Inheritance", tag = "18")]
+    pub inheritance: i32,
+    /// See [`Volume::backup_owner`].
+    #[prost(string, optional, tag = "19")]
+    pub new_backup_owner: Option<String>,
+}
+
+/// What a restored cluster knows about a volume of the cluster that it was restored from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum Inheritance {
+    /// The volume is this cluster's own.
+    None = 0,
+    /// No node has reported it yet. It may be in use in the other cluster.
+    Unconfirmed = 1,
+    /// Its node was given up, so the managers restore it from its backups.
+    AwaitsRestore = 2,
 }
 
 /// What one node has of a volume.
@@ -155,6 +175,31 @@ pub struct FormerNode {
 }
 
 impl Volume {
+    /// Returns the ID under which its backups are written. That is its own, unless a restored
+    /// cluster has taken it from a backup: the original may then still exist, and write under that.
+    pub fn backup_owner(&self) -> &str {
+        self.new_backup_owner.as_deref().unwrap_or(&self.id)
+    }
+
+    /// Returns the directory of a bind mount that it stands for, if any.
+    pub fn directory(&self) -> Option<&str> {
+        let path = self
+            .labels
+            .get(DIRECTORY_LABEL)
+            .filter(|_| self.has_options);
+        path.map(String::as_str)
+    }
+
+    /// Returns its name and its [directory](Self::directory), which are what slots claim.
+    pub fn sources(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(&*self.name).chain(self.directory())
+    }
+
+    /// Whether its files are out of our hands, so that they can't be copied or replaced.
+    pub fn is_stored_elsewhere(&self) -> bool {
+        self.has_options && self.directory().is_none()
+    }
+
     /// What a node has of it.
     pub fn on(&self, node_id: &str) -> Option<&Holding> {
         self.holdings.iter().find(|it| it.node_id == node_id)

@@ -1,5 +1,7 @@
 //! Work on volumes that takes time, and goes on under a new leader.
 
+use std::collections::BTreeMap;
+
 use spec::backup::{Consent, Duty};
 
 use super::backups::{BackupResult, StoredBackup};
@@ -26,7 +28,7 @@ pub struct VolumeRequest {
     /// A restore uses the last backup until this time; 0 if it doesn't.
     #[prost(int64, tag = "6")]
     pub at_ms: i64,
-    /// Restore only this volume, although others were copied with it.
+    /// Restore or back up only this volume, although others belong with it.
     #[prost(bool, tag = "7")]
     pub only: bool,
     /// Restore those too.
@@ -199,6 +201,10 @@ pub struct VolumeOperation {
     /// The volumes whose files a restore takes, if they are not its own.
     #[prost(string, repeated, tag = "16")]
     pub source_ids: Vec<String>,
+    /// By the ID of a volume: the instant of the backup that it is restored from. `taken_ms` is the
+    /// earliest of these.
+    #[prost(btree_map = "string, int64", tag = "17")]
+    pub restored_ms: BTreeMap<String, i64>,
 }
 
 /// A node's report on its part in an operation.

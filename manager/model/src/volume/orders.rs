@@ -1,5 +1,7 @@
 //! What the managers want of a node's volumes. Orders follow from the state, and are not stored.
 
+use spec::backup::Wanted;
+
 use super::backups::BackupHistory;
 use super::object::{FormerNode, Volume};
 use super::operation::{OperationPhase, VolumeRequest};
@@ -91,6 +93,17 @@ pub struct StepOrder {
     pub automatic: bool,
 }
 
+impl StepOrder {
+    /// Returns the backup that a restore asks for. The managers only begin one by themselves after
+    /// the loss of a cluster.
+    pub fn wanted_backup(&self) -> Wanted {
+        if self.automatic {
+            return Wanted::OfWriter;
+        }
+        Wanted::new(&self.request.backup_id, self.request.at_ms)
+    }
+}
+
 /// All that is needed to reach the backups of a volume.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct BackupAccess {
@@ -109,6 +122,9 @@ pub struct BackupAccess {
     /// The nested volumes of the volume that is backed up or restored.
     #[prost(message, repeated, tag = "5")]
     pub nested: Vec<NestedMount>,
+    /// The [ID under which they are written](Volume::backup_owner). Older versions leave it empty.
+    #[prost(string, tag = "6")]
+    pub owner_id: String,
 }
 
 /// The stored form of [`spec::backup::Nested`].

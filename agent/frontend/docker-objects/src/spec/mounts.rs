@@ -42,6 +42,7 @@ pub(super) fn read(mount: docker::Mount) -> Result<MountSpec> {
     ])?;
     let tmpfs_options = tmpfs.options.into_iter().flatten();
     Ok(MountSpec {
+        directory_volume: None,
         external: false,
         kind: kind.into(),
         source: mount.source.unwrap_or_default(),

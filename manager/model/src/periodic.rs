@@ -1,0 +1,91 @@
+//! The work that a host or a cluster repeats by itself, as `minictl system jobs` lists it.
+
+use spec::backup::{BackupOf, Duty, History, Plan};
+
+use crate::volume::StoredAttempt;
+
+/// One periodic job, with its last result. Times are milliseconds since 1970 (UTC).
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct PeriodicJob {
+    /// What it does.
+    #[prost(enumeration = "PeriodicWork", tag = "1")]
+    pub work: i32,
+    /// What it works on, for people: `volume shop_db`, `node node2`.
+    #[prost(string, tag = "2")]
+    pub subject: String,
+    /// How it has last ended; `None` if that is not known.
+    #[prost(message, optional, tag = "3")]
+    pub last: Option<StoredAttempt>,
+    /// When it is due next; `None` if that is not known.
+    #[prost(int64, optional, tag = "4")]
+    pub due_ms: Option<i64>,
+}
+
+/// The kinds of periodic jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum PeriodicWork {
+    /// Makes a backup.
+    MakeBackup = 0,
+    /// Reads backups back.
+    VerifyBackups = 1,
+    /// Tries a backup out.
+    DrillBackup = 2,
+    /// Sends problems to the webhook.
+    SendAlerts = 3,
+    /// Removes old images, logs and build cache.
+    CleanUp = 4,
+}
+
+impl PeriodicWork {
+    /// Returns its name for people.
+    pub fn name(self) -> &'static str {
+        match self {
+            PeriodicWork::MakeBackup => "backup",
+            PeriodicWork::VerifyBackups => "verify",
+            PeriodicWork::DrillBackup => "drill",
+            PeriodicWork::SendAlerts => "alerts",
+            PeriodicWork::CleanUp => "clean-up",
+        }
+    }
+}
+
+impl PeriodicJob {
+    /// Describes a job that is due again `interval_ms` after it has ended.
+    pub fn every(
+        interval_ms: i64,
+        work: PeriodicWork,
+        subject: String,
+        last: Option<StoredAttempt>,
+    ) -> PeriodicJob {
+        PeriodicJob {
+            work: work.into(),
+            subject,
+            due_ms: last.as_ref().map(|last| last.ended_ms + interval_ms),
+            last,
+        }
+    }
+
+    /// Lists the jobs that make and prove the backups of a volume or a cluster.
+    pub fn of_backups(
+        of: &BackupOf,
+        history: &History,
+        plan: &Plan,
+        now_ms: i64,
+    ) -> Vec<PeriodicJob> {
+        let mut duties = vec![
+            (Duty::BackUp, PeriodicWork::MakeBackup),
+            (Duty::ReadBack, PeriodicWork::VerifyBackups),
+        ];
+        if plan.drill.schedule.is_some() {
+            duties.push((Duty::Drill, PeriodicWork::DrillBackup));
+        }
+        let describe = |(duty, work): (Duty, PeriodicWork)| PeriodicJob {
+            work: work.into(),
+            subject: of.to_string(),
+            last: history.last_attempt(duty).map(Into::into),
+            due_ms: history.due_ms(duty, plan, now_ms),
+        };
+        duties.into_iter().map(describe).collect()
+    }
+}
