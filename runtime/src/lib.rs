@@ -54,7 +54,7 @@ mod user_namespace;
 
 pub use error::{Error, ErrorKind, Result};
 pub use id::ContainerId;
-pub use mountinfo::mount_below;
+pub use mountinfo::{mount_below, mount_inside};
 pub use mounts::idmap::{can_map_ids, create_files_as};
 pub use mounts::{clone_mount, mount_detached};
 pub use options::{

@@ -9,13 +9,23 @@ use std::{fs, io};
 /// If the directory doesn't exist, or the mounts can't be read.
 pub fn mount_below(directory: &Path) -> io::Result<Option<PathBuf>> {
     let directory = fs::canonicalize(directory)?;
+    find_mount(|target| target.starts_with(&directory))
+}
+
+/// The same as [`mount_below`], but the directory itself may be a mount point.
+pub fn mount_inside(directory: &Path) -> io::Result<Option<PathBuf>> {
+    let directory = fs::canonicalize(directory)?;
+    find_mount(|target| target.starts_with(&directory) && *target != directory)
+}
+
+fn find_mount(is_wanted: impl Fn(&PathBuf) -> bool) -> io::Result<Option<PathBuf>> {
     let table = fs::read("/proc/thread-self/mountinfo")?;
     let table = String::from_utf8_lossy(&table);
     let mut targets = table
         .lines()
         .filter_map(Mount::parse)
         .map(|mount| mount.target);
-    Ok(targets.find(|target| target.starts_with(&directory)))
+    Ok(targets.find(is_wanted))
 }
 
 /// The fields of a line that we use.

@@ -124,6 +124,15 @@ impl Store {
         Ok(None)
     }
 
+    /// Gives a blob a second name on the store's disk, so that it outlasts a removal.
+    ///
+    /// # Errors
+    /// The blob is missing, or I/O errors.
+    pub fn link_blob(&self, digest: &Digest, name: &Path) -> StoreResult<()> {
+        self.existing_blob(digest)?;
+        std::fs::hard_link(self.blob_path(digest), name).map_err(StoreError::io("create", name))
+    }
+
     /// Opens a blob that has to be there.
     pub(crate) fn existing_blob(&self, digest: &Digest) -> StoreResult<File> {
         self.blob(digest)?.ok_or_else(|| StoreError::Missing {

@@ -117,7 +117,8 @@ impl StagingDir {
         self.root.as_fd()
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    /// Returns its path. It is on the disk of the store.
+    pub fn path(&self) -> &Path {
         &self.path
     }
 

@@ -52,6 +52,6 @@ pub use exporter::{CachePlace, ExternalCache, Output, Target};
 pub use files::is_image_attribute;
 pub use output::{Exported, export};
 pub use progress::{Event, Outcome, Progress};
-pub use prune::{CacheItem, CacheKind, PruneReport, PruneSpec, cache_usage, prune};
+pub use prune::{CacheItem, CacheKind, PruneReport, PruneSpec, cache_usage, prune, trim_cache};
 pub use remote::download;
 pub use request::{Dockerfile, Request, Secret, Source, layout_reference};

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use engine::Engine;
 use images::{Digest, GcOptions};
+use spec::disk::CacheLimits;
 use sys::files::{self, if_there};
 use sys::lock::{self, Lock};
 
@@ -107,6 +108,33 @@ pub fn cache_usage(engine: &Engine) -> Result<Vec<CacheItem>> {
     }
     items.sort_by(|a, b| (b.last_used, &a.id).cmp(&(a.last_used, &b.id)));
     Ok(items)
+}
+
+/// Removes the unused build cache that is too old, and more while the disk is short of room.
+/// Returns the bytes that were freed. Measuring the cache takes long, so with enough room that is
+/// only done if it `is_due`.
+pub fn trim_cache(engine: &Engine, limits: CacheLimits, is_due: bool) -> Result<u64> {
+    let mut missing = engine.missing_space(limits)?;
+    if missing == 0 && !is_due {
+        return Ok(0);
+    }
+    let oldest = limits.oldest(SystemTime::now());
+    let mut until = None;
+    let oldest_first = cache_usage(engine)?.into_iter().rev();
+    for item in oldest_first.filter(|item| item.used_by.is_empty()) {
+        if missing > 0 || item.last_used < oldest {
+            missing = missing.saturating_sub(item.size);
+            until = Some(item.last_used);
+        }
+    }
+    if until.is_none() {
+        return Ok(0);
+    }
+    let spec = PruneSpec {
+        until,
+        ..PruneSpec::default()
+    };
+    Ok(prune(engine, &spec)?.space)
 }
 
 /// Removes items from the build cache. Running builds keep what they use.

@@ -8,7 +8,6 @@ use engine::Config;
 use serde::Deserialize;
 use sys::files::if_there;
 
-/// `mini-alert.service` only runs if the data root has this file.
 const FILE: &str = "alerts.json";
 
 /// The part of the stored state of alerts that says how the last delivery went.

@@ -54,7 +54,7 @@
 //!   events/                           the journal of events: current, previous
 //!   forwarded-logs/<id>/              the log of a container with the driver journald or syslog, and how far it was sent
 //!   task-logs/<service>/<task>/       the logs of removed tasks
-//!   task-images/<image>               records of the images that were pulled for tasks, and may be removed again
+//!   task-images/<image>               records of the images of tasks and projects that may be removed again
 //!   names/<name>                      -> id
 //!   networks/<name>.json              networks that people created
 //!   volumes/<name>/_data              empty for a volume with options: it is mounted in containers only
@@ -149,7 +149,7 @@ pub use image::build::{BuildWorkspace, user_in};
 pub use image::commit::NewImage;
 pub use image::history::HistoryEntry;
 pub use image::matches_reference;
-pub use image::task_images::TaskImage;
+pub use image::task_images::{ImageUses, TaskImage};
 pub use image::upkeep::{ImagePrune, ImagePruneReport};
 pub use images::layer::expand_xz_or_bzip2;
 pub use images::store::{BlobStatus, Ingest, StoreError};

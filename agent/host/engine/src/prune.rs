@@ -14,7 +14,7 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::{Event, EventKind};
 use crate::image::upkeep::ImagePrune;
-use crate::lifecycle::remove::{self, uses};
+use crate::lifecycle::remove;
 use crate::state::layout::Layout;
 use crate::volume;
 
@@ -225,7 +225,7 @@ fn volumes(engine: &Engine, spec: &PruneSpec, report: &mut PruneReport) -> Resul
     let volumes = engine.layout.volumes();
     let used = records::all(&engine.layout)?;
     for volume in volume::readable(&volumes)?.0 {
-        if used.iter().any(|record| uses(record, &volume.name))
+        if used.iter().any(|record| volume.is_used_by(record))
             || !(spec.all_volumes || volume.is_anonymous())
             || spec.keeps(volume.created, &volume.labels)
             || belongs_to_new_container(engine, &volume)
@@ -233,7 +233,7 @@ fn volumes(engine: &Engine, spec: &PruneSpec, report: &mut PruneReport) -> Resul
         {
             continue;
         }
-        let space = volume::size(&volume.path);
+        let space = volume::size(&volume::data(&volumes, &volume.name));
         // Removing the others has taken time, in which a container may have begun to use this one.
         if engine.delete_volume_if_unused(&volume.name)? {
             report.space += space;

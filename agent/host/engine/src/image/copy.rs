@@ -2,8 +2,11 @@
 //! that nodes keep.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
+use std::fs::File;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::path::Path;
 
+use images::store::BlobStatus;
 use images::{Digest, Image, LoadOptions, Reference};
 
 use crate::engine::Engine;
@@ -68,6 +71,38 @@ impl Engine {
             received = Some((loaded.id, loaded.manifest));
         })?;
         received.ok_or_else(|| Error::Invalid("the archive contains no image".to_owned()))
+    }
+
+    /// Adds the blobs in a directory, whose names are the digits of their digests, to the store,
+    /// and then does the same as [`Engine::image_from_blobs`].
+    pub fn image_from_files(
+        &self,
+        directory: &Path,
+        blobs: &[Digest],
+        manifest: &Digest,
+        name: &str,
+    ) -> Result<Image> {
+        let store = self.store()?;
+        let lease = store.lease(&format!("restore of {name}"))?;
+        lease.add(blobs)?;
+        for digest in blobs {
+            let path = directory.join(digest.hex());
+            let failed = |error| Error::io("read", &path)(error);
+            let mut file = BufReader::with_capacity(1 << 20, File::open(&path).map_err(failed)?);
+            let size = path.metadata().map_err(failed)?.len();
+            // If another process is writing it, unpacking finds out whether that has succeeded.
+            let BlobStatus::Writable(mut ingest) = store.ingest(digest, size)? else {
+                continue;
+            };
+            ingest.restart()?;
+            while let bytes @ [_, ..] = file.fill_buf().map_err(failed)? {
+                let length = bytes.len();
+                ingest.write(bytes)?;
+                file.consume(length);
+            }
+            ingest.commit()?;
+        }
+        self.image_from_blobs(manifest, name)
     }
 
     /// Unpacks an image whose blobs this host has, and gives it a name.

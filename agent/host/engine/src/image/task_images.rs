@@ -1,5 +1,6 @@
-//! The images that this host has pulled for tasks. Only these are removed automatically: any other
-//! image may have been built or loaded here, and may exist nowhere else.
+//! The images that this host has pulled for tasks and projects, and those that it has built for
+//! projects and that have lost their names. Only these are removed automatically: any other image
+//! may exist nowhere else.
 //!
 //! Each has a record, whose modification time is that of its last use. The lock on their directory
 //! keeps an image from being removed between a task's search for it and the creation of its
@@ -12,6 +13,7 @@ use std::time::SystemTime;
 
 use images::{Digest, Image, Progress, PullOptions, Reference, StoreError};
 use serde::{Deserialize, Serialize};
+use spec::disk::CacheLimits;
 use sys::files::Durable;
 
 use crate::container::records;
@@ -30,6 +32,15 @@ pub struct TaskImage {
     pub names: Vec<String>,
     /// When a container last had it.
     pub last_used: SystemTime,
+}
+
+/// The names of the images that a cluster may still run. A host by itself has none.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ImageUses {
+    /// A task or a service names them, or a rollback by one step leads to them.
+    pub needed: Vec<String>,
+    /// An older deployment names them.
+    pub in_history: Vec<String>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -80,6 +91,41 @@ impl Engine {
         json::write(&path, &record, Durable::Yes)
     }
 
+    /// Notes that an image was built for a project. It may be removed once a newer one has taken
+    /// its name.
+    pub fn note_built_for_project(&self, name: &str) -> Result<()> {
+        let all = self.layout.task_images();
+        private_directory(&all).map_err(Error::io("make", &all))?;
+        let _lock = Lock::wait(&all)?;
+        let path = self.pull_record(&self.image(name)?.id);
+        let record: PullRecord = json::read(&path)?.unwrap_or_default();
+        json::write(&path, &record, Durable::Yes)
+    }
+
+    /// Removes those of the [unused images](Self::unused_task_images) that are too old, and then
+    /// more while the disk is short of room. Returns those that it has removed.
+    pub fn remove_old_images<'a>(
+        &self,
+        unused: &'a [TaskImage],
+        uses: &ImageUses,
+        limits: CacheLimits,
+    ) -> Result<Vec<&'a TaskImage>> {
+        let mut removed = Vec::new();
+        for (removal, image) in plan(unused, uses, limits.oldest(SystemTime::now())) {
+            let is_due = removal == Removal::Expired || self.missing_space(limits)? > 0;
+            if is_due && self.remove_task_image(image)? {
+                removed.push(image);
+            }
+        }
+        Ok(removed)
+    }
+
+    /// Returns how many bytes have to be freed on the disk of the images.
+    pub fn missing_space(&self, limits: CacheLimits) -> Result<u64> {
+        let free = self.store()?.free_space()?;
+        Ok(limits.min_free_bytes.saturating_sub(free))
+    }
+
     /// The images that may be removed. Records the use of those that containers have.
     pub fn unused_task_images(&self) -> Result<Vec<TaskImage>> {
         let all = self.layout.task_images();
@@ -106,7 +152,7 @@ impl Engine {
 
     /// Removes one of the [unused images](Self::unused_task_images). Returns false if it was used
     /// or renamed since they were listed.
-    pub fn remove_task_image(&self, image: &TaskImage) -> Result<bool> {
+    fn remove_task_image(&self, image: &TaskImage) -> Result<bool> {
         let _lock = Lock::wait(&self.layout.task_images())?;
         let found = self.images()?.into_iter().find(|it| it.id == image.id);
         let current = found.map(|it| self.task_image(&it)).transpose()?;
@@ -155,8 +201,79 @@ impl Engine {
     }
 }
 
+/// Why an image may be removed, in the order of removal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Removal {
+    /// It was not used for too long.
+    Expired,
+    /// Only if space is short.
+    ForSpace,
+    /// Only if space is still short, because an older deployment names it.
+    LastResort,
+}
+
+/// The images that may be removed, in order. Those last used before `oldest` have expired.
+fn plan<'a>(
+    unused: &'a [TaskImage],
+    uses: &ImageUses,
+    oldest: SystemTime,
+) -> Vec<(Removal, &'a TaskImage)> {
+    let mut plan = Vec::new();
+    for image in unused {
+        let is_in = |names: &[String]| image.names.iter().any(|name| names.contains(name));
+        let removal = match (is_in(&uses.needed), is_in(&uses.in_history)) {
+            (true, _) => continue,
+            (_, true) => Removal::LastResort,
+            _ if image.last_used < oldest => Removal::Expired,
+            _ => Removal::ForSpace,
+        };
+        plan.push((removal, image));
+    }
+    plan.sort_by_key(|(removal, image)| (*removal, image.last_used));
+    plan
+}
+
 fn touch(path: &Path) -> Result<()> {
     File::open(path)
         .and_then(|file| file.set_modified(SystemTime::now()))
         .map_err(Error::io("touch", path))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn images_for_rollbacks_stay_or_go_last() {
+        let at = |second| SystemTime::UNIX_EPOCH + Duration::from_secs(second);
+        let unused = [
+            ("previous", 1),
+            ("history", 2),
+            ("newest", 9),
+            ("new", 8),
+            ("old", 3),
+        ];
+        let unused = unused.map(|(name, second)| TaskImage {
+            id: Digest::of(name.as_bytes()),
+            names: vec![name.to_owned()],
+            last_used: at(second),
+        });
+        let uses = ImageUses {
+            needed: vec!["previous".into()],
+            in_history: vec!["previous".into(), "history".into()],
+        };
+        let planned = plan(&unused, &uses, at(5)).into_iter();
+        let planned = planned.map(|(why, image)| format!("{} {why:?}", image.names[0]));
+        assert_eq!(
+            planned.collect::<Vec<_>>(),
+            [
+                "old Expired",
+                "new ForSpace",
+                "newest ForSpace",
+                "history LastResort"
+            ]
+        );
+    }
 }

@@ -2,6 +2,7 @@
 
 pub mod copies;
 pub(crate) mod copy_up;
+pub(crate) mod directory;
 pub(crate) mod mounted;
 pub(crate) mod operations;
 pub(crate) mod writers;
@@ -62,8 +63,7 @@ impl Volume {
 
     /// 32 hexadecimal digits that all its copies share, and no other volume with its name has.
     pub fn id(&self) -> String {
-        let identity = format!("{} {}", self.name, self.created.as_nanosecond());
-        blake3::hash(identity.as_bytes()).to_hex()[..32].to_owned()
+        spec::volume::id(&self.name, self.created.as_nanosecond())
     }
 
     /// Whether it was created without a name, for a container or by itself.
@@ -183,7 +183,7 @@ pub(crate) fn get(volumes: &Path, name: &str) -> Result<Option<Volume>> {
     match json::read::<Volume>(&volumes.join(name).join("volume.json")) {
         Ok(volume) => Ok(volume.map(|volume| Volume {
             name: name.to_owned(),
-            path,
+            path: volume.directory().map_or(path, Path::to_owned),
             ..volume
         })),
         Err(Error::Damaged { source, .. }) => Err(Error::DamagedVolume {

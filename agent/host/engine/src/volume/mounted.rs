@@ -81,26 +81,22 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         descriptors: Vec::new(),
         locks: Vec::new(),
     };
-    for (&name, volume) in &by_name {
-        if volume.options.is_empty() {
+    let directories = engine.directory_volumes_of(record)?;
+    let mut all = by_name.clone();
+    all.extend(
+        directories
+            .iter()
+            .map(|volume| (&volume.name, volume.clone())),
+    );
+    for (&name, volume) in &all {
+        if volume.options.is_empty() || !by_name.contains_key(name) {
             // It must not get a new writer while it is copied or replaced.
             mounted.locks.extend(Lock::share(&volumes.join(name))?);
-            let why = match json::exists(&volumes.join(name).join(super::RESTORING))? {
-                true => {
-                    Some("its restore was interrupted; repeat `minictl volume restore`".to_owned())
-                }
-                false => json::read_text(&volumes.join(name).join(super::INCOMPLETE))?,
-            };
-            if let Some(why) = why {
-                return Err(Error::State {
-                    operation: "use",
-                    object: format!("volume {name}"),
-                    why,
-                });
-            }
+            require_complete(&volumes, name)?;
             continue;
         }
         mounted.locks.extend(Lock::wait(&volumes.join(name))?);
+        require_complete(&volumes, name)?;
         let Some(mount) = mount(engine, volume)? else {
             continue;
         };
@@ -124,6 +120,22 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         }
     }
     Ok(mounted)
+}
+
+/// Fails if a restore or another program has left a volume half filled.
+fn require_complete(volumes: &Path, name: &str) -> Result<()> {
+    let why = if json::exists(&volumes.join(name).join(super::RESTORING))? {
+        Some("its restore was interrupted; repeat `minictl volume restore`".to_owned())
+    } else {
+        json::read_text(&volumes.join(name).join(super::INCOMPLETE))?
+    };
+    why.map_or(Ok(()), |why| {
+        Err(Error::State {
+            operation: "use",
+            object: format!("volume {name}"),
+            why,
+        })
+    })
 }
 
 /// Mounts a file or directory of a volume, detached. Its path is looked up only once, so a

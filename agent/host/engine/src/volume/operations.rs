@@ -171,7 +171,14 @@ impl Engine {
     /// The names of the containers that mount a volume.
     fn users_of_volume(&self, name: &str) -> Result<Vec<String>> {
         let records = records::all(&self.layout)?.into_iter();
-        let users = records.filter(|record| uses(record, name));
+        // A volume whose record is damaged is only known by its name.
+        let volume = volume::get(&self.layout.volumes(), name).unwrap_or(None);
+        let users = records.filter(|record| {
+            uses(record, name)
+                || volume
+                    .as_ref()
+                    .is_some_and(|known| known.is_used_by(record))
+        });
         Ok(users.map(|record| record.name).collect())
     }
 

@@ -16,10 +16,9 @@ use sys::files::Durable;
 
 use super::store::{Place, refusal};
 use crate::container::request::ExecSpec;
-use crate::container::{MountKind, Record, Status, records};
+use crate::container::{Record, Status, records};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::lifecycle::remove::uses;
 use crate::oci::run;
 use crate::state::json;
 use crate::state::lock::Lock;
@@ -27,14 +26,6 @@ use crate::volume::Volume;
 
 const DEFAULT_MAX_PAUSE: Duration = Duration::from_secs(10);
 const HOOK_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// The names of the volumes that a container can write to.
-pub(super) fn written(record: &Record) -> impl Iterator<Item = &String> {
-    record.mounts.iter().filter_map(|mount| match &mount.kind {
-        MountKind::Volume { name, .. } if !mount.read_only => Some(name),
-        _ => None,
-    })
-}
 
 impl Engine {
     /// Keeps containers with these volumes from starting, and returns those that run already.
@@ -49,7 +40,7 @@ impl Engine {
         }
         let mut running = Vec::new();
         for record in records::all(&self.layout)? {
-            if volumes.iter().any(|volume| uses(&record, &volume.name)) {
+            if volumes.iter().any(|volume| volume.is_used_by(&record)) {
                 let state = records::observe(&self.layout, &self.runtime, &record.id)?;
                 running.extend(
                     matches!(state.status, Status::Running | Status::Paused).then_some(record),
@@ -127,8 +118,7 @@ impl<'a> Writers<'a> {
         work: impl FnOnce(&Self) -> Result<T>,
     ) -> Result<T> {
         let (_locks, mut records) = engine.block_starts(volumes)?;
-        records
-            .retain(|record| written(record).any(|name| volumes.iter().any(|it| it.name == *name)));
+        records.retain(|record| volumes.iter().any(|volume| volume.is_written_by(record)));
         records.sort_by(|one, other| one.id.cmp(&other.id));
         let guard =
             start_guard(engine, &records).map_err(Error::io("start", "the guard of the pause"))?;

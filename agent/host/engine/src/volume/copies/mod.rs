@@ -26,10 +26,10 @@ mod tests;
 mod transfer;
 
 pub use backup::{
-    BackedUp, BackupSchedule, Cancellation, NestedVolume, Protected, ScheduledBackups,
+    BackedUp, BackupSchedule, CancelOnDrop, Cancellation, NestedVolume, Protected, ScheduledBackups,
 };
 pub use capture::{Capture, Taken};
-pub use restore::{Download, Restore};
+pub use restore::{Download, Fetched, Restore};
 pub use snapshot::snapshot_name;
 pub use store::{CopyInfo, Origin, Place, StoredCopy};
 pub use transfer::{Sender, Wire};

@@ -2,13 +2,16 @@
 
 use std::path::Path;
 
+use mirror::{Mirror, Pass};
 use rustix::fs::RenameFlags;
 use sys::files::Durable;
 
 use super::backup::SCHEDULE;
-use super::restore::Restore;
+use super::restore::{Fetched, Restore};
 use super::snapshot::snapshot_name;
-use super::store::{CopyInfo, Origin, Place, now_ms, read_info, refusal, write_info};
+use super::store::{
+    CopyInfo, DATA, Draft, Origin, Place, now_ms, read_info, refusal, sync_file_system, write_info,
+};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::events::Event;
@@ -30,7 +33,7 @@ impl Engine {
     pub fn restore_volumes(&self, restore: &Restore) -> Result<i64> {
         let volumes = restore.volumes();
         drop(self.require_stopped("restore", &volumes)?);
-        let (drafts, taken_ms) = self.fetch(restore)?;
+        let (drafts, fetched) = self.fetch(restore)?;
         let _locks = self.require_stopped("restore", &volumes)?;
         let replaced = replaced(&volumes);
         for (volume, draft) in volumes.iter().zip(&drafts) {
@@ -53,7 +56,7 @@ impl Engine {
             json::remove(&mark)?;
             json::sync_parent(&mark)?;
         }
-        Ok(taken_ms)
+        Ok(fetched.taken_ms)
     }
 
     /// Keeps containers from starting with a volume that the caller is filling, even after a
@@ -69,8 +72,8 @@ impl Engine {
     }
 
     /// The first half of a restore, for [`Engine::activate_volumes`]. Containers may run.
-    pub fn stage_volumes(&self, restore: &Restore, place: &Place) -> Result<i64> {
-        let (drafts, taken_ms) = self.fetch(restore)?;
+    pub fn stage_volumes(&self, restore: &Restore, place: &Place) -> Result<Fetched> {
+        let (drafts, fetched) = self.fetch(restore)?;
         for (volume, draft) in restore.volumes().iter().zip(drafts) {
             self.remove_volume_copy(volume, place)?;
             self.rename_copy(
@@ -79,7 +82,7 @@ impl Engine {
                 RenameFlags::NOREPLACE,
             )?;
         }
-        Ok(taken_ms)
+        Ok(fetched)
     }
 
     /// Makes copies that show the instant `taken_ms` the volumes, in a new `generation`. What these
@@ -201,6 +204,9 @@ impl Engine {
     }
 
     fn install(&self, volume: &Volume, copy: &Path, replaced: &CopyInfo) -> Result<()> {
+        if let Some(directory) = volume.directory() {
+            return self.install_in(directory, volume, copy, replaced);
+        }
         let live = self.directory_of(volume, &Place::Live)?;
         if !self.is_replacement(volume)? {
             self.rename_copy(copy, &live, RenameFlags::NOREPLACE)?;
@@ -221,6 +227,51 @@ impl Engine {
         self.rename_copy(&kept, &live, RenameFlags::EXCHANGE)
     }
 
+    /// Fills the directory that a volume stands for. That may be on another disk than the copy, so
+    /// no rename can do it, and a mark keeps containers away until it is complete.
+    fn install_in(
+        &self,
+        directory: &Path,
+        volume: &Volume,
+        copy: &Path,
+        replaced: &CopyInfo,
+    ) -> Result<()> {
+        let failed = |error| Error::io("restore", directory)(error);
+        std::fs::create_dir_all(directory).map_err(failed)?;
+        if let Some(target) = runtime::mount_inside(directory).map_err(failed)? {
+            return Err(mounted(volume, &target));
+        }
+        let live = self.directory_of(volume, &Place::Live)?;
+        let mut _lock = None;
+        if !self.is_replacement(volume)? {
+            let draft = Draft::new(self, volume)?;
+            draft.publish(self, &CopyInfo::default(), &live)?;
+            self.record_event(Event::volume("create", &volume.name));
+            _lock = self
+                .require_stopped("restore", std::slice::from_ref(volume))?
+                .pop();
+        }
+        if directory.read_dir().map_err(failed)?.next().is_some() {
+            let kept = Place::Snapshot(snapshot_name(BEFORE_RESTORE, replaced.taken_ms));
+            let draft = Draft::new(self, volume)?;
+            let copied = Mirror::new(draft.data()).update(directory, Pass::Last);
+            copied.map_err(Error::io("keep a copy of", directory))?;
+            sync_file_system(&draft.directory)?;
+            draft.publish(self, replaced, &self.directory_of(volume, &kept)?)?;
+        }
+        let mark = live.join(RESTORING);
+        json::write_bytes(&mark, &[], Durable::Yes)?;
+        let filled = Mirror::new(directory.to_owned()).update(&copy.join(DATA), Pass::Last);
+        filled.map_err(failed)?;
+        sync_file_system(directory)?;
+        // A caller that has marked the copy removes the mark when all its volumes are restored.
+        if !json::exists(&copy.join(RESTORING))? {
+            json::remove(&mark)?;
+        }
+        write_info(&live, &read_info(copy)?)?;
+        self.discard(copy)
+    }
+
     /// Gives up a volume that another host has taken over at `since_ms`, together with a `group`.
     /// It becomes a replica if it is known to have nothing from after `copied_ms`, the instant that
     /// the other host has got, which is 0 for a restore. Otherwise it becomes a snapshot.
@@ -239,6 +290,12 @@ impl Engine {
             return Ok(());
         }
         let live = self.directory_of(volume, &Place::Live)?;
+        if volume.directory().is_some() {
+            // The files are not ours to put away.
+            self.discard(&live)?;
+            self.record_event(Event::volume("destroy", &volume.name));
+            return Ok(());
+        }
         refuse_mounts(volume, &live)?;
         let known = read_info(&live)?;
         let (place, info) = match known.checksum.is_some()
@@ -285,15 +342,12 @@ fn replaced(volumes: &[Volume]) -> CopyInfo {
 
 /// A disk that is mounted in a volume would go with the old files, and return after a reboot.
 fn refuse_mounts(volume: &Volume, directory: &Path) -> Result<()> {
-    match runtime::mount_below(directory).map_err(Error::io("look for mounts in", directory))? {
-        Some(target) => Err(refusal(
-            "replace",
-            volume,
-            format!(
-                "a file system is mounted at {}; unmount it first",
-                target.display()
-            ),
-        )),
-        None => Ok(()),
-    }
+    let found = runtime::mount_below(directory).map_err(Error::io("look for mounts in", directory));
+    found?.map_or(Ok(()), |target| Err(mounted(volume, &target)))
+}
+
+fn mounted(volume: &Volume, target: &Path) -> Error {
+    let target = target.display();
+    let why = format!("a file system is mounted at {target}; unmount it first");
+    refusal("replace", volume, why)
 }

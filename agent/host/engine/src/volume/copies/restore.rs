@@ -1,7 +1,7 @@
 //! Fetches the files that a restore puts in place of those of some volumes.
 
 use mirror::{Mirror, Pass};
-use spec::backup::{Action, Wanted};
+use spec::backup::{Action, Backup, Wanted};
 use sys::files::Durable;
 
 use super::backup::{NestedVolume, Protected, Turn, directory};
@@ -29,7 +29,8 @@ pub enum Restore {
     Backups {
         /// One for each volume, without the nested ones.
         downloads: Vec<Download>,
-        /// The backup of the first one.
+        /// The backup of the first one. With [`Wanted::OfWriter`], each gets its own last one,
+        /// because their schedules may differ.
         wanted: Wanted,
         /// Whether a backup may have been made with other nested volumes.
         ignores_mounts: bool,
@@ -44,6 +45,14 @@ pub struct Download {
     pub target: Volume,
     /// Its nested volumes, which get those that belong there.
     pub nested: Vec<NestedVolume>,
+}
+
+/// What the files of a restore show.
+pub struct Fetched {
+    /// The instant; of several, the earliest.
+    pub taken_ms: i64,
+    /// The backup of each [`Download`].
+    pub backups: Vec<Backup>,
 }
 
 impl Download {
@@ -75,8 +84,9 @@ impl Restore {
 }
 
 impl Engine {
-    /// Returns a draft for each of [`Restore::volumes`], and the instant that they show.
-    pub(super) fn fetch(&self, restore: &Restore) -> Result<(Vec<Draft>, i64)> {
+    /// Returns a draft for each of [`Restore::volumes`].
+    pub(super) fn fetch(&self, restore: &Restore) -> Result<(Vec<Draft>, Fetched)> {
+        let mut backups = Vec::new();
         let (drafts, taken_ms) = match restore {
             Restore::Copies {
                 targets,
@@ -92,7 +102,12 @@ impl Engine {
                 downloads,
                 wanted,
                 ignores_mounts,
-            } => self.download(downloads, wanted, *ignores_mounts)?,
+            } => {
+                let drafts;
+                (drafts, backups) = self.download(downloads, wanted, *ignores_mounts)?;
+                let instants = backups.iter().map(|backup| backup.taken_ms);
+                (drafts, instants.min().unwrap_or_default())
+            }
         };
         let info = CopyInfo {
             taken_ms,
@@ -101,7 +116,7 @@ impl Engine {
         for draft in &drafts {
             write_info(&draft.directory, &info)?;
         }
-        Ok((drafts, taken_ms))
+        Ok((drafts, Fetched { taken_ms, backups }))
     }
 
     fn copy_live(&self, targets: &[Volume], sources: &[Volume]) -> Result<(Vec<Draft>, i64)> {
@@ -109,7 +124,7 @@ impl Engine {
         let taken = capture.take(self, None)?;
         let drafts: Vec<Draft> = capture.copies.into_iter().map(|(draft, _)| draft).collect();
         for (target, draft) in targets.iter().zip(&drafts) {
-            if !target.options.is_empty() {
+            if target.is_stored_elsewhere() {
                 let why = "it has driver options, so its files are stored elsewhere";
                 return Err(refusal("restore", target, why));
             }
@@ -150,9 +165,9 @@ impl Engine {
         downloads: &[Download],
         wanted: &Wanted,
         ignores_mounts: bool,
-    ) -> Result<(Vec<Draft>, i64)> {
+    ) -> Result<(Vec<Draft>, Vec<Backup>)> {
         let mut drafts = Vec::new();
-        let mut instant = None;
+        let mut backups: Vec<Backup> = Vec::new();
         for download in downloads {
             let nested = download.nested.iter();
             let nested = nested.map(|nested| (nested.path.as_path(), &nested.volume));
@@ -163,7 +178,10 @@ impl Engine {
                 drafts.push(draft);
             }
             let request = spec::backup::Restore {
-                wanted: instant.map_or_else(|| wanted.clone(), Wanted::Instant),
+                wanted: match backups.first() {
+                    Some(first) if *wanted != Wanted::OfWriter => Wanted::Instant(first.taken_ms),
+                    _ => wanted.clone(),
+                },
                 targets,
                 ignores_mounts,
             };
@@ -179,8 +197,8 @@ impl Engine {
                         failure,
                     }
                 })?;
-            instant = report.backups.last().map(|backup| backup.taken_ms);
+            backups.extend(report.backups);
         }
-        Ok((drafts, instant.unwrap_or_default()))
+        Ok((drafts, backups))
     }
 }

@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use super::capture::{Capture, Taken};
-use super::freeze::written;
 use super::store::{CopyInfo, Origin, Place, refusal, sync_file_system};
 use crate::container::records;
 use crate::engine::Engine;
 use crate::error::Result;
-use crate::volume::{self, Volume};
+use crate::volume::Volume;
 
 /// A name for a snapshot, such as `before-restore-20260102-030405.678`. The time is in UTC.
 pub fn snapshot_name(prefix: &str, at_ms: i64) -> String {
@@ -22,14 +21,15 @@ impl Engine {
     pub fn volume_group(&self, name: &str) -> Result<Vec<Volume>> {
         let mut group = vec![self.volume(name)?];
         let mut records = records::all(&self.layout)?;
-        let has = |group: &[Volume], name: &String| group.iter().any(|it| it.name == *name);
         while let Some(at) = records
             .iter()
-            .position(|it| written(it).any(|name| has(&group, name)))
+            .position(|record| group.iter().any(|volume| volume.is_written_by(record)))
         {
-            for name in written(&records.swap_remove(at)) {
-                let other = volume::get(&self.layout.volumes(), name)?;
-                group.extend(other.filter(|it| it.options.is_empty() && !has(&group, name)));
+            for other in self.written_volumes(&records.swap_remove(at))? {
+                let is_new = group.iter().all(|known| known.name != other.name);
+                if is_new && !other.is_stored_elsewhere() {
+                    group.push(other);
+                }
             }
         }
         Ok(group)

@@ -124,6 +124,9 @@ impl Engine {
                 volume.path = directory.join(DATA);
                 if place == Place::Live {
                     volume.name = name;
+                    volume.path = volume
+                        .directory()
+                        .map_or(volume.path.clone(), Path::to_owned);
                 }
                 let info = self
                     .committed_update(&directory)?
@@ -276,7 +279,7 @@ pub(super) struct Draft {
 
 impl Draft {
     pub(super) fn new(engine: &Engine, volume: &Volume) -> Result<Draft> {
-        if !volume.options.is_empty() {
+        if volume.is_stored_elsewhere() {
             return Err(refusal(
                 "copy",
                 volume,

@@ -4,7 +4,7 @@
 //! lease, so it ends if this process dies, and [`Engine::remove_abandoned_drill`] removes the rest.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio as Stream;
 use std::time::{Duration, Instant};
 
@@ -127,12 +127,13 @@ impl Engine {
             })?;
             json::write_bytes(&path, variables.as_bytes(), Durable::No).map(|()| path)
         });
-        let is_restored = |name: &str| {
+        let restored_part = |mount: &Mount| {
             let mut parts = restored.iter().flat_map(Protected::parts);
-            parts.any(|(_, volume)| volume.name == name)
+            parts.find_map(|(_, volume)| volume.part_in(mount))
         };
         let mounts = original.mounts.iter();
-        let mounts = mounts.filter_map(|mount| isolated_mount(original, mount, is_restored));
+        let mounts =
+            mounts.filter_map(|mount| isolated_mount(original, mount, restored_part(mount)));
         // Until it is healthy for the first time, no failure counts.
         let health = original.health.clone().map(|check| HealthCheck {
             start_period: Some(timeout),
@@ -187,10 +188,11 @@ impl Engine {
 }
 
 /// Replaces a mount by one through which nothing of the host can be changed; `None` leaves it out.
+/// If it shows a volume that is restored, `restored_part` says which part.
 fn isolated_mount(
     original: &Record,
     mount: &Mount,
-    is_restored: impl Fn(&str) -> bool,
+    restored_part: Option<PathBuf>,
 ) -> Option<MountSpec> {
     let volume = |name, nocopy| MountSource::Volume {
         name,
@@ -213,9 +215,9 @@ fn isolated_mount(
             isolated.source = volume(Some(name.clone()), true);
             isolated.subpath.clone_from(&mount.subpath);
         }
-        MountKind::Volume { name, .. } if is_restored(name) => {
+        _ if restored_part.is_some() && !mount.read_only => {
             isolated.source = volume(None, true);
-            isolated.subpath.clone_from(&mount.subpath);
+            isolated.subpath = restored_part.filter(|part| !part.as_os_str().is_empty());
         }
         MountKind::Volume { .. } => {}
         // A read-only mount would not keep it from using a socket or a device.
@@ -241,10 +243,8 @@ fn is_plain_directory(path: &Path) -> bool {
 
 /// Returns the name of the volume that the copy has in place of one that the original writes to.
 fn scratch_for<'a>(volume: &Volume, original: &Record, copy: &'a Record) -> Option<&'a str> {
-    let theirs = original.mounts.iter().find(|mount| {
-        !mount.read_only
-            && matches!(&mount.kind, MountKind::Volume { name, .. } if *name == volume.name)
-    })?;
+    let mut mounts = original.mounts.iter();
+    let theirs = mounts.find(|mount| !mount.read_only && volume.part_in(mount).is_some())?;
     let ours = copy
         .mounts
         .iter()

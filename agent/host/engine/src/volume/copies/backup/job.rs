@@ -8,7 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use spec::backup::{Action, Cause, Destination, Directory, Failure, History, Job, Outcome, Plan};
+use spec::backup::{
+    Action, BackupOf, Cause, Destination, Directory, Failure, History, Job, Outcome, Plan,
+    Repository,
+};
 use sys::error::chain;
 
 use crate::engine::Engine;
@@ -25,6 +28,8 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub struct Protected {
     /// The volume.
     pub volume: Volume,
+    /// The ID under which its backups are written: see [`spec::backup::Backup::owner_id`].
+    pub owner_id: String,
     /// The volumes whose files are part of its backups.
     pub nested: Vec<NestedVolume>,
     /// Where its backups are.
@@ -51,13 +56,6 @@ impl Protected {
         let nested = nested.map(|nested| (nested.path.as_path(), &nested.volume));
         std::iter::once((Path::new(""), &self.volume)).chain(nested)
     }
-
-    /// Adds the name of the repository to a failure.
-    pub(super) fn in_repository(&self, failure: Failure) -> Failure {
-        let repository = self.destination.repository(&self.volume.name);
-        let message = format!("repository {repository}: {}", failure.message);
-        Failure { message, ..failure }
-    }
 }
 
 pub(in crate::volume) fn directory(path: &Path, parent: PathBuf) -> Directory {
@@ -75,6 +73,16 @@ impl Cancellation {
     /// Ends the work soon. It then fails with [`Cause::Cancelled`].
     pub fn cancel(&self) {
         self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Cancels work in another thread when it is dropped, because nobody waits for it any more.
+#[derive(Debug, Default)]
+pub struct CancelOnDrop(pub Cancellation);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.cancel();
     }
 }
 
@@ -166,21 +174,38 @@ impl Engine {
         action: Action,
         turn: &Turn,
     ) -> Outcome {
-        let failed = |why: String| of.in_repository(Failure::new(Cause::Other, why));
-        let job = Job {
+        // It becomes part of a path, and may have come from another host.
+        let name = spec::mount::volume_name(&of.volume.name);
+        let name = name.map_err(|why| Failure::new(Cause::Other, why.to_string()))?;
+        let repository = Repository {
             destination: of.destination.clone(),
-            // It becomes part of a path, and may have come from another host.
-            volume: spec::mount::volume_name(&of.volume.name)
-                .map_err(|why| failed(why.to_string()))?,
-            volume_id: of.volume.id(),
+            of: BackupOf::Volume(name),
+            owner_id: of.owner_id.clone(),
             history: of.history.clone(),
-            action,
         };
+        self.outcome_of(&Job { repository, action }, turn)
+    }
+
+    /// Carries out a job on a repository that is not that of a volume.
+    pub fn run_backup_job(&self, job: &Job, cancellation: &Cancellation) -> Outcome {
+        self.outcome_of(job, &Turn::wait(self, &[], cancellation)?)
+    }
+
+    fn outcome_of(&self, job: &Job, turn: &Turn) -> Outcome {
+        let in_repository = |failure: Failure| {
+            let repository = job
+                .repository
+                .destination
+                .repository(job.repository.of.repository_name());
+            let message = format!("repository {repository}: {}", failure.message);
+            Failure { message, ..failure }
+        };
+        let failed = |why: String| in_repository(Failure::new(Cause::Other, why));
         turn.check()?;
-        let output = self.output_of(&job, turn);
+        let output = self.output_of(job, turn);
         let output = output.map_err(|error| failed(chain(&error)))?;
         match serde_json::from_slice::<Outcome>(&output.stdout) {
-            Ok(outcome) => outcome.map_err(|failure| of.in_repository(failure)),
+            Ok(outcome) => outcome.map_err(in_repository),
             Err(_) => {
                 turn.check()?;
                 let said = String::from_utf8_lossy(&output.stderr).replace('\n', " ");

@@ -8,7 +8,6 @@ use super::job::NestedVolume;
 use crate::container::{Container, MountKind, Record};
 use crate::engine::Engine;
 use crate::error::Result;
-use crate::volume::copies::freeze::written;
 use crate::volume::{self, Volume};
 
 impl Engine {
@@ -33,10 +32,8 @@ impl Engine {
     /// Returns the mounts of a container that the backups of its volumes leave out.
     pub fn left_out_of_backups(&self, record: &Record) -> Result<Option<LeftOut>> {
         let mut plans = Vec::new();
-        for name in written(record) {
-            if let Some(volume) = volume::get(&self.layout.volumes(), name)?
-                && let Some(scheduled) = self.scheduled_backups(&volume)?
-            {
+        for volume in self.written_volumes(record)? {
+            if let Some(scheduled) = self.scheduled_backups(&volume)? {
                 plans.push((volume, scheduled.schedule.plan));
             }
         }
@@ -66,7 +63,7 @@ impl Engine {
     /// first: a service's own before a one-off, running before stopped, and then the newest.
     pub(super) fn writers_of(&self, volume: &Volume) -> Result<Vec<Container>> {
         let mut containers = self.containers_without_doubt(true)?;
-        containers.retain(|container| written(&container.record).any(|name| *name == volume.name));
+        containers.retain(|container| volume.is_written_by(&container.record));
         containers.sort_by_key(|container| {
             let spec = &container.record.spec;
             let is_by_hand = spec.remove || spec.write_access.is_empty();
@@ -81,7 +78,21 @@ impl Engine {
 
     fn written_mounts(&self, record: &Record) -> Result<Vec<WrittenMount>> {
         let mut mounts = Vec::new();
+        let mut directories = self.directory_volumes_of(record)?;
+        // The deepest directory comes first.
+        directories.sort_by(|one, other| other.path.cmp(&one.path));
         for mount in record.mounts.iter().filter(|mount| !mount.read_only) {
+            let mut candidates = directories.iter();
+            if let Some((volume, subpath)) =
+                candidates.find_map(|volume| Some((volume, volume.part_in(mount)?)))
+            {
+                mounts.push(WrittenMount {
+                    target: mount.target.clone(),
+                    content: Content::Named(volume.name.clone()),
+                    subpath,
+                });
+                continue;
+            }
             let content = match &mount.kind {
                 MountKind::Bind { source, .. } if !is_system_path(source) => Content::HostPath,
                 MountKind::Bind { .. } | MountKind::Tmpfs { .. } => continue,

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use spec::backup::{Action, Consent, Duty, Failure, Outcome, Report, Save, permit};
+use spec::backup::{Action, Consent, Duty, Failure, Outcome, Report, Save};
 use sys::error::chain;
 
 use super::job::{Cancellation, Protected, Turn, directory};
@@ -51,7 +51,7 @@ impl Engine {
             // Containers are not frozen again and again for a destination that is still unusable.
             let probe = |(index, one): (usize, &Protected)| match one.history.error.as_str() {
                 "" => Ok(Report::default()),
-                _ => self.probe(one, consent_of(index), &turn),
+                _ => self.run_job(one, Action::Probe(consent_of(index)), &turn),
             };
             let probed: Vec<Outcome> = volumes.iter().enumerate().map(probe).collect();
             if probed.iter().all(Result::is_err) {
@@ -100,7 +100,8 @@ impl Engine {
             Err(error) if error.kind() == ErrorKind::Environment => {
                 let has_room = self.has_room_for_copies();
                 lent.take();
-                if has_room {
+                // The files of a directory are not where a backup looks for those of a volume.
+                if has_room || volumes.iter().any(|volume| volume.directory().is_some()) {
                     return Err(error);
                 }
                 self.keep_stopped(&volumes, &error)
@@ -159,21 +160,8 @@ impl Engine {
 
     /// Finds out whether a backup could be made, without making one.
     pub fn probe_backups(&self, of: &Protected) -> Outcome {
-        self.record(of, Duty::Probe, self.probe(of, None, &Turn::default()))
-    }
-
-    fn probe(&self, of: &Protected, consent: Option<Consent>, turn: &Turn) -> Outcome {
-        let listed = self.run_job(of, Action::List, turn)?;
-        let writer = listed.writer.as_deref();
-        let permitted = permit(
-            &listed.backups,
-            writer,
-            &of.volume.id(),
-            &of.history,
-            consent,
-        );
-        permitted.map_err(|failure| of.in_repository(failure))?;
-        Ok(Report::default())
+        let outcome = self.run_job(of, Action::Probe(None), &Turn::default());
+        self.record(of, Duty::Probe, outcome)
     }
 
     /// Checks that all backups of a volume are complete, and reads some

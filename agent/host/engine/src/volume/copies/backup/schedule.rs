@@ -88,6 +88,7 @@ impl Engine {
         Ok(Some(Protected {
             nested: self.nested_volumes(&volume, &plan.without)?,
             history: same.map(|known| known.history).unwrap_or_default(),
+            owner_id: volume.id(),
             volume,
             destination,
             plan,

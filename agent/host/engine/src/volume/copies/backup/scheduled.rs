@@ -1,7 +1,7 @@
 //! Does what the schedules of this host's volumes say, and reports what needs a person.
 
 use diagnosis::{Advice, Kind, Problem, Subject};
-use spec::backup::{Duty, Outcome};
+use spec::backup::{BackupOf, Duty, Outcome};
 use sys::error::chain;
 
 use super::job::{Cancellation, Protected};
@@ -75,9 +75,10 @@ impl Engine {
             };
             let mut problems = Vec::new();
             let plan = &known.schedule.plan;
-            for trouble in known.history.troubles(&volume.name, plan, now_ms()) {
+            let of = BackupOf::Volume(volume.name.clone());
+            for trouble in known.history.troubles(&of, plan, now_ms()) {
                 let sentence = if trouble.is_late {
-                    "check that mini-backup.timer is active, and back it up now with {}"
+                    "check that mini-jobs.timer is active, and back it up now with {}"
                 } else {
                     trouble.advice
                 };
