@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use model::{DataAccess, DataClaim, MountSpec, Node, NodeState, Service, ServiceSpec, UpdateOrder};
 use store::View;
 
-use super::location::suits;
 use super::storage::holders;
+use super::suits;
 use super::{
     Locator, Source, check_owner, expand, has_placeholder, is_mounted, is_path, mounts, slot_count,
     slots_with_data, user_of, with_spec,

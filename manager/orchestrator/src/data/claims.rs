@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use model::{ClaimState, DataAccess, DataClaim, Node, Service, Task, TaskState, anonymous_volume};
 use store::{Change, View};
 
-use super::{DataMount, is_active, is_path, mounts_of, node_of, own_claim};
+use super::{DataMount, is_active, is_path, mounts, mounts_of, node_of, own_claim};
 use crate::service::slots::{Slots, node_name};
 
 /// What follows from placing a task on a node.
@@ -103,6 +103,23 @@ pub(super) fn new_claim(
         state: state.into(),
         task_id: String::new(),
     }
+}
+
+/// Lets a slot that has no claim on a source claim it on a node, if it mounts that.
+pub(crate) fn claim_on(
+    view: &View,
+    service: &Service,
+    slot: u64,
+    source: &str,
+    node_id: &str,
+) -> Option<Change> {
+    if service.spec.is_global() || own_claim(view, service, slot, source).is_some() {
+        return None;
+    }
+    let all = mounts(view, service, &service.spec.task, slot);
+    let mount = all.iter().find(|mount| mount.source == source)?;
+    let claim = new_claim(view, service, slot, mount, node_id, ClaimState::Used);
+    Some(Change::create(claim))
 }
 
 /// Creates a claim, or replaces the one that the view has.

@@ -10,13 +10,13 @@ use model::{
 };
 use store::View;
 
+use super::advice::{is_about_to_be_restored, volume_on, with_data};
 use super::storage::{holders, is_outdated};
 use super::users::{leaving, stays};
 use super::{
     DataMount, Source, is_active, is_path, is_stranded, may_have_data, mounts, node_of, own_claim,
-    slot_count, spec_of,
+    slot_count, spec_of, suits,
 };
-use crate::constraint::Constraint;
 use crate::service::slots::{NodeCondition, condition_and_node, node_name};
 
 /// The names of nodes, by ID.
@@ -357,12 +357,6 @@ fn names<'a>(view: &View, nodes: impl Iterator<Item = &'a Node>) -> Nodes {
         .collect()
 }
 
-/// Whether a node satisfies the constraints. Invalid ones are refused when a service is checked.
-pub(super) fn suits(task: &TaskSpec, node: &Node) -> bool {
-    let mut constraints = task.placement.constraints.iter();
-    constraints.all(|text| Constraint::parse(text).is_ok_and(|it| it.matches(node)))
-}
-
 impl Location {
     /// Each source with each node that has it.
     fn places(&self) -> impl Iterator<Item = (&str, &str)> {
@@ -440,7 +434,11 @@ impl Location {
             .needs
             .iter()
             .find(|need| need.nodes.keys().all(|id| obstacle(id).is_some()));
-        if let Some(advice) = blocked.and_then(|need| with_data(view, need)) {
+        let volume = blocked.and_then(|need| volume_on(view, &need.source, &need.nodes));
+        if volume.is_some_and(|volume| is_about_to_be_restored(view, volume, task)) {
+            return None;
+        }
+        if let Some(advice) = volume.and_then(|volume| with_data(view, volume)) {
             return Some(DataWait {
                 reason: self.describe(obstacle),
                 advice,
@@ -484,35 +482,6 @@ impl Location {
         let places: Vec<String> = by_nodes.into_iter().map(place).collect();
         format!("its {}", places.join(", but its other "))
     }
-}
-
-/// How to get a slot running elsewhere with its data, if there is a way.
-fn with_data(view: &View, need: &Need) -> Option<String> {
-    let name = &need.source;
-    let volume = view
-        .volumes_named(name)
-        .find(|it| need.nodes.contains_key(&it.node_id) && !it.has_options)?;
-    let is_lost = matches!(
-        condition_and_node(view, &volume.node_id).0,
-        NodeCondition::Down | NodeCondition::Gone
-    );
-    Some(if !is_lost {
-        format!(
-            "let that node run it again, or take it elsewhere with `minictl volume move {name} NODE`"
-        )
-    } else if volume
-        .holdings
-        .iter()
-        .any(|it| volume.replica_ms(&it.node_id).is_some())
-    {
-        format!("bring that node back, or start it on a copy with `minictl volume promote {name}`")
-    } else if volume.backups.good_ms > 0 {
-        format!(
-            "bring that node back, or start it on a backup with `minictl volume restore {name} --at latest`"
-        )
-    } else {
-        return None;
-    })
 }
 
 /// Why a task waits for the node that has its data; `None` if it doesn't.

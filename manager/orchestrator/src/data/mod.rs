@@ -6,7 +6,8 @@
 //! wait. A slot gets another node together with its [volumes](crate::volumes), or without them by
 //! [`move_slot`].
 //!
-//! - `location` decides on which nodes a slot may run, and explains why it waits.
+//! - `location` decides on which nodes a slot may run, and explains why it waits. `advice` says
+//!   how its data can reach another node.
 //! - `claims` creates, confirms and removes claims.
 //! - `storage` handles the nodes' reports, which find data that has no claim yet.
 //! - `users` finds the slots that a relocation of volumes concerns.
@@ -16,6 +17,7 @@
 //! A claim doesn't say that a task has written anything, only that it could have. The tests are in
 //! `tests/sim/services/tests/data`, where simulated nodes have disks.
 
+mod advice;
 mod check;
 mod claims;
 mod location;
@@ -38,15 +40,18 @@ use spec::mount::normal;
 use store::View;
 
 pub(crate) use check::{abandoned, check, left_behind};
-pub(crate) use claims::{claim_for, put, record};
+pub(crate) use claims::{claim_for, claim_on, put, record};
 pub use location::{DataWait, kept_by_drain, wait_of};
 pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, is_relocated};
 pub use moves::{MoveError, Moved, move_slot};
 pub(crate) use storage::sources;
 pub use storage::{mounted_paths, new_sources, report};
-pub(crate) use users::{User, has_future_user, has_user, ignores_drain, must_stop, users_on};
+pub(crate) use users::{
+    User, global_restore_wait, has_future_user, has_user, ignores_drain, must_stop, users_on,
+};
 pub(crate) use writers::{check_orphans, check_owner, is_going, other_writer, writes_of};
 
+use crate::constraint::Constraint;
 use crate::service::slots::{NodeCondition, node_condition};
 
 /// A volume or a path of the node that a slot mounts.
@@ -67,13 +72,16 @@ fn mounts(view: &View, service: &Service, task: &TaskSpec, slot: u64) -> Vec<Dat
         true => DataAccess::Job,
         false => DataAccess::Owner,
     };
-    let named = task.container.mounts.iter().filter_map(|mount| {
-        Some(DataMount {
-            source: expand(&mount.local_source()?, service, slot)?,
-            access: match mount.read_only {
-                true => DataAccess::Reader,
-                false => writer,
-            },
+    let named = task.container.mounts.iter().flat_map(|mount| {
+        let access = if mount.read_only {
+            DataAccess::Reader
+        } else {
+            writer
+        };
+        let sources = mount.local_sources();
+        sources.filter_map(move |source| {
+            let source = expand(&source, service, slot)?;
+            Some(DataMount { source, access })
         })
     });
     let is_replaced = |claim: &DataClaim| {
@@ -126,6 +134,12 @@ pub(crate) fn expand(source: &str, service: &Service, slot: u64) -> Option<Strin
     // Nodes reject a task with an unknown placeholder, so it has no data.
     let expanded = values.expand(source).ok()?;
     (!expanded.contains(OF_TASK)).then_some(expanded)
+}
+
+/// Whether a node satisfies the constraints. Invalid ones are refused when a service is checked.
+pub(crate) fn suits(task: &TaskSpec, node: &Node) -> bool {
+    let mut constraints = task.placement.constraints.iter();
+    constraints.all(|text| Constraint::parse(text).is_ok_and(|parsed| parsed.matches(node)))
 }
 
 /// Whether the source of a mount is a path of the node, and not the name of a volume.

@@ -28,9 +28,7 @@ pub(crate) fn sources(service: &Service) -> BTreeSet<String> {
     let mounts = service.spec.task.container.mounts.iter();
     let of_slots =
         |source: String| slots_of(service).filter_map(move |slot| expand(&source, service, slot));
-    let all = mounts
-        .filter_map(MountSpec::local_source)
-        .flat_map(of_slots);
+    let all = mounts.flat_map(MountSpec::local_sources).flat_map(of_slots);
     all.filter(|source| !has_placeholder(source)).collect()
 }
 

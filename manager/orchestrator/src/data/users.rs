@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use model::{DataAccess, OperationPhase, Service, Task, TaskState, Volume, VolumeOperation};
+use model::volume::Inheritance;
+use model::{
+    DataAccess, MountSpec, OperationPhase, Service, Task, TaskState, Volume, VolumeOperation,
+};
 use store::View;
 
 use super::{expand, is_scaled_away, mounts, mounts_of, node_of, slot_count, spec_of, user_of};
@@ -98,6 +101,21 @@ pub(crate) fn has_future_user(view: &View, name: &str) -> bool {
         && view.services().iter().any(|service| mounts_it(service))
 }
 
+/// Says why a global service has no tasks yet in a cluster that was restored without its nodes. It
+/// has no claims that would keep it from starting empty.
+pub(crate) fn global_restore_wait(view: &View, service: &Service) -> Option<String> {
+    if !service.spec.is_global() {
+        return None;
+    }
+    let mounts = service.spec.task.container.mounts.iter();
+    let mut names = mounts.flat_map(MountSpec::local_sources);
+    let awaited = names.find(|name| {
+        let mut volumes = view.volumes_named(name);
+        volumes.any(|volume| volume.inheritance() == Inheritance::AwaitsRestore)
+    })?;
+    Some(format!("its volume `{awaited}` is not restored yet"))
+}
+
 /// The volumes with this name that belong to a node.
 fn named_on<'a>(
     view: &'a View,
@@ -109,17 +127,21 @@ fn named_on<'a>(
         .filter(move |it| it.node_id == node_id)
 }
 
-/// The relocation that is about to replace a volume of a node.
+/// The relocation that is about to replace a volume or a directory of a node.
 pub(super) fn leaving<'a>(
     view: &'a View,
     name: &str,
     node_id: &str,
 ) -> Option<&'a VolumeOperation> {
     let mut operations = view.operations().iter().map(AsRef::as_ref);
-    operations.find(|it| {
-        it.kind().relocates()
-            && it.phase() < OperationPhase::Start
-            && named_on(view, name, node_id).any(|volume| it.volume_ids.contains(&volume.id))
+    operations.find(|operation| {
+        let ids = operation.volume_ids.iter();
+        let mut volumes = ids.filter_map(|id| view.volumes().get(id));
+        operation.kind().relocates()
+            && operation.phase() < OperationPhase::Start
+            && volumes.any(|volume| {
+                volume.node_id == node_id && volume.sources().any(|source| source == name)
+            })
     })
 }
 

@@ -395,7 +395,13 @@ impl Needs<'_> {
             tmpfs_mode: _,
             create_source: _,
             not_recursive: _,
+            directory_volume,
         } = mount;
+        if let Some(name) = directory_volume {
+            self.add_unless(self.stack.has_directory_volume(name), "volume", name);
+            // A restore writes to the path.
+            self.add("bind", source);
+        }
         match mount.kind() {
             MountKind::Bind if *read_only => self.add("bind-ro", source),
             MountKind::Bind => self.add("bind", source),

@@ -59,6 +59,12 @@ impl<'a> Owner<'a> {
             && !mounts.any(|it| may_be(&it.source) && !it.external)
     }
 
+    /// The same for a volume that stands for a directory, which needs an allowance of its own.
+    pub(super) fn has_directory_volume(&self, name: &str) -> bool {
+        let mut existing = self.view.volumes_named(name);
+        self.is_prefix(name) && existing.all(|volume| self.is_in(&volume.labels))
+    }
+
     /// The anonymous volumes that an earlier service with this name has left, unless that was the
     /// stack's own. A new service would mount them: see [`model::anonymous_volume`].
     pub(super) fn foreign_volumes_of(&self, service: &str) -> Vec<&'a str> {

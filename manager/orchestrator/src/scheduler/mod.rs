@@ -410,6 +410,10 @@ pub(crate) fn fits(view: &View, revision: &Revision, node: &Node) -> Result<(), 
     if !data::global_job_fits(view, revision, node) {
         return Err("its data is on another node".to_owned());
     }
+    let service = view.services().get(&revision.service_id);
+    if let Some(why) = service.and_then(|service| data::global_restore_wait(view, service)) {
+        return Err(why);
+    }
     let group = Group::known(view, revision);
     let mut reserved = Resources::default();
     if group.needs != Resources::default() {

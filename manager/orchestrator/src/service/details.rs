@@ -345,7 +345,9 @@ fn mounts(mounts: &[MountSpec]) -> Vec<String> {
                 true => String::new(),
                 false => format!(" ({} {})", option("type"), option("device")),
             };
-            format!("{}:{}{mode}{device}", mount.source, mount.target)
+            let volume = mount.directory_volume.as_ref();
+            let volume = volume.map_or(String::new(), |name| format!(" (as volume {name})"));
+            format!("{}:{}{mode}{device}{volume}", mount.source, mount.target)
         })
         .collect()
 }

@@ -211,7 +211,8 @@ fn data_waits(
     let of_job = is_due
         .then(|| data::global_job_wait(view, service))
         .flatten();
-    tasks.iter().filter_map(waits).chain(of_job).collect()
+    let of_service = data::global_restore_wait(view, service).or(of_job);
+    tasks.iter().filter_map(waits).chain(of_service).collect()
 }
 
 /// What a task waits for, if it does.

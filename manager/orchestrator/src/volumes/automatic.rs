@@ -6,7 +6,6 @@ use spec::backup::History;
 use spec::duration::rough;
 use store::{Change, View};
 
-use super::duties;
 use super::group::{
     Group, has_broken_disk, is_claimed, is_up, on_node, operations_on, relocation_of,
 };
@@ -15,6 +14,7 @@ use super::newest::{Newest, generation, is_lost, newest};
 use super::policy::Policies;
 use super::progress::advance;
 use super::request::{create, plan, unfenced, was_lost_without_leases};
+use super::{duties, recovery};
 use crate::data;
 use crate::plan::{Ids, Plan};
 use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
@@ -88,6 +88,7 @@ fn next_operation(
     };
     promotion
         .or_else(drained)
+        .or_else(|| recovery::next(view, policies, now_ms, timers))
         .or_else(|| duties::next(view, policies, now_ms, timers))
 }
 
@@ -235,6 +236,7 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Ve
     };
     if volume.holdings.is_empty()
         && !is_wanted()
+        && !recovery::is_for_global_service(view, policies, known)
         && operations_on(view, known).all(|it| it.has_ended())
     {
         return vec![Change::remove(known)];

@@ -3,13 +3,16 @@
 use model::volume::{
     BackupPolicy, LEASE_MS, PROVEN_BACKUPS_LEVEL, ReplicationPolicy, VOLUMES_LEVEL,
 };
-use model::{ServiceSpec, UpdateOrder};
+use model::{
+    ClusterBackups, MountKind, MountSpec, SecretSpec, ServiceMode, ServiceSpec, UpdateOrder,
+};
 use spec::backup::{Keys, Location, left_out};
 use spec::duration::rough;
 use spec::schedule::Schedule;
 use store::View;
 
 use super::coverage::declared_mounts;
+use crate::data::{self, has_placeholder};
 
 const MIN_INTERVAL_MS: u64 = 1000;
 
@@ -62,12 +65,47 @@ pub(crate) fn check(
             .try_for_each(|it| backup(view, it))
             .map_err(named)?;
     }
+    let nodes = view
+        .nodes()
+        .iter()
+        .filter(|node| data::suits(&spec.task, node));
+    let has_several_tasks = match spec.mode {
+        Some(ServiceMode::Replicated(mode)) => mode.replicas > 1,
+        _ => spec.is_global(),
+    };
+    if has_several_tasks && nodes.count() > 1 {
+        let backed_up = spec.volumes.iter().filter(|policy| policy.backup.is_some());
+        for policy in backed_up.filter(|policy| !has_placeholder(&policy.source)) {
+            warnings.push(format!(
+                "each node that runs it can get a volume `{}` of its own, and only the first one is backed up",
+                policy.source
+            ));
+        }
+    }
+    for mount in &spec.task.container.mounts {
+        directory(view, mount)?;
+    }
     let missed = left_out(&declared_mounts(&spec.task.container.mounts), |name| {
         let policy = spec.volumes.iter().find(|policy| policy.source == name)?;
         Some(&policy.backup.as_ref()?.without[..])
     });
     warnings.extend(missed.map(|mounts| mounts.to_string()));
     Ok(())
+}
+
+/// Why a cluster can't back itself up as it was asked to.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidBackups(String);
+
+/// Checks the settings of a cluster's own backups.
+pub fn check_cluster_backups(view: &View, wanted: &ClusterBackups) -> Result<(), InvalidBackups> {
+    let check = || {
+        require_level(view, "scheduled backups of the cluster")?;
+        schedule(view, &wanted.policy.schedule)?;
+        keys(&wanted.policy, &wanted.secret)
+    };
+    check().map_err(InvalidBackups)
 }
 
 /// Checks the schedule of a job or of backups.
@@ -78,13 +116,39 @@ pub(crate) fn schedule(view: &View, text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// An older manager would never run such a schedule, and would forget the new settings.
+/// Fails if a node is older than proven backups, and so lacks `what`. As a manager, it would never
+/// run such a schedule, and would forget the new settings.
 fn require_level(view: &View, what: &str) -> Result<(), String> {
     let mut nodes = view.nodes().iter();
     match nodes.find(|node| node.description.feature_level < PROVEN_BACKUPS_LEVEL) {
         Some(old) => Err(format!(
             "node {} runs a version without {what}; upgrade or remove it",
             old.description.hostname
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Checks the volume that stands for the directory of a bind mount.
+fn directory(view: &View, mount: &MountSpec) -> Result<(), String> {
+    let Some(name) = &mount.directory_volume else {
+        return Ok(());
+    };
+    require_level(view, "backups of bind mounts")?;
+    spec::mount::volume_name(name).map_err(|why| format!("volume `{name}`: {why}"))?;
+    let path = mount.local_source().filter(|path| !has_placeholder(path));
+    let Some(path) = path.filter(|_| mount.kind() == MountKind::Bind) else {
+        return Err(format!(
+            "{} can't be backed up: it must be a fixed directory with data",
+            mount.source
+        ));
+    };
+    let mut others = view.volumes_named(name);
+    match others.find(|other| other.is_live_on(&other.node_id) && other.directory() != Some(&path))
+    {
+        Some(other) => Err(format!(
+            "{path} can't be backed up as volume `{name}`, because {} has another one with that name; set `volume` in its `x-backup`",
+            other.node_name
         )),
         None => Ok(()),
     }
@@ -122,9 +186,11 @@ fn backup(view: &View, policy: &BackupPolicy) -> Result<(), String> {
     let secret = view.secrets().named(&policy.secret);
     let secret =
         secret.ok_or_else(|| format!("there is no secret `{}`; create it", policy.secret))?;
-    Keys::parse(
-        &String::from_utf8_lossy(&secret.spec.data),
-        &Location::parse(&policy.to)?,
-    )?;
+    keys(policy, &secret.spec)
+}
+
+fn keys(policy: &BackupPolicy, secret: &SecretSpec) -> Result<(), String> {
+    let location = Location::parse(&policy.to)?;
+    Keys::parse(&String::from_utf8_lossy(&secret.data), &location)?;
     Ok(())
 }

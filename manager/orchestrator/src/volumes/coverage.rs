@@ -65,6 +65,7 @@ pub(super) fn declared_mounts(mounts: &[MountSpec]) -> Vec<WrittenMount> {
         let content = match mount.kind() {
             _ if mount.read_only || mount.source.is_empty() => return None,
             MountKind::Volume => Content::Named(mount.source.clone()),
+            _ if let Some(name) = &mount.directory_volume => Content::Named(name.clone()),
             _ => mount.local_source().map(|_| Content::HostPath)?,
         };
         Some(WrittenMount {

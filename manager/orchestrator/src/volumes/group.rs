@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::volume::Inheritance;
 use model::{Task, TaskState, Volume, VolumeOperation};
 use store::View;
 
@@ -34,7 +35,8 @@ impl<'a> Group<'a> {
             for (name, writes) in &user.sources {
                 // Of a volume that is only read and that other nodes have too, any copy will do.
                 let is_needed = *writes || view.volumes_named(name).count() == 1;
-                let found = on_node(view, name, group.node_id).filter(|it| !it.has_options);
+                let found = on_node(view, name, group.node_id)
+                    .filter(|volume| !volume.is_stored_elsewhere());
                 group
                     .volumes
                     .extend(found.filter(|_| is_needed && !group.has(name)));
@@ -60,8 +62,16 @@ impl<'a> Group<'a> {
         Group { users, ..group }
     }
 
-    pub(super) fn has(&self, name: &str) -> bool {
-        self.volumes.iter().any(|volume| volume.name == name)
+    /// Whether one of its volumes has this name, or stands for this path.
+    pub(super) fn has(&self, source: &str) -> bool {
+        let mut own = self.volumes.iter().flat_map(|volume| volume.sources());
+        own.any(|own| own == source)
+    }
+
+    /// Whether the cluster was restored without its node.
+    pub(super) fn awaits_restore(&self) -> bool {
+        let mut volumes = self.volumes.iter();
+        volumes.any(|volume| volume.inheritance() == Inheritance::AwaitsRestore)
     }
 
     /// Whether its node answers, and has the newest data of all its volumes.
@@ -194,8 +204,20 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Fails if the users would leave data behind on this node.
+    /// Fails unless a move or a promotion can take its users elsewhere with all their data. Only a
+    /// restore writes to the directories of another node.
     pub(super) fn require_portable(&self, view: &View) -> Result<(), String> {
+        self.require_complete(view)?;
+        match self.volumes.iter().find_map(|volume| volume.directory()) {
+            Some(path) => Err(format!(
+                "{path} is a directory of its node, and can't be moved; use a volume"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if the users would leave data behind on this node.
+    pub(super) fn require_complete(&self, view: &View) -> Result<(), String> {
         self.require_followers()?;
         let is_remote = |name: &str| {
             view.nodes()

@@ -17,9 +17,10 @@
 //!   has written since. A replica is only deleted while the volume is in good order.
 //! - No copy is promoted, overwritten or pruned while a node that answers has a newer one
 //!   (`newest`). A node that leaves hands its volumes over first ([`departure`]).
+//! - A cluster that was restored without its nodes restores their volumes by itself ([`recover`]).
 //! - A task on a lost node counts as running until its lease has expired ([`Fences`]).
 //!
-//! The tests are in `tests/sim/services/tests/data`.
+//! Most tests are in `tests/sim/services/tests/data`.
 
 mod automatic;
 mod check;
@@ -34,13 +35,17 @@ mod orders;
 mod policy;
 mod progress;
 mod protection;
+mod recovery;
 mod report;
 mod request;
 mod restore;
 mod status;
 mod target;
+#[cfg(test)]
+mod tests;
 
 pub use automatic::reconcile;
+pub use check::{InvalidBackups, check_cluster_backups};
 pub(crate) use check::{check, schedule as check_schedule};
 pub use departure::{Departure, departure, leave_behind};
 pub use description::describe;
@@ -52,6 +57,7 @@ pub(crate) use orders::upcoming_images;
 pub use policy::Policies;
 pub use progress::cancel;
 pub use protection::ended_protection;
+pub use recovery::{DataWithoutBackups, inherit, recover, unreported};
 pub use report::report;
 pub use request::{Refused, backup_access, begin, create};
-pub use status::{VolumeStatus, node_problems, service_problems, status};
+pub use status::{VolumeStatus, node_problems, periodic_jobs, service_problems, status};

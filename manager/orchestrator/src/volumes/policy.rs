@@ -33,7 +33,7 @@ impl<'a> Policies<'a> {
             let mut found = named(view, &name);
             found.sort_by_key(|it| it.created_ns);
             if let [volume, ref later @ ..] = found[..]
-                && !volume.has_options
+                && !volume.is_stored_elsewhere()
             {
                 policies.left_out.extend(later.iter().map(|it| &*it.id));
                 policies
@@ -77,6 +77,7 @@ impl<'a> Policies<'a> {
             volume: volume.identity(),
             history: history.cloned().unwrap_or_default(),
             nested: Vec::new(),
+            owner_id: volume.backup_owner().to_owned(),
         })
     }
 

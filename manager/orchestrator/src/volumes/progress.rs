@@ -2,7 +2,7 @@
 
 use model::OperationKind::{Backup, Move, Promote, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
-use model::volume::{BackupHistory, FormerNode};
+use model::volume::{BackupHistory, FormerNode, Inheritance};
 use model::{DataClaim, Service, StepReport, Task, TaskState, Volume, VolumeOperation};
 use spec::backup::{Cause, Failure, History, Report};
 use store::{Change, View};
@@ -10,6 +10,7 @@ use store::{Change, View};
 use super::group::{Group, has_broken_disk, is_up};
 use super::newest::{generation, is_lost};
 use super::policy::Policies;
+use super::recovery;
 use super::request::{Refused, split_warning};
 use crate::service::slots::{
     NodeCondition, failure, is_runnable, may_live, node_condition, node_name,
@@ -104,6 +105,11 @@ impl<'a> Step<'a> {
                 ));
             } else if known.report.taken_ms != 0 {
                 self.operation.taken_ms = known.report.taken_ms;
+            }
+            for result in known.report.results.iter().filter(|_| kind == Restore) {
+                let instant = result.backup.as_ref().map(|backup| backup.taken_ms);
+                let entry = instant.map(|taken_ms| (result.volume_id.clone(), taken_ms));
+                self.operation.restored_ms.extend(entry);
             }
         }
         match phase {
@@ -205,8 +211,12 @@ impl<'a> Step<'a> {
     fn stop(&mut self) -> Result<(), String> {
         let (view, group) = (self.view, &self.group);
         // Services may have been changed while the volumes were copied.
-        if self.known.from != self.known.to {
-            group.require_portable(view)?;
+        let mut can_start = true;
+        match self.known.kind() {
+            _ if self.known.from == self.known.to => {}
+            Restore if group.awaits_restore() => can_start = group.require_complete(view).is_ok(),
+            Restore => group.require_complete(view)?,
+            _ => group.require_portable(view)?,
         }
         // A move is not to blame for a task that didn't work before.
         let works = |name: &String| {
@@ -214,7 +224,7 @@ impl<'a> Step<'a> {
                 user.name() == *name && task.status.state() == TaskState::Running
             })
         };
-        if self.known.error.is_empty() {
+        if self.known.error.is_empty() && can_start {
             let slots = group
                 .users
                 .iter()
@@ -245,6 +255,9 @@ impl<'a> Step<'a> {
         let next = highest.saturating_add(1).max(self.now_ms.unsigned_abs());
         for volume in &mut self.volumes {
             volume.generation = next;
+            if self.known.kind() == Restore && volume.inheritance() != Inheritance::None {
+                recovery::become_other_writer(volume, &self.known.id, self.now_ms);
+            }
         }
         self.enter(Activate);
     }
@@ -285,11 +298,12 @@ impl<'a> Step<'a> {
             volume.rewound_to_ms = if known.kind() == Move {
                 0
             } else {
-                known.taken_ms
+                *known.restored_ms.get(&volume.id).unwrap_or(&known.taken_ms)
             };
             volume.stay_reason.clear();
             volume.lost_ms = None;
             volume.left_behind = false;
+            volume.set_inheritance(Inheritance::None);
             for former in volume
                 .former_nodes
                 .iter_mut()
@@ -297,8 +311,9 @@ impl<'a> Step<'a> {
             {
                 former.copied_ms = former.copied_ms.min(known.taken_ms);
             }
-            let claims = view
-                .claims_to(&volume.name)
+            let claims = volume
+                .sources()
+                .flat_map(|source| view.claims_to(source))
                 .filter(|it| it.node_id == known.from || data::node_of(view, it) == known.from);
             self.others.extend(claims.map(|claim| {
                 Change::update(DataClaim {

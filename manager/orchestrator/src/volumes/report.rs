@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::volume::{Holding, VOLUMES_LEVEL};
+use model::volume::{Holding, Inheritance, VOLUMES_LEVEL};
 use model::{StepReport, Volume, VolumeOperation};
 use store::{Change, View};
 
@@ -32,8 +32,14 @@ pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepRepor
     let mut changes = Vec::new();
     for known in view.volumes().iter() {
         let now = reported.remove(&*known.id).and_then(holding);
-        if known.on(node_id) != now.as_ref() {
+        // The volume itself is here, so this cluster has taken the place of the earlier one.
+        let is_confirmed = known.inheritance() == Inheritance::Unconfirmed
+            && now.as_ref().is_some_and(|holding| holding.live);
+        if known.on(node_id) != now.as_ref() || is_confirmed {
             let mut volume = Volume::clone(known);
+            if is_confirmed {
+                volume.set_inheritance(Inheritance::None);
+            }
             volume.holdings.retain(|it| it.node_id != node_id);
             volume.holdings.extend(now);
             volume

@@ -113,7 +113,7 @@ pub(super) fn plan<'a>(
     if request.uses_backups() {
         require_backups(policies, source_of(view, volume, request)?, volume)?;
     }
-    if volume.has_options && kind != Remove {
+    if volume.is_stored_elsewhere() && kind != Remove {
         return Err("it has driver options, so its files are stored elsewhere".to_owned());
     } else if kind != ListBackups
         && let Some(other) = group.relocation(view)
@@ -180,6 +180,7 @@ pub(super) fn plan<'a>(
     require_version(view, request, to)?;
     match kind {
         ListBackups | Verify | RemoveSnapshot | Remove => group.volumes.truncate(1),
+        Backup if request.only => group.volumes.truncate(1),
         Backup | Drill => group.volumes.retain(|it| policies.backup(it).is_some()),
         Promote | Restore => warnings.extend(split_warning(view, policies, &group)),
         Snapshot | Move => {}
@@ -216,7 +217,7 @@ fn require_backups(
     };
     if policies.left_out.contains(&*source.id) {
         Err(LEFT_OUT.to_owned())
-    } else if policies.backup(source).is_none() && !source.has_options {
+    } else if policies.backup(source).is_none() && !source.is_stored_elsewhere() {
         Err(format!(
             "no service has backups of {subject}; add `x-backup` to it in the compose file, and deploy that"
         ))

@@ -6,7 +6,7 @@ use store::View;
 use super::coverage::nested;
 use super::group::{Group, is_up, named};
 use super::policy::Policies;
-use super::target::relocation;
+use super::target::destination;
 use crate::service::slots::node_name;
 
 /// Where a restore happens.
@@ -157,10 +157,13 @@ fn place<'a>(
     if to == group.node_id {
         return group.require_followers().map(|()| group.node_id);
     }
-    group.require_portable(view).map_err(|why| {
-        format!("{why}; to go on without that, use `minictl service move --without-data` first")
-    })?;
-    Ok(&relocation(view, group, to, |_| true)?.id)
+    // After the loss of all nodes, the slots wait for the data that is not restored.
+    if !group.awaits_restore() {
+        group.require_complete(view).map_err(|why| {
+            format!("{why}; to go on without that, use `minictl service move --without-data` first")
+        })?;
+    }
+    Ok(&destination(view, group, to, |_| true)?.id)
 }
 
 /// The volume that has taken the name of one that was removed.

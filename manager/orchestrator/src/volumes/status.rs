@@ -1,8 +1,9 @@
 //! What people are told about volumes.
 
-use model::volume::ReplicationPolicy;
+use model::periodic::PeriodicJob;
+use model::volume::{BackupPolicy, Inheritance, ReplicationPolicy};
 use model::{Node, Service, Volume};
-use spec::backup::History;
+use spec::backup::{BackupOf, History};
 use spec::duration::rough;
 use store::View;
 
@@ -12,6 +13,7 @@ use super::description::describe;
 use super::group::{Group, has_broken_disk, is_up, named, on_node, operations_on, relocation_of};
 use super::newest::{Newest, is_lost, newest};
 use super::policy::{LEFT_OUT, Policies, of_service};
+use super::recovery;
 use super::target::{choose, holders, name_taken};
 use crate::data;
 use crate::service::slots::{has_lease, node_name};
@@ -83,6 +85,7 @@ fn summary(view: &View, volume: &Volume, is_used: bool, has_problems: bool) -> S
     let is_live = volume.is_live_on(&volume.node_id);
     let text = match newest(view, volume) {
         Newest::LiveOn(node_id) => return format!("found on {}", node_name(view, node_id)),
+        _ if volume.inheritance() == Inheritance::AwaitsRestore => "waits for its restore",
         _ if !is_up(view, &volume.node_id) => "its node is down",
         _ if is_lost(view, &volume.node_id) => "its disk has failed",
         _ if !is_live && !is_used => "removed; copies are left",
@@ -95,6 +98,16 @@ fn summary(view: &View, volume: &Volume, is_used: bool, has_problems: bool) -> S
         Newest::AtHome => "no service uses it",
     };
     text.to_owned()
+}
+
+/// Lists the jobs that make and prove the backups of volumes.
+pub fn periodic_jobs(view: &View, now_ms: i64) -> Vec<PeriodicJob> {
+    let jobs_of = |(volume, policy): (&Volume, &BackupPolicy)| {
+        let of = BackupOf::Volume(volume.name.clone());
+        PeriodicJob::of_backups(&of, &History::from(&volume.backups), &policy.plan(), now_ms)
+    };
+    let backups = Policies::of(view).backups;
+    backups.into_values().flat_map(jobs_of).collect()
 }
 
 /// Where the volumes of a service are not protected as it has asked.
@@ -110,7 +123,7 @@ pub fn service_problems(
     };
     let problems = of_service(service).into_keys().flat_map(|name| {
         let why = match &named(view, &name)[..] {
-            [volume, ..] if volume.has_options => "it has driver options",
+            [volume, ..] if volume.is_stored_elsewhere() => "it has driver options",
             [] if !is_overdue() => return Vec::new(),
             [] => "no node reports it; see `minictl doctor` on its node",
             found => {
@@ -191,12 +204,18 @@ fn of_holding(
 }
 
 fn of_policies(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64) -> Vec<String> {
+    if volume.inheritance() == Inheritance::AwaitsRestore {
+        let obstacle = recovery::obstacle(view, policies, volume, now_ms);
+        let problem = |why| format!("volume {}: it is not restored yet: {why}", volume.name);
+        return obstacle.map(problem).into_iter().collect();
+    }
     let mut problems = Vec::new();
     if let Some(policy) = policies.backup(volume)
         && policy.to == volume.backups.to
     {
         let history = History::from(&volume.backups);
-        let troubles = history.troubles(&volume.name, &policy.plan(), now_ms);
+        let of = BackupOf::Volume(volume.name.clone());
+        let troubles = history.troubles(&of, &policy.plan(), now_ms);
         problems.extend(troubles.iter().map(ToString::to_string));
     }
     if policies.left_out.contains(&*volume.id) {

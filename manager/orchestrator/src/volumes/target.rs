@@ -86,8 +86,8 @@ fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
 fn with_volumes(node: &Node, group: &Group<'_>) -> Node {
     let mut node = node.clone();
     node.storage = node.storage.map(|mut storage| {
-        let names = group.volumes.iter().map(|volume| volume.name.clone());
-        storage.local.extend(names);
+        let sources = group.volumes.iter().flat_map(|volume| volume.sources());
+        storage.local.extend(sources.map(str::to_owned));
         storage.sorted()
     });
     node
@@ -179,6 +179,16 @@ pub(super) fn relocation<'a>(
     filter: impl Fn(&Node) -> bool,
 ) -> Result<&'a Node, String> {
     group.require_portable(view)?;
+    destination(view, group, to, filter)
+}
+
+/// The same, whatever its users leave behind.
+pub(super) fn destination<'a>(
+    view: &'a View,
+    group: &Group<'_>,
+    to: &str,
+    filter: impl Fn(&Node) -> bool,
+) -> Result<&'a Node, String> {
     let Some(node) = view.nodes().get(to) else {
         return choose(view, group, filter).map_err(|why| format!("no node can take it: {why}"));
     };

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use model::volume::Inheritance;
 use model::{Cluster, Network, Node, Service, Task, TaskState};
 use prost::Message;
 use store::{Event, EventKind, EventObject, View};
@@ -95,7 +96,13 @@ impl Dirty {
                 // Global jobs run where the data is.
                 self.services.extend(self.global.iter().cloned());
             }
-            EventObject::Volume(volume) => self.note_tasks_on(view, &volume.node_id),
+            EventObject::Volume(volume) => {
+                self.note_tasks_on(view, &volume.node_id);
+                // Global services wait for a volume until it is restored, or given up.
+                if volume.new_backup_owner.is_some() || volume.inheritance() != Inheritance::None {
+                    self.services.extend(self.global.iter().cloned());
+                }
+            }
             EventObject::VolumeOperation(operation) => self.note_tasks_on(view, &operation.from),
             EventObject::Alerting(_)
             | EventObject::Config(_)

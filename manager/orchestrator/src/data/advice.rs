@@ -1,0 +1,69 @@
+//! Says how a slot that waits for a node can run elsewhere with its data.
+
+use std::collections::BTreeMap;
+
+use model::volume::Inheritance;
+use model::{TaskSpec, Volume};
+use store::View;
+
+use super::suits;
+use crate::service::slots::{NodeCondition, condition_of, node_condition};
+
+/// Finds the volume with a name, or that stands for a path, on one of some nodes.
+pub(super) fn volume_on<'a>(
+    view: &'a View,
+    source: &str,
+    nodes: &BTreeMap<String, String>,
+) -> Option<&'a Volume> {
+    view.volumes()
+        .iter()
+        .map(AsRef::as_ref)
+        .find(|volume: &&Volume| {
+            volume.sources().any(|own| own == source)
+                && nodes.contains_key(&volume.node_id)
+                && !volume.is_stored_elsewhere()
+        })
+}
+
+/// Whether the managers are going to begin its first restore, so that no person is needed.
+pub(super) fn is_about_to_be_restored(view: &View, volume: &Volume, task: &TaskSpec) -> bool {
+    let mut policies = view
+        .services()
+        .iter()
+        .flat_map(|service| &service.spec.volumes);
+    let mut operations = view.operations().iter();
+    let mut nodes = view.nodes().iter();
+    volume.inheritance() == Inheritance::AwaitsRestore
+        && policies.any(|policy| policy.source == volume.name && policy.backup.is_some())
+        && operations.all(|operation| !operation.volume_ids.contains(&volume.id))
+        && nodes.any(|node| condition_of(node) == NodeCondition::Active && suits(task, node))
+}
+
+/// Returns the advice, if there is a way.
+pub(super) fn with_data(view: &View, volume: &Volume) -> Option<String> {
+    let name = &volume.name;
+    let is_lost = matches!(
+        node_condition(view, &volume.node_id),
+        NodeCondition::Down | NodeCondition::Gone
+    );
+    let can_move = volume.directory().is_none();
+    let mut holdings = volume.holdings.iter();
+    let has_replica = holdings.any(|holding| volume.replica_ms(&holding.node_id).is_some());
+    Some(if !is_lost && can_move {
+        format!(
+            "let that node run it again, or take it elsewhere with `minictl volume move {name} NODE`"
+        )
+    } else if has_replica && can_move {
+        format!("bring that node back, or start it on a copy with `minictl volume promote {name}`")
+    } else if volume.inheritance() == Inheritance::AwaitsRestore {
+        format!(
+            "`minictl volume ls` says why {name} is not restored, and `minictl service move --without-data` gives it up"
+        )
+    } else if is_lost && volume.backups.good_ms > 0 {
+        format!(
+            "bring that node back, or start it on a backup with `minictl volume restore {name} --at latest`"
+        )
+    } else {
+        return None;
+    })
+}
