@@ -9,8 +9,9 @@ use wal::{Cipher, Log, Options, RealDisk, WalError, Writer};
 
 use super::ManagerError;
 
-/// How long a stopping manager may take to release its directory.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a stopping manager may take to release its directory. Its connections keep that open,
+/// and those to nodes that are cut off only end when their pings time out.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The key as the log and the snapshots use it.
 struct Sealing(DataKey);
