@@ -23,22 +23,22 @@ pub(crate) async fn check_while_leading(daemon: Daemon) {
     loop {
         sleep(POLL_INTERVAL).await;
         let manager = daemon.manager().ok();
-        let leader = manager.filter(|it| it.status().leadership.is_self);
-        match leader.map(|it| {
-            it.replica()
-                .view()
-                .alerting()
-                .map_or(0, |it| it.interval_ms)
-        }) {
-            None => since = Instant::now(),
-            Some(ms) if ms == 0 || since.elapsed() < Duration::from_millis(ms) => {}
-            Some(_) => {
-                if let Err(error) = check(daemon.options()).await {
-                    tracing::warn!(%error, "the check for alerts has failed");
-                }
-                since = Instant::now();
-            }
+        let Some(leader) = manager.filter(|manager| manager.status().leadership.is_self) else {
+            since = Instant::now();
+            continue;
+        };
+        let view = leader.replica().view();
+        let interval_ms = view.alerting().map_or(0, |alerting| alerting.interval_ms);
+        drop(view);
+        if interval_ms == 0 || since.elapsed() < Duration::from_millis(interval_ms) {
+            continue;
         }
+        let error = check(daemon.options()).await.err();
+        if let Some(error) = &error {
+            tracing::warn!(%error, "the check for alerts has failed");
+        }
+        leader.note_alert_check(error.map(|error| error.to_string()));
+        since = Instant::now();
     }
 }
 

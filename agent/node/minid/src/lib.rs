@@ -12,6 +12,7 @@
 
 mod addresses;
 mod alerts;
+mod backups;
 mod cluster;
 mod daemon;
 mod description;

@@ -1,16 +1,18 @@
 //! Starting and stopping the manager of a node, and forcing a new cluster.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use identity::UnlockKey;
 use server::backup::{self, Founder};
 use server::{Listening, Manager, ManagerSetup, timings};
 
+use crate::backups::HostRepositories;
 use crate::daemon::Daemon;
 use crate::description::{describe, hostname};
 use crate::error::{Error, Result};
-use crate::images;
 use crate::member::Member;
+use crate::{images, work};
 
 impl Daemon {
     /// Starts the manager of a node that is in the Raft group.
@@ -40,6 +42,7 @@ impl Daemon {
             timings: timings(&spec),
             snapshot_every: self.options().snapshot_every,
             host_services: images::upload_service(member),
+            repositories: Some(Arc::new(self.repositories())),
         };
         let manager = Manager::start(setup, listening)
             .await
@@ -48,6 +51,11 @@ impl Daemon {
         let settings_task = tokio::spawn(keep_settings(member.clone(), manager.clone()));
         member.set_manager(manager.clone(), settings_task);
         Ok(manager)
+    }
+
+    /// Returns the part of this host that works on the backups of a cluster.
+    pub(crate) fn repositories(&self) -> HostRepositories {
+        HostRepositories(work::config(self.options()))
     }
 
     /// Stops the manager of a node that was demoted, and deletes its data.
@@ -86,6 +94,7 @@ impl Daemon {
         member.change_state(|state| state.raft_id = Some(raft_id))?;
         let manager = self.start_manager(member).await?;
         backup::settle(&manager, &founder, &describe(self.options())).await?;
+        backup::secede(&manager).await?;
         member.change_state(|state| {
             state.forcing = None;
             state.managers = vec![state.advertise.clone()];

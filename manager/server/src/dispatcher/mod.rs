@@ -19,11 +19,13 @@ mod streams;
 mod topology;
 mod usage;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use api::overview::Histories;
+use model::volume::StoredAttempt;
 use tokio::sync::watch;
 
 pub(crate) use acks::covered;
@@ -38,6 +40,14 @@ use topology::Topology;
 pub(crate) use usage::Usages;
 
 /// What the leader keeps for its nodes, in memory only.
+/// The results of the periodic jobs that only the leader's memory has.
+#[derive(Default)]
+pub(crate) struct LastRuns {
+    pub(crate) alerts: Option<StoredAttempt>,
+    /// By the ID of the node.
+    pub(crate) clean_ups: BTreeMap<String, StoredAttempt>,
+}
+
 #[derive(Default)]
 pub(crate) struct DispatcherState {
     cluster_info: watch::Sender<Arc<ClusterInfo>>,
@@ -45,6 +55,7 @@ pub(crate) struct DispatcherState {
     usages: Mutex<Usages>,
     histories: Mutex<Histories>,
     requests: Mutex<RequestCounts>,
+    last_runs: Mutex<LastRuns>,
     count_round: watch::Sender<u64>,
     storage: StorageQueries,
     topology: RwLock<Topology>,
@@ -123,6 +134,13 @@ impl DispatcherState {
     /// What the HTTP proxies have answered.
     pub(crate) fn requests(&self) -> std::sync::MutexGuard<'_, RequestCounts> {
         self.requests.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// How the periodic jobs that are not in the state have ended.
+    pub(crate) fn last_runs(&self) -> std::sync::MutexGuard<'_, LastRuns> {
+        self.last_runs
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// When this grows, all nodes send their request counters.

@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 use api::overview::Histories;
 
 use crate::background::Background;
-use crate::dispatcher::{self, RequestCounts};
+use crate::dispatcher::{self, LastRuns, RequestCounts};
 use crate::manager::Manager;
 
 pub(crate) use nodes::set_unreachable;
@@ -52,6 +52,7 @@ pub(crate) async fn lead(manager: Manager) {
                 works.spawn(requests::judge_updates(manager.clone()));
                 works.spawn(deployments::record_results(manager.clone()));
                 works.spawn(history::record(manager.clone()));
+                works.spawn(crate::backup::scheduled::follow_schedule(manager.clone()));
                 works.spawn(volumes::follow(manager.clone()));
                 works.spawn(volumes::fence(manager.clone(), now.term));
                 let mut silence = silence::SilentManagers::default();
@@ -145,6 +146,7 @@ fn forget(manager: &Manager) {
     manager.dispatcher().usages().clear();
     *manager.dispatcher().histories() = Histories::default();
     *manager.dispatcher().requests() = RequestCounts::default();
+    *manager.dispatcher().last_runs() = LastRuns::default();
     manager.images().inventories().clear();
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use consensus::{Consensus, Member, Setup, StartError, Timings};
 use identity::DataKey;
+use model::volume::StoredAttempt;
 use model::{ClusterSpec, VolumeOrders};
 use store::Change;
 use tokio::sync::watch;
@@ -20,6 +21,7 @@ use wal::{RealDisk, WalError};
 pub(crate) use storage::Storage;
 
 use crate::background::Background;
+use crate::backup::Repositories;
 use crate::counters::Counters;
 use crate::dispatcher::DispatcherState;
 use crate::errands::Errands;
@@ -62,6 +64,8 @@ pub struct ManagerSetup {
     pub snapshot_every: Option<u64>,
     /// Services of its host that it serves beside its own, with the same access checks.
     pub host_services: Routes,
+    /// How its host backs the cluster up; `None` for a manager without a host.
+    pub repositories: Option<Arc<dyn Repositories>>,
 }
 
 /// A manager that cannot start.
@@ -107,6 +111,9 @@ struct Inner {
     images: ImageTracker,
     volume_orders: OrdersByNode,
     host_services: Routes,
+    repositories: Option<Arc<dyn Repositories>>,
+    /// Held during work on the cluster's own backups.
+    backup_turn: tokio::sync::Mutex<()>,
     counters: Counters,
     /// The term in which this manager is ready to serve as the leader.
     ready_term: watch::Sender<u64>,
@@ -157,6 +164,8 @@ impl Manager {
             images: ImageTracker::default(),
             volume_orders: OrdersByNode::default(),
             host_services: setup.host_services,
+            repositories: setup.repositories,
+            backup_turn: tokio::sync::Mutex::default(),
             counters: Counters::default(),
             ready_term: watch::Sender::new(0),
             background: Mutex::default(),
@@ -317,6 +326,20 @@ impl Manager {
 
     pub(crate) fn host_services(&self) -> Routes {
         self.0.host_services.clone()
+    }
+
+    pub(crate) fn repositories(&self) -> Option<&dyn Repositories> {
+        self.0.repositories.as_deref()
+    }
+
+    pub(crate) fn backup_turn(&self) -> &tokio::sync::Mutex<()> {
+        &self.0.backup_turn
+    }
+
+    /// Notes how a check for alerts has ended, for the list of periodic jobs.
+    pub fn note_alert_check(&self, error: Option<String>) {
+        let ended_ms = crate::clock::now_ms();
+        self.dispatcher().last_runs().alerts = Some(StoredAttempt { ended_ms, error });
     }
 
     pub(crate) fn counters(&self) -> &Counters {

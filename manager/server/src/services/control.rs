@@ -11,8 +11,9 @@ use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
     alerting, certificates, cluster, configs, diagnose, events, images, keys, networks, nodes,
-    overview, secrets, services, stacks, tasks, volumes, watch,
+    overview, periodic, secrets, services, stacks, tasks, volumes, watch,
 };
+use crate::backup::scheduled;
 use crate::errands::{exec, logs};
 use crate::leader::requests;
 use crate::manager::Manager;
@@ -433,6 +434,38 @@ impl Service for Control {
     async fn list_problems(&self, request: Request<ListProblemsRequest>) -> Answer<ProblemList> {
         let problems = diagnose::list(&self.0, request.get_ref().probe_nodes).await?;
         Ok(Response::new(problems.into_iter().collect()))
+    }
+
+    async fn schedule_cluster_backups(
+        &self,
+        request: Request<ScheduleClusterBackupsRequest>,
+    ) -> Answer<ScheduleClusterBackupsReply> {
+        let id = request_id(&request)?;
+        scheduled::schedule(&self.0, &id, request.into_inner()).await?;
+        Ok(Response::new(ScheduleClusterBackupsReply {}))
+    }
+
+    async fn back_up_cluster(
+        &self,
+        request: Request<BackUpClusterRequest>,
+    ) -> Answer<model::volume::BackupResult> {
+        let consent = request.get_ref().consent().into();
+        let result = scheduled::back_up_now(&self.0, consent).await;
+        result.map(Response::new)
+    }
+
+    async fn list_cluster_backups(
+        &self,
+        _: Request<ListClusterBackupsRequest>,
+    ) -> Answer<ListClusterBackupsReply> {
+        scheduled::list(&self.0).await.map(Response::new)
+    }
+
+    async fn list_periodic_jobs(
+        &self,
+        _: Request<ListPeriodicJobsRequest>,
+    ) -> Answer<ListPeriodicJobsReply> {
+        periodic::list(&self.0).await.map(Response::new)
     }
 
     async fn get_alerting(&self, _: Request<GetAlertingRequest>) -> Answer<model::Alerting> {

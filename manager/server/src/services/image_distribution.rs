@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use api::refusal;
 use api::v1::images_server::Images as Service;
@@ -22,6 +21,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::periodic::{self, CLEAN_UP_INTERVAL};
 use super::request::caller;
 use crate::clock::now_ms;
 use crate::dispatcher::SessionStreams;
@@ -32,8 +32,6 @@ use crate::manager::Manager;
 pub(super) const MAX_REQUEST_BYTES: usize = 2 << 20;
 /// The length of a SHA-512 digest with its prefix.
 const MAX_DIGEST_LENGTH: usize = 135;
-/// How often nodes clean up their disks.
-const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(crate) struct Images(pub(crate) Manager);
 
@@ -121,8 +119,15 @@ impl Service for Images {
         &self,
         request: Request<WaitForRetentionRequest>,
     ) -> Answer<DiskRetention> {
-        let session = self.session(caller(&request)?.node_id()?)?;
-        let known = request.into_inner().known;
+        let node_id = caller(&request)?.node_id()?.to_owned();
+        let session = self.session(&node_id)?;
+        let WaitForRetentionRequest {
+            known,
+            last_clean_up,
+        } = request.into_inner();
+        if let Some(result) = last_clean_up {
+            periodic::note_clean_up(&self.0, node_id, result);
+        }
         let retention = |view: View| view.cluster().map(|it| it.spec.effective_retention());
         let mut changes = self.0.images().work().subscribe();
         let changed = changes.wait_for(|()| retention(self.0.replica().view()) != known);

@@ -22,6 +22,7 @@ mod networks;
 mod node_view;
 pub(crate) mod nodes;
 mod overview;
+mod periodic;
 mod problems;
 mod raft;
 mod request;

@@ -1,6 +1,7 @@
 //! Volumes of the cluster: lists them, and begins, shows and cancels operations.
 
 use api::v1::{CopySummary, ListVolumesReply, OperationView, VolumeSummary};
+use model::volume::Inheritance;
 use model::{BackupAccess, Volume, VolumeOperation, VolumeRequest};
 use orchestrator::volumes::{self, Policies, Refused};
 use store::View;
@@ -164,6 +165,8 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
             .as_ref()
             .map_or(0, |proof| proof.at_ms),
         duties: status.duties,
+        backup_owner: volume.backup_owner().to_owned(),
+        awaits_restore: volume.inheritance() == Inheritance::AwaitsRestore,
         status: status.summary,
         problems: status.problems,
         relocation: volumes::relocation_of(view, volume)

@@ -65,6 +65,7 @@ impl Place {
             timings: timings(&ClusterSpec::standard()),
             snapshot_every: None,
             host_services: tonic::service::Routes::default(),
+            repositories: None,
         };
         let manager = Manager::start(setup, listening).await.expect("a manager");
         manager.found(objects).await.expect("a cluster");

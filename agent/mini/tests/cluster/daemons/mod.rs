@@ -291,7 +291,7 @@ impl Daemons {
         bytes
     }
 
-    pub(crate) async fn restore(&self, name: &str, backup: &[u8]) -> Result<InitReply, Status> {
+    pub(crate) async fn restore(&self, name: &str, backup: &[u8]) -> Result<RestoreReply, Status> {
         let (advertise_address, listen_address) = (self.address(name), self.address(name));
         let init = InitRequest {
             advertise_address,
@@ -300,11 +300,11 @@ impl Daemons {
         };
         let mut messages = vec![RestoreRequest {
             init: Some(init),
-            data: Default::default(),
+            ..RestoreRequest::default()
         }];
         messages.extend(backup.chunks(1000).map(|chunk| RestoreRequest {
-            init: None,
             data: chunk.to_vec().into(),
+            ..RestoreRequest::default()
         }));
         self.host_client(name)
             .restore(tokio_stream::iter(messages))

@@ -1,4 +1,4 @@
-//! Creating a cluster on this host: a new one, the rest of an old one, or one from a backup.
+//! Creating a cluster on this host: a new one, or the rest of an old one.
 
 use api::v1::*;
 use identity::{
@@ -10,7 +10,6 @@ use model::{
     Certificate, Cluster, ClusterSpec, JoinTokens, ManagerMember, Node, NodeRole, NodeSpec,
     NodeState as Seen, NodeStatus,
 };
-use server::backup::{self, Founder};
 use store::Change;
 use tonic::Status;
 
@@ -123,76 +122,8 @@ impl Host {
         Ok(reply(cluster, manager.node_id(), member.state().advertise))
     }
 
-    pub(super) async fn restore_cluster(
-        &self,
-        request: InitRequest,
-        data: Vec<u8>,
-    ) -> Result<InitReply, Status> {
-        let _changing = self.0.lock().await;
-        self.must_be_inactive()?;
-        let (listen, advertise) = addresses::choose(
-            self.0.options(),
-            &request.listen_address,
-            &request.advertise_address,
-        )?;
-        let restored = backup::read(&data.into())
-            .map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let cluster = restored
-            .cluster()
-            .cloned()
-            .ok_or_else(|| Status::invalid_argument("the backup contains no cluster"))?;
-        let (node, credential) = self.first_node(&cluster, request.availability)?;
-        let raft_id = new_raft_id();
-        let founder = Founder {
-            node_id: node.id.clone(),
-            raft_id,
-            advertise: advertise.clone(),
-        };
-        let identity = Identity {
-            credential,
-            data_key: DataKey::generate(),
-        };
-        let files = self.0.files();
-        files.prepare().map_err(Status::internal)?;
-        let written = backup::plant(
-            &files.raft(),
-            identity.data_key.clone(),
-            &cluster.id,
-            &founder,
-            restored,
-        )
-        .await;
-        if let Err(error) = written {
-            self.0.reset().await.map_err(Status::internal)?;
-            return Err(Status::failed_precondition(error.to_string()));
-        }
-        let state = NodeState {
-            raft_id: Some(raft_id),
-            advertise: advertise.clone(),
-            listen: listen.to_string(),
-            managers: vec![advertise.clone()],
-            issuer: node.certificate.issuer.clone(),
-            heartbeat_ms: cluster.spec.heartbeat_ms,
-            election_ms: cluster.spec.election_ms,
-            ..NodeState::default()
-        };
-        let member = self.install(identity, &cluster.unlock_key, &state).await?;
-        let manager = member
-            .manager()
-            .ok_or_else(|| Status::internal("the manager did not start"))?;
-        let taken_in = async {
-            backup::admit(&manager, node.clone()).await?;
-            backup::settle(&manager, &founder, &node.description).await
-        };
-        if let Err(status) = taken_in.await {
-            self.0.reset().await.map_err(Status::internal)?;
-            return Err(status);
-        }
-        Ok(reply(&cluster, &node.id, advertise))
-    }
-
     /// This host as the first manager of a cluster.
-    fn first_node(
+    pub(super) fn first_node(
         &self,
         cluster: &Cluster,
         availability: i32,
@@ -287,7 +218,7 @@ impl NewCluster {
     }
 }
 
-fn reply(cluster: &Cluster, node_id: &str, address: String) -> InitReply {
+pub(super) fn reply(cluster: &Cluster, node_id: &str, address: String) -> InitReply {
     InitReply {
         node_id: node_id.to_owned(),
         worker_token: cluster.tokens.worker.clone(),

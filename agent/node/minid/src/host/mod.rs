@@ -2,6 +2,7 @@
 
 mod create;
 mod leave;
+mod restore;
 
 use api::v1::host_reply::State;
 use api::v1::host_server::Host as Service;
@@ -112,12 +113,14 @@ impl Service for HostService {
         }
     }
 
-    async fn restore(&self, request: Request<Streaming<RestoreRequest>>) -> RpcResult<InitReply> {
+    async fn restore(
+        &self,
+        request: Request<Streaming<RestoreRequest>>,
+    ) -> RpcResult<RestoreReply> {
         let mut messages = request.into_inner();
-        let mut init = None;
-        let mut data = Vec::new();
+        let first = messages.message().await?.unwrap_or_default();
+        let mut data = first.data.to_vec();
         while let Some(message) = messages.message().await? {
-            init = init.or(message.init);
             if data.len() + message.data.len() > LARGEST_BACKUP {
                 return Err(Status::invalid_argument(format!(
                     "the backup is larger than {LARGEST_BACKUP} bytes"
@@ -125,13 +128,24 @@ impl Service for HostService {
             }
             data.extend_from_slice(&message.data);
         }
-        let (daemon, init) = (self.host.0.clone(), init.unwrap_or_default());
+        // This part ends if the client goes away. The rest must not.
+        let prepared = self.host.prepare_restore(&first, data).await?;
+        let daemon = self.host.0.clone();
+        let init = first.init.unwrap_or_default();
         let restored = tokio::spawn(async move {
-            let restored = Host(daemon.clone()).restore_cluster(init, data).await?;
+            let restored = Host(daemon.clone()).restore_cluster(init, prepared).await?;
             daemon.wait_ready().await;
             Ok(Response::new(restored))
         });
         restored.await.map_err(internal)?
+    }
+
+    async fn list_repository(
+        &self,
+        request: Request<model::ClusterBackups>,
+    ) -> RpcResult<ListClusterBackupsReply> {
+        let listed = self.host.list_repository(request.get_ref()).await;
+        listed.map(Response::new)
     }
 
     async fn create_ui_token(

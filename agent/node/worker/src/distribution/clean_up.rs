@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
-use api::v1::{ImageNames, ImageUses, WaitForRetentionRequest};
-use engine::{Engine, TaskImage};
+use api::v1::{ImageNames, WaitForRetentionRequest};
+use engine::{Engine, ImageUses};
 use model::DiskRetention;
+use model::volume::StoredAttempt;
 use sys::error::chain;
 use tokio::time::timeout;
 use tonic::Status;
@@ -28,9 +29,13 @@ impl Distribution {
         let mut link = self.link.subscribe();
         let (mut known, mut cache_due) = (None, Instant::now());
         let mut reported = BTreeSet::new();
+        let mut last_clean_up = None;
         loop {
             link.mark_unchanged();
-            let request = WaitForRetentionRequest { known };
+            let request = WaitForRetentionRequest {
+                known,
+                last_clean_up: last_clean_up.clone(),
+            };
             let reply = tokio::select! {
                 reply = async { self.link()?.leader.wait_for_retention(request).await } => reply,
                 _ = link.changed() => continue,
@@ -43,7 +48,12 @@ impl Distribution {
                     if with_cache {
                         cache_due = Instant::now() + CACHE_INTERVAL;
                     }
-                    let failures = self.clean_up(limits, with_cache).await.into_iter();
+                    let failures = self.clean_up(limits, with_cache).await;
+                    last_clean_up = Some(StoredAttempt {
+                        ended_ms: jiff::Timestamp::now().as_millisecond(),
+                        error: failures.first().cloned(),
+                    });
+                    let failures = failures.iter();
                     problems.extend(failures.map(|why| format!("can't clean up the disk: {why}")));
                 }
                 Err(status) => {
@@ -78,7 +88,10 @@ impl Distribution {
         let local = self.blocking(move |engine| {
             let logs =
                 engine.trim_archived_logs(Duration::from_secs(limits.log_age_s), limits.log_bytes);
-            let cache = trim_build_cache(engine, limits, with_cache);
+            let cache = builder::trim_cache(engine, limits.cache_limits(), with_cache);
+            if let Ok(bytes @ 1..) = cache {
+                tracing::info!(bytes, "removed unused build cache");
+            }
             let failures = logs.err().map(|it| chain(&it)).into_iter();
             Ok(Vec::from_iter(
                 failures.chain(cache.err().map(|it| chain(&it))),
@@ -107,127 +120,16 @@ impl Distribution {
         let uses = reply
             .map_err(|_| Status::deadline_exceeded("the leader does not answer"))??
             .into_inner();
+        let uses = ImageUses {
+            needed: uses.needed,
+            in_history: uses.in_history,
+        };
         let remove = move |engine: &Engine| {
-            for (removal, image) in plan(&unused, &uses, oldest(limits)) {
-                let is_due = removal == Removal::Expired || missing_space(engine, limits)? > 0;
-                if is_due && engine.remove_task_image(image)? {
-                    tracing::info!(id = %image.id, names = ?image.names, "removed an unused image");
-                }
+            for image in engine.remove_old_images(&unused, &uses, limits.cache_limits())? {
+                tracing::info!(id = %image.id, names = ?image.names, "removed an unused image");
             }
             Ok(())
         };
         self.blocking(remove).await.map_err(store_failed)
-    }
-}
-
-/// Why an image may be removed, in the order of removal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Removal {
-    /// It was not used for too long.
-    Expired,
-    /// Only if space is short.
-    ForSpace,
-    /// Only if space is still short, because an older deployment names it.
-    LastResort,
-}
-
-/// The images that may be removed, in order. Those last used before `oldest` have expired.
-fn plan<'a>(
-    unused: &'a [TaskImage],
-    uses: &ImageUses,
-    oldest: SystemTime,
-) -> Vec<(Removal, &'a TaskImage)> {
-    let mut plan = Vec::new();
-    for image in unused {
-        let is_in = |names: &[String]| image.names.iter().any(|name| names.contains(name));
-        let removal = match (is_in(&uses.needed), is_in(&uses.in_history)) {
-            (true, _) => continue,
-            (_, true) => Removal::LastResort,
-            _ if image.last_used < oldest => Removal::Expired,
-            _ => Removal::ForSpace,
-        };
-        plan.push((removal, image));
-    }
-    plan.sort_by_key(|(removal, image)| (*removal, image.last_used));
-    plan
-}
-
-fn trim_build_cache(
-    engine: &Engine,
-    limits: DiskRetention,
-    is_due: bool,
-) -> Result<(), builder::Error> {
-    let mut missing = missing_space(engine, limits)?;
-    if missing == 0 && !is_due {
-        return Ok(());
-    }
-    let mut until = None;
-    let oldest_first = builder::cache_usage(engine)?.into_iter().rev();
-    for item in oldest_first.filter(|item| item.used_by.is_empty()) {
-        if missing > 0 || item.last_used < oldest(limits) {
-            missing = missing.saturating_sub(item.size);
-            until = Some(item.last_used);
-        }
-    }
-    if until.is_some() {
-        let spec = builder::PruneSpec {
-            until,
-            ..builder::PruneSpec::default()
-        };
-        let bytes = builder::prune(engine, &spec)?.space;
-        tracing::info!(bytes, "removed unused build cache");
-    }
-    Ok(())
-}
-
-/// The time before which a last use is too long ago.
-fn oldest(limits: DiskRetention) -> SystemTime {
-    let age = Duration::from_secs(limits.image_age_s);
-    SystemTime::now()
-        .checked_sub(age)
-        .unwrap_or(SystemTime::UNIX_EPOCH)
-}
-
-/// The bytes that have to be freed.
-fn missing_space(engine: &Engine, limits: DiskRetention) -> engine::Result<u64> {
-    Ok(limits
-        .min_free_bytes
-        .saturating_sub(engine.store()?.free_space()?))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn images_for_rollbacks_stay_or_go_last() {
-        let at = |second| SystemTime::UNIX_EPOCH + Duration::from_secs(second);
-        let unused = [
-            ("previous", 1),
-            ("history", 2),
-            ("newest", 9),
-            ("new", 8),
-            ("old", 3),
-        ];
-        let unused = unused.map(|(name, second)| TaskImage {
-            id: engine::Digest::of(name.as_bytes()),
-            names: vec![name.to_owned()],
-            last_used: at(second),
-        });
-        let uses = ImageUses {
-            needed: vec!["previous".into()],
-            in_history: vec!["previous".into(), "history".into()],
-        };
-        let planned = plan(&unused, &uses, at(5)).into_iter();
-        let planned = Vec::from_iter(planned.map(|(why, it)| format!("{} {why:?}", it.names[0])));
-        assert_eq!(
-            planned,
-            [
-                "old Expired",
-                "new ForSpace",
-                "newest ForSpace",
-                "history LastResort"
-            ]
-        );
     }
 }

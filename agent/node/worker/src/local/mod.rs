@@ -323,6 +323,10 @@ impl Inner {
         with_template_values(assigned, &node, |values| {
             data::require_existing(&self.engine, mounts, assigned, values)
         })?;
+        let requested = assigned.revision.task.container.mounts.iter();
+        for (name, volume) in requested.filter_map(model::MountSpec::volume_for_directory) {
+            self.engine.ensure_directory_volume(name, &volume)?;
+        }
         Ok(observed(&self.engine.create(&spec)?))
     }
 }

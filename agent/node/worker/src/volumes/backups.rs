@@ -1,10 +1,12 @@
 //! This node's part in making, proving and restoring backups.
 
 use engine::Engine;
-use engine::copies::{Cancellation, Capture, Download, NestedVolume, Place, Protected, Restore};
+use engine::copies::{
+    CancelOnDrop, Cancellation, Capture, Download, NestedVolume, Place, Protected, Restore,
+};
 use model::volume::{BackupAccess, BackupResult, StepOrder};
 use model::{OperationKind, StepReport};
-use spec::backup::{History, Outcome, PARTS, Wanted};
+use spec::backup::{History, Outcome, PARTS, Report};
 
 use super::state::{Volumes, local};
 use crate::failure::Failure;
@@ -12,19 +14,11 @@ use crate::failure::Failure;
 /// The most backups that a report lists.
 const MAX_BACKUPS: usize = 5000;
 
-/// Cancels work in another thread if its order is withdrawn.
-struct CancelOnDrop(Cancellation);
-
-impl Drop for CancelOnDrop {
-    fn drop(&mut self) {
-        self.0.cancel();
-    }
-}
-
 impl Volumes {
     /// Carries out a step that needs the backups of its volumes.
     pub(super) async fn use_backups(&self, order: StepOrder) -> Result<StepReport, Failure> {
-        let guard = CancelOnDrop(Cancellation::default());
+        // The work ends if its order is withdrawn.
+        let guard = CancelOnDrop::default();
         let cancellation = guard.0.clone();
         let shared = (order.request.kind() == OperationKind::Backup)
             .then(|| self.shared_capture(&order.volumes))
@@ -101,8 +95,11 @@ fn protected(order: &StepOrder) -> engine::Result<Vec<Protected>> {
         });
         // An older leader doesn't name the volume.
         let is_named = !access.volume.name.is_empty();
+        let volume = local(if is_named { &access.volume } else { volume });
+        let owner_id = Some(access.owner_id.clone()).filter(|id| !id.is_empty());
         Protected {
-            volume: local(if is_named { &access.volume } else { volume }),
+            owner_id: owner_id.unwrap_or_else(|| volume.id()),
+            volume,
             nested: nested.collect(),
             destination: access.policy.destination(&access.secret),
             plan: access.policy.plan(),
@@ -147,14 +144,20 @@ fn restore(
     };
     let restore = Restore::Backups {
         downloads: sources.iter().zip(&order.volumes).map(download).collect(),
-        wanted: Wanted::new(&request.backup_id, request.at_ms),
+        wanted: order.wanted_backup(),
         ignores_mounts: request.ignore_mounts,
     };
     match engine.stage_volumes(&restore, &Place::Staged(order.operation.clone())) {
-        Ok(taken_ms) => Ok(StepReport {
-            taken_ms,
-            ..StepReport::default()
-        }),
+        Ok(fetched) => {
+            let outcomes = fetched
+                .backups
+                .into_iter()
+                .map(|backup| Ok(Report::of(backup)));
+            Ok(StepReport {
+                taken_ms: fetched.taken_ms,
+                ..report(&sources, outcomes.collect())
+            })
+        }
         Err(engine::Error::Backup { volume_id, failure }) => {
             let mut failed = sources;
             failed.retain(|source| source.volume.id() == volume_id);

@@ -8,6 +8,7 @@ use api::v1::volumes_client::VolumesClient;
 use engine::Engine;
 use engine::copies::{Capture, Sender};
 use model::{StepReport, VolumeOrders};
+use spec::volume::VolumeSpec;
 use tokio::sync::{Notify, watch};
 use tonic::Status;
 use tonic::transport::Channel;
@@ -143,5 +144,9 @@ impl fmt::Debug for Volumes {
 /// A volume of the cluster, as the engine knows it.
 pub(super) fn local(volume: &model::Volume) -> engine::Volume {
     let created = jiff::Timestamp::from_nanosecond(volume.created_ns.into()).unwrap_or_default();
-    engine::Volume::new(volume.name.clone(), created, volume.labels.clone())
+    let mut local = engine::Volume::new(volume.name.clone(), created, volume.labels.clone());
+    if let Some(path) = volume.directory() {
+        local.options = VolumeSpec::for_directory(path, Default::default()).options;
+    }
+    local
 }

@@ -192,7 +192,7 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
                     snapshot
                 },
             };
-            engine.stage_volumes(&restore, &staged).map(at)
+            Ok(at(engine.stage_volumes(&restore, &staged)?.taken_ms))
         }
         Snapshot => {
             let limit =

@@ -4,7 +4,7 @@
 //! it current from the same three parts: [`of_cluster`], [`of_node`] and [`of_service`].
 
 mod node;
-mod probe;
+pub(crate) mod probe;
 mod service;
 pub(super) mod traffic;
 
@@ -78,6 +78,7 @@ pub(super) fn of_cluster(view: &View, nodes: &[NodeView]) -> Vec<Problem> {
     quorum::check(managers.count(), reachable)
         .into_iter()
         .chain(undelivered)
+        .chain(crate::backup::scheduled::problems(view, now_ms()))
         .collect()
 }
 

@@ -10,23 +10,19 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// The port on which every node accepts connections of the others.
-pub(super) const GOSSIP_PORT: u16 = 7946;
+pub(crate) const GOSSIP_PORT: u16 = 7946;
 /// How long a node may take to accept one.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of connections at a time.
 const MAX_CONNECTIONS: usize = 256;
 
 /// Returns the IDs of the ready nodes that accept no connection now.
-pub(super) async fn silent_nodes(view: &View, port: u16) -> BTreeSet<String> {
-    // Pending nodes don't take part yet.
-    let takes_part = |node: &&Node| {
-        !node.pending && node.status.state() == NodeState::Ready && !node.status.address.is_empty()
-    };
+pub(crate) async fn silent_nodes(view: &View, port: u16) -> BTreeSet<String> {
     let nodes: Vec<&Node> = view
         .nodes()
         .iter()
         .map(AsRef::as_ref)
-        .filter(takes_part)
+        .filter(|node| is_asked(node))
         .collect();
     let mut silent = BTreeSet::new();
     for chunk in nodes.chunks(MAX_CONNECTIONS) {
@@ -42,6 +38,11 @@ pub(super) async fn silent_nodes(view: &View, port: u16) -> BTreeSet<String> {
         silent.extend(probes.join_all().await.into_iter().flatten());
     }
     silent
+}
+
+/// Whether a node is expected to answer. Pending nodes don't take part yet.
+pub(crate) fn is_asked(node: &Node) -> bool {
+    !node.pending && node.status.state() == NodeState::Ready && !node.status.address.is_empty()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! What people ask of machines.
 
-mod removal;
+pub(crate) mod removal;
 
 use api::v1::{
     ListNodesReply, NodeReply, NodeView, RemoveNodeReply, RemoveNodeRequest, UpdateNodeRequest,

@@ -136,7 +136,8 @@ pub(crate) fn unfinished(node: &Node) -> Option<Problem> {
     Some(Problem::new(node_subject(node), Kind::Membership, cause).with_advice(advice))
 }
 
-fn remove(view: &View, node: &Node) -> Result<Vec<Change>, Status> {
+/// Returns the changes that remove a node and revoke its certificates.
+pub(crate) fn remove(view: &View, node: &Node) -> Result<Vec<Change>, Status> {
     let cluster = view
         .cluster()
         .ok_or_else(|| Status::unavailable("this manager has not caught up yet"))?;

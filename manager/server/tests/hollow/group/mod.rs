@@ -80,6 +80,7 @@ impl Group {
                 }),
                 snapshot_every: None,
                 host_services: tonic::service::Routes::default(),
+                repositories: None,
             };
             let manager = Manager::start(setup, listening).await.expect("a manager");
             match founder {

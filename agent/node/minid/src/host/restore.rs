@@ -1,0 +1,187 @@
+//! Creating a cluster on this host from a backup.
+
+use api::v1::restore_request::OldNodes as Requested;
+use api::v1::{InitReply, InitRequest, ListClusterBackupsReply, RestoreReply, RestoreRequest};
+use identity::{DataKey, Identity};
+use model::ClusterBackups;
+use server::backup::{self, DataWithoutBackups, Founder, OldNodes, Repositories};
+use spec::backup::{Action, Backup, Failure, Wanted};
+use store::State;
+use tonic::Status;
+
+use super::Host;
+use super::create::reply;
+use crate::addresses;
+use crate::files::NodeState;
+use crate::manager::new_raft_id;
+
+/// A state that is ready for its new cluster.
+pub(super) struct Prepared {
+    state: State,
+    /// The backup in the repository that it comes from.
+    backup: Option<Backup>,
+    warnings: Vec<String>,
+}
+
+impl Host {
+    /// Gets the state from a repository or from the `file`. Nothing changes yet but this host's
+    /// images, so a caller can give up.
+    pub(super) async fn prepare_restore(
+        &self,
+        request: &RestoreRequest,
+        file: Vec<u8>,
+    ) -> Result<Prepared, Status> {
+        // A download may take long, so what is known to fail afterwards fails now.
+        self.must_be_inactive()?;
+        let init = request.init.clone().unwrap_or_default();
+        addresses::choose(
+            self.0.options(),
+            &init.listen_address,
+            &init.advertise_address,
+        )?;
+        let (mut state, backup) = match &request.repository {
+            Some(backups) => {
+                let wanted = Wanted::new(&request.backup_id, request.at_ms);
+                let repositories = self.0.repositories();
+                let restored = repositories.restore(backups.repository(String::new()), wanted);
+                let (state, backup) = restored.await.map_err(refused)?;
+                (state, Some(backup))
+            }
+            None => {
+                let read = backup::read(&file.into());
+                let state = read.map_err(|error| Status::invalid_argument(error.to_string()))?;
+                (state, None)
+            }
+        };
+        let old_nodes = old_nodes(request, &state).await?;
+        let warnings = backup::inherit(&mut state, old_nodes)?;
+        Ok(Prepared {
+            state,
+            backup,
+            warnings,
+        })
+    }
+
+    pub(super) async fn restore_cluster(
+        &self,
+        request: InitRequest,
+        prepared: Prepared,
+    ) -> Result<RestoreReply, Status> {
+        let made = self.continue_with(request, prepared.state).await?;
+        Ok(RestoreReply {
+            node_id: made.node_id,
+            worker_token: made.worker_token,
+            manager_token: made.manager_token,
+            address: made.address,
+            unlock_key: made.unlock_key,
+            backup: prepared.backup.map(Into::into),
+            warnings: prepared.warnings,
+        })
+    }
+
+    pub(super) async fn list_repository(
+        &self,
+        backups: &ClusterBackups,
+    ) -> Result<ListClusterBackupsReply, Status> {
+        let repositories = self.0.repositories();
+        let listed = repositories.run(backups.repository(String::new()), Action::List);
+        let report = listed.await.map_err(refused)?;
+        Ok(ListClusterBackupsReply {
+            backups: report.backups.into_iter().map(Into::into).collect(),
+            warnings: report.warnings,
+            ..ListClusterBackupsReply::default()
+        })
+    }
+
+    /// Makes this host the only manager of a cluster with that state.
+    async fn continue_with(
+        &self,
+        request: InitRequest,
+        restored: State,
+    ) -> Result<InitReply, Status> {
+        let _changing = self.0.lock().await;
+        self.must_be_inactive()?;
+        let (listen, advertise) = addresses::choose(
+            self.0.options(),
+            &request.listen_address,
+            &request.advertise_address,
+        )?;
+        let cluster = restored
+            .cluster()
+            .cloned()
+            .ok_or_else(|| Status::invalid_argument("the backup contains no cluster"))?;
+        let (node, credential) = self.first_node(&cluster, request.availability)?;
+        let raft_id = new_raft_id();
+        let founder = Founder {
+            node_id: node.id.clone(),
+            raft_id,
+            advertise: advertise.clone(),
+        };
+        let identity = Identity {
+            credential,
+            data_key: DataKey::generate(),
+        };
+        let files = self.0.files();
+        files.prepare().map_err(Status::internal)?;
+        let written = backup::plant(
+            &files.raft(),
+            identity.data_key.clone(),
+            &cluster.id,
+            &founder,
+            restored,
+        )
+        .await;
+        if let Err(error) = written {
+            self.0.reset().await.map_err(Status::internal)?;
+            return Err(Status::failed_precondition(error.to_string()));
+        }
+        let state = NodeState {
+            raft_id: Some(raft_id),
+            advertise: advertise.clone(),
+            listen: listen.to_string(),
+            managers: vec![advertise.clone()],
+            issuer: node.certificate.issuer.clone(),
+            heartbeat_ms: cluster.spec.heartbeat_ms,
+            election_ms: cluster.spec.election_ms,
+            ..NodeState::default()
+        };
+        let member = self.install(identity, &cluster.unlock_key, &state).await?;
+        let manager = member
+            .manager()
+            .ok_or_else(|| Status::internal("the manager did not start"))?;
+        let taken_in = async {
+            backup::admit(&manager, node.clone()).await?;
+            backup::settle(&manager, &founder, &node.description).await
+        };
+        if let Err(status) = taken_in.await {
+            self.0.reset().await.map_err(Status::internal)?;
+            return Err(status);
+        }
+        Ok(reply(&cluster, &node.id, advertise))
+    }
+}
+
+/// A node that still runs may have newer data than any backup, so it is only given up on request.
+async fn old_nodes(request: &RestoreRequest, state: &State) -> Result<OldNodes, Status> {
+    let forget = OldNodes::Forget(if request.start_empty {
+        DataWithoutBackups::StartEmpty
+    } else {
+        DataWithoutBackups::Wait
+    });
+    let answering = match request.old_nodes() {
+        Requested::Keep => return Ok(OldNodes::Keep),
+        Requested::Forget => return Ok(forget),
+        Requested::ForgetIfSilent => backup::answering_nodes(state).await,
+    };
+    if answering.is_empty() {
+        return Ok(forget);
+    }
+    Err(Status::failed_precondition(format!(
+        "nodes of that cluster still answer, and may have newer data than the backups: {}; add `--old-nodes keep` to go on with them if only the managers are lost, or `--old-nodes forget` to restore all volumes from their backups",
+        answering.join(", ")
+    )))
+}
+
+fn refused(failure: Failure) -> Status {
+    Status::failed_precondition(failure.message)
+}

@@ -1,0 +1,77 @@
+//! Prepares the state from a backup for the cluster that continues with it. No leader sees that
+//! state before, so none starts a task on the strength of it.
+
+use model::Cluster;
+use model::volume::BackupHistory;
+use orchestrator::volumes::{self, DataWithoutBackups};
+use spec::backup::History;
+use store::{Change, State, Transaction, View};
+use tonic::Status;
+
+use crate::clock::now_ms;
+use crate::services::diagnose::probe;
+use crate::services::nodes::removal;
+
+/// What becomes of the nodes in a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OldNodes {
+    /// They stay in the list, and can reconnect with their volumes.
+    Keep,
+    /// They are removed, and their volumes are restored from backups.
+    Forget(DataWithoutBackups),
+}
+
+/// Makes a state that of a new cluster. Returns the warnings for the person who restores it.
+pub fn inherit(state: &mut State, old_nodes: OldNodes) -> Result<Vec<String>, Status> {
+    apply(state, succession(state)?)?;
+    let OldNodes::Forget(rest) = old_nodes else {
+        return Ok(Vec::new());
+    };
+    apply(state, volumes::unreported(state, now_ms()))?;
+    let (changes, warnings) = volumes::recover(state, rest);
+    apply(state, changes)?;
+    let nodes: Vec<_> = state.nodes().iter().cloned().collect();
+    for node in nodes {
+        apply(state, removal::remove(state, &node)?)?;
+    }
+    Ok(warnings)
+}
+
+/// Returns the changes for a cluster that continues another one, which may still exist: it becomes
+/// another writer of backups.
+pub(super) fn succession(view: &View) -> Result<Vec<Change>, Status> {
+    let mut cluster = Cluster::clone(view.cluster().ok_or_else(no_cluster)?);
+    cluster.incarnation = identity::new_id();
+    if let Some(backups) = &mut cluster.backups {
+        backups.history = BackupHistory::new(backups.policy.to.clone(), History::since(now_ms()));
+    }
+    let mut changes = volumes::inherit(view);
+    changes.push(Change::update(cluster));
+    Ok(changes)
+}
+
+/// Returns the names of the nodes in a backup that still accept connections.
+pub async fn answering_nodes(state: &State) -> Vec<String> {
+    let silent = probe::silent_nodes(state, probe::GOSSIP_PORT).await;
+    let asked = state.nodes().iter().filter(|node| probe::is_asked(node));
+    asked
+        .filter(|node| !silent.contains(&node.id))
+        .map(|node| node.description.hostname.clone())
+        .collect()
+}
+
+fn no_cluster() -> Status {
+    Status::invalid_argument("the backup contains no cluster")
+}
+
+fn apply(state: &mut State, changes: Vec<Change>) -> Result<(), Status> {
+    let applied = state.apply(Transaction {
+        changes,
+        at_ms: now_ms(),
+        ..Transaction::default()
+    });
+    applied
+        .reply
+        .refusal
+        .map_or(Ok(()), |refusal| Err(crate::failure::refusal(refusal)))
+}
