@@ -9,7 +9,8 @@ use std::path::Path;
 use compose::{Project, Service};
 use engine::copies::BackupSchedule;
 use engine::{Driver, ErrorKind, MountKind, NetworkSpec};
-use model::MountedFile;
+use model::volume::BackupPolicy;
+use model::{MountSpec, MountedFile};
 use spec::network_driver::DriverOptions;
 use spec::volume::VolumeSpec;
 use sys::files::{Draft, Durable};
@@ -37,9 +38,10 @@ impl Runner<'_> {
                 .filter(|one| one.external == external)
             {
                 self.ensure_volume(volume)?;
-                self.schedule_backups(project, volume)?;
+                self.schedule_backups(project, &volume.name, volume.backup.as_ref())?;
             }
         }
+        self.prepare_directories(project, services)?;
         let directory = self.directory();
         for service in services {
             for (name, path) in site::of(project, service, &directory)
@@ -75,7 +77,8 @@ impl Runner<'_> {
             return Ok(());
         };
         for old in self.engine.volumes()? {
-            let is_in_files = project.volumes.iter().any(|one| one.name == old.name);
+            let is_in_files =
+                old.directory().is_some() || project.volumes.iter().any(|one| one.name == old.name);
             if self.owns(&old.labels) && old.anonymous_of.is_none() && !is_in_files {
                 self.warn(&format!(
                     "volume {} starts empty, and the files no longer have volume {}; if you have renamed it, give it `name: {1}`",
@@ -186,16 +189,60 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// Creates the volumes that stand for bind mounts with `x-backup`, and ends the backups of
+    /// those that these services mount without it now.
+    fn prepare_directories(&self, project: &Project, services: &[&Service]) -> Result<()> {
+        for service in services {
+            let mounts = service.spec.task.container.mounts.iter();
+            for (name, mut spec) in mounts.filter_map(MountSpec::volume_for_directory) {
+                spec.labels.remove(model::STACK_LABEL);
+                let key = project.short_name(name);
+                spec.labels = self.labelled(&spec.labels, labels::VOLUME, key);
+                self.engine.ensure_directory_volume(name, &spec)?;
+                let mut policies = service.spec.volumes.iter();
+                let policy = policies.find(|policy| policy.source == name);
+                let backup = policy.and_then(|policy| policy.backup.as_ref());
+                self.schedule_backups(project, name, backup)?;
+            }
+        }
+        let all = project.services.iter();
+        let policies: Vec<_> = all.flat_map(|service| &service.spec.volumes).collect();
+        let mounts = services
+            .iter()
+            .flat_map(|service| &service.spec.task.container.mounts);
+        let mounted: Vec<String> = mounts.filter_map(MountSpec::local_source).collect();
+        for volume in self.engine.volumes()? {
+            let directory = volume.directory();
+            let is_mounted = mounted
+                .iter()
+                .any(|path| Some(Path::new(path)) == directory);
+            // A service of another profile may still want them.
+            if is_mounted
+                && project.disabled.is_empty()
+                && policies.iter().all(|policy| policy.source != volume.name)
+            {
+                self.schedule_backups(project, &volume.name, None)?;
+            }
+        }
+        Ok(())
+    }
+
     /// The schedule of a volume that another project has made is never removed.
-    fn schedule_backups(&self, project: &Project, volume: &compose::Volume) -> Result<()> {
-        let schedule = volume.backup.as_ref().and_then(|policy| {
-            let secret = project.secrets.iter().find(|it| it.name == policy.secret)?;
+    fn schedule_backups(
+        &self,
+        project: &Project,
+        name: &str,
+        policy: Option<&BackupPolicy>,
+    ) -> Result<()> {
+        let schedule = policy.and_then(|policy| {
+            let mut secrets = project.secrets.iter();
+            let secret = secrets.find(|secret| secret.name == policy.secret)?;
             Some(BackupSchedule {
                 destination: policy.destination(secret),
                 plan: policy.plan(),
             })
         });
-        let stored = self.engine.volume(&volume.name)?;
+        let stored = self.engine.volume(name)?;
         if schedule.is_none() {
             if !self.owns(&stored.labels)
                 || matches!(self.engine.scheduled_backups(&stored), Ok(None))
@@ -203,8 +250,7 @@ impl Runner<'_> {
                 return Ok(());
             }
             self.warn(&format!(
-                "volume {} has no `x-backup` any more, so its backups end",
-                volume.name
+                "volume {name} has no `x-backup` any more, so its backups end"
             ));
         }
         Ok(self.engine.schedule_backups(&stored, schedule)?)

@@ -21,7 +21,9 @@ use crate::tree::{Key, Value};
 use crate::view::{Fields, View};
 
 pub(super) fn container(fields: &Fields<'_>, tables: &mut Tables<'_>) -> Result<ContainerSpec> {
-    let mut mounts = fields.or_default("volumes", |view| tables.volumes.mounts(view))?;
+    let mut mounts = fields.or_default("volumes", |view| {
+        tables.volumes.mounts(view, &mut tables.secrets)
+    })?;
     mounts.extend(fields.or_default("tmpfs", tmpfs)?);
     let log = fields.or_default("logging", logging)?;
     Ok(ContainerSpec {

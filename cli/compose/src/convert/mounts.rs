@@ -1,8 +1,9 @@
 //! Volumes, volume mounts and bind mounts.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use model::volume::BackupPolicy;
 use model::{MountKind, MountSpec, StackSpec, VolumePolicy};
 use spec::suggest::did_you_mean;
 use spec::volume::{VolumeOptions, VolumeSpec};
@@ -15,7 +16,19 @@ use crate::host;
 use crate::location::Notes;
 use crate::view::{ValueLocation, View};
 
-pub(super) struct Volumes(BTreeMap<String, Volume>);
+pub(super) struct Volumes {
+    stack: String,
+    /// The top-level ones, by their keys.
+    declared: BTreeMap<String, Volume>,
+    /// Those that stand for bind mounts with `x-backup`, by their names.
+    directories: BTreeMap<String, Directory>,
+}
+
+#[derive(PartialEq)]
+struct Directory {
+    path: String,
+    policy: BackupPolicy,
+}
 
 struct Volume {
     name: String,
@@ -56,7 +69,11 @@ impl Volumes {
             };
             volumes.insert(key.text.clone(), volume);
         }
-        Ok(Volumes(volumes))
+        Ok(Volumes {
+            stack: stack.to_owned(),
+            declared: volumes,
+            directories: BTreeMap::new(),
+        })
     }
 
     /// The volumes that one host can make, and the external ones.
@@ -73,14 +90,25 @@ impl Volumes {
                 },
             })
         };
-        let usable = self.0.into_iter().filter(|(_, one)| one.refused.is_none());
+        let usable = self
+            .declared
+            .into_iter()
+            .filter(|(_, one)| one.refused.is_none());
         usable.filter_map(volume).collect()
     }
 
     /// The policies of the volumes among these mounts.
     pub(super) fn policies(&self, mounts: &[MountSpec]) -> Vec<VolumePolicy> {
+        let of_directory = |mount: &MountSpec| {
+            let name = mount.directory_volume.clone()?;
+            Some(VolumePolicy {
+                backup: Some(self.directories.get(&name)?.policy.clone()),
+                source: name,
+                replication: None,
+            })
+        };
         let mounted = self
-            .0
+            .declared
             .values()
             .filter(|it| mounts.iter().any(|mount| mount.source == it.name));
         mounted
@@ -90,12 +118,13 @@ impl Volumes {
                     ..it.policy.clone()?.1
                 })
             })
+            .chain(mounts.iter().filter_map(of_directory))
             .collect()
     }
 
     pub(super) fn warn_of_unused_policies(&self, used: &[&VolumePolicy], notes: &Notes) {
         let unused = self
-            .0
+            .declared
             .values()
             .filter(|it| !notes.only_outline && used.iter().all(|used| used.source != it.name));
         for (location, _) in unused.flat_map(|it| &it.policy) {
@@ -107,8 +136,61 @@ impl Volumes {
         }
     }
 
-    pub(super) fn mounts(&self, view: &View<'_>) -> Result<Vec<MountSpec>> {
-        view.items()?.iter().map(|item| self.mount(item)).collect()
+    pub(super) fn mounts(
+        &mut self,
+        view: &View<'_>,
+        secrets: &mut Files<'_>,
+    ) -> Result<Vec<MountSpec>> {
+        let mut mounts = Vec::new();
+        for item in view.items()? {
+            let mut mount = self.mount(&item)?;
+            if let Some(backup) = protection::given(&item.fields()?, "x-backup")? {
+                self.back_up_directory(&backup, &mut mount, secrets)?;
+            }
+            mounts.push(mount);
+        }
+        Ok(mounts)
+    }
+
+    /// Gives a bind mount the volume that stands for its directory.
+    fn back_up_directory(
+        &mut self,
+        view: &View<'_>,
+        mount: &mut MountSpec,
+        secrets: &mut Files<'_>,
+    ) -> Result<()> {
+        if mount.kind() != MountKind::Bind {
+            return Err(
+                view.fault("is for bind mounts; a volume has it under the top-level `volumes`")
+            );
+        } else if mount.read_only {
+            return Err(view.fault("belongs to a mount that writes to the directory"));
+        }
+        let fields = view.fields()?;
+        let last = Path::new(&mount.source).file_name().unwrap_or_default();
+        let key = fields.maybe("volume", View::string)?;
+        let key = key.unwrap_or_else(|| last.to_string_lossy().into_owned());
+        let directory = Directory {
+            path: mount.source.clone(),
+            policy: protection::backup(fields, secrets)?,
+        };
+        if Path::new(&directory.policy.to).starts_with(&directory.path) {
+            return Err(view.fault(
+                "`to` is inside the directory, so a restore would replace its own backups",
+            ));
+        }
+        let name = full(&self.stack, &key);
+        let is_taken = self.declared.values().any(|volume| volume.name == name)
+            || (self.directories.get(&name)).is_some_and(|other| *other != directory);
+        if is_taken || key.is_empty() || spec::mount::volume_name(&name).is_err() {
+            return Err(view.fault(format!(
+                "the directory would be backed up as volume `{name}`, but that name is taken or invalid; choose another one with `volume: NAME`"
+            )));
+        }
+        mount.labels = StackSpec::labels(&self.stack);
+        mount.directory_volume = Some(name.clone());
+        self.directories.insert(name, directory);
+        Ok(())
     }
 
     /// The subpaths in the `volumes` of a service, by their targets.
@@ -155,7 +237,9 @@ impl Volumes {
             tmpfs_mode: None,
             // Only the key `tmpfs` of a service has them.
             tmpfs_options: Vec::new(),
+            directory_volume: None,
         };
+        fields.get("x-backup");
         fields.maybe("bind", |view| bind(view, &mut mount))?;
         fields.maybe("volume", |view| options(view, &mut mount))?;
         fields.maybe("tmpfs", |view| memory(view, &mut mount))?;
@@ -185,8 +269,8 @@ impl Volumes {
 
     fn name(&self, source: &View<'_>, mount: &mut MountSpec) -> Result<()> {
         let text = source.text()?;
-        let Some(volume) = self.0.get(text) else {
-            let hint = did_you_mean(text, self.0.keys().map(String::as_str));
+        let Some(volume) = self.declared.get(text) else {
+            let hint = did_you_mean(text, self.declared.keys().map(String::as_str));
             let why = format!(
                 "volume `{text}` does not exist: add it to `volumes` at the top level, or write ./{text} for a directory{hint}"
             );

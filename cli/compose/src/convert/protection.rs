@@ -29,12 +29,14 @@ pub(super) fn policy(volume: &Fields<'_>, secrets: &mut Files<'_>) -> Result<Opt
     Ok(Some(VolumePolicy {
         source: String::new(),
         replication: replicate.as_ref().map(replication).transpose()?,
-        backup: back_up.map(|view| backup(&view, secrets)).transpose()?,
+        backup: back_up
+            .map(|view| backup(view.fields()?, secrets))
+            .transpose()?,
     }))
 }
 
 /// Refuses an empty value, which would look like protection and be none.
-fn given<'a>(fields: &Fields<'a>, key: &'static str) -> Result<Option<View<'a>>> {
+pub(super) fn given<'a>(fields: &Fields<'a>, key: &'static str) -> Result<Option<View<'a>>> {
     match fields.get(key) {
         None if fields.view.map()?.get(key).is_some() => {
             Err(fields.view.fault(format!("`{key}` is empty")))
@@ -80,8 +82,8 @@ fn replication(view: &View<'_>) -> Result<ReplicationPolicy> {
     fields.finish().map(|()| policy)
 }
 
-fn backup(view: &View<'_>, secrets: &mut Files<'_>) -> Result<BackupPolicy> {
-    let fields = view.fields()?;
+/// Reads the fields of an `x-backup`.
+pub(super) fn backup(fields: Fields<'_>, secrets: &mut Files<'_>) -> Result<BackupPolicy> {
     let to = required(&fields, "to", "/mnt/backups");
     let schedule = required(&fields, "schedule", "\"0 3 * * *\"");
     let secret = required(
@@ -92,12 +94,13 @@ fn backup(view: &View<'_>, secrets: &mut Files<'_>) -> Result<BackupPolicy> {
     let keep = fields.or_default("keep", retention)?;
     let drill = given(&fields, "drill")?.as_ref().map(drill).transpose()?;
     let without = fields.or_default("without", container_paths)?;
+    let only_printed = fields.view.notes.only_printed;
     fields.finish()?;
     let (to, schedule, secret) = (to?, schedule?, secret?);
     let location = to.read(Location::parse)?;
     schedule.read(Schedule::parse)?;
     let name = secrets.full_name(&secret, secret.text()?)?;
-    if let Some(content) = secrets.content(&name).filter(|_| !view.notes.only_printed) {
+    if let Some(content) = secrets.content(&name).filter(|_| !only_printed) {
         Keys::parse(&String::from_utf8_lossy(content), &location)
             .map_err(|why| secret.fault(why))?;
     }

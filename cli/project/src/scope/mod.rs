@@ -173,8 +173,11 @@ impl<'a> Scope<'a> {
         let mut mounts = self
             .definitions()
             .flat_map(|one| &one.spec.task.container.mounts);
-        (project.volumes.iter()).any(|volume| volume.name == name && !volume.external)
-            && (self.has_unused(project) || mounts.any(|mount| mount.source == name))
+        if (project.volumes.iter()).any(|volume| volume.name == name && !volume.external) {
+            self.has_unused(project) || mounts.any(|mount| mount.source == name)
+        } else {
+            mounts.any(|mount| mount.directory_volume.as_deref() == Some(name))
+        }
     }
 
     /// Whether `down` removes a network, on the same conditions.
