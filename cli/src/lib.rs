@@ -16,6 +16,7 @@ mod alert;
 #[cfg(target_os = "linux")]
 mod archive_file;
 mod arguments;
+mod backups;
 #[cfg(target_os = "linux")]
 mod build_cache;
 mod caller;

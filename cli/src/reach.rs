@@ -98,7 +98,7 @@ fn reach(verb: &str) -> Reach {
         | ("volume", "backup" | "backups" | "cancel" | "ls" | "move" | "promote" | "restore")
         | ("volume", "rm" | "rm-snapshot" | "snapshot" | "snapshots")
         | ("volume", "drill" | "extract" | "files" | "verify")
-        | ("system", "doctor" | "events") => Reach::Daemon,
+        | ("system", "doctor" | "events" | "jobs") => Reach::Daemon,
         _ => Reach::ThisHost,
     }
 }

@@ -12,7 +12,7 @@ use crate::problems;
 use crate::remote::Client;
 use crate::why::Report;
 
-/// Check this host once, and send the alerts that are due; mini-alert.timer runs this
+/// Check this host once, and send the alerts that are due; mini-jobs.timer does that every minute
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl alert check")]
 pub(crate) struct Args {
@@ -22,10 +22,20 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn check(args: &Args, context: &Context) -> Outcome {
-    let store = match args.cluster {
-        true => Store::Cluster(Box::new(Client::of(context)?)),
-        false => Store::of_host(context)?,
-    };
+    if args.cluster {
+        check_with(Store::Cluster(Box::new(Client::of(context)?)), context)?;
+    } else {
+        check_host(context)?;
+    }
+    Ok(0)
+}
+
+/// Sends the alerts that are due for this host.
+pub(crate) fn check_host(context: &Context) -> Result<(), Failure> {
+    check_with(Store::of_host(context)?, context)
+}
+
+fn check_with(store: Store, context: &Context) -> Result<(), Failure> {
     let mut list = match &store {
         Store::Cluster(client) => problems::of_cluster(client, false)?,
         // Nodes and services of a cluster are left to its leader.
@@ -35,8 +45,7 @@ pub(crate) fn check(args: &Args, context: &Context) -> Outcome {
     let explain = |subject: &Subject| Report::of(subject.clone(), &list).to_string();
     let now_ms = Timestamp::now().as_millisecond();
     let document = store.record(|it| it.tracker.observe(&list, it.after_ms, now_ms, explain))?;
-    deliver(&store, &document)?;
-    Ok(0)
+    deliver(&store, &document)
 }
 
 /// Sends the queued notices and then the heartbeat, and records the result. There is no heartbeat

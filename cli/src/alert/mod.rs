@@ -20,6 +20,8 @@ use clap::Subcommand;
 use crate::context::Context;
 use crate::failure::Outcome;
 
+pub(crate) use check::check_host;
+
 /// Send the problems that `doctor` finds to a webhook: in a cluster those of its nodes and
 /// services, otherwise this host's
 #[derive(Debug, Subcommand)]

@@ -81,7 +81,7 @@ pub(crate) fn set(args: &Args, context: &Context) -> Outcome {
     print(&format!("Alerts of {subject} are on\n"))?;
     if matches!(store, Store::Host { .. }) && !has_timer(context)? {
         warn(
-            "this host is only checked if mini-alert.timer is active, or something else runs `minictl alert check` every minute",
+            "this host is only checked if mini-jobs.timer is active, or something else runs `minictl system jobs --run` every minute",
         );
     }
     Ok(0)
@@ -91,7 +91,7 @@ pub(crate) fn set(args: &Args, context: &Context) -> Outcome {
 fn has_timer(context: &Context) -> Result<bool, Failure> {
     let is_default = context.config()?.data_root == engine::Config::defaults()?.data_root;
     let answer = Command::new("systemctl")
-        .args(["is-active", "mini-alert.timer"])
+        .args(["is-active", "mini-jobs.timer"])
         .output();
     Ok(
         is_default

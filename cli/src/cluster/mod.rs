@@ -1,12 +1,15 @@
 //! The cluster as a whole: one file per verb. `swarm` is another name for it.
 
 mod backup;
+mod backups;
 mod ca;
 mod init;
 mod join;
 mod join_token;
 mod leave;
 pub(crate) mod messages;
+mod recovery;
+mod repository;
 mod restore;
 pub(crate) mod settings;
 mod status;
@@ -37,7 +40,8 @@ pub(crate) enum ClusterCommand {
     Unlock(unlock::Args),
     UnlockKey(unlock_key::Args),
     Backup(backup::Args),
-    Restore(restore::Args),
+    Backups(backups::Args),
+    Restore(Box<restore::Args>),
 }
 
 pub(crate) fn perform(command: ClusterCommand, context: &Context) -> Outcome {
@@ -53,6 +57,7 @@ pub(crate) fn perform(command: ClusterCommand, context: &Context) -> Outcome {
         ClusterCommand::Unlock(args) => unlock::unlock(&args, context),
         ClusterCommand::UnlockKey(args) => unlock_key::unlock_key(&args, context),
         ClusterCommand::Backup(args) => backup::backup(&args, context),
-        ClusterCommand::Restore(args) => restore::restore(args, context),
+        ClusterCommand::Backups(args) => backups::list(&args, context),
+        ClusterCommand::Restore(args) => restore::restore(&args, context),
     }
 }

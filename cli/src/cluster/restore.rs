@@ -3,56 +3,150 @@
 use std::path::PathBuf;
 
 use api::v1::host_client::HostClient;
-use api::v1::{InitRequest, RestoreRequest};
+use api::v1::restore_request::OldNodes as Requested;
+use api::v1::{InitReply, InitRequest, RestoreReply, RestoreRequest};
+use spec::backup::{Backup, LATEST};
 
 use super::init::{AddressArgs, OLD_TASKS_WARNING, init_message};
+use super::recovery;
+use super::repository::RepositoryArgs;
+use crate::backups::ChoiceArgs;
 use crate::context::Context;
-use crate::failure::{Failure, Outcome, print, print_error};
+use crate::failure::{Failure, Outcome, print, print_error, warn};
+use crate::output::instant::{age, time};
 use crate::remote::Client;
 
 /// Bytes sent at once.
 const CHUNK: usize = 256 << 10;
 
 /// Restore a cluster from a backup, with this host as its only manager
+///
+/// With --repo, it brings back the stacks with their secrets, certificates and images, restores
+/// each volume from its last backup, and waits until the services run. A service doesn't start
+/// before it has its data.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Example: minictl cluster restore --advertise-addr 192.0.2.1 cluster.backup
+Examples:
+  minictl cluster restore --repo s3:https://s3.example.org/backups --secret-file backup.env
+  minictl cluster restore --advertise-addr 192.0.2.1 cluster.backup
 
-The restored cluster has the same tokens, root certificate, services and configs. Former managers are workers until they join \
-again. Running nodes find this manager if it has the address of a former one.")]
+The restored cluster has the same tokens and root certificate. It only reads the backups of the old one until you run \
+'minictl cluster backup --take-over'.
+
+If the old nodes are kept, former managers are workers until they join again, and running nodes find this manager if it has \
+the address of a former one.
+
+Exit codes: 0 all services are back, 1 some are not, or nothing was restored.")]
 pub(crate) struct Args {
     #[command(flatten)]
     addresses: AddressArgs,
+    #[command(flatten)]
+    repository: RepositoryArgs,
+    #[command(flatten)]
+    choice: ChoiceArgs,
+    /// Set what becomes of the nodes in the backup [default: keep for a file; otherwise forget,
+    /// unless one of them answers]
+    #[arg(long, value_name = "WORD")]
+    old_nodes: Option<OldNodes>,
+    /// Give up the data that has no `x-backup`, instead of letting its services wait
+    #[arg(long)]
+    start_empty: bool,
+    /// Don't wait for the volumes and services
+    #[arg(short, long)]
+    detach: bool,
     /// Backup file
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    #[arg(value_name = "FILE", required_unless_present = "repo", conflicts_with_all = ["repo", "at", "backup"])]
+    file: Option<PathBuf>,
 }
 
-pub(crate) fn restore(args: Args, context: &Context) -> Outcome {
-    let client = Client::of(context)?;
-    let data = std::fs::read(&args.file)
-        .map_err(|error| Failure::new(format!("read {}: {error}", args.file.display())))?;
-    let init = InitRequest {
-        advertise_address: args.addresses.advertise_addr,
-        listen_address: args.addresses.listen_addr,
-        availability: args.addresses.availability.into(),
-        ..InitRequest::default()
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum OldNodes {
+    /// They can reconnect with their volumes
+    Keep,
+    /// They are removed, and their volumes are restored from backups
+    Forget,
+}
+
+pub(crate) fn restore(args: &Args, context: &Context) -> Outcome {
+    let old_nodes = match args.old_nodes {
+        Some(OldNodes::Keep) => Requested::Keep,
+        Some(OldNodes::Forget) => Requested::Forget,
+        None if args.file.is_some() => Requested::Keep,
+        None => Requested::ForgetIfSilent,
     };
-    let mut messages = vec![RestoreRequest {
-        init: Some(init),
-        ..RestoreRequest::default()
-    }];
-    messages.extend(data.chunks(CHUNK).map(|chunk| RestoreRequest {
-        init: None,
-        data: chunk.to_vec().into(),
-    }));
+    if args.start_empty && old_nodes == Requested::Keep {
+        return Err(Failure::new("--start-empty needs `--old-nodes forget`"));
+    }
+    let messages = messages(args, old_nodes)?;
+    let client = Client::of(context)?;
     let restored = client.call_once(async |channel| {
         HostClient::new(channel)
             .restore(tokio_stream::iter(messages))
             .await
             .map(tonic::Response::into_inner)
     })?;
-    print(&init_message(&restored))?;
-    print_error(OLD_TASKS_WARNING);
-    Ok(0)
+    show(restored)?;
+    if old_nodes == Requested::Keep {
+        print_error(OLD_TASKS_WARNING);
+    }
+    let code = if old_nodes == Requested::Keep || args.detach {
+        0
+    } else {
+        recovery::follow(&client)?
+    };
+    if args.file.is_none() || old_nodes != Requested::Keep {
+        print(
+            "\nThis cluster only reads the backups of the old one. If that is gone for good, run `minictl cluster backup --take-over`.\n",
+        )?;
+    }
+    Ok(code)
+}
+
+fn messages(args: &Args, old_nodes: Requested) -> Result<Vec<RestoreRequest>, Failure> {
+    let init = InitRequest {
+        advertise_address: args.addresses.advertise_addr.clone(),
+        listen_address: args.addresses.listen_addr.clone(),
+        availability: args.addresses.availability.into(),
+        ..InitRequest::default()
+    };
+    let mut messages = vec![RestoreRequest {
+        init: Some(init),
+        repository: args.repository.given()?,
+        backup_id: args.choice.backup.clone().unwrap_or_default(),
+        at_ms: args.choice.at.unwrap_or(LATEST),
+        old_nodes: old_nodes.into(),
+        start_empty: args.start_empty,
+        ..RestoreRequest::default()
+    }];
+    if let Some(path) = &args.file {
+        let data = std::fs::read(path)
+            .map_err(|error| Failure::new(format!("read {}: {error}", path.display())))?;
+        messages.extend(data.chunks(CHUNK).map(|chunk| RestoreRequest {
+            data: chunk.to_vec().into(),
+            ..RestoreRequest::default()
+        }));
+    }
+    Ok(messages)
+}
+
+fn show(restored: RestoreReply) -> Result<(), Failure> {
+    if let Some(backup) = restored.backup.map(Backup::from) {
+        print(&format!(
+            "Restored the cluster from backup {}, as of {} ({} ago)\n",
+            backup.short_id(),
+            time(backup.taken_ms),
+            age(backup.taken_ms)
+        ))?;
+    }
+    print(&init_message(&InitReply {
+        node_id: restored.node_id,
+        worker_token: restored.worker_token,
+        manager_token: restored.manager_token,
+        address: restored.address,
+        unlock_key: restored.unlock_key,
+    }))?;
+    for warning in &restored.warnings {
+        warn(warning);
+    }
+    Ok(())
 }

@@ -16,7 +16,6 @@ use crate::caller;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::image::build::{ProgressMode, build_image, caches};
-use crate::image::pull;
 use crate::progress::{Reporter, Target};
 
 /// Options that say when images are pulled and built.
@@ -117,7 +116,7 @@ impl ImageArgs {
             &BuildOptions::quiet(self.quiet_build),
         )?;
         for service in services {
-            engine.image(image_of(service))?;
+            engine.find_for_task(image_of(service))?;
         }
         Ok(())
     }
@@ -208,6 +207,7 @@ pub(crate) fn build_all(
             &request(project, service, build, options)?,
             progress,
         )?;
+        engine.note_built_for_project(image_of(service))?;
         tell("Built");
     }
     Ok(())
@@ -324,7 +324,9 @@ pub(super) fn pull_all<'a>(
             false => Reporter::silent(),
         };
         tell("Pulling");
-        let pulled = pull::fetch(engine, name, platform, &progress);
+        let options = engine.pull_options(platform);
+        let pulled = options.and_then(|options| engine.pull_for_task(name, &options, &progress));
+        progress.finish();
         let error = pulled.inspect(|_| tell("Pulled")).err()?;
         Some((name, Failure::from(error)))
     };

@@ -32,5 +32,5 @@ pub(super) fn list(args: &Args, project: &ProjectArgs, context: &Context) -> Out
         volume.labels.get(labels::PROJECT) == Some(&opened.name)
             && (args.services.is_empty() || is_mounted)
     });
-    crate::volume::ls::show(&volumes, args.quiet, args.format.as_deref())
+    crate::volume::ls::show(&opened.engine, &volumes, args.quiet, args.format.as_deref())
 }

@@ -6,6 +6,7 @@ pub(crate) mod age;
 pub(crate) mod file;
 pub(crate) mod format;
 pub(crate) mod inspect;
+pub(crate) mod instant;
 pub(crate) mod order;
 pub(crate) mod table;
 pub(crate) mod template;

@@ -5,6 +5,7 @@ pub(crate) mod df;
 pub(crate) mod dial_stdio;
 pub(crate) mod doctor;
 pub(crate) mod info;
+mod jobs;
 pub(crate) mod prune;
 pub(crate) mod start_containers;
 pub(crate) mod stop_containers;
@@ -27,6 +28,7 @@ pub(crate) enum SystemCommand {
     Events(events::Args),
     Info(info::Args),
     Install(install::Args),
+    Jobs(jobs::Args),
     Prune(prune::Args),
     StartContainers(start_containers::Args),
     StopContainers(stop_containers::Args),
@@ -40,6 +42,7 @@ pub(crate) fn perform(command: SystemCommand, context: &Context) -> Outcome {
         SystemCommand::Events(args) => events::events(&args, context),
         SystemCommand::Info(args) => info::info(args, context),
         SystemCommand::Install(args) => install::install(&args),
+        SystemCommand::Jobs(args) => jobs::jobs(&args, context),
         SystemCommand::Prune(args) => prune::prune(args, context),
         SystemCommand::StartContainers(_) => start_containers::start(context),
         SystemCommand::StopContainers(_) => stop_containers::stop(context),

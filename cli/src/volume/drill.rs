@@ -3,10 +3,11 @@
 use clap::builder::NonEmptyStringValueParser;
 use engine::copies::Cancellation;
 use model::{OperationKind, VolumeRequest};
-use spec::backup::Duty;
+use spec::backup::{BackupOf, Duty};
 
+use super::cluster;
 use super::repository::RepositoryArgs;
-use super::{cluster, outcome};
+use crate::backups::outcome;
 use crate::context::Context;
 use crate::failure::Outcome;
 
@@ -46,5 +47,5 @@ pub(crate) fn drill(args: Args, context: &Context) -> Outcome {
     let check = &mut group[0].plan.drill.check;
     *check = args.check.or(check.take());
     let tried = engine.drill(&group, &Cancellation::default());
-    outcome::show(name, Duty::Drill, tried)
+    outcome::show(&BackupOf::Volume(args.volume.clone()), Duty::Drill, tried)
 }

@@ -4,10 +4,11 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use super::files::in_volume;
-use super::instant::time;
-use super::repository::{ChoiceArgs, RepositoryArgs};
+use super::repository::RepositoryArgs;
+use crate::backups::ChoiceArgs;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
+use crate::output::instant::time;
 use crate::{archive_file, caller};
 
 /// Copy a file or a folder out of a backup of a volume; by default out of the latest one

@@ -6,11 +6,12 @@ use backup::Entry;
 use serde_json::{Value, json};
 use spec::units::decimal;
 
-use super::instant::time;
-use super::repository::{ChoiceArgs, RepositoryArgs};
+use super::repository::RepositoryArgs;
+use crate::backups::ChoiceArgs;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::output::format::{Columns, listing};
+use crate::output::instant::time;
 
 /// List the files in a backup of a volume; by default in the latest one
 #[derive(Debug, clap::Args)]

@@ -4,15 +4,16 @@ use api::v1::{ListVolumesRequest, VolumeSummary};
 use engine::docker::volume::{FILTERS, labels, matching};
 use engine::{Engine, Volume};
 use serde_json::{Value, json};
+use spec::backup::History;
 use spec::units::decimal;
 
 use super::cluster;
-use super::instant::{age, last_verified, time};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, or_warn, print, warn};
 use crate::output::age::moment_of;
 use crate::output::filter;
 use crate::output::format::{Columns, listing};
+use crate::output::instant::{age, last_verified, last_verified_in, time};
 use crate::output::order::natural;
 use crate::output::{joined, one_line};
 use crate::remote::{self, Client};
@@ -46,8 +47,16 @@ const COLUMNS: Columns = Columns {
         ("Labels", "LABELS"),
         ("Mountpoint", "MOUNTPOINT"),
         ("Scope", "SCOPE"),
+        ("Backup", "LAST BACKUP"),
+        ("Verified", "LAST VERIFIED"),
     ],
     shown: &["Driver", "Name"],
+};
+
+/// Docker's table, with two more columns.
+const WITH_BACKUPS: Columns = Columns {
+    shown: &["Driver", "Name", "Backup", "Verified"],
+    ..COLUMNS
 };
 
 const IN_CLUSTER: Columns = Columns {
@@ -85,11 +94,16 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
     let engine = context.engine()?;
     let volumes = matching(&engine, &filters)?;
     report_problems(&engine)?;
-    show(&volumes, args.quiet, args.format.as_deref())
+    show(&engine, &volumes, args.quiet, args.format.as_deref())
 }
 
 /// Prints volumes of this host.
-pub(crate) fn show(volumes: &[Volume], quiet: bool, format: Option<&str>) -> Outcome {
+pub(crate) fn show(
+    engine: &Engine,
+    volumes: &[Volume],
+    quiet: bool,
+    format: Option<&str>,
+) -> Outcome {
     let mut volumes = Vec::from_iter(volumes);
     volumes.sort_by_cached_key(|volume| natural(&volume.name));
     if quiet && format.is_none() {
@@ -101,18 +115,33 @@ pub(crate) fn show(volumes: &[Volume], quiet: bool, format: Option<&str>) -> Out
         )?;
         return Ok(0);
     }
-    let rows: Vec<Value> = volumes.into_iter().map(row).collect();
-    print(&listing(&rows, &COLUMNS, format)?)?;
+    // A schedule that can't be read is among the problems.
+    let history = |volume| Some(engine.scheduled_backups(volume).ok()??.history);
+    let histories: Vec<Option<History>> = volumes.iter().copied().map(history).collect();
+    let columns = if histories.iter().any(Option::is_some) {
+        &WITH_BACKUPS
+    } else {
+        &COLUMNS
+    };
+    let rows: Vec<Value> = volumes.into_iter().zip(histories).map(row).collect();
+    print(&listing(&rows, columns, format)?)?;
     Ok(0)
 }
 
-fn row(volume: &Volume) -> Value {
+fn row((volume, history): (&Volume, Option<History>)) -> Value {
+    let backup = history.as_ref().map(|history| match history.good_ms {
+        0 => "none yet".to_owned(),
+        taken_ms => format!("{} ago", age(taken_ms)),
+    });
+    let verified = history.as_ref().and_then(last_verified_in);
     json!({
         "Driver": "local",
         "Name": volume.name,
         "Labels": joined(&labels(volume)),
         "Mountpoint": volume.path,
         "Scope": "local",
+        "Backup": backup.as_deref().unwrap_or("-"),
+        "Verified": verified.as_deref().unwrap_or("-"),
     })
 }
 

@@ -4,9 +4,9 @@ use clap::builder::NonEmptyStringValueParser;
 use model::{OperationKind, VolumeRequest};
 
 use super::cluster;
-use super::instant::{age, time};
 use crate::context::Context;
 use crate::failure::{Outcome, print};
+use crate::output::instant::{age, time};
 use crate::remote::Client;
 
 /// Start the tasks of a volume on a copy, because its node is lost

@@ -2,18 +2,17 @@
 
 use std::path::PathBuf;
 
-use clap::builder::NonEmptyStringValueParser;
 use engine::copies::Protected;
 use engine::{Engine, ErrorKind, Volume};
 use jiff::Timestamp;
 use model::OperationKind;
-use spec::backup::{Destination, Keep, Keys, LATEST, Location, Wanted};
+use spec::backup::{Destination, Keep, Keys, Location, Wanted};
 
 use super::cluster;
+use crate::backups::ChoiceArgs;
 use crate::caller::FILES;
 use crate::context::Context;
 use crate::failure::{Failure, warn};
-use crate::output::age::parse_moment;
 use crate::remote::Client;
 
 /// Names backups without a compose file.
@@ -110,20 +109,20 @@ impl RepositoryArgs {
         choice: &ChoiceArgs,
         context: &Context,
     ) -> Result<backup::Browser, Failure> {
-        let (destination, volume_id) = if let Some(client) = self.managers(name, context)? {
+        let (destination, owner_id) = if let Some(client) = self.managers(name, context)? {
             let node = self.scope.node.as_ref();
             let request = cluster::request(OperationKind::ListBackups, name, node);
             let access = client.call(request, |channel, request| async move {
                 api::control(channel).get_backup_access(request).await
             })?;
-            (access.policy.destination(&access.secret), access.volume.id)
+            (access.policy.destination(&access.secret), access.owner_id)
         } else {
             let protected = self.one(&context.engine()?, name)?;
-            (protected.destination, protected.volume.id())
+            (protected.destination, protected.owner_id)
         };
         let name = spec::mount::volume_name(name).map_err(Failure::new)?;
         let wanted = choice.wanted().unwrap_or(Wanted::Latest);
-        let browser = backup::Browser::open(&destination, &name, &volume_id, &wanted);
+        let browser = backup::Browser::open(&destination, &name, &owner_id, &wanted);
         let browser = browser.map_err(|error| {
             let repository = destination.repository(&name);
             format!("repository {repository}: {}", sys::error::chain(&error))
@@ -144,32 +143,5 @@ pub(super) fn existing_or_new(engine: &Engine, name: &str) -> engine::Result<Vol
             Default::default(),
         )),
         found => found,
-    }
-}
-
-/// Names one of the backups of a volume.
-#[derive(Debug, clap::Args)]
-pub(super) struct ChoiceArgs {
-    /// Use the last backup until this time: 2026-01-02T03:04:05Z, an age such as 36h, or latest
-    #[arg(long, value_name = "TIME", value_parser = instant)]
-    pub(super) at: Option<i64>,
-    /// Use the backup with this ID, which `volume backups` shows
-    #[arg(long, value_name = "ID", conflicts_with = "at", value_parser = NonEmptyStringValueParser::new())]
-    pub(super) backup: Option<String>,
-}
-
-impl ChoiceArgs {
-    /// Returns `None` if no option was given.
-    pub(super) fn wanted(&self) -> Option<Wanted> {
-        let id = self.backup.clone().map(Wanted::Id);
-        id.or(self.at.map(|until_ms| Wanted::new("", until_ms)))
-    }
-}
-
-/// Includes all of that second, because lists show no fractions.
-fn instant(text: &str) -> Result<i64, String> {
-    match text {
-        "latest" => Ok(LATEST),
-        _ => Ok(parse_moment(text, Timestamp::now())?.as_second() * 1000 + 999),
     }
 }

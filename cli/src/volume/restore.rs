@@ -8,10 +8,11 @@ use model::{OperationKind, VolumeRequest};
 use spec::backup::Wanted;
 
 use super::cluster;
-use super::instant::{age, time};
-use super::repository::{ChoiceArgs, RepositoryArgs, existing_or_new};
+use super::repository::{RepositoryArgs, existing_or_new};
+use crate::backups::ChoiceArgs;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
+use crate::output::instant::{age, time};
 use crate::remote::Client;
 
 /// Restore a volume from a snapshot, a backup or another volume

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use spec::volume::REPLICA;
 
 use super::cluster;
-use super::instant::{age, time};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::output::format::{Columns, listing};
+use crate::output::instant::{age, time};
 use crate::remote;
 
 /// List snapshots of volumes: those of this host, and on a manager those of all nodes

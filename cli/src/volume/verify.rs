@@ -2,10 +2,11 @@
 
 use engine::copies::Cancellation;
 use model::OperationKind;
-use spec::backup::{Duty, PARTS};
+use spec::backup::{BackupOf, Duty, PARTS};
 
+use super::cluster;
 use super::repository::RepositoryArgs;
-use super::{cluster, outcome};
+use crate::backups::outcome;
 use crate::context::Context;
 use crate::failure::Outcome;
 
@@ -33,5 +34,5 @@ pub(crate) fn verify(args: &Args, context: &Context) -> Outcome {
     let engine = context.engine()?;
     let protected = args.repository.one(&engine, name)?;
     let read = engine.read_back(&protected, (0..PARTS).collect(), &Cancellation::default());
-    outcome::show(name, Duty::ReadBack, read)
+    outcome::show(&BackupOf::Volume(args.volume.clone()), Duty::ReadBack, read)
 }

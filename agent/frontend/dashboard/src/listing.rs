@@ -85,7 +85,7 @@ impl Listing {
             Listing::Events { .. } => vec!["Time", "Type", "Action", "Name", "Detail", "By"],
             Listing::Networks => vec!["Name", "Driver", "Scope", "Subnet", "Internal"],
             Listing::Secrets => vec!["Name", "Created", "Updated"],
-            Listing::Volumes => vec!["Name", "Mountpoint"],
+            Listing::Volumes => vec!["Name", "Mountpoint", "Backup", "Verified"],
             Listing::Certificates => vec!["Names", "Services", "Issuer", "Expires", "Status"],
             Listing::Configuration { .. } => vec!["Setting", "Value"],
         };

@@ -1,12 +1,13 @@
-//! The nodes with their tasks, the updates, and the list of services, as lines. Pure.
+//! The nodes with their tasks, the updates, and the list of services and backups, as lines.
 
 use std::collections::BTreeMap;
 
-use api::v1::{NodeSummary, ServiceSummary, TaskSummary};
+use api::v1::{NodeSummary, ServiceSummary, TaskSummary, VolumeSummary};
 use crossterm::style::Color;
 use dashboard::{Objects, Phase, Subject};
 
 use super::line::{Column, Line, Target};
+use crate::output::instant::{age, last_verified};
 use crate::output::order::natural;
 
 /// The maximum number of lines that a box has for its detail.
@@ -212,5 +213,28 @@ pub(super) fn services(objects: &Objects, filter: &str) -> Column {
     if lines.is_empty() {
         lines.push(Line::new("No services."));
     }
+    lines.extend(backups(objects, filter));
     lines
+}
+
+/// Lists the volumes that have backups, and when these were last verified.
+fn backups(objects: &Objects, filter: &str) -> Column {
+    let mut volumes: Vec<&VolumeSummary> = objects.volumes.values().collect();
+    volumes.retain(|volume| volume.has_backups && matches(filter, &[&volume.name]));
+    volumes.sort_by_key(|volume| natural(&volume.name));
+    let Some(width) = volumes.iter().map(|volume| volume.name.len()).max() else {
+        return Vec::new();
+    };
+    let line = |volume: &VolumeSummary| {
+        let verified = last_verified(volume.verified_ms, volume.drilled_ms);
+        let state = match verified {
+            Some(verified) => format!("{} ago, {verified}", age(volume.backup_ms)),
+            None => "none verified yet".to_owned(),
+        };
+        Line::new(format!("  {:width$}  {state}", volume.name))
+    };
+    let head = [Line::default(), Line::bold("Backups")];
+    head.into_iter()
+        .chain(volumes.into_iter().map(line))
+        .collect()
 }

@@ -1,17 +1,17 @@
-//! Prints how work on the backups of volumes has gone.
+//! Prints how work on backups has gone.
 
 use model::VolumeRequest;
-use spec::backup::{Backup, Cause, Consent, Duty, Outcome, Trouble};
+use spec::backup::{Backup, BackupOf, Cause, Consent, Duty, Outcome, Trouble};
 use spec::units::decimal;
 
-use super::instant::time;
 use crate::cluster_volumes;
 use crate::failure::{Failure, print, warn};
+use crate::output::instant::time;
 use crate::remote::Client;
 
 /// Lets the managers carry out a duty, and prints the outcome for each volume. Returns the exit
 /// code.
-pub(super) fn in_cluster(
+pub(crate) fn in_cluster(
     client: &Client,
     request: &VolumeRequest,
     duty: Duty,
@@ -22,52 +22,58 @@ pub(super) fn in_cluster(
         // No node has begun it, or an older version has done it.
         let done = ended.require_success(client)?;
         for (name, backup) in done.volumes.iter().zip(done.operation.report.backups) {
-            print(&success(name, duty, &backup.into()))?;
+            let of = BackupOf::Volume(name.clone());
+            print(&success(&of, duty, &backup.into()))?;
         }
         return Ok(0);
     }
     let mut code = 0;
     for (name, result) in ended.volumes.iter().zip(results) {
-        code = code.max(show(name, duty, result.outcome())?);
+        let of = BackupOf::Volume(name.clone());
+        code = code.max(show(&of, duty, result.outcome())?);
     }
     Ok(code)
 }
 
-/// Prints the outcome for one volume, and returns the exit code.
-pub(super) fn show(name: &str, duty: Duty, outcome: Outcome) -> Result<i32, Failure> {
+/// Prints the outcome for one volume or the cluster, and returns the exit code.
+pub(crate) fn show(of: &BackupOf, duty: Duty, outcome: Outcome) -> Result<i32, Failure> {
     let report = match outcome {
         Ok(report) => report,
         Err(failure) => {
-            let cause = format!("volume {name}: {failure}");
+            let cause = format!("{of}: {failure}");
             let message = match failure.cause {
                 Cause::Foreign | Cause::Lost => {
-                    Trouble::of_backup(cause, failure.cause, name).to_string()
+                    Trouble::of_backup(cause, failure.cause, of).to_string()
                 }
-                Cause::Damage => format!("{cause}; `minictl volume backup {name}` repairs that"),
+                Cause::Damage => format!("{cause}; `{}` repairs that", of.backup_command(None)),
                 Cause::Other | Cause::Cancelled => cause,
             };
             return Ok(Failure::new(message).report());
         }
     };
     for warning in &report.warnings {
-        warn(&format!("volume {name}: {warning}"));
+        warn(&format!("{of}: {warning}"));
     }
     if let Some(full) = &report.shrunk_from {
         warn(&format!(
-            "volume {name} has shrunk from {}, so backup {} and all before it are kept; if that was meant, run `{}`",
+            "{of} has shrunk from {}, so backup {} and all before it are kept; if that was meant, run `{}`",
             decimal(full.bytes),
             full.short_id(),
-            Consent::AcceptSize.command(name)
+            of.backup_command(Some(Consent::AcceptSize))
         ));
     }
     match report.backups.last() {
-        Some(backup) => print(&success(name, duty, backup)).map(|()| 0),
+        Some(backup) => print(&success(of, duty, backup)).map(|()| 0),
         None if duty == Duty::Probe => Ok(0),
-        None => Ok(Failure::new(format!("volume {name} has no backups")).report()),
+        None => Ok(Failure::new(format!("{of} has no backups")).report()),
     }
 }
 
-fn success(name: &str, duty: Duty, backup: &Backup) -> String {
+fn success(of: &BackupOf, duty: Duty, backup: &Backup) -> String {
+    let name = match of {
+        BackupOf::Volume(name) => name.clone(),
+        BackupOf::Cluster => of.to_string(),
+    };
     let instant = time(backup.taken_ms);
     match duty {
         Duty::Probe => String::new(),

@@ -1,0 +1,71 @@
+//! Prints the backups of a repository.
+
+use serde_json::{Value, json};
+use spec::backup::Backup;
+use spec::units::decimal;
+
+use crate::failure::{Failure, print, warn};
+use crate::output::format::{Columns, listing};
+use crate::output::instant::{age, time};
+
+const COLUMNS: Columns = Columns {
+    all: &[
+        ("ID", "ID"),
+        ("Time", "TIME"),
+        ("Age", "AGE"),
+        ("Size", "SIZE"),
+        ("Uploaded", "UPLOADED"),
+        ("Host", "HOST"),
+        ("Of", "BACKUP OF"),
+    ],
+    shown: &["Time", "Age", "Size", "Uploaded", "ID", "Of"],
+};
+
+/// The backups of a repository, as a volume or a cluster sees them.
+pub(crate) struct Listed {
+    /// Oldest first.
+    pub(crate) backups: Vec<Backup>,
+    pub(crate) warnings: Vec<String>,
+    /// The ID under which it writes its own.
+    pub(crate) owner_id: String,
+    pub(crate) last_verified: Option<String>,
+}
+
+impl Listed {
+    /// `noun` says what they are the backups of: `volume` or `cluster`.
+    pub(crate) fn print(&self, noun: &str, format: Option<&str>) -> Result<(), Failure> {
+        for warning in &self.warnings {
+            warn(warning);
+        }
+        let rows: Vec<Value> = self
+            .backups
+            .iter()
+            .map(|backup| self.row(backup, noun))
+            .collect();
+        print(&listing(&rows, &COLUMNS, format)?)?;
+        match &self.last_verified {
+            Some(text) if format.is_none() => print(&format!("\nLast verified: {text}\n")),
+            _ => Ok(()),
+        }
+    }
+
+    fn row(&self, backup: &Backup, noun: &str) -> Value {
+        let mut owner = if backup.owner_id == self.owner_id {
+            format!("this {noun}")
+        } else {
+            format!("another {noun}, on {}", backup.host)
+        };
+        if backup.is_incomplete {
+            owner += " (incomplete)";
+        }
+        json!({
+            "ID": backup.short_id(),
+            "Time": time(backup.taken_ms),
+            "Age": age(backup.taken_ms),
+            "Size": decimal(backup.bytes),
+            "Uploaded": decimal(backup.added_bytes),
+            "Host": backup.host,
+            "Of": owner,
+        })
+    }
+}

@@ -1,0 +1,60 @@
+//! The options and the output that the backups of volumes and of a cluster have in common.
+
+pub(crate) mod listing;
+pub(crate) mod outcome;
+
+use clap::builder::NonEmptyStringValueParser;
+use jiff::Timestamp;
+use spec::backup::{Consent, LATEST, Wanted};
+
+use crate::output::age::parse_moment;
+
+/// What a backup only does if a person asks for it.
+#[derive(Debug, clap::Args)]
+#[group(id = "consent", multiple = false)]
+pub(crate) struct ConsentArgs {
+    /// Write to a repository that has another writer; that one then can't
+    #[arg(long)]
+    take_over: bool,
+    /// Go on although the destination has lost the earlier backups
+    #[arg(long)]
+    start_over: bool,
+    /// Accept that the backups have shrunk, so that the larger ones can expire
+    #[arg(long)]
+    accept_size: bool,
+}
+
+impl ConsentArgs {
+    pub(crate) fn given(&self) -> Option<Consent> {
+        (self.take_over.then_some(Consent::TakeOver))
+            .or(self.start_over.then_some(Consent::StartOver))
+            .or(self.accept_size.then_some(Consent::AcceptSize))
+    }
+}
+
+/// Names one of the backups of a repository.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ChoiceArgs {
+    /// Use the last backup until this time: 2026-01-02T03:04:05Z, an age such as 36h, or latest
+    #[arg(long, value_name = "TIME", value_parser = instant)]
+    pub(crate) at: Option<i64>,
+    /// Use the backup with this ID, from the list of backups
+    #[arg(long, value_name = "ID", conflicts_with = "at", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) backup: Option<String>,
+}
+
+impl ChoiceArgs {
+    /// Returns `None` if no option was given.
+    pub(crate) fn wanted(&self) -> Option<Wanted> {
+        let id = self.backup.clone().map(Wanted::Id);
+        id.or(self.at.map(|until_ms| Wanted::new("", until_ms)))
+    }
+}
+
+/// Includes all of that second, because lists show no fractions.
+fn instant(text: &str) -> Result<i64, String> {
+    match text {
+        "latest" => Ok(LATEST),
+        _ => Ok(parse_moment(text, Timestamp::now())?.as_second() * 1000 + 999),
+    }
+}
