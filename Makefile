@@ -306,7 +306,7 @@ tests/fuzz/Cargo.lock: Cargo.lock
 install: optimised
 	packaging/stage $(DIST_BIN) $(DESTDIR)$(PREFIX) $(PREFIX)
 
-UNITS := minid.service mini-containers.* mini-alert.* mini-backup.* mini-docker.*
+UNITS := minid.service mini-containers.* mini-jobs.* mini-docker.*
 
 uninstall:
 	cd $(DESTDIR)$(PREFIX) && rm -rf $(foreach name,minictl minid minirun mini-ingress mini-docker-api,bin/$(name) share/man/man?/$(name).?.gz) \

@@ -2,7 +2,7 @@
 %global _buildhost localhost
 %global use_source_date_epoch_as_buildtime 1
 %global _build_id_links none
-%global units minid.service mini-containers.service mini-alert.timer mini-backup.timer
+%global units minid.service mini-containers.service mini-jobs.timer
 
 Name: mini
 Version: @VERSION@
@@ -57,4 +57,4 @@ if command -v systemctl >/dev/null; then
     systemctl --quiet disable %{units} mini-docker.socket || true
 fi
 [ -d /run/systemd/system ] || exit 0
-systemctl stop minid.service mini-alert.timer mini-backup.timer mini-docker.socket mini-docker.service || true
+systemctl stop minid.service mini-jobs.timer mini-docker.socket mini-docker.service || true

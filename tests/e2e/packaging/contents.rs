@@ -45,10 +45,8 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
     }
     for name in [
         "/etc/mini/minid.toml",
-        "/lib/systemd/system/mini-alert.service",
-        "/lib/systemd/system/mini-alert.timer",
-        "/lib/systemd/system/mini-backup.service",
-        "/lib/systemd/system/mini-backup.timer",
+        "/lib/systemd/system/mini-jobs.service",
+        "/lib/systemd/system/mini-jobs.timer",
         "/lib/systemd/system/mini-containers.service",
         "/lib/systemd/system/mini-docker.service",
         "/lib/systemd/system/mini-docker.socket",
@@ -122,7 +120,7 @@ fn verified(root: &str) {
         "for unit in basic sysinit network-online multi-user shutdown; do
              cp /lib/systemd/system/$unit.target {root}/lib/systemd/system/
          done
-         systemd-analyze --root={root} verify --man=no --recursive-errors=no minid.service mini-containers.service mini-alert.service mini-alert.timer mini-backup.timer"
+         systemd-analyze --root={root} verify --man=no --recursive-errors=no minid.service mini-containers.service mini-jobs.service mini-jobs.timer"
     ))
     .ok();
     assert_eq!(said.stderr, "", "{said}");
