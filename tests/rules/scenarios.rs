@@ -49,6 +49,10 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "they need machines with systemd: see tests/vm",
     ),
     (
+        "system jobs",
+        "it only does what schedules ask for, and the operator types that itself",
+    ),
+    (
         "alert, certificate, context, key, ui, docker-socket, system dial-stdio, internal, lab",
         "they change no service, volume or node",
     ),

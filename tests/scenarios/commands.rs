@@ -158,14 +158,31 @@ impl Lab {
             VolumeAction::Cancel => format!("cancel {volume}"),
             VolumeAction::Snapshot(name) => format!("snapshot --name {name} {volume}"),
             VolumeAction::RestoreSnapshot(name) => format!("restore {volume} {name}"),
-            VolumeAction::Backup { takes_over: false } => format!("backup {volume}"),
-            VolumeAction::Backup { takes_over: true } => format!("backup --take-over {volume}"),
+            VolumeAction::Backup { takes_over, number } => {
+                return self.back_up(volume, *takes_over, *number);
+            }
             VolumeAction::Verify => format!("verify {volume}"),
             VolumeAction::Drill => format!("drill {volume}"),
             VolumeAction::RestoreBackup => format!("restore --at latest {volume}"),
+            VolumeAction::RestoreById(number) => match self.state().backup_ids.get(number) {
+                Some(id) => format!("restore --backup {id} {volume}"),
+                None => return Reply::new(Outcome::Refused, "there is no such backup"),
+            },
             VolumeAction::Remove(node) => format!("rm --node {} {volume}", self.id_of(*node)),
         };
         self.manage(&format!("volume {arguments}"))
+    }
+
+    /// Makes a backup, and notes its ID.
+    fn back_up(&self, volume: &str, takes_over: bool, number: usize) -> Reply {
+        let option = if takes_over { "--take-over" } else { "" };
+        let made = self.manage(&format!("volume backup {option} {volume}"));
+        if made.outcome == Outcome::Done {
+            let list = format!("volume backups --format {{{{.ID}}}} {volume}");
+            let last = self.cluster.on(MANAGER, list).lines().pop();
+            self.state().backup_ids.extend(last.map(|id| (number, id)));
+        }
+        made
     }
 
     fn rejoin(&self, node: Node) -> Reply {

@@ -1,5 +1,6 @@
 //! A lab with one manager and three workers, as the driver of one script.
 
+use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -57,6 +58,8 @@ pub(crate) struct State {
     pub(crate) visitor: Option<Running>,
     /// The commands that remove the projects and containers that were started on hosts.
     pub(crate) tidying: Vec<(Node, String)>,
+    /// The IDs of the backups that were made, by their numbers in the script.
+    pub(crate) backup_ids: BTreeMap<usize, String>,
     /// A number for the next file or container.
     pub(crate) serial: usize,
 }
@@ -92,6 +95,7 @@ impl Lab {
                 registries: Vec::new(),
                 visitor: None,
                 tidying: Vec::new(),
+                backup_ids: BTreeMap::new(),
                 serial: 0,
             }),
             shared: tempfile::tempdir_in("/dev/shm").expect("a directory in memory"),

@@ -117,6 +117,8 @@ pub enum VolumeAction {
     Backup {
         /// Whether it may write to the repository of an earlier volume with its name.
         takes_over: bool,
+        /// Counts the backups of the script, from 0.
+        number: usize,
     },
     /// Reads its backups back.
     Verify,
@@ -124,6 +126,8 @@ pub enum VolumeAction {
     Drill,
     /// Restores the latest backup.
     RestoreBackup,
+    /// Restores the backup with this number by its ID. It is refused if that one has failed.
+    RestoreById(usize),
     /// Removes it, or its replica, from a node.
     Remove(Node),
 }

@@ -116,7 +116,7 @@ impl Generator {
     fn makes_sense(&self, verb: Verb) -> bool {
         let needs_one_of: &[Verb] = match verb {
             Verb::RestoreSnapshot => &[Verb::Snapshot],
-            Verb::RestoreBackup | Verb::Verify | Verb::Drill => &[Verb::Backup],
+            Verb::RestoreBackup | Verb::RestoreById | Verb::Verify | Verb::Drill => &[Verb::Backup],
             Verb::RestoreManagers => &[Verb::SaveManagers],
             Verb::Backup | Verb::TakeOver => return self.file.backup,
             Verb::BreakSite => return self.file.site,

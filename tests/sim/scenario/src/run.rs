@@ -106,6 +106,8 @@ struct Operator {
     /// The stack that was deployed last.
     stack: Option<&'static str>,
     snapshot: Option<String>,
+    /// How many backups of volumes were asked for.
+    backups: usize,
     has_saved_managers: bool,
     /// The hosts that are off or cut off, in the order in which they went.
     absent: Vec<Node>,
@@ -160,11 +162,20 @@ impl Operator {
             Verb::RestoreSnapshot => {
                 on_volume(VolumeAction::RestoreSnapshot(self.snapshot.clone()?))
             }
-            Verb::Backup => on_volume(VolumeAction::Backup { takes_over: false }),
-            Verb::TakeOver => on_volume(VolumeAction::Backup { takes_over: true }),
+            Verb::Backup | Verb::TakeOver => {
+                self.backups += 1;
+                on_volume(VolumeAction::Backup {
+                    takes_over: step.verb == Verb::TakeOver,
+                    number: self.backups - 1,
+                })
+            }
             Verb::Verify => on_volume(VolumeAction::Verify),
             Verb::Drill => on_volume(VolumeAction::Drill),
             Verb::RestoreBackup => on_volume(VolumeAction::RestoreBackup),
+            Verb::RestoreById => {
+                let last = self.backups.checked_sub(1)?;
+                on_volume(VolumeAction::RestoreById(last.saturating_sub(1)))
+            }
             Verb::Prune => Action::Prune(running?),
             Verb::RemoveVolume => on_volume(VolumeAction::Remove(node)),
             Verb::Drain => Action::Drain(node),

@@ -32,6 +32,8 @@ pub(crate) enum Verb {
     Verify,
     Drill,
     RestoreBackup,
+    /// Restores the backup before the last one, or the only one.
+    RestoreById,
     Prune,
     RemoveVolume,
     Drain,
@@ -148,6 +150,7 @@ pub(crate) const VERBS: &[Entry] = {
         entry(Verb::Verify, "verify", Nothing, (1, 1), &["volume verify"]),
         entry(Verb::Drill, "drill", Nothing, (1, 2), &["volume drill"]),
         entry(Verb::RestoreBackup, "restore-backup", Nothing, (5, 4), &["volume restore"]),
+        entry(Verb::RestoreById, "restore-by-id", Nothing, (4, 3), &["volume restore"]),
         entry(Verb::Prune, "prune", Place, (5, 5), &["volume prune"]),
         entry(Verb::RemoveVolume, "remove-volume", Place, (2, 2), &["volume rm"]),
         entry(Verb::Drain, "drain", Place, (5, 5), &["node drain"]),

@@ -84,6 +84,23 @@ fn a_failover_uses_the_files_that_a_repaired_disk_has_kept() {
     assert_eq!(lines_after(script), [0, 1, 7]);
 }
 
+#[test]
+fn an_earlier_backup_is_restored_by_its_id() {
+    let script = "up shop backup=true; backup; scale-web shop; backup; restore-by-id";
+    assert_eq!(lines_after(script), [0, 4]);
+}
+
+/// The cluster that was backed up may still be running, and writing to the repository.
+#[test]
+fn a_restored_cluster_that_gets_a_volume_from_a_backup_writes_none_until_it_takes_over() {
+    let restored = "up shop backup=true; backup; save-managers; power-off home; restore-managers; \
+        wait; restore-backup";
+    let refused = lines_after(&format!("{restored}; backup; restore-backup"));
+    assert_eq!(refused, [0, 8]);
+    let taken_over = lines_after(&format!("{restored}; take-over; restore-backup"));
+    assert_eq!(taken_over, [0, 6, 8]);
+}
+
 /// Runs a script, and returns the lines whose rows the task has at its end.
 fn lines_after(script: &str) -> Vec<usize> {
     let rows = rows_after(script);

@@ -16,6 +16,8 @@ pub(super) struct Data {
     promotable: BTreeSet<String>,
     /// The volume with rows that each service has last written to.
     mounts: BTreeMap<ServiceKey, String>,
+    /// The rows of the backups that were called good, by their numbers.
+    backups: BTreeMap<usize, Vec<Row>>,
     /// The line of the last backup of the managers.
     saved_line: usize,
     /// The rows that volumes had on nodes which restored managers didn't know.
@@ -93,12 +95,15 @@ impl Data {
                 self.promotable.insert(volume.to_owned());
                 return;
             }
-            VolumeAction::Backup { .. } => {
+            VolumeAction::Backup { number, .. } => {
                 let is_known = is_certain && !history.is_uncertain;
                 history.backup = is_known.then(|| history.rows.clone());
+                self.backups
+                    .extend(history.backup.clone().map(|rows| (*number, rows)));
                 return;
             }
             VolumeAction::RestoreBackup => history.backup.clone(),
+            VolumeAction::RestoreById(number) => self.backups.get(number).cloned(),
             VolumeAction::RestoreSnapshot(name) => {
                 let role = Role::Snapshot(name.clone());
                 let mut hosts = line.before.hosts.iter();

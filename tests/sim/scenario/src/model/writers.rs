@@ -32,7 +32,8 @@ impl Writers {
                     _,
                     VolumeAction::Promote(_)
                     | VolumeAction::RestoreSnapshot(_)
-                    | VolumeAction::RestoreBackup,
+                    | VolumeAction::RestoreBackup
+                    | VolumeAction::RestoreById(_),
                 ) => self.accepts_duplicates |= !reply.warnings.is_empty(),
                 Action::RemoveNode(node) => {
                     self.accepts_duplicates |= !line.before.host(*node).answers();

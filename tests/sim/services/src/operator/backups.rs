@@ -56,8 +56,9 @@ impl Repository {
         let volume = &access.volume;
         let history = History::from(&access.history);
         let writer = self.writer.as_deref();
-        let permitted = |consent| permit(&self.backups, writer, &volume.id, &history, consent);
-        let latest = || choose(&self.backups, &Wanted::Latest, writer, &volume.id, &history);
+        let owner_id = &access.owner_id;
+        let permitted = |consent| permit(&self.backups, writer, owner_id, &history, consent);
+        let find = |wanted| choose(&self.backups, &wanted, writer, owner_id, &history);
         match order.request.kind() {
             OperationKind::Backup => {
                 permitted(order.request.consent().into())?;
@@ -65,26 +66,28 @@ impl Repository {
                 let rows = disk.get(volume, &Role::Live).map_err(failed)?.rows.clone();
                 let number = self.backups.len() as u64 + 1;
                 let backup = Backup {
-                    id: number.to_string(),
+                    id: order.operation.clone(),
                     number,
                     taken_ms: clock_ms,
-                    volume_id: volume.id.clone(),
+                    owner_id: owner_id.clone(),
                     ..Backup::default()
                 };
-                self.writer = Some(volume.id.clone());
+                self.writer = Some(owner_id.clone());
                 self.rows.insert(backup.id.clone(), rows);
                 self.backups.push(backup.clone());
                 Ok(Report::of(backup))
             }
             OperationKind::Restore => {
-                let backup = latest()?;
+                let backup = find(order.wanted_backup())?;
                 let staged = Role::Staged(order.operation.clone());
                 let rows = self.rows[&backup.id].clone();
                 disk.put(Directory::new(volume, staged, rows, backup.taken_ms))
                     .map_err(failed)?;
                 Ok(Report::of(backup.clone()))
             }
-            OperationKind::Verify | OperationKind::Drill => latest().cloned().map(Report::of),
+            OperationKind::Verify | OperationKind::Drill => {
+                find(Wanted::Latest).cloned().map(Report::of)
+            }
             _ => permitted(None).map(|()| Report::default()),
         }
     }

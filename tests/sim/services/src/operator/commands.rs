@@ -250,6 +250,7 @@ impl Simulation {
     }
 
     fn operate(&mut self, name: &str, action: &VolumeAction, told: &mut Vec<String>) -> Begun {
+        let id = new_id(&mut self.rng);
         let mut request = VolumeRequest {
             volume: name.to_owned(),
             ..VolumeRequest::default()
@@ -273,7 +274,8 @@ impl Simulation {
                 request.snapshot.clone_from(snapshot);
                 OperationKind::Restore
             }
-            VolumeAction::Backup { takes_over } => {
+            VolumeAction::Backup { takes_over, number } => {
+                self.backup_ids.insert(*number, id.clone());
                 request.set_consent(takes_over.then_some(Consent::TakeOver).into());
                 OperationKind::Backup
             }
@@ -281,6 +283,11 @@ impl Simulation {
             VolumeAction::Drill => OperationKind::Drill,
             VolumeAction::RestoreBackup => {
                 request.at_ms = i64::MAX;
+                OperationKind::Restore
+            }
+            VolumeAction::RestoreById(number) => {
+                let made = self.backup_ids.get(number);
+                request.backup_id = made.ok_or("there is no such backup")?.clone();
                 OperationKind::Restore
             }
             VolumeAction::Remove(node) => {
@@ -292,7 +299,6 @@ impl Simulation {
         request.set_kind(kind);
         let operation = volumes::begin(&self.state, &request, self.now_ms).map_err(text)?;
         told.extend_from_slice(&operation.warnings);
-        let id = new_id(&mut self.rng);
         let operation = VolumeOperation {
             id: id.clone(),
             ..operation
@@ -443,6 +449,7 @@ impl Simulation {
         self.state = self.saved.clone().expect("the managers were saved");
         self.leader = Leader::default();
         self.fences = Fences::default();
+        self.commit(volumes::inherit(&self.state));
         self.wake_leader();
         for host in &mut self.hosts {
             host.silent_since_ms = self.now_ms;

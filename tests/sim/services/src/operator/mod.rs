@@ -75,6 +75,8 @@ pub struct Simulation {
     /// In the order of [`Node::ALL`].
     hosts: Vec<Host>,
     repositories: Repositories,
+    /// The IDs of the backups that the script has asked for, by their numbers.
+    backup_ids: BTreeMap<usize, String>,
     is_registry_away: bool,
 }
 
@@ -91,6 +93,7 @@ impl Default for Simulation {
             planned_version: None,
             hosts: Node::ALL.map(Host::new).into(),
             repositories: Repositories::default(),
+            backup_ids: BTreeMap::new(),
             is_registry_away: false,
         };
         simulation.commit(vec![Change::create(Cluster {
