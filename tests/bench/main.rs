@@ -4,6 +4,7 @@
 //! `MINI_BENCH_DIVISOR` has made the rows smaller than the bars expect.
 
 mod adopt;
+mod backups;
 mod cluster;
 mod host;
 mod ingress;
@@ -29,6 +30,7 @@ fn main() -> ExitCode {
         &cluster::ROWS.map(|row| row.0),
         &network::ROWS.map(|row| row.0),
         &volumes::ROWS.map(|row| row.0),
+        &backups::ROWS.map(|row| row.0),
         &["adopt", "ingress", "ingress-memory"],
     ]
     .concat();
@@ -49,7 +51,7 @@ fn main() -> ExitCode {
     for (name, measure) in network::ROWS {
         report.add(name, measure);
     }
-    for (name, measure) in volumes::ROWS {
+    for (name, measure) in volumes::ROWS.into_iter().chain(backups::ROWS) {
         report.add(name, || row::table(name, measure()));
     }
     report.add("adopt", || row::table("adopt", adopt::rows()));

@@ -1,4 +1,4 @@
-//! Moves, snapshots, replication and backups of PostgreSQL under pgbench.
+//! Moves, snapshots and replication of PostgreSQL under pgbench.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -9,12 +9,11 @@ use tests::{Host, Output, eventually};
 use crate::measure::{Count, percentile};
 use crate::row::{Bar, Row};
 
-type Measure = fn() -> Vec<Row>;
+pub(crate) type Measure = fn() -> Vec<Row>;
 
-pub(crate) const ROWS: [(&str, Measure); 3] = [
+pub(crate) const ROWS: [(&str, Measure); 2] = [
     ("volume-cluster", in_cluster),
     ("volume-snapshot", snapshots),
-    ("volume-backup", backups),
 ];
 
 /// About 1 GB.
@@ -28,7 +27,7 @@ pub(crate) const SERVER: &str = "chown 999 /data; exec setpriv --reuid 999 sh -e
 const CLIENT: &str = "-e PGHOST=/tmp -e PGUSER=postgres";
 
 /// Prints the peak memory of a command's largest process, in MB.
-const PEAK: &str = "python3 -c 'import os, sys; _, status, used = os.wait4(os.spawnvp(os.P_NOWAIT, sys.argv[1], sys.argv[1:]), 0); print(used.ru_maxrss * 1024e-6); sys.exit(status != 0)'";
+pub(crate) const PEAK: &str = "python3 -c 'import os, sys; _, status, used = os.wait4(os.spawnvp(os.P_NOWAIT, sys.argv[1], sys.argv[1:]), 0); print(used.ru_maxrss * 1024e-6); sys.exit(status != 0)'";
 
 /// Prints the MB of the 8 KiB blocks in which the second directory differs from the first.
 const CHANGED: &str = "python3 -c 'import io, pathlib, sys
@@ -39,7 +38,7 @@ for path in filter(pathlib.Path.is_file, new.rglob(\"*\")):
     while block := after.read(8192): count += block != before.read(8192).ljust(len(block), bytes(1))
 print(count * 8192e-6)'";
 
-fn scattered_updates() -> String {
+pub(crate) fn scattered_updates() -> String {
     format!(
         "psql -c 'update pgbench_accounts set abalance = abalance + 1 where aid in (select generate_series(1, 1000) * {})' -c checkpoint",
         SCALE.get() * 100
@@ -55,7 +54,7 @@ pub(crate) fn number(done: Output) -> f64 {
         .expect("a number")
 }
 
-fn row(
+pub(crate) fn row(
     work: &str,
     rounds: impl ToString,
     ours: f64,
@@ -73,7 +72,7 @@ fn row(
     }
 }
 
-fn host() -> Host {
+pub(crate) fn host() -> Host {
     let mut host = Host::start().expect("root");
     host.allow_leaks();
     host.pull_databases();
@@ -89,7 +88,7 @@ fn serve(host: &Host, volume: &str) {
     });
 }
 
-fn fill(host: &Host) {
+pub(crate) fn fill(host: &Host) {
     serve(host, "v");
     host.minictl(format!("exec db pgbench -iqs {SCALE}")).ok();
 }
@@ -171,45 +170,6 @@ fn snapshots() -> Vec<Row> {
     rows
 }
 
-fn backups() -> Vec<Row> {
-    let mut host = host();
-    host.set_env("RESTIC_PASSWORD", "word");
-    fill(&host);
-    host.script("minictl exec db psql -c checkpoint; echo RESTIC_PASSWORD=word >keys; mkdir ours; restic -r theirs init").ok();
-    let back_up = || {
-        let peak = number(host.script(&format!(
-            "{PEAK} minictl volume backup --repo $PWD/ours --secret-file keys v"
-        )));
-        host.script("restic -r theirs backup data/volumes/v/_data")
-            .ok();
-        let size =
-            |it| number(host.script(&format!("find {it} -type f -exec cat {{}} + | wc -c"))) / 1e6;
-        (size("ours"), size("theirs"), peak)
-    };
-    let first = back_up();
-    host.minictl(format!("exec db {}", scattered_updates()))
-        .ok();
-    let second = back_up();
-    vec![
-        row(
-            "second backup, after 1,000 scattered updates",
-            1,
-            second.0 - first.0,
-            Some(("restic", second.1 - first.1)),
-            "MB",
-            Bar::AtMost(0.25),
-        ),
-        row(
-            "memory of a backup",
-            2,
-            first.2.max(second.2),
-            None,
-            "MB",
-            MAX_MEMORY,
-        ),
-    ]
-}
-
 /// The seconds for "stop, rsync, start", with or without an rsync before, whichever is faster.
 fn move_by_rsync() -> f64 {
     let host = host();
@@ -233,7 +193,7 @@ fn move_by_rsync() -> f64 {
     times[0].min(times[1])
 }
 
-fn deploy(lab: &LedgerCluster, volume: &str) {
+pub(crate) fn deploy(lab: &LedgerCluster, volume: &str) {
     let text = format!(
         "x-base: &base {{image: '{IMAGE}', environment: {{PGHOST: db, PGUSER: postgres}}}}
 services:
@@ -246,7 +206,8 @@ services:
     healthcheck: {{test: pg_isready -h /tmp, start_period: 5m, start_interval: 100ms}}
     deploy: {{placement: {{constraints: [node.role == worker]}}}}
   client: {{<<: *base, stop_signal: SIGKILL, command: sleep 9999, volumes: ['{0}'], deploy: {{placement: {{constraints: [node.role == manager]}}}}}}
-volumes: {{data: {{{volume}}}}}",
+volumes: {{data: {{{volume}}}}}
+secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}",
         programs()
     );
     lab.minictl(&format!(
@@ -256,7 +217,7 @@ volumes: {{data: {{{volume}}}}}",
     .ok();
 }
 
-fn client(lab: &LedgerCluster, script: &str) -> Output {
+pub(crate) fn client(lab: &LedgerCluster, script: &str) -> Output {
     lab.cluster
         .on(
             "node1",

@@ -147,6 +147,14 @@ impl Cluster {
         self.lab("unpause", "node1").ok();
     }
 
+    /// Ends the daemon and the containers of a node without a word to the cluster.
+    #[track_caller]
+    pub fn lose(&self, node: &str) {
+        self.lab("kill", [node]).ok();
+        self.sh(node, "minictl ps -aq | xargs -r minictl rm -f")
+            .ok();
+    }
+
     /// The lab's name.
     pub fn lab_name(&self) -> &str {
         &self.name
