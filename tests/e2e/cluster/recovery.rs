@@ -43,6 +43,31 @@ fn a_cluster_that_lost_its_quorum_can_be_forced_and_extended() {
 }
 
 #[test]
+fn a_manager_that_is_cut_off_can_be_forced_and_is_then_another_writer_of_backups() {
+    let cluster = tests::cluster!(3, 0);
+    let host = cluster.host();
+    host.script("mkdir backups; echo RESTIC_PASSWORD=word >keys")
+        .ok();
+    let schedule = format!(
+        "cluster backup --repo {} --secret-file {}",
+        host.path("backups").display(),
+        host.path("keys").display()
+    );
+    cluster.on("node1", schedule).ok();
+    cluster.wait_for_status("node3", "tolerates the loss of 1");
+    cluster.lab("partition", "node3").ok();
+    cluster.eventually("node3 has no leader", || {
+        (cluster.on("node3", "node ls").code != 0).then_some(())
+    });
+    cluster.on("node3", "cluster init --force-new-cluster").ok();
+    cluster
+        .on("node3", "cluster backup --now")
+        .refused(1, &["another writer"]);
+    cluster.leader("node1");
+    cluster.on("node1", "cluster backup --now").ok();
+}
+
+#[test]
 fn a_cluster_is_restored_from_a_backup_on_another_host() {
     let Some(cluster) = Cluster::unjoined_hosts(4) else {
         return;

@@ -169,10 +169,10 @@ fn each_volume_has_its_own_schedule_and_result_even_if_the_clock_jumps() {
 
     for tried_ms in [1, 9_000_000_000_000] {
         set_time(&host, "p_a", "tried_ms", tried_ms);
-        host.minictl("volume backup --due")
+        host.minictl("system jobs --run backups")
             .ok()
             .has("Backed up p_a");
-        host.minictl("volume backup --due").ok().prints("");
+        host.minictl("system jobs --run backups").ok().prints("");
     }
     assert_eq!(ids(&host, "p_b"), first);
 
@@ -223,7 +223,7 @@ fn damage_is_found_without_being_asked_and_the_next_backup_repairs_it() {
     damage(&host, "p_v");
     // A month passes.
     set_time(&host, "p_v", "since_ms", 1);
-    host.minictl("volume backup --due")
+    host.minictl("system jobs --run backups")
         .refused(1, &["is missing or damaged"]);
     host.minictl("doctor")
         .code(1)
@@ -312,7 +312,7 @@ fn of_two_first_backups_at_once_at_most_one_is_made() {
         .ok();
     }
     host.script(&format!("{} v0", command("backup")))
-        .refused(1, &["another volume"]);
+        .refused(1, &["another writer"]);
     for time in ["latest", "0s"] {
         host.script(&format!(
             "{} --at {time} v0 >&2; cat data/volumes/v0/_data/who",
@@ -442,7 +442,7 @@ fn a_drill_reaches_nothing_and_leaves_nothing_even_if_it_is_killed() {
     )
     .ok();
     set_time(&host, "p_v", "since_ms", 1);
-    host.minictl("volume backup --due")
+    host.minictl("system jobs --run backups")
         .ok()
         .has("has passed its drill");
     host.script("find up data/volumes/p_v/_data -name new")
@@ -457,8 +457,60 @@ fn a_drill_reaches_nothing_and_leaves_nothing_even_if_it_is_killed() {
             .then_some(())
     });
     drill.kill9();
-    host.minictl("volume backup --due").ok();
+    host.minictl("system jobs --run backups").ok();
     assert_eq!(host.containers().len(), 1);
     host.minictl("volume ls -q").ok().prints("p_v");
     host.script("minictl down -v").ok();
+}
+
+#[test]
+fn a_bind_mount_is_backed_up_drilled_and_restored() {
+    let mut host = tests::host!();
+    prepare(&mut host);
+    let to = host.path("backups").display().to_string();
+    let backup = format!(
+        "x-backup: {{to: {to}, schedule: '@yearly', secret: keys, drill: {{check: test -e /d/rows/1}}}}"
+    );
+    let mounts = |keys: &str| {
+        format!("volumes: [{{type: bind, source: ./files, target: /d, {keys}}}, /d/rows]")
+    };
+    write_project(&mut host, &mounts(&backup), &[]);
+    let started = host.script("minictl up -d").ok();
+    assert!(!started.stderr.contains("no backup has"), "{started}");
+    host.minictl("exec p-db-1 touch /d/rows/1 /d/first").ok();
+    host.minictl("volume backup p_files").ok();
+    host.minictl("volume drill p_files").ok();
+    host.minictl("volume ls")
+        .ok()
+        .has("LAST VERIFIED")
+        .has("drilled");
+    host.minictl("volume rm p_files").refused(1, &["p-db-1"]);
+
+    host.script("minictl exec p-db-1 rm /d/rows/1; mv files/first files/second")
+        .ok();
+    host.minictl("volume restore --at latest p_files")
+        .refused(1, &["minictl stop p-db-1"]);
+    host.script("minictl stop p-db-1; minictl volume restore --at latest p_files")
+        .ok();
+    host.script("ls files; ls data/volumes/_snapshot-*/_data/second | wc -l")
+        .ok()
+        .prints("first\nrows\n1");
+
+    // No container starts on a directory that is half restored, whatever it mounts of it.
+    host.script("touch data/volumes/p_files/restoring").ok();
+    let image = host.busybox();
+    host.script(&format!(
+        "minictl run --rm -v $PWD/files/first:/f {image} true"
+    ))
+    .refused(125, &["its restore was interrupted"]);
+    host.script("minictl volume restore --at latest p_files; minictl start p-db-1")
+        .ok();
+    host.minictl("exec p-db-1 ls /d/rows").ok().prints("1");
+
+    write_project(&mut host, &mounts(""), &[]);
+    host.script("minictl up -d")
+        .refused(0, &["p_files has no `x-backup` any more"]);
+    write_project(&mut host, &mounts(&backup), &[]);
+    host.script("minictl down -v; test -e files/first; ! minictl volume inspect p_files")
+        .ok();
 }

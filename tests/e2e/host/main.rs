@@ -21,6 +21,7 @@ mod https;
 mod image_archives;
 mod image_store;
 mod images;
+mod jobs;
 mod kills;
 mod kit;
 mod lifecycle;

@@ -331,7 +331,7 @@ fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
          volumes: {{v: {{x-backup: {policy}}}}}\nsecrets: {{keys: {{content: RESTIC_PASSWORD=a}}}}"
     ));
     host.script("minictl up -d").ok();
-    host.script("mkdir backups; minictl volume backup --due; rmdir backups")
+    host.script("mkdir backups; minictl system jobs --run backups; rmdir backups")
         .ok()
         .prints("");
     host.script(r#"sed -i 's/"tried_ms":[0-9]*/"tried_ms":1/' data/volumes/p_v/backup.json"#)
@@ -339,7 +339,7 @@ fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
     host.minictl("doctor")
         .code(1)
         .has("volume p_v: its backup is late");
-    host.minictl("volume backup --due")
+    host.minictl("system jobs --run backups")
         .refused(1, &["does not exist"]);
     for view in ["doctor", "why db"] {
         host.minictl(view).code(1).has("its backup has failed");

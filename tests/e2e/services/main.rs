@@ -22,6 +22,7 @@ mod newest;
 mod owners;
 mod placement;
 mod problems;
+mod recovery;
 mod registries;
 mod reports;
 mod restarts;

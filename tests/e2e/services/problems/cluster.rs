@@ -127,6 +127,16 @@ pub(super) fn case(kind: Kind) -> Plan {
             by_hand: ": >mode",
             has_command: false,
         }),
+        Kind::ClusterBackup => Together(Case {
+            subject: "the cluster",
+            why: "node1",
+            words: "are gone",
+            plant: "mkdir backups; echo RESTIC_PASSWORD=word >keys
+                minictl cluster backup --repo $PWD/backups --secret-file keys --schedule @yearly
+                rm -r backups/_cluster; if minictl cluster backup --now; then exit 1; fi",
+            by_hand: "",
+            has_command: true,
+        }),
         Kind::Daemon => Excused("a node lags only after 30 s of an update; see bad_nodes.rs"),
         Kind::Log | Kind::Record | Kind::Setup | Kind::Unchecked => Excused("they are on the list of each host"),
         Kind::RolledBack => Excused("this notice has a test of its own"),

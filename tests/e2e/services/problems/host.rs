@@ -138,9 +138,11 @@ pub(super) fn case(kind: Kind) -> Plan {
             by_hand: "rmdir $MINI_DATA_ROOT/networks/odd.json",
             has_command: false,
         }),
-        Kind::Job | Kind::Unreachable | Kind::Membership | Kind::RolledBack => {
-            Excused("only a cluster has these")
-        }
+        Kind::ClusterBackup
+        | Kind::Job
+        | Kind::Unreachable
+        | Kind::Membership
+        | Kind::RolledBack => Excused("only a cluster has these"),
         Kind::Quorum => {
             Excused("it is on a host's list only while the dashboard has no leader to follow")
         }
