@@ -10,7 +10,6 @@ use aes256ctr_poly1305aes::aead::Aead;
 use ring::rand::{SecureRandom, SystemRandom};
 use rustic_core::Id;
 use rustic_core::repofile::{KeyFile, MasterKey};
-use sha2::{Digest, Sha256};
 
 /// log2(N), r and p: 32 MiB, as restic itself uses, and as much work as the library's default.
 const SCRYPT: (u8, u32, u32) = (15, 8, 4);
@@ -38,9 +37,11 @@ pub(crate) fn seal(master: &MasterKey, password: &str) -> io::Result<(Id, Vec<u8
     Ok((name_of(&file), file))
 }
 
-/// Returns the name of the file with this content.
+/// Returns the name of the file or chunk with this content. On processors without instructions for
+/// SHA-256, `ring` is much faster than the hash of `rustic_core`.
 pub(crate) fn name_of(content: &[u8]) -> Id {
-    Id::new(Sha256::digest(content).into())
+    let digest = ring::digest::digest(&ring::digest::SHA256, content);
+    Id::new(digest.as_ref().try_into().expect("SHA-256 has 32 bytes"))
 }
 
 /// Encrypts the parts of a repository that `rustic_core` doesn't write: locks and repaired packs.

@@ -6,6 +6,7 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc;
 
 use bytes::Bytes;
 use mirror::{Attributes, BLOCK, Change, Sink, Special, Writer};
@@ -15,12 +16,13 @@ use spec::backup::{Backup, Cause, Failure, Restore};
 use sys::parallel::at_most;
 
 use crate::error::{Error, Result};
+use crate::key::name_of;
 use crate::repository::{DOWNLOADS, Repository};
 use crate::source::DATA;
 use crate::storage::Prefetched;
 use crate::survey::{Completeness, Indexed, Survey};
 
-/// How many chunks are in memory.
+/// How many chunks are read at once.
 pub(crate) const BATCH: usize = 256;
 
 /// Chunks that are at most this far apart in a pack are read with one request.
@@ -109,6 +111,27 @@ impl<'a> Reader<'a> {
         Ok(self.index.get_tree(&id).map_err(|_| damaged(node))?.nodes)
     }
 
+    /// Reads a file. While `each` works on some chunks of a large one, the next are read.
+    fn for_each_batch(
+        &self,
+        node: &Node,
+        mut each: impl FnMut(Vec<Bytes>) -> Result<()>,
+    ) -> Result<()> {
+        let ids = node.content.as_deref().unwrap_or_default();
+        if ids.len() <= BATCH {
+            return each(self.chunks(ids, node)?);
+        }
+        std::thread::scope(|scope| {
+            let (sender, batches) = mpsc::sync_channel(1);
+            // It ends when the receiver is dropped.
+            scope.spawn(move || {
+                let mut batches = ids.chunks(BATCH);
+                batches.try_for_each(|batch| sender.send(self.chunks(batch, node)))
+            });
+            batches.into_iter().try_for_each(|batch| each(batch?))
+        })
+    }
+
     /// Reads at most [`BATCH`] chunks of a file.
     pub(crate) fn chunks(&self, ids: &[DataId], node: &Node) -> Result<Vec<Bytes>> {
         // A hole is a long run of the same chunk.
@@ -159,7 +182,7 @@ impl<'a> Reader<'a> {
     fn chunk(&self, id: DataId, node: &Node) -> Result<Bytes> {
         let chunk = self.index.cat_blob(BlobType::Data, &id.to_hex()).ok();
         chunk
-            .filter(|chunk| id.blob_matches_reader(chunk.len() as u64, &mut &**chunk))
+            .filter(|chunk| name_of(chunk) == *id)
             .ok_or_else(|| damaged(node))
     }
 }
@@ -247,16 +270,16 @@ impl<'a> Output<'a> {
         }
         self.writer.apply(&Change::Open(name, node.meta.size))?;
         let mut offset = 0;
-        for batch in node.content.as_deref().unwrap_or_default().chunks(BATCH) {
-            for chunk in self.reader.chunks(batch, node)? {
-                for block in chunk.chunks(BLOCK) {
-                    if *block != [0; BLOCK][..block.len()] {
-                        self.writer.apply(&Change::Write(offset, block))?;
-                    }
-                    offset += block.len() as u64;
+        let reader = self.reader;
+        reader.for_each_batch(node, |chunks| {
+            for block in chunks.iter().flat_map(|chunk| chunk.chunks(BLOCK)) {
+                if *block != [0; BLOCK][..block.len()] {
+                    self.writer.apply(&Change::Write(offset, block))?;
                 }
+                offset += block.len() as u64;
             }
-        }
+            Ok(())
+        })?;
         if offset != node.meta.size {
             return Err(damaged(node));
         }
