@@ -192,7 +192,7 @@ fn line_for(host: &Host, verb: &str) -> String {
         })
         .collect();
     line.push(match verb {
-        "secret create" | "lab partition" | "volume backup" | "volume restore" => "x",
+        "secret create" | "lab partition" | "cluster restore" | "volume restore" => "x",
         "cluster upgrade" => "--reboot",
         "cluster join" => "--token x",
         "cluster update" => "--autolock=true",

@@ -353,7 +353,7 @@ fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
     // A new, empty volume writes only when it is told to, and doesn't push the old backup out.
     host.script("minictl down -v; minictl up -d").ok();
     host.minictl("volume backup p_v")
-        .refused(1, &["another volume", "--take-over p_v"]);
+        .refused(1, &["another writer", "--take-over p_v"]);
     host.minictl("volume backup --take-over p_v").ok();
     let owners = host
         .minictl("volume backups --format {{.Of}} p_v")

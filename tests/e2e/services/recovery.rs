@@ -334,6 +334,9 @@ fn volumes_get_their_last_backups_whatever_the_backup_of_the_cluster_knew_of_the
     });
     servers.deploy("replaced", &plain);
     write("replaced", "2");
+    wait_for_volume(&servers.cluster, "replaced_v", |row| {
+        row["Status"] == "needs attention"
+    });
     servers
         .on("node1", "volume backup --take-over replaced_v")
         .ok();
