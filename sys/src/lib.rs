@@ -22,6 +22,8 @@ pub mod process;
 pub mod program;
 pub mod signals;
 pub mod streams;
+#[cfg(target_os = "linux")]
+pub mod tap;
 pub mod tree;
 #[cfg(target_os = "linux")]
 pub mod user_namespace;

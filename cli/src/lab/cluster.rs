@@ -48,6 +48,7 @@ impl Cluster for Daemons {
             &place(advertise),
             token.to_owned(),
             managers.to_vec(),
+            false,
         )
         .map(|_| ())
         .map_err(boxed)

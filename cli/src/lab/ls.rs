@@ -30,6 +30,7 @@ const COLUMNS: Columns = Columns {
         ("State", "STATE"),
         ("Socket", "SOCKET"),
         ("CutOffFrom", "CUT OFF FROM"),
+        ("Link", "LINK"),
     ],
     shown: &["Node", "Role", "Address", "PID", "State", "Socket"],
 };
@@ -55,5 +56,6 @@ fn row(view: &NodeView) -> Value {
         "State": view.condition.to_string(),
         "Socket": view.socket.display().to_string(),
         "CutOffFrom": view.cut_off_from.join(","),
+        "Link": view.node.link.to_string(),
     })
 }

@@ -7,6 +7,7 @@ pub(crate) mod exec;
 pub(crate) mod heal;
 pub(crate) mod host;
 pub(crate) mod kill;
+mod links;
 pub(crate) mod logs;
 pub(crate) mod ls;
 pub(crate) mod partition;
@@ -22,7 +23,7 @@ use crate::failure::Outcome;
 /// Manage a cluster of several hosts on this machine, for tests
 #[derive(Debug, Subcommand)]
 pub(crate) enum LabCommand {
-    Up(up::Args),
+    Up(Box<up::Args>),
     #[command(visible_alias = "list")]
     Ls(ls::Args),
     Exec(exec::Args),
@@ -39,7 +40,7 @@ pub(crate) enum LabCommand {
 /// Carries the verb out.
 pub(crate) fn perform(command: LabCommand) -> Outcome {
     match command {
-        LabCommand::Up(args) => up::up(args),
+        LabCommand::Up(args) => up::up(*args),
         LabCommand::Ls(args) => ls::list(args),
         LabCommand::Exec(args) => exec::exec(args),
         LabCommand::Kill(args) => kill::kill(args),

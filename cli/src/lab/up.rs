@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
-use ::lab::{Cluster, Ipv4Net, Spec};
+use ::lab::{CITIES, Cluster, Ipv4Net, Spec};
 use model::ClusterSpec;
 
 use super::args::LabArgs;
 use super::cluster::Daemons;
+use super::links::LinkArgs;
 use crate::cluster::settings::Settings;
 use crate::failure::{Failure, Outcome, print};
 
@@ -20,6 +21,8 @@ Examples:
   minictl lab partition node1
   minictl lab down
 
+  minictl lab up --cities --link loss=0.5%
+
   minictl lab up --no-cluster --managers 3 --workers 0
   minictl lab exec node1 -- minictl cluster init
 
@@ -31,9 +34,11 @@ pub(crate) struct Args {
     /// Start this many managers
     #[arg(long, value_name = "COUNT", default_value_t = 3)]
     managers: usize,
-    /// Start this many workers
-    #[arg(long, value_name = "COUNT", default_value_t = 2)]
-    workers: usize,
+    /// Start this many workers (default: 2; with --cities, as many as make three nodes)
+    #[arg(long, value_name = "COUNT")]
+    workers: Option<usize>,
+    #[command(flatten)]
+    links: LinkArgs,
     /// Set the subnet of the nodes, which is visible only inside the lab
     #[arg(long, value_name = "CIDR", default_value = "10.66.0.0/24")]
     subnet: Ipv4Net,
@@ -58,10 +63,16 @@ pub(crate) fn up(args: Args) -> Outcome {
     args.settings.apply(&mut daemons.0);
     let cluster: &dyn Cluster = &daemons;
     let begun = Instant::now();
+    let workers = match args.workers {
+        Some(workers) => workers,
+        None if args.links.cities => CITIES.len().saturating_sub(args.managers),
+        None => 2,
+    };
     let spec = Spec {
         name: args.lab.name.clone(),
         managers: args.managers,
-        workers: args.workers,
+        workers,
+        links: args.links.links(args.managers + workers)?,
         subnet: args.subnet,
         minid: minid(args.minid)?,
     };
@@ -73,6 +84,11 @@ pub(crate) fn up(args: Args) -> Outcome {
         counted(lab.plan().nodes.len(), "node"),
         begun.elapsed().as_secs_f64()
     ))?;
+    if args.links.cities {
+        for (node, (city, _)) in lab.plan().nodes.iter().zip(CITIES) {
+            print(&format!("{} is in {city}\n", node.name))?;
+        }
+    }
     Ok(0)
 }
 

@@ -49,6 +49,7 @@ fn spec(name: &str, managers: &str, workers: &str) -> Spec {
         workers: workers.parse().expect("a number"),
         subnet: "10.66.0.0/24".parse().expect("a subnet"),
         minid: env::current_exe().expect("this program has a path"),
+        links: Vec::new(),
     }
 }
 

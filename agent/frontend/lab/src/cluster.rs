@@ -140,6 +140,7 @@ mod tests {
             workers: 2,
             subnet: "10.0.0.0/24".parse().unwrap(),
             minid: "/bin/minid".into(),
+            links: Vec::new(),
         };
         Plan::new(&spec, Path::new("/l")).unwrap()
     }

@@ -75,6 +75,7 @@ mod tests {
             workers: 1,
             subnet: "10.66.0.0/24".parse().unwrap(),
             minid: "/bin/minid".into(),
+            links: Vec::new(),
         };
         Plan::new(&spec, Path::new("/l")).unwrap()
     }

@@ -9,9 +9,10 @@ use network::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
+use crate::link::Link;
 
 /// The options for a new lab.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Spec {
     /// The lab's name: lower-case letters, digits and `-`, at most 32.
     pub name: String,
@@ -23,10 +24,12 @@ pub struct Spec {
     pub subnet: Ipv4Net,
     /// The daemon's program.
     pub minid: PathBuf,
+    /// The links of the first nodes. The others get perfect ones.
+    pub links: Vec<Link>,
 }
 
 /// The plan of a lab, which is stored in `lab.json`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
     /// The lab's name.
     pub name: String,
@@ -41,7 +44,7 @@ pub struct Plan {
 }
 
 /// A host with its daemon.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Node {
     /// `node1`, `node2`, ...
     pub name: String,
@@ -49,6 +52,9 @@ pub struct Node {
     pub role: Role,
     /// Its address on the lab's switch.
     pub address: Ipv4Addr,
+    /// Its link to the switch.
+    #[serde(default)]
+    pub link: Link,
 }
 
 /// The role of a node when the cluster is created.
@@ -113,6 +119,7 @@ impl Plan {
                 Role::Worker
             },
             address: Ipv4Addr::from(u32::from(subnet.network()) + FIRST + index as u32),
+            link: spec.links.get(index).copied().unwrap_or_default(),
         });
         let plan = Plan {
             name: spec.name.clone(),
@@ -269,6 +276,7 @@ mod tests {
             workers,
             subnet: subnet.parse().unwrap(),
             minid: "/bin/minid".into(),
+            links: Vec::new(),
         }
     }
 

@@ -13,7 +13,7 @@ use crate::cgroups::Cgroups;
 use crate::cluster::{self, Cluster};
 use crate::error::{Error, Result};
 use crate::host::client;
-use crate::host::protocol::{Daemon, Request};
+use crate::host::protocol::{Cable, Daemon, Request};
 use crate::labs::{Lab, Labs};
 use crate::logs::last_lines;
 use crate::plan::{LINK, Plan, SWITCH, Spec, invalid};
@@ -110,6 +110,16 @@ impl Lab {
         };
         let mut switch = Switch::create(netns(SWITCH)?)?;
         for node in &plan.nodes {
+            if !node.link.is_perfect() {
+                let holder = client::ask(plan, &node.name, &Request::Status)?;
+                let cable = Cable {
+                    node: node.clone(),
+                    holder: holder.status.holder,
+                    prefix_len: plan.subnet.prefix_len(),
+                };
+                client::ask(plan, SWITCH, &Request::Connect(cable))?;
+                continue;
+            }
             switch.plug(&Plug {
                 port: &node.name,
                 netns: &netns(&node.name)?,

@@ -16,7 +16,7 @@ use crate::record::{self, Record};
 use crate::up::wait_for_sockets;
 
 /// A node as it is now.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct NodeView {
     /// What was planned.
     pub node: Node,

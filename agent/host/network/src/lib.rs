@@ -75,4 +75,4 @@ pub use ports::{allow_sharing, forward_target};
 pub use protocol::{ParsePortError, Protocol};
 pub use rootless::uplink_problem;
 pub use spec::subnet::Subnet;
-pub use switch::{Plug, Switch};
+pub use switch::{CableEnds, Plug, Switch};

@@ -2,8 +2,11 @@
 //! drop the packets between two of its ports.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, OwnedFd};
+
+use ipnet::Ipv4Net;
 
 use crate::error::{Error, Result};
 use crate::names::{check_link_name, mac_of};
@@ -35,6 +38,15 @@ pub struct Plug<'a> {
     pub address: Ipv4Addr,
     /// The length of its prefix in bits.
     pub prefix_len: u8,
+}
+
+/// The two ends of a cable that a process has to carry frames over. Both are TAP devices.
+#[derive(Debug)]
+pub struct CableEnds {
+    /// The host's link: a read returns a frame that the host sends.
+    pub host: File,
+    /// The port of the switch: a read returns a frame for the host.
+    pub port: File,
 }
 
 const BRIDGE: &str = "switch";
@@ -90,6 +102,34 @@ impl Switch {
         host.add_address(&link, plug.address, plug.prefix_len)?;
         host.set_up(plug.link)?;
         self.route.notice_carrier(plug.port)
+    }
+
+    /// Like [`Switch::plug`], but the caller carries the frames, and can delay or drop them.
+    ///
+    /// The host's TCP uses CUBIC on this link, as on most distributions. A kernel whose default is
+    /// BBR would hide what losses do to transfers.
+    pub fn plug_open(&mut self, plug: &Plug<'_>) -> Result<CableEnds> {
+        let tap = |netns: &OwnedFd, name: &str| {
+            check_link_name(name)?;
+            Netns::enter(netns, || {
+                sys::tap::create(name).map_err(Error::system("create TAP device", name))
+            })
+        };
+        let ends = CableEnds {
+            host: tap(plug.netns, plug.link)?,
+            port: tap(&self.netns, plug.port)?,
+        };
+        self.route.set_master(plug.port, &self.bridge)?;
+        self.route.set_up(plug.port)?;
+
+        let mut host = Route::open_in(plug.netns)?;
+        host.set_mac(plug.link, mac_of(plug.address))?;
+        let link = host.existing_link(plug.link)?;
+        host.add_address(&link, plug.address, plug.prefix_len)?;
+        host.set_up(plug.link)?;
+        let subnet = Ipv4Net::new_assert(plug.address, plug.prefix_len);
+        host.set_congestion_control(&link, subnet, "cubic")?;
+        Ok(ends)
     }
 
     /// Silently drops all IPv4 packets between the ports of these pairs, in both directions.

@@ -17,6 +17,7 @@ use nix::unistd::Pid;
 use sys::error::at;
 
 use super::protocol::{Answer, Daemon, Request, Status};
+use super::relay;
 
 /// How long a signal may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -65,6 +66,9 @@ impl DaemonSupervisor {
             (Request::Unpause, Some(pid)) => {
                 signal(pid, Signal::SIGCONT)?;
                 daemon = self.until(daemon, |daemon| !matches!(daemon, Daemon::Paused(_)));
+            }
+            (Request::Connect(cable), _) => {
+                relay::connect(cable).map_err(|error| sys::error::chain(&error))?;
             }
             (Request::Status, _) | (_, None) => {}
         }

@@ -5,8 +5,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::plan::Node;
+
 /// A request to a holder.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Get the state of the daemon.
     Status,
@@ -18,6 +20,18 @@ pub(crate) enum Request {
     Pause,
     /// Continue it with SIGCONT.
     Unpause,
+    /// Connect a host to the switch, and carry its frames. Only the switch gets this request.
+    Connect(Cable),
+}
+
+/// A host whose link is not perfect.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Cable {
+    pub(crate) node: Node,
+    /// The PID of the host's holder.
+    pub(crate) holder: i32,
+    /// The length of the subnet's prefix, in bits.
+    pub(crate) prefix_len: u8,
 }
 
 /// The reply: the new status, or an error that follows the node's name.
@@ -58,7 +72,7 @@ impl Daemon {
     /// The error if the daemon's state does not allow `request`. It follows the node's name.
     pub(crate) fn refusal(self, request: &Request) -> Option<String> {
         let refused = match (request, self) {
-            (Request::Status, _) => false,
+            (Request::Status | Request::Connect(_), _) => false,
             (Request::Start { .. }, daemon) => daemon.pid().is_some(),
             (Request::Kill, daemon) => daemon.pid().is_none(),
             (Request::Pause, daemon) => !matches!(daemon, Daemon::Running(_)),

@@ -40,6 +40,7 @@ impl TestLabs {
             workers,
             subnet: "10.66.0.0/24".parse().unwrap(),
             minid: FAKE.into(),
+            links: Vec::new(),
         }
     }
 

@@ -10,8 +10,8 @@ use netlink_packet_route::address::{
     AddressAttribute, AddressHeaderFlags, AddressMessage, AddressScope,
 };
 use netlink_packet_route::route::{
-    RouteAddress, RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteProtocol, RouteScope,
-    RouteType,
+    RouteAddress, RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteMetric,
+    RouteProtocol, RouteScope, RouteType,
 };
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 
@@ -191,6 +191,31 @@ impl Route {
                 .map(|()| true)
                 .map_err(Error::system("add default route via", gateway)),
         }
+    }
+
+    /// Replaces the route to the subnet of a link by one whose TCP connections use this congestion
+    /// control algorithm, like `congctl` in ip-route(8).
+    pub(crate) fn set_congestion_control(
+        &mut self,
+        link: &Link,
+        subnet: Ipv4Net,
+        algorithm: &str,
+    ) -> Result<()> {
+        let mut message = RouteMessage::default();
+        message.header.address_family = AddressFamily::Inet;
+        message.header.destination_prefix_length = subnet.prefix_len();
+        message.header.table = RouteHeader::RT_TABLE_MAIN;
+        message.header.protocol = RouteProtocol::Kernel;
+        message.header.scope = RouteScope::Link;
+        message.header.kind = RouteType::Unicast;
+        message.attributes = vec![
+            RouteAttribute::Destination(RouteAddress::Inet(subnet.network())),
+            RouteAttribute::PrefSource(RouteAddress::Inet(subnet.addr())),
+            RouteAttribute::Oif(link.index),
+            RouteAttribute::Metrics(vec![RouteMetric::CcAlgo(algorithm.to_owned())]),
+        ];
+        self.apply(RouteNetlinkMessage::NewRoute(message), NLM_F_REPLACE)
+            .map_err(Error::system("choose the congestion control", algorithm))
     }
 
     /// Removes an address from a link. A missing address is not an error.
