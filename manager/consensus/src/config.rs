@@ -7,7 +7,14 @@ use openraft::{Config, SnapshotPolicy};
 /// The default number of entries between two snapshots.
 pub(crate) const SNAPSHOT_EVERY: u64 = 10_000;
 
-/// Heartbeats and election timeouts. They must be the same on every member.
+/// The longest round trip at which a member gets a vote.
+pub const MAX_ROUND_TRIP: Duration = Duration::from_millis(500);
+
+/// The time that a heartbeat gets beside its way through the network.
+const HEARTBEAT_MARGIN: Duration = Duration::from_millis(25);
+
+/// Heartbeats and election timeouts among members that are close to each other. They must be the
+/// same on every member. At a distance, all of them are [stretched](Timings::slowdown).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {
     /// How often a leader sends a heartbeat.
@@ -78,6 +85,14 @@ impl Timings {
         Ok(())
     }
 
+    /// Returns the factor by which the timings are stretched for this round trip. openraft waits
+    /// for the answer to a heartbeat only until the next one is due, so the interval has to be
+    /// longer than the round trip with its jitter.
+    pub fn slowdown(&self, round_trip: Duration) -> f64 {
+        let needed = round_trip.min(MAX_ROUND_TRIP * 2) * 3 / 2 + HEARTBEAT_MARGIN;
+        needed.div_duration_f64(self.heartbeat).max(1.0)
+    }
+
     pub(crate) fn openraft(&self, group: &str, snapshot_every: u64) -> Config {
         Config {
             cluster_name: group.to_owned(),
@@ -110,6 +125,16 @@ fn millis(duration: Duration) -> u64 {
 mod tests {
     use super::{Timings, TimingsError};
     use std::time::Duration;
+
+    #[test]
+    fn timings_are_stretched_only_at_a_distance() {
+        for (round_trip_ms, heartbeat_ms) in [(0, 50), (16, 50), (60, 115), (220, 355), (300, 475)]
+        {
+            let timings = Timings::default();
+            let slowdown = timings.slowdown(Duration::from_millis(round_trip_ms));
+            assert_eq!((50.0 * slowdown).round() as u64, heartbeat_ms);
+        }
+    }
 
     #[test]
     fn timings_that_cannot_work_are_refused() {

@@ -14,10 +14,14 @@
 //! - A command that [`Consensus::propose`] has acknowledged is never lost while the disks of a
 //!   majority survive. If the result is unknown, it returns [`ProposeError::Unknown`], neither
 //!   success nor failure.
+//! - Timings follow the measured round trips (`distance.rs`). They only decide how fast the group
+//!   reacts, never what is correct: reads ask a majority, and rely on no lease.
 //! - A Raft ID is never used again, not even by the same host.
 
 mod barrier;
+mod clock;
 mod config;
+mod distance;
 mod force;
 mod log_store;
 mod machine;
@@ -30,13 +34,14 @@ mod runtime;
 mod snapshots;
 mod status;
 
-pub use config::{Timings, TimingsError};
+pub use config::{MAX_ROUND_TRIP, Timings, TimingsError};
 pub use force::{ForceError, Forced, force_new_group, seed_group};
 pub use machine::{MachineError, Position, StateMachine};
 pub use member::Member;
 pub use network::{Rpc, SnapshotStream, Transport, TransportError};
 pub use node::{
-    Consensus, MembershipError, Outcome, ProposeError, ReadError, ServeError, Setup, StartError,
+    Consensus, MembershipError, NotReady, Outcome, ProposeError, ReadError, ServeError, Setup,
+    StartError,
 };
 pub use quorum::{quorum, tolerance};
 pub use runtime::seed_simulation;

@@ -18,6 +18,7 @@ use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use prost::Message;
 use wal::Disk;
 
+use crate::distance::Distances;
 use crate::member::Member;
 use crate::record::{
     AppendReply, AppendRequest, Appended, BallotReply, BallotRequest, Group, RecordError,
@@ -26,11 +27,20 @@ use crate::record::{
 };
 use crate::snapshots::StoredSnapshot;
 
+/// Entries may take as long as this many heartbeats, plus the time for their size at a rate that
+/// even a distant link with losses reaches.
+const APPEND_HEARTBEATS: u32 = 10;
+const MIN_BYTES_PER_SECOND: f64 = 20_000.0;
+
 /// Requests between members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rpc {
-    /// Entries, or a heartbeat.
+    /// Entries. They can be large, so a transport should not let other requests wait behind them.
     Append,
+    /// An append without entries.
+    Heartbeat,
+    /// Measures the round trip.
+    Ping,
     /// A vote.
     Vote,
     /// Asks whether a vote would be granted, so that a member that was unreachable does not disturb
@@ -77,14 +87,16 @@ pub trait Transport: Clone + Send + Sync + 'static {
 pub(crate) struct Network<T, D> {
     transport: T,
     group: String,
+    distances: Distances,
     disk: std::marker::PhantomData<fn() -> D>,
 }
 
 impl<T, D> Network<T, D> {
-    pub(crate) fn new(transport: T, group: &str) -> Self {
+    pub(crate) fn new(transport: T, group: &str, distances: Distances) -> Self {
         Network {
             transport,
             group: group.to_owned(),
+            distances,
             disk: std::marker::PhantomData,
         }
     }
@@ -93,11 +105,13 @@ impl<T, D> Network<T, D> {
 impl<T: Transport, D: Disk> RaftNetworkFactory<Group> for Network<T, D> {
     type Network = Link<T, D>;
 
-    async fn new_client(&mut self, _target: u64, member: &Member) -> Link<T, D> {
+    async fn new_client(&mut self, id: u64, member: &Member) -> Link<T, D> {
         Link {
             transport: self.transport.clone(),
             group: self.group.clone(),
+            id,
             member: member.clone(),
+            distances: self.distances.clone(),
             disk: std::marker::PhantomData,
         }
     }
@@ -107,7 +121,9 @@ impl<T: Transport, D: Disk> RaftNetworkFactory<Group> for Network<T, D> {
 pub(crate) struct Link<T, D> {
     transport: T,
     group: String,
+    id: u64,
     member: Member,
+    distances: Distances,
     disk: std::marker::PhantomData<fn() -> D>,
 }
 
@@ -129,6 +145,20 @@ impl<T: Transport, D: Disk> Link<T, D> {
         A::decode(bytes).map_err(|error| RPCError::Network(NetworkError::new(&error)))
     }
 
+    /// Returns the real time that openraft allows for a request.
+    fn deadline(&self, option: &RPCOption) -> Duration {
+        self.distances.clock().real(option.hard_ttl())
+    }
+
+    /// Sends entries. openraft would give them no more time than a heartbeat, whatever their size.
+    async fn send_entries(&self, message: &AppendRequest) -> Result<AppendReply, RPCError<Group>> {
+        let for_size = Duration::from_secs_f64(message.encoded_len() as f64 / MIN_BYTES_PER_SECOND);
+        let deadline = self.distances.heartbeat() * APPEND_HEARTBEATS + for_size;
+        let reply = self.ask(Rpc::Append, message, deadline).await;
+        self.distances.note_entries(self.id, reply.is_ok());
+        reply
+    }
+
     async fn ballot(
         &self,
         rpc: Rpc,
@@ -140,7 +170,7 @@ impl<T: Transport, D: Disk> Link<T, D> {
             last: request.last_log_id.map(Into::into),
             transfer: request.leadership_transfer,
         };
-        let reply: BallotReply = self.ask(rpc, &message, option.hard_ttl()).await?;
+        let reply: BallotReply = self.ask(rpc, &message, self.deadline(&option)).await?;
         Ok(VoteResponse {
             vote: vote(reply.vote).map_err(garbled)?,
             vote_granted: reply.granted,
@@ -166,8 +196,14 @@ impl<T: Transport, D: Disk> RaftNetworkV2<Group> for Link<T, D> {
             previous: request.prev_log_id.map(Into::into),
             entries: request.entries.iter().map(entry_record).collect(),
             commit: request.leader_commit.map(Into::into),
+            round_trip_ms: u32::try_from(self.distances.lead().as_millis()).unwrap_or(u32::MAX),
         };
-        let reply: AppendReply = self.ask(Rpc::Append, &message, option.hard_ttl()).await?;
+        let reply = if message.entries.is_empty() {
+            self.ask(Rpc::Heartbeat, &message, self.deadline(&option))
+                .await?
+        } else {
+            self.send_entries(&message).await?
+        };
         match reply.outcome {
             Some(Appended::All(_)) => Ok(AppendEntriesResponse::Success),
             Some(Appended::UpTo(id)) => Ok(AppendEntriesResponse::PartialSuccess(Some(id.into()))),
@@ -233,7 +269,9 @@ impl<T: Transport, D: Disk> RaftNetworkV2<Group> for Link<T, D> {
             last: request.last_log_id().copied().map(Into::into),
         };
         let expected = *request.from_leader();
-        let reply: TransferReply = self.ask(Rpc::Transfer, &message, option.hard_ttl()).await?;
+        let reply: TransferReply = self
+            .ask(Rpc::Transfer, &message, self.deadline(&option))
+            .await?;
         if let Some(actual) = reply.vote_changed {
             return Ok(Err(TransferLeaderError::VoteChanged {
                 expected,

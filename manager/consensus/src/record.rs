@@ -232,6 +232,25 @@ pub struct AppendRequest {
     /// How far the leader has committed.
     #[prost(message, optional, tag = "4")]
     pub commit: Option<LogIdRecord>,
+    /// The leader's longest round trip to a member, in milliseconds.
+    #[prost(uint32, tag = "5")]
+    pub round_trip_ms: u32,
+}
+
+/// A request that measures the round trip to a member.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct PingRequest {
+    /// The Raft IDs of the other members that the sender reaches.
+    #[prost(uint64, repeated, tag = "1")]
+    pub reached: Vec<u64>,
+}
+
+/// The member's answer.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct PingReply {
+    /// The IDs in the request of the members that this one doesn't reach.
+    #[prost(uint64, repeated, tag = "1")]
+    pub missing: Vec<u64>,
 }
 
 /// The follower's answer.

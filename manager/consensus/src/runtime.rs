@@ -1,4 +1,5 @@
-//! The async runtime for openraft: tokio, with random numbers that a simulation can seed.
+//! The async runtime for openraft: tokio, with the member's own clock, and with random numbers that
+//! a simulation can seed.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -9,6 +10,8 @@ use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
+
+use crate::clock::{Clock, ClockInstant};
 
 thread_local! {
     static SIMULATED: Cell<Option<u64>> = const { Cell::new(None) };
@@ -39,7 +42,7 @@ impl AsyncRuntime for Runtime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
-    type Instant = <TokioRuntime as AsyncRuntime>::Instant;
+    type Instant = ClockInstant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> =
         <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
@@ -54,29 +57,29 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        TokioRuntime::spawn(Clock::current().scope(future))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
-        TokioRuntime::sleep(duration)
+        TokioRuntime::sleep(Clock::current().real(duration))
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        TokioRuntime::sleep_until(deadline)
+        TokioRuntime::sleep(Clock::current().real_until(deadline))
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout(duration, future)
+        TokioRuntime::timeout(Clock::current().real(duration), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
         deadline: Self::Instant,
         future: F,
     ) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout_at(deadline, future)
+        TokioRuntime::timeout(Clock::current().real_until(deadline), future)
     }
 
     fn is_panic(join_error: &Self::JoinError) -> bool {

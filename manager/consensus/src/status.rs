@@ -3,12 +3,18 @@
 use std::time::Duration;
 
 use openraft::metrics::RaftMetrics;
-use openraft::{Instant, LogIdOptionExt, ServerState};
+use openraft::{LogIdOptionExt, ServerState};
 
+use crate::distance::Distances;
 use crate::machine::Position;
 use crate::member::Member;
 use crate::quorum::{quorum, tolerance};
 use crate::record::Group;
+
+/// A member that is close by and has not answered for this long counts as silent.
+const SILENT_AFTER: Duration = Duration::from_secs(2);
+/// At a distance it gets this many round trips more, which TCP needs to repair two losses in a row.
+const SILENT_ROUND_TRIPS: u32 = 6;
 
 /// The role of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +55,11 @@ pub struct MemberStatus {
     pub matched: Option<u64>,
     /// The time since its last reply to the leader; only known to the leader.
     pub silent_for: Option<Duration>,
+    /// Whether it acknowledges heartbeats and entries in time; only known to the leader, for which
+    /// it is true.
+    pub acknowledges: bool,
+    /// The round trip from this member to that one, once it is measured.
+    pub round_trip: Option<Duration>,
 }
 
 /// The group as a member sees it.
@@ -72,6 +83,8 @@ pub struct Status {
     pub members: Vec<MemberStatus>,
     /// The time since the last reply of a majority; only known to the leader.
     pub quorum_acknowledged: Option<Duration>,
+    /// How long a member may take to answer before it counts as silent.
+    pub patience: Duration,
     /// The error if it has stopped.
     pub failure: Option<String>,
 }
@@ -110,7 +123,9 @@ pub(crate) fn leadership(metrics: &RaftMetrics<Group>) -> Leadership {
     }
 }
 
-pub(crate) fn status(metrics: &RaftMetrics<Group>) -> Status {
+pub(crate) fn status(metrics: &RaftMetrics<Group>, distances: &Distances) -> Status {
+    let clock = distances.clock();
+    let patience = SILENT_AFTER + distances.longest() * SILENT_ROUND_TRIPS;
     let membership = metrics.membership_config.membership();
     let voters: Vec<u64> = membership.voter_ids().collect();
     let matched = |id: &u64| {
@@ -125,16 +140,24 @@ pub(crate) fn status(metrics: &RaftMetrics<Group>) -> Status {
             .heartbeat
             .as_ref()
             .and_then(|all| all.get(id))
-            .and_then(|at| at.as_ref().map(|at| at.elapsed()))
+            .and_then(|at| at.as_ref().map(|at| clock.real_since(**at)))
     };
     let mut members: Vec<MemberStatus> = membership
         .nodes()
-        .map(|(id, member)| MemberStatus {
-            id: *id,
-            member: member.clone(),
-            voter: voters.contains(id),
-            matched: matched(id),
-            silent_for: heard(id),
+        .map(|(id, member)| {
+            let path = distances.path(*id);
+            let is_leader = *id == metrics.id && metrics.state == ServerState::Leader;
+            let answers = heard(id).is_some_and(|silent| silent < patience);
+            let is_stuck = path.drops_entries && matched(id) < metrics.last_log_index;
+            MemberStatus {
+                id: *id,
+                member: member.clone(),
+                voter: voters.contains(id),
+                matched: matched(id),
+                silent_for: heard(id),
+                acknowledges: is_leader || (answers && !is_stuck),
+                round_trip: path.round_trip(),
+            }
         })
         .collect();
     members.sort_by_key(|member| member.id);
@@ -153,7 +176,11 @@ pub(crate) fn status(metrics: &RaftMetrics<Group>) -> Status {
         applied: metrics.last_applied.index(),
         snapshot: metrics.snapshot.index(),
         members,
-        quorum_acknowledged: metrics.last_quorum_acked.as_ref().map(|at| at.elapsed()),
+        quorum_acknowledged: metrics
+            .last_quorum_acked
+            .as_ref()
+            .map(|at| clock.real_since(**at)),
+        patience,
         failure: metrics
             .running_state
             .as_ref()

@@ -19,6 +19,7 @@ use wal::{Cipher, Disk, Submit};
 
 use crate::barrier::Barrier;
 use crate::config::{SNAPSHOT_EVERY, Timings, TimingsError};
+use crate::distance::Distances;
 use crate::log_store::LogStore;
 use crate::machine::{Machine, Position, StateMachine};
 use crate::member::Member;
@@ -27,8 +28,11 @@ use crate::record::{Command, Group};
 use crate::snapshots::{SnapshotError, SnapshotStore};
 use crate::status::{Leadership, Status, leadership, status};
 
+mod admission;
+mod measure;
 mod serve;
 
+pub use admission::NotReady;
 pub use serve::ServeError;
 
 type Engine<S, D> = Raft<Group, Machine<S, D>>;
@@ -140,6 +144,7 @@ pub struct Consensus<S: StateMachine, D: Disk> {
     raft: Engine<S, D>,
     snapshots: SnapshotStore<D>,
     barrier: Barrier,
+    distances: Distances,
     group: String,
     threads: bool,
     arrivals: Arc<AtomicU64>,
@@ -156,6 +161,7 @@ impl<S: StateMachine, D: Disk> Clone for Consensus<S, D> {
             raft: self.raft.clone(),
             snapshots: self.snapshots.clone(),
             barrier: self.barrier.clone(),
+            distances: self.distances.clone(),
             group: self.group.clone(),
             threads: self.threads,
             arrivals: self.arrivals.clone(),
@@ -178,16 +184,18 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
         let config = config
             .validate()
             .map_err(|error| StartError::Engine(error.to_string()))?;
-        let network = Network::<T, D>::new(setup.transport, &setup.group);
-        let raft = Raft::new(
-            setup.id,
-            Arc::new(config),
-            network,
-            LogStore::new(setup.log),
-            machine,
-        )
-        .await
-        .map_err(|error| StartError::Engine(error.to_string()))?;
+        let distances = Distances::new(setup.timings);
+        let network =
+            Network::<T, D>::new(setup.transport.clone(), &setup.group, distances.clone());
+        let log = LogStore::new(setup.log);
+        let starting = Raft::new(setup.id, Arc::new(config), network, log, machine);
+        let started = distances.clock().scope(starting).await;
+        let raft = started.map_err(|error| StartError::Engine(error.to_string()))?;
+        tokio::spawn(measure::run(
+            raft.clone(),
+            setup.transport,
+            distances.clone(),
+        ));
         let confirming = raft.clone();
         let barrier = Barrier::spawn(move || {
             let raft = confirming.clone();
@@ -203,6 +211,7 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
             raft,
             snapshots,
             barrier,
+            distances,
             group: setup.group,
             threads: setup.threads,
             arrivals: Arc::default(),
@@ -227,7 +236,8 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
 
     /// Proposes a command. Returns when it is on the disks of a majority and applied here.
     pub async fn propose(&self, command: Bytes) -> Result<Outcome, ProposeError> {
-        match self.raft.client_write(Command(command)).await {
+        let writing = self.raft.client_write(Command(command));
+        match self.distances.clock().scope(writing).await {
             Ok(written) => Ok(Outcome {
                 at: written.log_id.into(),
                 reply: written.data.0,
@@ -246,16 +256,6 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
         self.barrier.wait().await
     }
 
-    /// Like [`Consensus::read_barrier`], but uses the leader's lease instead of asking the others.
-    /// This is correct if clocks run at the same speed.
-    pub async fn lease_barrier(&self) -> Result<(), ReadError> {
-        self.raft
-            .ensure_linearizable(ReadPolicy::LeaseRead)
-            .await
-            .map(|_| ())
-            .map_err(read_error)
-    }
-
     /// The current leader, and all changes.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.clone()
@@ -270,15 +270,16 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
 
     /// The group as this member sees it.
     pub fn status(&self) -> Status {
-        status(&self.raft.metrics().borrow_watched())
+        status(&self.raft.metrics().borrow_watched(), &self.distances)
     }
 
     /// Adds a member without a vote, and returns when it has caught up.
     pub async fn add_learner(&self, id: u64, member: Member) -> Result<(), MembershipError> {
-        membership(self.raft.add_learner(id, member, true).await)
+        let adding = self.raft.add_learner(id, member, true);
+        membership(self.distances.clock().scope(adding).await)
     }
 
-    /// Makes learners voters.
+    /// Makes learners voters. Check them with [`Consensus::await_ready`] first.
     pub async fn promote(&self, ids: BTreeSet<u64>) -> Result<(), MembershipError> {
         self.change(ChangeMembers::AddVoterIds(ids), true).await
     }
@@ -320,8 +321,8 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
     ) -> Result<(), MembershipError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
-            let changed = self.raft.change_membership(change.clone(), retain).await;
-            let result = membership(changed);
+            let changing = self.raft.change_membership(change.clone(), retain);
+            let result = membership(self.distances.clock().scope(changing).await);
             if result != Err(MembershipError::Busy) || Instant::now() >= deadline {
                 return result;
             }

@@ -1,5 +1,7 @@
 //! Handles requests from other members.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures_util::Stream;
 use openraft::raft::{
@@ -13,8 +15,9 @@ use wal::Disk;
 use super::{Consensus, Rpc, next};
 use crate::machine::StateMachine;
 use crate::record::{
-    AppendReply, AppendRequest, Appended, BallotReply, BallotRequest, Group, RecordError,
-    SnapshotPart, SnapshotRecord, TransferReply, TransferRequest, VoteRecord, entry, meta, vote,
+    AppendReply, AppendRequest, Appended, BallotReply, BallotRequest, Group, PingRequest,
+    RecordError, SnapshotPart, SnapshotRecord, TransferReply, TransferRequest, VoteRecord, entry,
+    meta, vote,
 };
 use crate::snapshots::SnapshotError;
 
@@ -55,7 +58,11 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
     /// Handles a request of a member. The transport has authenticated it.
     pub async fn serve(&self, rpc: Rpc, message: Bytes) -> Result<Bytes, ServeError> {
         let answer = match rpc {
-            Rpc::Append => self
+            Rpc::Ping => self
+                .distances
+                .answer(&PingRequest::decode(message)?)
+                .encode_to_vec(),
+            Rpc::Append | Rpc::Heartbeat => self
                 .serve_append(AppendRequest::decode(message)?)
                 .await?
                 .encode_to_vec(),
@@ -90,6 +97,10 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
             }
             AppendEntriesResponse::HigherVote(vote) => Appended::HigherVote(vote.into()),
         };
+        if !matches!(outcome, Appended::HigherVote(_)) {
+            let of_leader = Duration::from_millis(message.round_trip_ms.into());
+            self.distances.follow(of_leader);
+        }
         Ok(AppendReply {
             outcome: Some(outcome),
         })
@@ -121,10 +132,12 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
             message.to,
             message.last.map(Into::into),
         );
+        let handling = self.raft.handle_transfer_leader(request);
         Ok(
             match self
-                .raft
-                .handle_transfer_leader(request)
+                .distances
+                .clock()
+                .scope(handling)
                 .await
                 .map_err(stopped)?
             {

@@ -39,6 +39,8 @@ pub(crate) struct Network {
     twice: u64,
     /// The maximum normal delay of a message, in milliseconds.
     slowest: u64,
+    /// Whether the members are on three continents.
+    is_wide: bool,
     cuts: Vec<Cut>,
     bursts: Vec<Burst>,
 }
@@ -47,9 +49,14 @@ pub(crate) struct Network {
 /// was sent.
 pub(crate) const QUICKEST: u64 = 2;
 
+/// The delays between a member and the middle of a wide network, in milliseconds, by its ID. The
+/// round trips between different places are from 100 to 300 ms.
+const DISTANCES: [u64; 3] = [10, 40, 110];
+
 impl Network {
-    pub(crate) fn new(mut rng: Rng) -> Self {
+    pub(crate) fn new(mut rng: Rng, is_wide: bool) -> Self {
         Network {
+            is_wide,
             loss: rng.pick(&[0, 0, 1, 5, 20]),
             twice: rng.pick(&[0, 0, 5, 20]),
             slowest: rng.pick(&[2, 4, 8, 20]),
@@ -105,7 +112,23 @@ impl Network {
             self.put(now + later, message.clone());
         }
         let delay = self.rng.between(QUICKEST, self.slowest) + self.rng.between(0, worst_delay);
-        self.put(now + delay, message);
+        self.put(now + delay + self.distance(&message), message);
+    }
+
+    pub(crate) fn is_wide(&self) -> bool {
+        self.is_wide
+    }
+
+    fn distance(&self, message: &Message) -> u64 {
+        let (Address::Member(from), Address::Member(to)) = (message.from, message.to) else {
+            return 0;
+        };
+        let [from, to] = [from, to].map(|id| id as usize % DISTANCES.len());
+        if self.is_wide && from != to {
+            DISTANCES[from] + DISTANCES[to]
+        } else {
+            0
+        }
     }
 
     fn put(&mut self, due: Time, message: Message) {

@@ -37,6 +37,9 @@ const TICK: Time = QUICKEST;
 const GATHERING: Time = 60_000;
 /// The time limit for a group without failures to recover.
 const RECOVERY: Time = 10_000;
+/// The same among members that are far apart, and the share of the seeds that have them.
+const WIDE_RECOVERY: Time = 60_000;
+const WIDE_EVERY: u64 = 6;
 /// How long clients go on after the storm.
 const AFTERMATH: Time = 800;
 
@@ -94,7 +97,7 @@ impl World {
         let rest = rng.pick(&[30, 80, 200]);
         World {
             now: 0,
-            network: Network::new(rng.split()),
+            network: Network::new(rng.split(), seed % WIDE_EVERY == WIDE_EVERY - 1),
             clients: (1..=clients)
                 .map(|id| Client::new(id, keys, rest, rng.split()))
                 .collect(),
@@ -187,8 +190,13 @@ impl World {
     /// Repairs everything. The group has to recover soon, and agree.
     fn recover(&mut self) {
         self.heal();
+        let recovery = if self.network.is_wide() {
+            WIDE_RECOVERY
+        } else {
+            RECOVERY
+        };
         let aftermath = self.now + AFTERMATH;
-        let deadline = self.now + RECOVERY;
+        let deadline = self.now + recovery;
         while self.now < aftermath && self.checker.failures.is_empty() {
             self.step(true);
         }
@@ -202,7 +210,7 @@ impl World {
                     .map(|(id, life)| format!("{id}: {}", brief(&life.node.status())))
                     .collect();
                 let story = format!(
-                    "not well {RECOVERY} ms after everything was healed: {why}\n    {}",
+                    "not well {recovery} ms after everything was healed: {why}\n    {}",
                     lines.join("\n    ")
                 );
                 self.checker.fail(Oracle::Alive, story);
@@ -322,8 +330,10 @@ impl World {
     fn collect(&mut self) {
         for message in self.host_options.outbox.drain() {
             message.digest(&mut self.digest);
-            if let (Body::Raft(consensus::Rpc::Append, bytes), Address::Member(from)) =
-                (&message.body, message.from)
+            if let (
+                Body::Raft(consensus::Rpc::Append | consensus::Rpc::Heartbeat, bytes),
+                Address::Member(from),
+            ) = (&message.body, message.from)
                 && let Some(term) = leading_term(bytes)
             {
                 self.checker.leads(term, from);
