@@ -24,12 +24,22 @@ pub(crate) struct Core {
     timers: BTreeMap<(Duration, u64), Timer<Node>>,
     set: u64,
     links: Links,
+    /// The interval of probes among nodes that are close to each other.
+    interval: Duration,
+    /// The factor by which all timers are stretched because some nodes are far away.
+    slowdown: f64,
     /// Probes of `links` that are still to be sent.
     repeated: Vec<(SocketAddr, Vec<u8>)>,
 }
 
 /// How often each node probes another one by default. A dead node is suspected within a second.
 pub const PROBE_INTERVAL: Duration = Duration::from_millis(300);
+
+/// The interval lasts at least this many of the longest round trips. Within it, a probe has to be
+/// repeated, and to take a detour over a third node.
+const ROUND_TRIPS_PER_INTERVAL: u32 = 5;
+/// Longer round trips are a sign of overload, and don't stretch the timers any further.
+const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
 
 fn config(interval: Duration) -> Config {
     let several = |number| NonZeroUsize::new(number).unwrap_or(NonZeroUsize::MIN);
@@ -64,9 +74,31 @@ impl Core {
             runtime: AccumulatingRuntime::new(),
             timers: BTreeMap::new(),
             set: 0,
-            links: Links::new(interval * 5 / 6),
+            links: Links::new(interval),
+            interval,
+            slowdown: 1.0,
             repeated: Vec::new(),
         }
+    }
+
+    /// Adapts the timers to the longest round trip to another node.
+    pub(crate) fn set_round_trip(&mut self, longest: Duration) {
+        let needed = longest.min(MAX_ROUND_TRIP) * ROUND_TRIPS_PER_INTERVAL;
+        self.slowdown = needed.div_duration_f64(self.interval).max(1.0);
+        self.links.set_interval(self.interval.max(needed));
+    }
+
+    /// Returns the IDs of the other nodes that are not down, by address.
+    pub(crate) fn live_nodes(&self) -> BTreeMap<SocketAddr, String> {
+        let nodes = self.foca.iter_members().map(Member::id);
+        let known = nodes.filter(|node| !node.id.is_empty());
+        known.map(|node| (node.address, node.id.clone())).collect()
+    }
+
+    /// Returns when [`Core::tick`] has something to do next.
+    pub(crate) fn next_due(&self) -> Option<Duration> {
+        let timer = self.timers.keys().next().map(|(due, _)| *due);
+        timer.into_iter().chain(self.links.next_due()).min()
     }
 
     /// Handles a message. Invalid ones are ignored, and so are those with a node whose life starts
@@ -123,8 +155,8 @@ impl Core {
         others.chain([own]).collect()
     }
 
-    /// Runs due timers, and returns the time until the next one.
-    pub(crate) fn tick(&mut self, now: Duration) -> Option<Duration> {
+    /// Runs the timers that are due.
+    pub(crate) fn tick(&mut self, now: Duration) {
         while let Some(first) = self.timers.first_entry()
             && first.key().0 <= now
         {
@@ -149,7 +181,6 @@ impl Core {
         };
         self.repeated
             .extend(self.links.repeat(now, self.foca.identity(), current));
-        self.timers.keys().next().map(|(due, _)| *due)
     }
 
     /// Removes a suspicion from before this node's current life, because no node will confirm or
@@ -169,11 +200,11 @@ impl Core {
     }
 
     /// The next message to send.
-    pub(crate) fn outgoing(&mut self) -> Option<(SocketAddr, Vec<u8>)> {
+    pub(crate) fn outgoing(&mut self, now: Duration) -> Option<(SocketAddr, Vec<u8>)> {
         let Some((to, message)) = self.runtime.to_send() else {
             return self.repeated.pop();
         };
-        self.links.sent(&message);
+        self.links.sent(now, &message);
         Some((to.address, message.to_vec()))
     }
 
@@ -201,7 +232,8 @@ impl Core {
     fn schedule(&mut self, now: Duration) {
         while let Some((after, timer)) = self.runtime.to_schedule() {
             self.set += 1;
-            self.timers.insert((now + after, self.set), timer);
+            self.timers
+                .insert((now + after.mul_f64(self.slowdown), self.set), timer);
         }
         // Notifications are not needed, because the state is read directly.
         while self.runtime.to_notify().is_some() {}
@@ -210,10 +242,10 @@ impl Core {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
     use foca::{Header, Message};
-    use rand::SeedableRng;
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
 
@@ -226,6 +258,11 @@ mod tests {
         nodes: BTreeMap<SocketAddr, Core>,
         silent: BTreeSet<SocketAddr>,
         interval: Duration,
+        /// What a message takes beyond that millisecond, and the share of those that are lost.
+        delay: Duration,
+        loss: f64,
+        under_way: VecDeque<(Duration, SocketAddr, SocketAddr, Vec<u8>)>,
+        random: SmallRng,
     }
 
     fn address(number: u16) -> SocketAddr {
@@ -243,6 +280,10 @@ mod tests {
                 nodes: BTreeMap::new(),
                 silent: BTreeSet::new(),
                 interval,
+                delay: Duration::ZERO,
+                loss: 0.0,
+                under_way: VecDeque::new(),
+                random: SmallRng::seed_from_u64(0),
             };
             for number in 1..=count {
                 world.begin(number, 1);
@@ -266,14 +307,19 @@ mod tests {
             let end = self.now + time;
             while self.now < end {
                 self.now += Duration::from_millis(1);
-                let mut sent = Vec::new();
                 for (from, core) in &mut self.nodes {
                     core.tick(self.now);
-                    while let Some((to, message)) = core.outgoing() {
-                        sent.push((*from, to, message));
+                    while let Some((to, message)) = core.outgoing(self.now) {
+                        if !self.random.random_bool(self.loss) {
+                            self.under_way
+                                .push_back((self.now + self.delay, *from, to, message));
+                        }
                     }
                 }
-                for (from, to, message) in sent {
+                while let Some((due, ..)) = self.under_way.front()
+                    && *due <= self.now
+                    && let Some((_, from, to, message)) = self.under_way.pop_front()
+                {
                     let lost = self.silent.contains(&from) || self.silent.contains(&to);
                     if let Some(core) = self.nodes.get_mut(&to).filter(|_| !lost) {
                         core.receive(self.now, LATEST, &message);
@@ -443,6 +489,28 @@ mod tests {
         world.run(Duration::from_secs(2));
         assert_eq!(world.seen(1, 2), Some(Liveness::Alive));
         assert_eq!(world.seen(2, 1), Some(Liveness::Alive));
+    }
+
+    #[test]
+    fn loss_at_a_distance_causes_no_suspicion_but_silence_does() {
+        for count in [2, 3] {
+            let mut world = World::of(count);
+            for core in world.nodes.values_mut() {
+                core.set_round_trip(Duration::from_millis(300));
+            }
+            world.run(Duration::from_secs(1));
+            world.delay = Duration::from_millis(150);
+            world.loss = 0.005;
+            for _ in 0..12_000 {
+                world.run(Duration::from_millis(100));
+                assert_eq!(
+                    [world.seen(1, 2), world.seen(2, 1)],
+                    [Some(Liveness::Alive); 2]
+                );
+            }
+            world.silent.insert(address(2));
+            world.until(2, Liveness::Down, 12_000);
+        }
     }
 
     #[test]

@@ -42,7 +42,7 @@ pub fn datagram(data: &[u8]) -> bool {
     for _ in 0..30 {
         now += Duration::from_millis(100);
         core.tick(now);
-        while let Some((_, message)) = core.outgoing() {
+        while let Some((_, message)) = core.outgoing(now) {
             assert!(message.len() <= MAX_DATAGRAM - SEAL, "{message:?}");
         }
     }

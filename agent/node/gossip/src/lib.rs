@@ -8,6 +8,7 @@
 //!
 //! - `core`: the protocol without clock and sockets;
 //! - `links`: the nodes that only others can reach;
+//! - `paths`: round trips, and probes of the ports and links that tasks use;
 //! - `outages`: tasks that don't serve, announced by nodes that have no manager;
 //! - `keys`: encryption, and the rotation of keys;
 //! - `serve`: a UDP socket, a TCP listener (to exchange the complete state, also if datagrams are
@@ -21,6 +22,7 @@ mod keys;
 mod links;
 mod member;
 mod outages;
+mod paths;
 mod pending_connections;
 mod serve;
 mod wire;
@@ -28,4 +30,5 @@ mod wire;
 pub use crate::core::PROBE_INTERVAL;
 pub use keys::Keys;
 pub use member::Liveness;
+pub use paths::{Fault, OverlayLink, PathPlan, PathReport};
 pub use serve::{Gossip, Options, PORT};

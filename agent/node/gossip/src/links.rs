@@ -9,14 +9,23 @@ use foca::{Header, Message};
 
 use crate::member::Node;
 
+/// The first repetitions of a probe come so early that SWIM still takes their answer. Then a lost
+/// packet causes no suspicion, also where there is no third node to ask.
+const EARLY_REPEATS: u32 = 3;
 /// After this many repetitions, the node is unreachable.
-const MAX_REPEATS: u32 = 10;
+const MAX_REPEATS: u32 = EARLY_REPEATS + 9;
 
 /// The probes that have no direct answer yet, by the address of their receiver.
 pub(crate) struct Links {
-    unanswered: BTreeMap<SocketAddr, (Header<Node>, u32)>,
-    /// How often a probe is repeated until the node itself answers.
+    unanswered: BTreeMap<SocketAddr, Unanswered>,
+    /// The interval of SWIM's probes.
     interval: Duration,
+}
+
+struct Unanswered {
+    probe: Header<Node>,
+    repeats: u32,
+    /// When it is repeated next.
     due: Duration,
 }
 
@@ -25,16 +34,36 @@ impl Links {
         Links {
             unanswered: BTreeMap::new(),
             interval,
-            due: Duration::ZERO,
         }
     }
 
-    pub(crate) fn sent(&mut self, datagram: &[u8]) {
+    pub(crate) fn set_interval(&mut self, interval: Duration) {
+        self.interval = interval;
+    }
+
+    pub(crate) fn sent(&mut self, now: Duration, datagram: &[u8]) {
         if let Some(probe) = header(datagram).filter(|it| matches!(it.message, Message::Ping(_))) {
             let to = probe.dst.address;
-            let repeats = self.unanswered.get(&to).map_or(0, |(_, repeats)| *repeats);
-            self.unanswered.insert(to, (probe, repeats));
+            let known = self.unanswered.get(&to);
+            let repeats = known.map_or(0, |known| known.repeats);
+            let due = known.map_or(now + pause(self.interval, 0), |known| known.due);
+            self.unanswered.insert(
+                to,
+                Unanswered {
+                    probe,
+                    repeats,
+                    due,
+                },
+            );
         }
+    }
+
+    /// Returns when the next probe is to be repeated.
+    pub(crate) fn next_due(&self) -> Option<Duration> {
+        self.unanswered
+            .values()
+            .map(|unanswered| unanswered.due)
+            .min()
     }
 
     pub(crate) fn received(&mut self, datagram: &[u8]) {
@@ -51,29 +80,45 @@ impl Links {
         current: impl Fn(SocketAddr) -> Option<Node>,
     ) -> Vec<(SocketAddr, Vec<u8>)> {
         let mut probes = Vec::new();
-        if now < self.due {
-            return probes;
-        }
-        self.due = now + self.interval;
-        self.unanswered.retain(|to, (probe, repeats)| {
-            let Some(receiver) = current(*to) else {
-                return false;
-            };
-            if probe.src != *own {
-                (probe.src, probe.src_incarnation) = (own.clone(), 0);
-            }
-            probe.dst = receiver;
-            *repeats = repeats.saturating_add(1);
-            probes.extend(postcard::to_extend(&*probe, Vec::new()).map(|bytes| (*to, bytes)));
-            true
-        });
+        self.unanswered.retain(
+            |to,
+             Unanswered {
+                 probe,
+                 repeats,
+                 due,
+             }| {
+                if now < *due {
+                    return true;
+                }
+                let Some(receiver) = current(*to) else {
+                    return false;
+                };
+                if probe.src != *own {
+                    (probe.src, probe.src_incarnation) = (own.clone(), 0);
+                }
+                probe.dst = receiver;
+                *repeats = repeats.saturating_add(1);
+                *due = now + pause(self.interval, *repeats);
+                probes.extend(postcard::to_extend(&*probe, Vec::new()).map(|bytes| (*to, bytes)));
+                true
+            },
+        );
         probes
     }
 
     pub(crate) fn is_broken(&self, to: SocketAddr) -> bool {
         self.unanswered
             .get(&to)
-            .is_some_and(|(_, repeats)| *repeats > MAX_REPEATS)
+            .is_some_and(|unanswered| unanswered.repeats > MAX_REPEATS)
+    }
+}
+
+/// Returns the time between a probe that was repeated so often and its next repetition.
+fn pause(interval: Duration, repeats: u32) -> Duration {
+    if repeats < EARLY_REPEATS {
+        interval / 4
+    } else {
+        interval * 5 / 6
     }
 }
 

@@ -20,8 +20,10 @@ use crate::core::Core;
 use crate::keys::{Keyring, Keys};
 use crate::member::{Liveness, Node};
 use crate::outages::{self, Outages};
+use crate::paths::sockets::{self, HEADERS, PortListener};
+use crate::paths::{Action, Body, Message, PathPlan, PathReport, Paths, Probe, TICK};
 use crate::pending_connections::PendingConnections;
-use crate::wire::{MAX_DATAGRAM, MAX_STATE, pack, unpack};
+use crate::wire::{MAX_STATE, SEAL, pack, unpack};
 
 /// The gossip port for UDP and TCP, as in Docker Swarm.
 pub const PORT: u16 = 7946;
@@ -65,6 +67,7 @@ struct Shared {
     begun: Instant,
     ring: Mutex<Keyring>,
     outages: Mutex<Outages>,
+    paths: Mutex<Paths>,
     own: SocketAddr,
     udp: UdpSocket,
     /// Notified if there may be messages to send, or an earlier timer.
@@ -106,7 +109,9 @@ impl Gossip {
         };
         let random = SmallRng::from_rng(&mut rand::rng());
         let (liveness_tx, liveness) = watch::channel(BTreeMap::new());
+        let ports = PortListener::open().ok();
         let shared = Arc::new(Shared {
+            paths: Mutex::new(Paths::new(own, ports.is_some())),
             core: Mutex::new(Core::new(node, options.interval, random)),
             begun: Instant::now(),
             outages: Mutex::default(),
@@ -120,6 +125,10 @@ impl Gossip {
         let mut running = JoinSet::new();
         running.spawn(receive(shared.clone()));
         running.spawn(send(shared.clone()));
+        running.spawn(test_paths(shared.clone()));
+        if let Some(ports) = ports {
+            running.spawn(receive_on_other_ports(shared.clone(), ports));
+        }
         running.spawn(accept_syncs(shared.clone(), tcp));
         running.spawn(sync_periodically(shared.clone(), seeds, options.port));
         Gossip {
@@ -163,6 +172,16 @@ impl Gossip {
         self.shared.outages().current(self.shared.now())
     }
 
+    /// Sets the ports and links that are tested from now on.
+    pub fn set_path_plan(&self, plan: PathPlan) {
+        self.shared.paths().set_plan(plan);
+    }
+
+    /// Returns what is known about the paths to the other nodes that are not down, by ID.
+    pub fn paths(&self) -> BTreeMap<String, PathReport> {
+        self.shared.paths().reports()
+    }
+
     /// The liveness of the other nodes by ID, and all changes.
     pub fn liveness(&self) -> watch::Receiver<BTreeMap<String, Liveness>> {
         self.liveness.clone()
@@ -180,6 +199,10 @@ impl Shared {
 
     fn outages(&self) -> MutexGuard<'_, Outages> {
         self.outages.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn paths(&self) -> MutexGuard<'_, Paths> {
+        self.paths.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn now(&self) -> Duration {
@@ -231,7 +254,8 @@ fn since_1970(after: Duration) -> u64 {
 }
 
 async fn receive(shared: Arc<Shared>) {
-    let mut datagram = [0; MAX_DATAGRAM + 1];
+    // A probe is as large as the MTU of its link.
+    let mut datagram = vec![0; usize::from(u16::MAX)];
     loop {
         // The error may belong to an earlier message that could not be delivered.
         let Ok((length, _)) = shared.udp.recv_from(&mut datagram).await else {
@@ -240,7 +264,10 @@ async fn receive(shared: Arc<Shared>) {
         let sealed = datagram.get(..length).unwrap_or_default();
         let now = shared.now();
         let opened = shared.ring().open(sealed, now);
-        if let Some(message) = opened
+        if let Some(message) = opened.as_deref().and_then(Message::decode) {
+            let actions = shared.paths().receive(now, message);
+            carry_out(&shared, actions).await;
+        } else if let Some(message) = opened
             && !shared.outages().receive(&message, now)
         {
             let latest = since_1970(MAX_CLOCK_SKEW);
@@ -256,11 +283,12 @@ async fn send(shared: Arc<Shared>) {
         let mut messages = Vec::new();
         let due = {
             let mut core = shared.core();
-            let due = core.tick(shared.now());
-            while let Some(message) = core.outgoing() {
+            let now = shared.now();
+            core.tick(now);
+            while let Some(message) = core.outgoing(now) {
                 messages.push(message);
             }
-            due
+            core.next_due()
         };
         let sent = !messages.is_empty();
         for (to, message) in messages {
@@ -276,6 +304,70 @@ async fn send(shared: Arc<Shared>) {
         tokio::select! {
             () = shared.changed.notified() => {}
             () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+        }
+    }
+}
+
+async fn test_paths(shared: Arc<Shared>) {
+    loop {
+        tokio::time::sleep(TICK).await;
+        let nodes = shared.core().live_nodes();
+        let actions = shared.paths().tick(shared.now(), &nodes);
+        carry_out(&shared, actions).await;
+        let longest = shared.paths().longest_round_trip();
+        shared.core().set_round_trip(longest);
+    }
+}
+
+async fn receive_on_other_ports(shared: Arc<Shared>, ports: PortListener) {
+    loop {
+        let sealed = ports.receive().await;
+        let now = shared.now();
+        let opened = shared.ring().open(&sealed, now);
+        if let Some(message) = opened.as_deref().and_then(Message::decode) {
+            let actions = shared.paths().receive(now, message);
+            carry_out(&shared, actions).await;
+        }
+    }
+}
+
+/// Sends the messages and probes that test paths. An error is the same as a lost packet.
+async fn carry_out(shared: &Arc<Shared>, actions: Vec<Action>) {
+    for action in actions {
+        let _ = match action {
+            Action::Send(to, message) => {
+                let sealed = shared.ring().seal(&message.encode(0));
+                shared.udp.send_to(&sealed, to).await.map(drop)
+            }
+            Action::Probe(to, round, probe) => send_probe(shared, to, round, probe),
+        };
+    }
+}
+
+fn send_probe(shared: &Arc<Shared>, to: SocketAddr, round: u32, probe: Probe) -> io::Result<()> {
+    let message = Message {
+        from: shared.own,
+        round,
+        body: Body::Probe(probe.clone()),
+    };
+    let seal = |length| shared.ring().seal(&message.encode(length));
+    match probe {
+        Probe::Overlay { link, size } => {
+            let length = usize::from(size).saturating_sub(HEADERS + SEAL);
+            sockets::send_through(&link, to, &seal(length))
+        }
+        Probe::Udp { port } => sockets::send_to_port(SocketAddr::new(to.ip(), port), &seal(0)),
+        Probe::Tcp { port } => {
+            // The connection must not keep the gossip's port open when that stops.
+            let shared = Arc::downgrade(shared);
+            tokio::spawn(async move {
+                if sockets::reaches(SocketAddr::new(to.ip(), port)).await
+                    && let Some(shared) = shared.upgrade()
+                {
+                    shared.paths().arrived(to, round, probe);
+                }
+            });
+            Ok(())
         }
     }
 }
