@@ -16,6 +16,28 @@ pub fn binary(bytes: u64) -> String {
     )
 }
 
+/// Describes a transfer that is under way, such as `12MB of 100MB, 3MB/s, 30s left`. Without a rate
+/// it only has the sizes.
+pub fn progress(bytes: u64, total_bytes: u64, bytes_per_second: u64) -> String {
+    let total_bytes = total_bytes.max(bytes);
+    let sizes = format!("{} of {}", decimal(bytes), decimal(total_bytes));
+    if bytes_per_second == 0 {
+        return sizes;
+    }
+    let seconds = (total_bytes - bytes).div_ceil(bytes_per_second);
+    let left_ms = i64::try_from(seconds.saturating_mul(1000)).unwrap_or(i64::MAX);
+    let left = crate::duration::rough(left_ms);
+    format!("{sizes}, {}/s, {left} left", decimal(bytes_per_second))
+}
+
+/// Returns the rate of a transfer in bytes per second, or 0 during its first second.
+pub fn rate(bytes: u64, elapsed: std::time::Duration) -> u64 {
+    if elapsed.as_secs() == 0 {
+        return 0;
+    }
+    (bytes as f64 / elapsed.as_secs_f64()) as u64
+}
+
 fn with_units(bytes: u64, base: f64, units: &[&str], figures: usize) -> String {
     let mut value = bytes as f64;
     let mut unit = 0;

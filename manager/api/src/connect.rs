@@ -1,6 +1,7 @@
 //! Connections to a daemon over its unix socket, and to other nodes over TLS.
 
 use std::io;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,8 +9,9 @@ use std::time::Duration;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::{TcpSocket, TcpStream, UnixStream, lookup_host};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
@@ -23,6 +25,17 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for a daemon on the same host. If it had stopped, the socket would be closed, so it
 /// is only busy.
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(30);
+/// The largest TCP segment to or from another host, in bytes. With its headers it fits into the
+/// smallest MTU of IPv6, which tunnels keep to. So a path that drops larger packets without an ICMP
+/// message stops no connection.
+const MAX_SEGMENT: u32 = 1200;
+
+/// The flow-control window of HTTP/2 for images and volumes, in bytes. It is larger than what
+/// Linux lets TCP have under way, so it never limits a transfer over a long distance.
+pub const TRANSFER_WINDOW: u32 = 8 << 20;
+/// How long the answer to a keep-alive may take on such a connection, where it waits behind the
+/// data.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A channel over a unix socket; connects when it is first used.
 pub fn unix(path: &Path) -> Channel {
@@ -42,10 +55,32 @@ pub fn tls(
     config: impl Fn() -> Arc<ClientConfig> + Send + Sync + Clone + 'static,
     server: ServerName<'static>,
 ) -> Channel {
+    tls_with(endpoint(), address, config, server)
+}
+
+/// Like [`tls`], for images and volumes.
+pub fn tls_for_transfers(
+    address: &str,
+    config: impl Fn() -> Arc<ClientConfig> + Send + Sync + Clone + 'static,
+    server: ServerName<'static>,
+) -> Channel {
+    let endpoint = endpoint()
+        .initial_stream_window_size(TRANSFER_WINDOW)
+        .initial_connection_window_size(TRANSFER_WINDOW)
+        .keep_alive_timeout(TRANSFER_TIMEOUT);
+    tls_with(endpoint, address, config, server)
+}
+
+fn tls_with(
+    endpoint: Endpoint,
+    address: &str,
+    config: impl Fn() -> Arc<ClientConfig> + Send + Sync + Clone + 'static,
+    server: ServerName<'static>,
+) -> Channel {
     let address = address.to_owned();
     // hyper treats a connection as idle if its channel was dropped and one response is still
     // streaming. A node's session is in that state after each renewal of its certificate.
-    let endpoint = endpoint().keep_alive_while_idle(true);
+    let endpoint = endpoint.keep_alive_while_idle(true);
     endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
         let (address, connector, server) = (
             address.clone(),
@@ -76,11 +111,44 @@ async fn connect_tls(
             format!("{address} does not answer"),
         )
     };
-    let connecting = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address));
+    let connecting = tokio::time::timeout(CONNECT_TIMEOUT, connect_tcp(address));
     let stream = connecting.await.map_err(timed_out)??;
-    stream.set_nodelay(true)?;
+    tune(&stream)?;
     let shaking = tokio::time::timeout(HANDSHAKE_TIMEOUT, connector.connect(server, stream));
     shaking.await.map_err(timed_out)?
+}
+
+/// Connects to the first address of a host that accepts.
+async fn connect_tcp(address: &str) -> io::Result<TcpStream> {
+    let mut result = Err(io::ErrorKind::AddrNotAvailable.into());
+    for address in lookup_host(address).await? {
+        let socket = match address {
+            SocketAddr::V4(_) => TcpSocket::new_v4()?,
+            SocketAddr::V6(_) => TcpSocket::new_v6()?,
+        };
+        if !address.ip().is_loopback() {
+            // The size is announced in the handshake, so it holds for both directions. Not every
+            // system lets it be set.
+            let _ = SockRef::from(&socket).set_tcp_mss(MAX_SEGMENT);
+        }
+        result = socket.connect(address).await;
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
+}
+
+/// Prepares either end of an established connection between hosts.
+///
+/// It asks for BBR, because CUBIC takes each loss for congestion, and crawls on a long link that
+/// loses one packet in hundreds. This has to follow the handshake, which applies the algorithm of
+/// the route.
+pub fn tune(stream: &TcpStream) -> io::Result<()> {
+    // The kernel may not have BBR, or allow it only to root.
+    #[cfg(target_os = "linux")]
+    let _ = SockRef::from(stream).set_tcp_congestion(b"bbr");
+    stream.set_nodelay(true)
 }
 
 /// A channel over whatever `open` returns; called when it is first used, and again when the

@@ -6,9 +6,11 @@ pub mod codec;
 pub mod connect;
 pub mod metadata;
 pub mod overview;
+pub mod paths;
 pub mod problems;
 pub mod refusal;
 pub mod retry;
+mod timings;
 
 /// Messages and services, generated from `proto/`.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]

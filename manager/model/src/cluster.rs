@@ -125,6 +125,10 @@ pub struct ClusterSpec {
     /// the request, which doesn't know this field.
     #[prost(bool, optional, tag = "10")]
     pub approve_workers: Option<bool>,
+    /// Whether all traffic of tasks is encrypted between nodes of which one has a public address.
+    /// `None` means yes, and in a request no change.
+    #[prost(bool, optional, tag = "11")]
+    pub encrypt_public: Option<bool>,
     /// The limits for old logs and images. `None` means the defaults, and in a request no change.
     #[prost(message, optional, boxed, tag = "40")]
     pub retention: Option<Box<crate::DiskRetention>>,
@@ -205,6 +209,7 @@ impl Cluster {
         let approve_workers = spec.approve_workers.or(self.spec.approve_workers);
         self.spec = ClusterSpec {
             approve_workers,
+            encrypt_public: spec.encrypt_public.or(self.spec.encrypt_public),
             retention: spec.retention.or(self.spec.retention.take()),
             ..spec
         };
@@ -234,6 +239,7 @@ impl ClusterSpec {
             node_heartbeat_ms: 5000,
             labels: BTreeMap::new(),
             approve_workers: None,
+            encrypt_public: None,
             retention: None,
         }
     }

@@ -2,8 +2,12 @@
 //! never stored itself.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
 
-use crate::{EndpointMode, PortSpec};
+use crate::{Cluster, EndpointMode, Node, PortSpec};
+
+/// The feature level from which nodes encrypt all traffic between public addresses.
+pub const PUBLIC_TUNNELS_LEVEL: u32 = 13;
 
 /// A node, to others.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
@@ -24,6 +28,58 @@ pub struct Peer {
     /// [`NodeDescription::tunnel_key`](crate::NodeDescription::tunnel_key).
     #[prost(bytes = "vec", tag = "5")]
     pub tunnel_key: Vec<u8>,
+    /// Whether it can encrypt the traffic of all networks, and the cluster wants that between
+    /// public addresses.
+    #[prost(bool, tag = "6")]
+    pub encrypts_public: bool,
+}
+
+impl Peer {
+    /// Describes a node of a cluster to the others.
+    pub fn of(node: &Node, cluster: Option<&Cluster>) -> Peer {
+        let description = &node.description;
+        let is_wanted = cluster.is_some_and(|cluster| {
+            cluster.spec.encrypt_public != Some(false)
+                && cluster.feature_level >= PUBLIC_TUNNELS_LEVEL
+        });
+        Peer {
+            node_id: node.id.clone(),
+            hostname: description.hostname.clone(),
+            number: node.number,
+            address: node.status.address.clone(),
+            tunnel_key: description.tunnel_key.clone(),
+            encrypts_public: is_wanted
+                && !description.tunnel_key.is_empty()
+                && description.feature_level >= PUBLIC_TUNNELS_LEVEL,
+        }
+    }
+
+    /// Returns whether packets between two nodes may cross the Internet.
+    pub fn has_public_path_to(&self, other: &Peer) -> bool {
+        let is_public = |peer: &Peer| peer.address.parse().is_ok_and(is_public);
+        self.node_id != other.node_id && (is_public(self) || is_public(other))
+    }
+
+    /// Returns whether two nodes send the traffic of all networks through their tunnel.
+    pub fn tunnels_to(&self, other: &Peer) -> bool {
+        self.encrypts_public && other.encrypts_public && self.has_public_path_to(other)
+    }
+}
+
+/// Returns whether an address is an IPv4 address outside of the ranges that are not routed on the
+/// Internet: those of RFC 1918, loopback, link-local, and the shared range of RFC 6598, which VPNs
+/// use too.
+pub fn is_public(address: IpAddr) -> bool {
+    let is_shared = |address: Ipv4Addr| matches!(address.octets(), [100, 64..=127, ..]);
+    match address {
+        IpAddr::V4(address) => {
+            !(address.is_private()
+                || address.is_loopback()
+                || address.is_link_local()
+                || is_shared(address))
+        }
+        IpAddr::V6(_) => false,
+    }
 }
 
 /// How a service is reached, and the tasks that serve it.
@@ -63,6 +119,9 @@ pub struct ServiceEndpoints {
     /// Its automatic certificates. Nodes keep them in memory only.
     #[prost(message, optional, tag = "11")]
     pub site_keys: Option<crate::site::SiteKeys>,
+    /// Whether all tasks get the same share, however far away they are.
+    #[prost(bool, tag = "12")]
+    pub balance_evenly: bool,
 }
 
 /// A service on a network.

@@ -96,6 +96,8 @@ spec::into_message!(
 ///
 /// Level 9 has added [volumes](volume::VOLUMES_LEVEL), level 10 [HTTPS](site::HTTPS_LEVEL),
 /// level 11 [deploy keys](key::KEYS_LEVEL), [alerts](alerting::ALERTING_LEVEL) and
-/// [log drivers](retention::LOGS_LEVEL), and level 12
-/// [proven backups](volume::PROVEN_BACKUPS_LEVEL). Nothing depends on the lower ones.
-pub const FEATURE_LEVEL: u32 = 12;
+/// [log drivers](retention::LOGS_LEVEL), level 12
+/// [proven backups](volume::PROVEN_BACKUPS_LEVEL), and level 13
+/// [encryption between public addresses](endpoint::PUBLIC_TUNNELS_LEVEL). Nothing depends on the
+/// lower ones.
+pub const FEATURE_LEVEL: u32 = 13;

@@ -94,12 +94,15 @@ impl Network {
 }
 
 impl NetworkSpec {
+    /// Returns the MTU that its options ask for, in bytes.
+    pub fn mtu(&self) -> Option<u32> {
+        let text = MTU.iter().find_map(|option| self.options.get(*option))?;
+        text.parse().ok()
+    }
+
     /// Why its IPv6 ranges can't be used, for people.
     pub fn refuse_ipv6(&self) -> Result<(), Ipv6Error> {
-        let mut options = self.options.iter();
-        let mtu = options.find(|(option, _)| MTU.contains(&option.as_str()));
-        let mtu = mtu.and_then(|(_, text)| text.parse::<u32>().ok());
-        if let Some(mtu) = mtu.filter(|mtu| self.ipv6 && *mtu < MIN_MTU) {
+        if let Some(mtu) = self.mtu().filter(|mtu| self.ipv6 && *mtu < MIN_MTU) {
             return Err(Ipv6Error::Mtu(mtu));
         }
         let is_ipv6 = |subnet: &&String| subnet.contains(':');

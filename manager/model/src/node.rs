@@ -60,6 +60,33 @@ pub struct NodeSpec {
     /// Whether it is given tasks.
     #[prost(enumeration = "Availability", tag = "3")]
     pub availability: i32,
+    /// Whether it is a witness: a manager that only votes. It stays drained, and keeps no images.
+    /// In a request, `None` means no change.
+    #[prost(bool, optional, tag = "4")]
+    pub witness: Option<bool>,
+}
+
+impl NodeSpec {
+    /// Returns whether the node is a witness.
+    pub fn is_witness(&self) -> bool {
+        self.witness == Some(true)
+    }
+
+    /// Makes the node a witness.
+    pub fn make_witness(&mut self) {
+        self.set_role(NodeRole::Manager);
+        self.set_availability(Availability::Drain);
+        self.witness = Some(true);
+    }
+
+    /// Returns the role for people: `worker`, `manager` or `witness`.
+    pub fn role_name(&self) -> String {
+        if self.is_witness() {
+            "witness".to_owned()
+        } else {
+            self.role().to_string()
+        }
+    }
 }
 
 /// What a node reports about itself when it registers.
@@ -151,6 +178,10 @@ pub struct NodeStatus {
     /// Whether it has been down for so long that the leases of its tasks have expired.
     #[prost(bool, tag = "5")]
     pub fenced: bool,
+    /// Whether the packets of tasks don't pass between it and other nodes. It gets no new tasks
+    /// that have a network of the cluster.
+    #[prost(bool, tag = "6")]
+    pub cut_off: bool,
     /// Whether it was a manager until the cluster was restored or forced to continue without it,
     /// and has not registered since. Its disk may still hold the old cluster.
     #[prost(bool, tag = "20")]

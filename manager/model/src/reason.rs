@@ -37,6 +37,8 @@ pub enum ReasonKind {
     LastRun = 6,
     /// A node reports a problem of its own.
     Node = 7,
+    /// An image is on its way to a node; the detail says how far it has come.
+    Transfer = 8,
 }
 
 impl ReasonKind {
@@ -53,7 +55,10 @@ impl ReasonKind {
 impl Reason {
     /// Whether it is more than a report of progress.
     pub fn is_problem(&self) -> bool {
-        !matches!(self.kind(), ReasonKind::Progress | ReasonKind::Rollout)
+        !matches!(
+            self.kind(),
+            ReasonKind::Progress | ReasonKind::Rollout | ReasonKind::Transfer
+        )
     }
 }
 
@@ -71,6 +76,7 @@ impl fmt::Display for Reason {
             ReasonKind::Obstacle
             | ReasonKind::Progress
             | ReasonKind::Rollout
+            | ReasonKind::Transfer
             | ReasonKind::Node => f.write_str(detail),
         }
     }

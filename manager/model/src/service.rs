@@ -415,14 +415,15 @@ pub struct EndpointSpec {
     /// Whether tasks of the node that is asked are preferred while there is one.
     #[prost(bool, tag = "3")]
     pub prefer_local: bool,
-    /// How long a task may keep its open connections while it drains, in milliseconds; `None` for
-    /// 10 s.
+    /// How long a draining task may keep its connections, in milliseconds; `None` for 10 s.
     #[prost(uint64, optional, tag = "4")]
     pub drain_ms: Option<u64>,
-    /// Requested virtual addresses, by the name of the network. On other networks, the managers
-    /// choose one.
+    /// Requested virtual addresses, by the name of the network. The managers choose the others.
     #[prost(btree_map = "string, string", tag = "5")]
     pub addresses: BTreeMap<String, String>,
+    /// Whether distant tasks get the same share as near ones.
+    #[prost(bool, tag = "6")]
+    pub balance_evenly: bool,
 }
 
 impl EndpointSpec {

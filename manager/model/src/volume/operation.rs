@@ -237,6 +237,9 @@ pub struct StepReport {
     /// How the work on the backups of each volume has gone. Older versions don't say.
     #[prost(message, repeated, tag = "9")]
     pub results: Vec<BackupResult>,
+    /// How fast it sends; 0 if that is not known yet.
+    #[prost(uint64, tag = "30")]
+    pub bytes_per_second: u64,
 }
 
 impl OperationKind {
