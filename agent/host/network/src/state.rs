@@ -82,6 +82,24 @@ impl State {
         write_over(&self.open_ports_file(of), ports)
     }
 
+    /// Returns whether this host is a node of a cluster, or is joining one.
+    pub(crate) fn is_node(&self) -> Result<bool> {
+        Ok(read(&self.node_file())?.unwrap_or_default())
+    }
+
+    /// Writes that.
+    pub(crate) fn put_is_node(&self, is_node: bool) -> Result<()> {
+        if !is_node {
+            return remove(&self.node_file());
+        }
+        make_dir(&self.run)?;
+        write_over(&self.node_file(), &is_node)
+    }
+
+    fn node_file(&self) -> PathBuf {
+        self.run.join("node.json")
+    }
+
     fn open_ports_file(&self, of: Ingress) -> PathBuf {
         self.run.join(match of {
             Ingress::Cluster => "open-ports.json",

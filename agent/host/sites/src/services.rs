@@ -64,6 +64,7 @@ pub(crate) fn tasks(
     );
     let task = |it: &Container| {
         Some(Task {
+            tier: 0,
             id: it.short_id().to_owned(),
             address: it
                 .endpoints

@@ -69,7 +69,7 @@ async fn strangers_and_expired_nodes_are_turned_away() {
         raft.snapshot(tokio_stream::iter([message()]))
             .await
             .map(drop),
-        raft.describe(DescribeRequest {}).await.map(drop),
+        raft.describe(DescribeRequest::default()).await.map(drop),
         membership.join(JoinGroupRequest::default()).await.map(drop),
         membership.leave(LeaveGroupRequest {}).await.map(drop),
         control.get_cluster(GetClusterRequest {}).await.map(drop),

@@ -206,6 +206,7 @@ impl App {
 
     pub(crate) fn backend(&self, ready: bool) -> Backend {
         Backend {
+            tier: 0,
             id: self.name.clone(),
             address: self.address,
             ready,

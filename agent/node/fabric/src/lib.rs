@@ -34,6 +34,9 @@
 //!   `mini-wg`. The device shows which way a packet came, and the answer takes the same way. The
 //!   kernel encrypts; the tunnel knows only nodes. The device is bound to the tunnel, and the table
 //!   drops packets that take another way.
+//! - **On a public path, the plain device uses the tunnel too.** Its forwarding entry for such a
+//!   host names `mini-wg` as the way out. So networks that exist need no change when a distant node
+//!   joins, and without the tunnel their frames go nowhere.
 //! - **A task has one address and no neighbours** (`/32`, with the gateway on the link). All its
 //!   packets are routed, also to a task on the same bridge, so translated addresses are always
 //!   translated back.

@@ -27,9 +27,14 @@ pub struct Fabric {
 }
 
 impl Fabric {
-    /// Whether a network of it is encrypted.
+    /// Whether it needs the tunnel: for an encrypted network, or for everything to some host.
     pub fn encrypts(&self) -> bool {
-        self.networks.values().any(|network| network.encrypted)
+        self.networks.values().any(|network| network.encrypted) || self.tunnels_plain()
+    }
+
+    /// Whether the tunnel also carries networks that are not encrypted.
+    pub(crate) fn tunnels_plain(&self) -> bool {
+        self.peers.values().any(|peer| peer.tunnelled)
     }
 
     /// Whether a network of it has IPv6.
@@ -48,6 +53,9 @@ pub struct Host {
     /// Its public key for encrypted networks; none for a host that can't encrypt.
     #[serde(default)]
     pub key: Option<PublicKey>,
+    /// Whether the packets of all networks go to it through the tunnel.
+    #[serde(default)]
+    pub tunnelled: bool,
 }
 
 /// A network that spans hosts: each has slices of its range.
@@ -81,8 +89,6 @@ pub struct Service {
     pub published_by: String,
     /// Its backends, by a unique name (a task's ID).
     pub backends: BTreeMap<String, Backend>,
-    /// Whether backends of this host are preferred while one of them is ready.
-    pub prefer_local: bool,
 }
 
 /// A port of every host.
@@ -111,4 +117,7 @@ pub struct Backend {
     pub ipv6: BTreeSet<String>,
     /// Whether it gets new connections. If no backend of a service is ready, all get them.
     pub ready: bool,
+    /// New connections go to the ready backends with the lowest tier.
+    #[serde(default)]
+    pub tier: u8,
 }

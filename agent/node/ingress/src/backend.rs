@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::atomic::{
-    AtomicBool, AtomicU32, AtomicU64,
+    AtomicBool, AtomicU8, AtomicU32, AtomicU64,
     Ordering::{Relaxed, SeqCst},
 };
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -42,6 +42,7 @@ pub(crate) struct Backend {
     /// Its value in sticky cookies.
     pub(crate) cookie: String,
     ready: AtomicBool,
+    tier: AtomicU8,
     suspect_until: AtomicU64,
     leaving_until: AtomicU64,
     /// Since when it has refused every connection; `u64::MAX` if it has not.
@@ -102,6 +103,7 @@ impl Backend {
             id: config.id.clone(),
             address: config.address,
             ready: AtomicBool::new(config.ready),
+            tier: AtomicU8::new(config.tier),
             suspect_until: AtomicU64::new(0),
             leaving_until: AtomicU64::new(0),
             refusing_since: AtomicU64::new(u64::MAX),
@@ -129,6 +131,10 @@ impl Backend {
         if !ready {
             self.close_idle();
         }
+    }
+
+    pub(crate) fn set_tier(&self, tier: u8) {
+        self.tier.store(tier, Relaxed);
     }
 
     /// Whether it is probably about to stop.
@@ -325,7 +331,7 @@ impl Target {
 }
 
 /// Picks the task for the next attempt. Prefers, in this order: untried, ready, no recent failed
-/// connect, fewest requests. Ties go to the first from `start` on.
+/// connect, lowest tier, fewest requests. Ties go to the first from `start` on.
 pub(crate) fn pick<'a>(
     backends: &'a [Arc<Backend>],
     tried: &[Arc<Backend>],
@@ -346,6 +352,7 @@ pub(crate) fn pick<'a>(
                             .count(),
                         !backend.is_ready(),
                         backend.suspect_until.load(Relaxed) > now,
+                        backend.tier.load(Relaxed),
                         backend.in_flight.load(Relaxed),
                     )
                 })
@@ -375,6 +382,7 @@ mod tests {
                             id: String::new(),
                             address: ([127, 0, 0, 1], 1).into(),
                             ready: *ready,
+                            tier: 0,
                         },
                         1,
                     ));
@@ -418,12 +426,33 @@ mod tests {
     }
 
     #[test]
+    fn a_distant_task_is_picked_only_when_the_near_one_fails_or_drains() {
+        let [near, far] = [0, 1].map(|tier| {
+            let config = config::Backend {
+                id: tier.to_string(),
+                address: ([127, 0, 0, 1], 1).into(),
+                ready: true,
+                tier,
+            };
+            Arc::new(Backend::new(&config, 1))
+        });
+        let backends = [far.clone(), near.clone()];
+        let picked = |tried: &[Arc<Backend>]| pick(&backends, tried, 0).unwrap().id.clone();
+        let _busy = near.lease();
+        assert_eq!(picked(&[]), near.id);
+        assert_eq!(picked(std::slice::from_ref(&near)), far.id);
+        near.set_ready(false);
+        assert_eq!(picked(&[]), far.id);
+    }
+
+    #[test]
     fn requests_per_second_follow_what_comes() {
         let backend = Arc::new(Backend::new(
             &config::Backend {
                 id: "t".to_owned(),
                 address: ([127, 0, 0, 1], 1).into(),
                 ready: true,
+                tier: 0,
             },
             1,
         ));

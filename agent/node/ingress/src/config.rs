@@ -97,6 +97,9 @@ pub struct Backend {
     pub address: SocketAddr,
     /// Whether it gets new requests. If not, it is used only when no other task is reachable.
     pub ready: bool,
+    /// Tasks of a higher tier get requests only when those of lower tiers are not ready, or fail.
+    #[serde(default)]
+    pub tier: u8,
 }
 
 /// The protocol of a backend.

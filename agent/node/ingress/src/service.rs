@@ -34,6 +34,8 @@ pub struct Task {
     pub address: IpAddr,
     /// See [`Backend::ready`].
     pub ready: bool,
+    /// See [`Backend::tier`].
+    pub tier: u8,
 }
 
 impl Config {
@@ -92,6 +94,7 @@ impl Config {
                 id: task.id.clone(),
                 address: SocketAddr::new(task.address, target),
                 ready: task.ready,
+                tier: task.tier,
             };
             let mut route = Route {
                 backends: tasks.iter().map(backend).collect(),

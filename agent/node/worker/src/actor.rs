@@ -111,9 +111,9 @@ impl Actor {
                     self.drive(&task);
                 }
             }
-            Event::Suspected(nodes) => {
+            Event::Hints(nodes) => {
                 if let Some(network_updater) = &self.network_updater {
-                    network_updater.avoid(nodes);
+                    network_updater.set_hints(nodes);
                 }
             }
             Event::Removed if self.leaving.is_none() => self.assigned(nothing()),

@@ -7,7 +7,7 @@ use model::TaskState;
 use tokio::sync::oneshot;
 
 use crate::executor::Container;
-use crate::fabric::AvoidedNodes;
+use crate::fabric::NodeHints;
 use crate::failure::Failure;
 use crate::step::Action;
 
@@ -19,7 +19,7 @@ pub(crate) enum Event {
     /// These tasks are unknown to the managers, or not assigned here.
     Unknown(Vec<String>),
     /// Gossip suspects these nodes.
-    Suspected(AvoidedNodes),
+    Hints(NodeHints),
     /// The managers have removed the node.
     Removed,
     /// The node leaves its cluster.

@@ -57,14 +57,16 @@ mod fake;
 #[cfg(test)]
 mod worker_tests;
 
-pub use crate::fabric::{AvoidedNodes, DesiredNetworkState};
+pub use crate::fabric::{DesiredNetworkState, NodeHints, OverlayPath};
 pub use assigned_task::AssignedTask;
 pub use distribution::{Dial, Distribution};
 pub use executor::{
     Container, Executor, LogLine, LogOptions, Logs, NetworkReport, Pulled, Reading,
 };
 pub use failure::Failure;
-pub use local::{AddressChanges, EngineExecutor, NodeInfo, Tunnel, running_tasks, used_ranges};
+pub use local::{
+    AddressChanges, EngineExecutor, NodeInfo, Tunnel, open_node_ports, running_tasks, used_ranges,
+};
 pub use unavailable::UnavailableExecutor;
 
 pub use volumes::Volumes;

@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use crate::executor::{Executor, NetworkReport};
-use crate::fabric::{AssignedState, AvoidedNodes, DesiredNetworkState};
+use crate::fabric::{AssignedState, DesiredNetworkState, NodeHints};
 use crate::failure::Failure;
 use crate::state::WorkerState;
 
@@ -69,9 +69,9 @@ impl NetworkUpdater {
     pub(crate) fn update(&self, version: u64, assigned_state: Option<AssignedState>) {
         self.assigned.send_modify(|assigned| {
             if let Some(assigned_state) = assigned_state {
-                let silent = assigned.assigned_state.silent.clone();
+                let hints = assigned.assigned_state.hints.clone();
                 assigned.assigned_state = Arc::new(AssignedState {
-                    silent,
+                    hints,
                     ..assigned_state
                 });
             }
@@ -81,13 +81,13 @@ impl NetworkUpdater {
         });
     }
 
-    /// These nodes are suspected, and no others. Changes nothing before the managers have sent
-    /// assignments.
-    pub(crate) fn avoid(&self, silent: AvoidedNodes) {
+    /// Replaces what gossip knows about the other nodes. Changes nothing before the managers have
+    /// sent assignments.
+    pub(crate) fn set_hints(&self, hints: NodeHints) {
         self.assigned.send_if_modified(|assigned| {
-            let has_changed = assigned.assigned_state.silent != silent;
+            let has_changed = assigned.assigned_state.hints != hints;
             if has_changed {
-                Arc::make_mut(&mut assigned.assigned_state).silent = silent;
+                Arc::make_mut(&mut assigned.assigned_state).hints = hints;
             }
             has_changed && !assigned.assigned_state.peers.is_empty()
         });
@@ -198,6 +198,7 @@ impl Updater {
                 .extend(network_state.problems.iter().cloned());
             self.note(programmed);
         }
+        self.state.set_overlay_paths(&network_state.paths);
         self.done = Some((assigned.assigned_state.clone(), network_state));
         Ok(())
     }

@@ -12,6 +12,8 @@ use model::TaskStatus;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
+use crate::distribution::lock;
+use crate::fabric::OverlayPath;
 use crate::outbox::Outbox;
 
 /// The shared state of a worker.
@@ -42,6 +44,7 @@ struct NetworkStatus {
     ports_taken: AtomicU64,
     /// What had to be left out.
     problems: Mutex<NodeProblems>,
+    paths: Mutex<Vec<OverlayPath>>,
 }
 
 impl NetworkStatus {
@@ -66,6 +69,15 @@ impl Default for WorkerState {
 }
 
 impl WorkerState {
+    /// Returns the ways to other nodes that were programmed last.
+    pub(crate) fn overlay_paths(&self) -> Vec<OverlayPath> {
+        lock(&self.network.paths).clone()
+    }
+
+    pub(crate) fn set_overlay_paths(&self, paths: &[OverlayPath]) {
+        *lock(&self.network.paths) = paths.to_vec();
+    }
+
     /// Returns when there may be something to report.
     pub(crate) fn changed(&self) -> impl Future<Output = ()> {
         self.changed.notified()

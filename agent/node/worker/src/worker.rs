@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::v1::{AssignmentsMessage, ServiceRequests, TaskRequests, TaskUsage};
+use api::v1::{AssignmentsMessage, ImageDownload, ServiceRequests, TaskRequests, TaskUsage};
 use model::TaskState;
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -13,7 +13,7 @@ use crate::actor::Actor;
 use crate::distribution::Distribution;
 use crate::event::Event;
 use crate::executor::{Executor, Pulled};
-use crate::fabric::AvoidedNodes;
+use crate::fabric::{NodeHints, OverlayPath, paths};
 use crate::state::WorkerState;
 use crate::usage::Meter;
 use crate::volumes::Volumes;
@@ -162,10 +162,22 @@ impl Worker {
         self.send(Event::Removed);
     }
 
-    /// Replaces the set of nodes that gossip suspects. New connections go to tasks on other nodes
-    /// if there are any, whatever the managers say.
-    pub fn avoid(&self, silent: AvoidedNodes) {
-        self.send(Event::Suspected(silent));
+    /// Replaces what gossip knows about the other nodes. New connections go to the nearest tasks on
+    /// nodes that answer, if there are any, whatever the managers say.
+    pub fn set_hints(&self, hints: NodeHints) {
+        self.send(Event::Hints(hints));
+    }
+
+    /// Returns the images that this node is receiving from others.
+    pub fn downloads(&self) -> Vec<ImageDownload> {
+        self.distribution()
+            .map(|images| images.downloads())
+            .unwrap_or_default()
+    }
+
+    /// Returns the ways on which this node sends the packets of tasks to other nodes now.
+    pub fn overlay_paths(&self) -> Vec<OverlayPath> {
+        paths::limit_to_links(self.0.state.overlay_paths())
     }
 
     /// The IDs of the tasks that don't serve, as long as the managers have not been told.

@@ -214,6 +214,7 @@ mod tests {
             bridges: Vec::new(),
             endpoints: true,
             transport: false,
+            node: false,
             ipv6: false,
             ports: Default::default(),
         };

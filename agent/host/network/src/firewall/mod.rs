@@ -34,6 +34,8 @@ struct Needs {
     endpoints: bool,
     /// This host shares networks with others.
     transport: bool,
+    /// This host is a node, which other nodes have to reach even before it shares networks.
+    node: bool,
     /// Some networks have IPv6.
     ipv6: bool,
     /// Our bridges whose names people have chosen.
@@ -129,6 +131,7 @@ impl Networks {
                 bridges: Vec::new(),
                 endpoints,
                 transport: false,
+                node: false,
                 ipv6: false,
                 ports: BTreeSet::new(),
             };
@@ -161,10 +164,20 @@ impl Networks {
             bridges,
             endpoints: self.state.has_endpoints()? || !self.state.lingering()?.is_empty(),
             transport,
+            node: self.state.is_node()?,
             ipv6: has_ipv6(NAME)? || (transport && has_ipv6(CLUSTER_TABLE)?),
             ports: &self.state.open_ports(Ingress::Cluster)?
                 | &self.state.open_ports(Ingress::Host)?,
         })
+    }
+
+    /// Opens other firewalls for the ports on which nodes reach each other, or closes them again.
+    /// Call it again from time to time, because a firewall that is reloaded forgets them.
+    pub fn open_node_ports(&self, is_node: bool) -> Result<()> {
+        if self.state.is_node()? != is_node {
+            self.state.put_is_node(is_node)?;
+        }
+        self.pass_firewalls().map(drop)
     }
 
     /// Replaces the set of published TCP ports that a process of this host serves. Other firewalls

@@ -64,7 +64,7 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
                     port(NAMES, Link::In, Protocol::Tcp, RESOLVER_PORT),
                 ]);
             }
-            if needs.transport && by_ipv4 {
+            if (needs.transport || needs.node) && by_ipv4 {
                 const GOSSIP: &str = "mini: gossip of the nodes";
                 const IMAGES: &str = "mini: images, for other nodes";
                 const NETWORKS: &str = "mini: networks of the cluster";
@@ -164,6 +164,7 @@ mod tests {
             bridges: Vec::new(),
             endpoints: false,
             transport: false,
+            node: false,
             ipv6: false,
             ports: [80, 443].into(),
         };

@@ -140,6 +140,7 @@ mod tests {
             bridges: Vec::new(),
             endpoints,
             transport: false,
+            node: false,
             ipv6: false,
             ports: Default::default(),
         };

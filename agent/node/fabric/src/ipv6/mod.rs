@@ -163,7 +163,7 @@ impl Mirror {
     /// no mirror.
     pub(crate) fn entries(&self, entries: &BTreeSet<Entry>) -> BTreeSet<Entry> {
         let mirrored = entries.iter().filter_map(|entry| match *entry {
-            Entry::Neighbour(_, Neighbour::Fdb(..)) => None,
+            Entry::Neighbour(_, Neighbour::Fdb(..)) | Entry::Tunnelled(_) => None,
             Entry::Neighbour(transport, Neighbour::Arp(address, mac)) => {
                 let mirrored = Neighbour::Arp(self.address(address), mac);
                 Some(Entry::Neighbour(transport, mirrored))

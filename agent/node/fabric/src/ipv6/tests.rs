@@ -77,7 +77,7 @@ fn other_hosts_are_next_hops() {
     let entries = plan::entries(&fabric, &[Transport::Plain], &BTreeSet::new());
     let entries = Mirror::of(&fabric).entries(&entries);
     let words = entries.iter().map(|entry| match entry {
-        Entry::Neighbour(_, neighbour) => neighbour.to_string(),
+        Entry::Neighbour(_, neighbour) | Entry::Tunnelled(neighbour) => neighbour.to_string(),
         Entry::Route(_, via) => via.to_string(),
         Entry::Rule(rule) => rule.to_string(),
     });

@@ -4,7 +4,8 @@
 //! routes say. When the tunnel's link is deleted, the kernel deletes the VXLAN link too, and the
 //! routes by it.
 
-use network::transport::{ENCRYPTED_LINK, TUNNEL_LINK, tunnel_mtu};
+use network::netlink::Neighbour;
+use network::transport::tunnel_mtu;
 
 use super::*;
 use crate::wireguard::{Peer, Wireguard};
@@ -42,9 +43,9 @@ impl Links {
             return Ok(());
         }
         let underlay = self.underlay(fabric.own.address)?;
-        let tunnel = self.tunnel(tunnel_mtu(underlay.link.mtu))?;
-        Wireguard::open()?.configure(&self.key, &peers)?;
         let own = fabric.own.address;
+        let tunnel = self.tunnel(tunnel_mtu(underlay.link.mtu), own)?;
+        Wireguard::open()?.configure(&self.key, &peers)?;
         let wanted = Vxlan {
             id: Transport::Encrypted.vni(),
             port: Transport::Encrypted.port(),
@@ -57,6 +58,11 @@ impl Links {
         programmed
             .entries
             .extend(self.entries(Transport::Encrypted, link, Some(tunnel))?);
+        let mut tunnelled = self.route.neighbours(programmed.link, Some(tunnel))?;
+        tunnelled.retain(|neighbour| matches!(neighbour, Neighbour::Fdb(..)));
+        programmed
+            .entries
+            .extend(tunnelled.into_iter().map(Entry::Tunnelled));
         programmed.encrypted = Some(Encrypted {
             link,
             tunnel,
@@ -96,7 +102,7 @@ impl Links {
     }
 
     /// Creates or changes the tunnel's link. Returns its index.
-    fn tunnel(&mut self, mtu: u32) -> Result<u32> {
+    fn tunnel(&mut self, mtu: u32, own: Ipv4Addr) -> Result<u32> {
         let found = self.route.link(TUNNEL_LINK)?;
         if let Some(other) = found.filter(|link| link.kind != "wireguard") {
             return Err(Error::Invalid {
@@ -120,6 +126,8 @@ impl Links {
         }
         sysctl::without_ipv6(TUNNEL_LINK)?;
         sysctl::any_source(TUNNEL_LINK)?;
+        // The other hosts accept no other source from the tunnel, and behind NAT no link has it.
+        self.set_address(&link, own)?;
         if !link.up || link.alias.as_deref() != Some(ALIAS) {
             self.route.set_up_as(TUNNEL_LINK, ALIAS)?;
         }

@@ -16,7 +16,7 @@ use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
 use network::netlink::{Link, Route, Vxlan};
-use network::transport::{IPV6_MIN_MTU, Transport, VXLAN_LINK};
+use network::transport::{ENCRYPTED_LINK, IPV6_MIN_MTU, TUNNEL_LINK, Transport, VXLAN_LINK};
 use network::{Error, Networks, Problem, Result, sysctl};
 
 use crate::ipv6::{self, Mirror};
@@ -85,7 +85,19 @@ fn without_tunnel(fabric: &Fabric, error: &Error) -> Vec<Problem> {
             error.in_full()
         ),
     });
-    problems.collect()
+    let of_hosts = fabric.tunnels_plain().then(|| Problem {
+        network: None,
+        reason: format!(
+            "packets to nodes on public paths can't be encrypted and go nowhere: {}",
+            error.in_full()
+        ),
+    });
+    problems.chain(of_hosts).collect()
+}
+
+/// Returns the MTU of the plain VXLAN link, whose frames may have to fit into the tunnel.
+fn plain_mtu(fabric: &Fabric, underlay_mtu: u32) -> u32 {
+    Transport::of(fabric.tunnels_plain()).mtu(underlay_mtu)
 }
 
 /// The link that carries packets between hosts.
@@ -214,7 +226,7 @@ impl Links {
             || !programmed.problems.is_empty()
             || link.index != programmed.link
             || !link.up
-            || link.mtu != Transport::Plain.mtu(underlay.mtu)
+            || link.mtu != plain_mtu(fabric, underlay.mtu)
             || programmed.ipv6 != Ipv6::of(fabric, underlay.mtu)
             || !self.is_encryption_current(programmed, fabric, underlay.mtu)?
         {
@@ -240,7 +252,7 @@ impl Links {
             mac: Transport::Plain.mac_of(own),
             over: None,
         };
-        let mtu = Transport::Plain.mtu(underlay.link.mtu);
+        let mtu = plain_mtu(fabric, underlay.link.mtu);
         let ipv6 = Ipv6::of(fabric, underlay.link.mtu);
         let link = self.set_up(Transport::Plain, &wanted, mtu, own, ipv6)?;
         self.networks.enable_forwarding(ipv6 == Ipv6::Carried)?;
@@ -296,8 +308,8 @@ impl Links {
     /// route.
     fn underlay(&mut self, address: Ipv4Addr) -> Result<Underlay> {
         let mut ours = Vec::new();
-        for transport in Transport::ALL {
-            ours.extend(self.route.link(transport.link())?.map(|link| link.index));
+        for name in [VXLAN_LINK, ENCRYPTED_LINK, TUNNEL_LINK] {
+            ours.extend(self.route.link(name)?.map(|link| link.index));
         }
         let found = self.route.addresses()?.into_iter();
         let mut found = found.filter(|(link, local, _)| *local == address && !ours.contains(link));
@@ -358,13 +370,7 @@ impl Links {
         sysctl::answer_loopback(name)?;
         sysctl::routed(name)?;
         sysctl::any_source(name)?;
-        // The source of packets that the host sends or masquerades.
-        self.route.add_address(&link, own, 32)?;
-        for (index, address, prefix_len) in self.route.addresses()? {
-            if index == link.index && (address, prefix_len) != (own, 32) {
-                self.route.delete_address(&link, address, prefix_len)?;
-            }
-        }
+        self.set_address(&link, own)?;
         match ipv6 {
             Ipv6::Carried => sysctl::with_ipv6(name)?,
             Ipv6::Unneeded | Ipv6::TooSmall => sysctl::without_ipv6(name)?,
@@ -377,5 +383,17 @@ impl Links {
             self.route.set_ipv6(&link, &own)?;
         }
         Ok(link.index)
+    }
+
+    /// Makes `own` the only address of a link, and so the source of the packets that the host sends
+    /// or masquerades there.
+    fn set_address(&mut self, link: &Link, own: Ipv4Addr) -> Result<()> {
+        self.route.add_address(link, own, 32)?;
+        for (index, address, prefix_len) in self.route.addresses()? {
+            if index == link.index && (address, prefix_len) != (own, 32) {
+                self.route.delete_address(link, address, prefix_len)?;
+            }
+        }
+        Ok(())
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! | entry | how many | what for |
 //! |---|---|---|
-//! | frames to a host's Ethernet address go to its underlay address | one per host and transport | the VXLAN link |
+//! | frames to a host's Ethernet address go to its underlay address | one per host and transport | the VXLAN link; for a host on a public path, by the tunnel |
 //! | a host's underlay address, on the VXLAN link, has that Ethernet address | one per host and transport | no ARP |
 //! | slice via the host's underlay address | one per slice of another host | the way to its endpoints |
 //! | everything via the host, in a table of its own; a rule that sends packets with its mark there | one per host and transport | answers go back by the host and the transport that the request came by |
@@ -39,6 +39,8 @@ const SKIPPED_TO: u32 = 902;
 pub(crate) enum Entry {
     /// A neighbour on a VXLAN link.
     Neighbour(Transport, Neighbour),
+    /// A forwarding entry of the plain VXLAN link whose frames leave by the tunnel.
+    Tunnelled(Neighbour),
     /// A route by a VXLAN link.
     Route(Transport, OnlinkRoute),
     /// A rule.
@@ -123,8 +125,13 @@ fn entries_of(fabric: &Fabric, transport: Transport, without: &BTreeSet<&str>) -
             transport.mac_of(peer.address),
             return_mark(transport, *number),
         );
+        let forwarding = Neighbour::Fdb(mac, peer.address);
         entries.extend([
-            Entry::Neighbour(transport, Neighbour::Fdb(mac, peer.address)),
+            if transport == Transport::Plain && peer.tunnelled {
+                Entry::Tunnelled(forwarding)
+            } else {
+                Entry::Neighbour(transport, forwarding)
+            },
             Entry::Neighbour(transport, Neighbour::Arp(peer.address.into(), mac)),
             Entry::Route(transport, OnlinkRoute::default_by(peer.address, mark)),
             Entry::Rule(rule(BY_MARK, Some((mark, u32::MAX)), Action::Lookup(mark))),
@@ -171,6 +178,8 @@ pub(crate) fn changes(
             let (link, over) = links.of(*transport)?;
             Some(neighbour.put(link, over))
         }
+        // Without the tunnel, frames to that host go nowhere.
+        Entry::Tunnelled(neighbour) => Some(neighbour.put(links.plain, Some(links.encrypted?.1))),
         Entry::Route(transport, route) => Some(route.put(links.of(*transport)?.0)),
         Entry::Rule(rule) => Some(rule.put()),
     });
@@ -180,6 +189,9 @@ pub(crate) fn changes(
         Entry::Neighbour(transport, neighbour) => {
             let (link, over) = links.of(*transport)?;
             Some(neighbour.delete(link, over))
+        }
+        Entry::Tunnelled(neighbour) => {
+            Some(neighbour.delete(links.plain, Some(links.encrypted?.1)))
         }
         Entry::Route(transport, route) => Some(route.delete(links.of(*transport)?.0)),
         Entry::Rule(rule) => Some(rule.delete()),

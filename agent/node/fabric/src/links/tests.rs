@@ -14,6 +14,7 @@ fn fabric(slices: &[(&str, u32)], peers: &[u32]) -> Fabric {
         number,
         address: Ipv4Addr::from(0xc000_0200 + number),
         key: None,
+        tunnelled: false,
     };
     let front = Overlay {
         subnet: "10.20.0.0/16".parse().unwrap(),
@@ -41,6 +42,7 @@ fn fabric(slices: &[(&str, u32)], peers: &[u32]) -> Fabric {
 fn words(entry: &Entry) -> String {
     match entry {
         Entry::Neighbour(transport, neighbour) => format!("{neighbour} by {}", transport.link()),
+        Entry::Tunnelled(neighbour) => format!("{neighbour} through the tunnel"),
         Entry::Route(transport, route) => format!("{route} by {}", transport.link()),
         Entry::Rule(rule) => rule.to_string(),
     }
@@ -182,4 +184,32 @@ fn slices_of_one_host() {
     check(1, &["10.20.1.0/24", "10.20.9.0/28"]);
     check(2, &["10.20.2.0/24"]);
     check(3, &[]);
+}
+
+#[test]
+fn frames_to_a_host_on_a_public_path_take_the_tunnel_or_no_way_at_all() {
+    let mut fabric = fabric(&[], &[2, 3]);
+    fabric.peers.get_mut(&3).unwrap().tunnelled = true;
+    let wanted = plan::entries(&fabric, &[Transport::Plain], &BTreeSet::new());
+    let forwarding: Vec<String> = wanted
+        .iter()
+        .map(words)
+        .filter(|entry| entry.contains("on host"))
+        .collect();
+    assert_eq!(
+        forwarding,
+        [
+            "02:4d:c0:00:02:02 on host 192.0.2.2 by mini-vx",
+            "02:4d:c0:00:02:03 on host 192.0.2.3 through the tunnel"
+        ]
+    );
+    let requests = |encrypted| {
+        let links = LinkIndexes {
+            plain: 1,
+            encrypted,
+        };
+        plan::changes(&wanted, &BTreeSet::new(), links).len()
+    };
+    assert_eq!(requests(Some((2, 3))), wanted.len());
+    assert_eq!(requests(None), wanted.len() - 1);
 }

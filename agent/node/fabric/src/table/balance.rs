@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use network::Protocol;
 
 use super::*;
-use crate::model::{Backend, Service};
+use crate::model::Service;
 
 /// The backends that new connections get.
 #[derive(Debug, Default)]
@@ -122,22 +122,19 @@ impl Balance {
 
 /// Addresses on a network of the backends that are given new connections: the best that there are.
 fn addresses(service: &Service, network: &str, fabric: &Fabric) -> Vec<Ipv4Addr> {
-    let is_preferred = |backend: &Backend| {
-        service.prefer_local && backend.ready && backend.host == fabric.own.number
-    };
-    let is_heard = |backend: &Backend| backend.ready && !fabric.silent.contains(&backend.host);
-    let is_ready = |backend: &Backend| backend.ready;
-    let ranks: [&dyn Fn(&Backend) -> bool; 4] = [&is_preferred, &is_heard, &is_ready, &|_| true];
-    let of = |is_meant: &dyn Fn(&Backend) -> bool| {
-        let backends = service
-            .backends
-            .values()
-            .filter(|backend| is_meant(backend));
-        let addresses = backends.filter_map(|backend| backend.addresses.get(network).copied());
-        addresses.collect::<Vec<_>>()
-    };
-    let mut best = ranks.into_iter().map(of);
-    best.find(|found| !found.is_empty()).unwrap_or_default()
+    let reached = service.backends.values().filter_map(|backend| {
+        let is_heard = !fabric.silent.contains(&backend.host);
+        // Among backends that are not ready, any one may be the one that still answers.
+        let rank = if backend.ready {
+            (u8::from(!is_heard), backend.tier)
+        } else {
+            (2, 0)
+        };
+        Some((rank, *backend.addresses.get(network)?))
+    });
+    let best = reached.clone().map(|(rank, _)| rank).min();
+    let chosen = reached.filter(|(rank, _)| Some(*rank) == best);
+    chosen.map(|(_, address)| address).collect()
 }
 
 /// Keys, each with the values of all its backends.

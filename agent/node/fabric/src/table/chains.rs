@@ -114,6 +114,10 @@ fn guard(fabric: &Fabric) -> Chain {
         ],
         vec![Clause::Source(LOOPBACK), not_by_loopback(), Clause::Drop],
     ];
+    if fabric.tunnels_plain() {
+        let [port, id] = our_vxlan();
+        rules.push(vec![by_tunnel(), port, id, Clause::Untrack, Clause::Accept]);
+    }
     if fabric.encrypts() {
         rules.extend(encrypted_only());
     }
@@ -151,10 +155,15 @@ pub(super) fn untrack_incoming(own: Ipv4Addr) -> Vec<Clause> {
 /// endpoint sends it.
 pub(super) fn drop_vxlan_of_strangers(fabric: &Fabric) -> Vec<Vec<Clause>> {
     let [port, id] = our_vxlan();
-    let mut rules = vec![
+    let mut rules = Vec::new();
+    if fabric.tunnels_plain() {
+        // The tunnel has checked the sender.
+        rules.push(vec![by_tunnel(), port.clone(), Clause::Accept]);
+    }
+    rules.extend([
         vec![port.clone(), from_an_endpoint(), Clause::Drop],
         vec![port, id, Clause::SourceNotIn(HOSTS), Clause::Drop],
-    ];
+    ]);
     if fabric.encrypts() {
         rules.push(vec![
             Clause::UdpTo(INNER_PORT),
@@ -194,6 +203,10 @@ pub(super) fn untrack_outgoing(own: Ipv4Addr) -> Chain {
     base_chain("carry", "filter", Point::Output, RAW, rules)
 }
 
+fn by_tunnel() -> Clause {
+    Clause::InLink(Is::Same, TUNNEL_LINK.to_owned())
+}
+
 fn our_vxlan() -> [Clause; 2] {
     [
         Clause::UdpTo(Transport::Plain.port()),
@@ -203,7 +216,6 @@ fn our_vxlan() -> [Clause; 2] {
 
 /// Packets of encrypted networks and of their link must arrive encrypted; no others may.
 fn encrypted_only() -> Vec<Vec<Clause>> {
-    let by_tunnel = || Clause::InLink(Is::Same, TUNNEL_LINK.to_owned());
     let otherwise = Clause::InLinkNotIn(ENCRYPTED_LINKS);
     vec![
         vec![by_tunnel(), Clause::UdpTo(INNER_PORT), Clause::Accept],

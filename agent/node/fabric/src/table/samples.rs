@@ -12,6 +12,7 @@ pub(crate) fn host(number: u32) -> Host {
         number,
         address: format!("192.0.2.{number}").parse().unwrap(),
         key: None,
+        tunnelled: false,
     }
 }
 
@@ -37,6 +38,7 @@ pub(crate) fn backend(host: u32, ready: bool, addresses: &[(&str, &str)]) -> Bac
             .collect(),
         ipv6: BTreeSet::new(),
         ready,
+        tier: 0,
     }
 }
 
@@ -66,7 +68,6 @@ pub(crate) fn service(
         backends: backends
             .map(|(name, backend)| ((*name).to_owned(), backend.clone()))
             .collect(),
-        prefer_local: false,
     }
 }
 
@@ -157,7 +158,6 @@ pub(crate) fn large(services: u16, backends: u8) -> Fabric {
             ports: BTreeSet::from([tcp(10_000 + number, 80)]),
             published_by: "front".to_owned(),
             backends,
-            prefer_local: false,
         };
         (format!("service-{number:05}"), service)
     });

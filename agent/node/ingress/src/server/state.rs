@@ -98,6 +98,7 @@ impl State {
                 let backend =
                     known.unwrap_or_else(|| Arc::new(Backend::new(wanted, self.workers.count())));
                 backend.set_ready(wanted.ready);
+                backend.set_tier(wanted.tier);
                 backends.insert(key, backend);
             }
         }

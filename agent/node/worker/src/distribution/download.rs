@@ -104,12 +104,9 @@ impl Distribution {
         if stored.await? == Some(size) {
             return Ok(None);
         }
-        let blob = BlobName {
-            image: offer.image.clone(),
-            digest: digest.to_string(),
-        };
+        offer.expect(digest, size);
         let link = self.link()?;
-        let mut turn = Turn::request(&link, blob.clone(), size).await?;
+        let mut turn = Turn::request(&link, offer.name_of(digest), size).await?;
         let mut last_failure = String::new();
         loop {
             let source = turn.next_source().await.map_err(|status| {
@@ -119,7 +116,7 @@ impl Distribution {
                 return Ok(Some(turn));
             }
             let channel = (link.dial)(&source)?;
-            match self.receive(channel, &blob, digest, size).await {
+            match self.receive(channel, offer, digest, size).await {
                 Ok(()) => {
                     turn.finish().await;
                     return Ok(None);
@@ -139,18 +136,19 @@ impl Distribution {
     async fn receive(
         &self,
         source: Channel,
-        blob: &BlobName,
+        offer: &Offer,
         digest: &Digest,
         size: u64,
     ) -> Result<(), DownloadError> {
         let mut may_restart = true;
         while let Some(ingest) = self.ingest(digest, size).await? {
             let request = GetBlobRequest {
-                blob: Some(blob.clone()),
+                blob: Some(offer.name_of(digest)),
                 offset: ingest.offset(),
             };
             let is_resumed = request.offset > 0;
-            match self.write(source.clone(), request, ingest).await? {
+            let count = |length, offset| offer.received(digest, length, offset);
+            match self.write(source.clone(), request, ingest, count).await? {
                 Ok(()) => break,
                 // The wrong bytes may be those of an earlier source. The store has discarded them.
                 Err(StoreError::Mismatch { .. }) if is_resumed && may_restart => {
@@ -179,16 +177,18 @@ impl Distribution {
     }
 
     /// Writes the reply to one request to the store. The inner result is the store's, which checks
-    /// size and digest.
+    /// size and digest. `count` gets the length of each chunk, and the offset after it.
     async fn write(
         &self,
         source: Channel,
         request: GetBlobRequest,
         mut ingest: Ingest,
+        count: impl Fn(usize, u64),
     ) -> Result<Result<(), StoreError>, DownloadError> {
         let mut source = BlobsClient::new(source);
         let mut chunks = in_time(source.get_blob(request)).await?.into_inner();
         while let Some(chunk) = in_time(chunks.message()).await? {
+            count(chunk.data.len(), ingest.offset() + chunk.data.len() as u64);
             let written = self.blocking(move |_| Ok(ingest.write(&chunk.data).map(|()| ingest)));
             ingest = match written.await? {
                 Ok(ingest) => ingest,

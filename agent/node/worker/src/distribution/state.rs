@@ -1,11 +1,12 @@
 //! The state that the parts of the distribution share.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Instant;
 
-use api::v1::DownloadSource;
 use api::v1::images_client::ImagesClient;
+use api::v1::{BlobName, DownloadSource, ImageDownload};
 use engine::{Digest, Engine};
 use tokio::sync::{Notify, watch};
 use tonic::Status;
@@ -46,11 +47,61 @@ pub(super) struct Link {
 pub(super) struct Offer {
     pub(super) image: String,
     digests: Mutex<BTreeSet<Digest>>,
+    progress: Mutex<Progress>,
+}
+
+/// How much of an image has come from other nodes.
+#[derive(Debug, Default)]
+struct Progress {
+    /// The bytes that this node has, and all bytes, of each blob that it lacked.
+    blobs: BTreeMap<Digest, (u64, u64)>,
+    /// When the first bytes arrived.
+    began: Option<Instant>,
+    /// The bytes since then, without those of an earlier attempt.
+    received: u64,
 }
 
 impl Offer {
     pub(super) fn add(&self, digest: &Digest) {
         lock(&self.digests).insert(digest.clone());
+    }
+
+    pub(super) fn name_of(&self, digest: &Digest) -> BlobName {
+        BlobName {
+            image: self.image.clone(),
+            digest: digest.to_string(),
+        }
+    }
+
+    /// Notes that a blob of this size is to come from another node.
+    pub(super) fn expect(&self, digest: &Digest, size: u64) {
+        lock(&self.progress)
+            .blobs
+            .entry(digest.clone())
+            .or_insert((0, size));
+    }
+
+    /// Notes that `length` bytes of a blob have arrived, and that it is now complete up to
+    /// `offset`.
+    pub(super) fn received(&self, digest: &Digest, length: usize, offset: u64) {
+        let mut progress = lock(&self.progress);
+        progress.began.get_or_insert_with(Instant::now);
+        progress.received += length as u64;
+        if let Some((bytes, _)) = progress.blobs.get_mut(digest) {
+            *bytes = offset;
+        }
+    }
+
+    fn download(&self) -> Option<ImageDownload> {
+        let progress = lock(&self.progress);
+        let rate = spec::units::rate(progress.received, progress.began?.elapsed());
+        let download = ImageDownload {
+            image: self.image.clone(),
+            bytes: progress.blobs.values().map(|(bytes, _)| bytes).sum(),
+            total_bytes: progress.blobs.values().map(|(_, size)| size).sum(),
+            bytes_per_second: rate,
+        };
+        (rate > 0 && download.bytes < download.total_bytes).then_some(download)
     }
 }
 
@@ -82,11 +133,19 @@ impl Distribution {
         let offer = Arc::new(Offer {
             image: image.to_owned(),
             digests: Mutex::default(),
+            progress: Mutex::default(),
         });
         let mut offers = lock(&self.offers);
         offers.retain(|offer| offer.strong_count() > 0);
         offers.push(Arc::downgrade(&offer));
         offer
+    }
+
+    /// Returns the images that have been arriving from other nodes for over a second.
+    pub fn downloads(&self) -> Vec<ImageDownload> {
+        let offers = lock(&self.offers);
+        let offers = offers.iter().filter_map(Weak::upgrade);
+        offers.filter_map(|offer| offer.download()).collect()
     }
 
     pub(super) fn is_offered(&self, image: &str, digest: &Digest) -> bool {

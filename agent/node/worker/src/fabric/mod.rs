@@ -2,13 +2,16 @@
 
 mod conflicts;
 mod names;
+pub(crate) mod paths;
 mod proxy;
 #[cfg(test)]
 mod tests;
+mod tiers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use api::v1::Problem;
 use fabric::{Backend, Fabric, Host, Overlay, PublicKey, PublishedPort, Service};
@@ -18,6 +21,9 @@ use model::{
 };
 use network::resolver::SharedNames;
 use network::{Ipv4Net, Protocol, overlay_bridge};
+
+pub use paths::OverlayPath;
+use tiers::Tiers;
 
 /// Numbers of nodes that fit into the marks of packets.
 const NUMBERS: std::ops::Range<u32> = 1..1 << 20;
@@ -33,6 +39,8 @@ pub struct DesiredNetworkState {
     pub names: SharedNames,
     /// What its HTTP proxy serves.
     pub proxy: ingress::Config,
+    /// The ways to other nodes.
+    pub paths: Vec<OverlayPath>,
     /// Assignments that had to be left out.
     pub problems: Vec<Problem>,
 }
@@ -45,12 +53,13 @@ pub(crate) struct AssignedState {
     pub(crate) endpoints: BTreeMap<String, Arc<ServiceEndpoints>>,
     pub(crate) secrets: BTreeMap<String, Arc<Secret>>,
     /// These come from gossip, not from the managers.
-    pub(crate) silent: AvoidedNodes,
+    pub(crate) hints: NodeHints,
 }
 
-/// The IDs of the nodes whose tasks get no new connections from this one, if there are other tasks.
+/// What gossip knows about other nodes, by ID. The tasks on the nodes in its sets get no new
+/// connections from this one, if there are other tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AvoidedNodes {
+pub struct NodeHints {
     /// Nodes that may be down.
     pub suspected: BTreeSet<String>,
     /// Nodes that answer others, but not this one. They are reported to the managers.
@@ -59,6 +68,17 @@ pub struct AvoidedNodes {
     pub down: BTreeSet<String>,
     /// Single tasks that don't serve, according to nodes that can't tell the managers.
     pub tasks: BTreeSet<String>,
+    /// Nodes that answer this one, while the packets of tasks are lost between the two.
+    pub broken: BTreeSet<String>,
+    /// The round trips to the nodes that are not close by.
+    pub round_trips: BTreeMap<String, Duration>,
+}
+
+impl NodeHints {
+    /// Returns whether packets for the tasks on a node would be lost.
+    fn is_out_of_reach(&self, node_id: &str) -> bool {
+        self.unreachable.contains(node_id) || self.broken.contains(node_id)
+    }
 }
 
 /// Why there is nothing to program yet.
@@ -72,14 +92,14 @@ impl AssignedState {
         &self,
         own_id: &str,
     ) -> Result<DesiredNetworkState, MissingNodeNumber> {
-        if self.silent.tasks.is_empty() && self.silent.down.is_empty() {
+        if self.hints.tasks.is_empty() && self.hints.down.is_empty() {
             return self.desired(own_id);
         }
         let mut corrected = self.clone();
         for service in corrected.endpoints.values_mut() {
             // Tasks come first, because a silent node may only have lost its daemon.
-            avoid(service, |task| self.silent.tasks.contains(&task.task_id));
-            avoid(service, |task| self.silent.down.contains(&task.node_id));
+            avoid(service, |task| self.hints.tasks.contains(&task.task_id));
+            avoid(service, |task| self.hints.down.contains(&task.node_id));
         }
         corrected.desired(own_id)
     }
@@ -103,7 +123,12 @@ impl AssignedState {
         let networks = self.overlays(own_id, &hosts, &mut problems);
         let services = self.endpoints.iter();
         let services = services
-            .map(|(id, service)| (id.clone(), balanced(service, &networks, &hosts)))
+            .map(|(id, service)| {
+                (
+                    id.clone(),
+                    balanced(service, &self.tiers(service, own_id), &networks, &hosts),
+                )
+            })
             .collect();
         let attachable = self.networks.values().filter(|network| {
             let is_own = |slice: &Slice| slice.node_id == own_id;
@@ -111,30 +136,29 @@ impl AssignedState {
         });
         let attachable = attachable.cloned().collect();
         let names = self.names(&networks);
-        let proxy = self.proxy(&mut problems);
+        let proxy = self.proxy(own_id, &mut problems);
         let mut peers: BTreeMap<u32, Host> =
             hosts.values().map(|h| (h.number, h.clone())).collect();
         peers.remove(&host.number);
         problems.extend(
-            self.silent
+            self.hints
                 .unreachable
                 .iter()
                 .filter_map(|id| self.broken_link(id)),
         );
-        let silent = self
-            .silent
-            .suspected
-            .union(&self.silent.unreachable)
-            .filter_map(|id| hosts.get(id));
-        let silent = silent.map(|host| host.number).collect();
+        let silent = hosts
+            .iter()
+            .filter(|(id, _)| self.hints.suspected.contains(*id) || self.hints.is_out_of_reach(id));
+        let fabric = Fabric {
+            own: host.clone(),
+            peers,
+            networks,
+            services,
+            silent: silent.map(|(_, host)| host.number).collect(),
+        };
         Ok(DesiredNetworkState {
-            fabric: Some(Fabric {
-                own: host.clone(),
-                peers,
-                networks,
-                services,
-                silent,
-            }),
+            paths: self.paths(&fabric),
+            fabric: Some(fabric),
             attachable,
             names,
             proxy,
@@ -163,7 +187,7 @@ impl AssignedState {
     /// Whether a service has a ready task on a node that this one can reach.
     fn reaches(&self, service: &ServiceEndpoints) -> bool {
         service.endpoints.iter().any(|task| {
-            task.state() == EndpointState::Ready && !self.silent.unreachable.contains(&task.node_id)
+            task.state() == EndpointState::Ready && !self.hints.is_out_of_reach(&task.node_id)
         })
     }
 
@@ -183,6 +207,7 @@ impl AssignedState {
                         number,
                         address,
                         key,
+                        tunnelled: self.peers.get(own_id).is_some_and(|own| own.tunnels_to(peer)),
                     };
                     hosts.insert(id.clone(), host);
                 }
@@ -258,6 +283,7 @@ fn avoid(service: &mut Arc<ServiceEndpoints>, is_avoided: impl Fn(&Endpoint) -> 
 /// A service as the kernel balances it. Leaves out absent networks and unreachable nodes.
 fn balanced(
     service: &ServiceEndpoints,
+    tiers: &Tiers<'_>,
     networks: &BTreeMap<String, Overlay>,
     hosts: &BTreeMap<String, Host>,
 ) -> Service {
@@ -281,6 +307,7 @@ fn balanced(
             addresses: addresses.collect(),
             ipv6: ipv6.map(|on| on.network_id.clone()).collect(),
             ready: endpoint.state() == EndpointState::Ready,
+            tier: tiers.of(&endpoint.node_id),
         };
         Some((endpoint.task_id.clone(), backend))
     });
@@ -293,7 +320,6 @@ fn balanced(
         },
         published_by: service.published_by.clone(),
         backends: backends.collect(),
-        prefer_local: service.prefer_local,
     }
 }
 

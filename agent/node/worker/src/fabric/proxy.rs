@@ -11,7 +11,7 @@ use super::AssignedState;
 impl AssignedState {
     /// The proxy's configuration. A service with invalid labels or a missing secret is reported and
     /// gets no requests, so that it is never served without its protection.
-    pub(super) fn proxy(&self, problems: &mut Vec<Problem>) -> Config {
+    pub(super) fn proxy(&self, own_id: &str, problems: &mut Vec<Problem>) -> Config {
         let mut config = Config::default();
         let secret = |name: &str| {
             let found = self.secrets.values().find(|it| it.spec.name == name)?;
@@ -35,7 +35,7 @@ impl AssignedState {
                         name,
                         rules,
                         ports,
-                        tasks: self.tasks(service),
+                        tasks: self.tasks(service, own_id),
                         keys: service.site_keys.clone().unwrap_or_default(),
                     },
                     secret,
@@ -52,18 +52,20 @@ impl AssignedState {
         config
     }
 
-    fn tasks(&self, service: &ServiceEndpoints) -> Vec<Task> {
+    fn tasks(&self, service: &ServiceEndpoints, own_id: &str) -> Vec<Task> {
+        let tiers = self.tiers(service, own_id);
         let has_choice = self.reaches(service);
         let reached = service.endpoints.iter().filter_map(|endpoint| {
             let address = endpoint
                 .addresses
                 .iter()
                 .find(|on| on.network_id == service.published_by)?;
-            let is_avoided = has_choice && self.silent.unreachable.contains(&endpoint.node_id);
+            let is_avoided = has_choice && self.hints.is_out_of_reach(&endpoint.node_id);
             Some(Task {
                 id: endpoint.task_id.clone(),
                 address: address.address.parse().ok()?,
                 ready: endpoint.state() == EndpointState::Ready && !is_avoided,
+                tier: tiers.of(&endpoint.node_id),
             })
         });
         reached.collect()

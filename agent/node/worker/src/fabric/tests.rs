@@ -9,6 +9,7 @@ use super::{AssignedState, DesiredNetworkState, MissingNodeNumber};
 
 fn peer(node: &str, number: u32, address: &str) -> Peer {
     Peer {
+        encrypts_public: false,
         node_id: node.to_owned(),
         hostname: format!("host-{node}"),
         number,
@@ -174,7 +175,11 @@ fn the_kernel_is_told_of_nodes_networks_and_services() {
         ]
     );
     assert_eq!(service.vips["front0network0id"].to_string(), "10.9.0.9");
-    assert!(service.prefer_local && service.published_by == "front0network0id");
+    assert_eq!(service.published_by, "front0network0id");
+    assert_eq!(
+        [service.backends["1"].tier, service.backends["2"].tier],
+        [0, 1]
+    );
 }
 
 #[test]

@@ -283,6 +283,7 @@ mod tests {
         };
         let fabric = Fabric {
             own: Host {
+                tunnelled: false,
                 number: 1,
                 address: Ipv4Addr::new(192, 0, 2, 1),
                 key: None,

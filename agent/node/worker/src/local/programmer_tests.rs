@@ -62,6 +62,7 @@ fn tunnel_in(dir: &std::path::Path) -> Tunnel {
 fn network_state() -> Arc<DesiredNetworkState> {
     let vip = Ipv4Addr::new(10, 9, 0, 9);
     let host = |number: u32| Host {
+        tunnelled: false,
         number,
         address: Ipv4Addr::new(192, 0, 2, number as u8),
         key: None,
@@ -77,6 +78,7 @@ fn network_state() -> Arc<DesiredNetworkState> {
         bridge: Some(overlay_bridge(NETWORK)),
     };
     let backend = |host, address: [u8; 4]| Backend {
+        tier: 0,
         host,
         addresses: [(NETWORK.to_owned(), address.into())].into(),
         ipv6: Default::default(),
@@ -97,7 +99,6 @@ fn network_state() -> Arc<DesiredNetworkState> {
             ("t2".to_owned(), backend(2, [10, 9, 2, 2])),
         ]
         .into(),
-        prefer_local: false,
     };
     let names = NetworkNames {
         network: "front".to_owned(),

@@ -89,6 +89,8 @@ impl Volumes {
         let output = Metered {
             output,
             pacer: Pacer::new(to.bandwidth, Instant::now()),
+            began: Instant::now(),
+            sent: 0,
             open: Arc::downgrade(&open),
             volumes: self.clone(),
             operation,
@@ -143,6 +145,9 @@ async fn forward(mut from: Streaming<VolumeChunk>, to: mpsc::Sender<Bytes>) -> R
 struct Metered {
     output: ChunkWriter,
     pacer: Pacer,
+    began: Instant,
+    /// In bytes.
+    sent: u64,
     open: Weak<()>,
     volumes: Arc<Volumes>,
     operation: String,
@@ -152,8 +157,10 @@ impl Write for Metered {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.open.upgrade().ok_or(io::ErrorKind::BrokenPipe)?;
         let (length, now) = (self.output.write(bytes)?, Instant::now());
+        self.sent += length as u64;
         if let Some(step) = lock(&self.volumes.news).steps.get_mut(&self.operation) {
             step.bytes += length as u64;
+            step.bytes_per_second = spec::units::rate(self.sent, now - self.began);
         }
         std::thread::sleep(self.pacer.reserve(length, now) - now);
         Ok(length)

@@ -6,6 +6,7 @@ use super::*;
 
 fn peer() -> Object {
     Object::Peer(Peer {
+        encrypts_public: false,
         node_id: OWN.to_owned(),
         hostname: "one".to_owned(),
         number: 1,
@@ -14,11 +15,11 @@ fn peer() -> Object {
     })
 }
 
-fn service(drain_ms: Option<u64>, prefer_local: bool) -> Object {
+fn service(drain_ms: Option<u64>, is_published: bool) -> Object {
     Object::Endpoints(ServiceEndpoints {
         service_id: "s1".to_owned(),
         name: "web".to_owned(),
-        prefer_local,
+        published_by: if is_published { "n1" } else { "" }.to_owned(),
         drain_ms,
         ..ServiceEndpoints::default()
     })
@@ -107,7 +108,7 @@ async fn a_node_that_is_not_heard_is_avoided() {
         let fabric = programmed.fabric.as_ref()?;
         Some(fabric.silent.iter().copied().collect::<Vec<_>>())
     };
-    bench.worker.avoid(crate::AvoidedNodes {
+    bench.worker.set_hints(crate::NodeHints {
         suspected: [OWN.to_owned()].into(),
         ..Default::default()
     });
@@ -117,7 +118,7 @@ async fn a_node_that_is_not_heard_is_avoided() {
     bench.tell(1, vec![peer(), service(None, false)]).await;
     bench.until_acknowledged(1).await;
     assert_eq!(silent(&bench), Some(vec![1]));
-    bench.worker.avoid(Default::default());
+    bench.worker.set_hints(Default::default());
     bench
         .until("it is heard", |bench| silent(bench) == Some(vec![]))
         .await;
@@ -160,7 +161,10 @@ async fn what_cannot_be_programmed_is_tried_until_it_can_and_not_acknowledged_be
     bench.fake.spoil(None);
     bench.until_acknowledged(3).await;
     let programmed = bench.fake.programmed().unwrap();
-    assert!(programmed.fabric.as_ref().unwrap().services["s1"].prefer_local);
+    assert_eq!(
+        programmed.fabric.as_ref().unwrap().services["s1"].published_by,
+        "n1"
+    );
     assert_eq!(bench.worker.stats().await.programmed, 3);
 }
 

@@ -212,6 +212,7 @@ fn member(number: u32) -> crate::Host {
         number,
         address: address(number),
         key: None,
+        tunnelled: false,
     }
 }
 

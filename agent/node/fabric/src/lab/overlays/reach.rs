@@ -210,6 +210,7 @@ fn a_host_is_answered_by_its_own_endpoints_through_another_host() {
         addresses: [("front".to_owned(), attachment.endpoint.ip)].into(),
         ipv6: Default::default(),
         ready: true,
+        tier: 0,
     };
     let service = crate::Service {
         ports: [crate::PublishedPort {

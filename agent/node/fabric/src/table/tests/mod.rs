@@ -288,21 +288,25 @@ fn who_is_given_new_connections() {
             .enumerate()
             .map(|(i, (host, ready))| {
                 let address = ("front", addresses[i]);
-                (names[i], backend(*host, *ready, &[address]))
+                let tier = u8::from(prefer_local && *host != 1);
+                (
+                    names[i],
+                    Backend {
+                        tier,
+                        ..backend(*host, *ready, &[address])
+                    },
+                )
             })
             .collect();
         let fabric = Fabric {
             services: BTreeMap::from([(
                 "web".to_owned(),
-                Service {
-                    prefer_local,
-                    ..service(
-                        &[("front", "10.20.0.9")],
-                        &[tcp(80, 8080)],
-                        "front",
-                        &backends,
-                    )
-                },
+                service(
+                    &[("front", "10.20.0.9")],
+                    &[tcp(80, 8080)],
+                    "front",
+                    &backends,
+                ),
             )]),
             silent: silent.iter().copied().collect(),
             ..three_hosts()
@@ -370,9 +374,8 @@ fn fabrics() -> impl Strategy<Value = Fabric> {
         proptest::option::of(2..6u8),
         proptest::collection::btree_set(port, 0..3),
         proptest::collection::btree_map("[a-h]", backend, 0..6),
-        any::<bool>(),
     );
-    let service = service.prop_map(|(vip, ports, backends, prefer_local)| Service {
+    let service = service.prop_map(|(vip, ports, backends)| Service {
         vips: vip
             .into_iter()
             .map(|last| ("front".to_owned(), [10, 20, 0, last].into()))
@@ -380,7 +383,6 @@ fn fabrics() -> impl Strategy<Value = Fabric> {
         ports,
         published_by: "front".to_owned(),
         backends,
-        prefer_local,
     });
     let services = proptest::collection::btree_map("[a-d]", service, 0..4);
     let bridges = proptest::collection::vec(any::<bool>(), 3);
