@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::connect::TRANSFER_WINDOW;
 use api::metadata::CallingNode;
 use http::Request;
 use tokio_stream::wrappers::ReceiverStream;
@@ -29,6 +30,8 @@ pub async fn serve_nodes(
 ) -> Result<(), tonic::transport::Error> {
     Server::builder()
         .max_concurrent_streams(1)
+        .initial_stream_window_size(TRANSFER_WINDOW)
+        .initial_connection_window_size(TRANSFER_WINDOW)
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
         .layer(MapRequestLayer::new(name_caller))
         .add_routes(routes)

@@ -134,7 +134,7 @@ mod unauthenticated;
 
 pub use image_port::serve_nodes;
 pub use listener::Listening;
-pub use manager::{Manager, ManagerError, ManagerSetup, manager_addresses, timings};
+pub use manager::{HostAddress, Manager, ManagerError, ManagerSetup, manager_addresses, timings};
 pub use metrics::{Metric, MetricKind, metrics_text};
 pub use replica::Replica;
 #[cfg(any(test, feature = "fuzz"))]

@@ -172,7 +172,7 @@ pub(crate) struct Connections {
 }
 
 async fn shake_hands(socket: Socket, address: SocketAddr, tls: &Tls) -> Option<Incoming> {
-    let _ = socket.stream.set_nodelay(true);
+    let _ = api::connect::tune(&socket.stream);
     let shaking = TlsAcceptor::from(tls.server()).accept(socket);
     let stream = match tokio::time::timeout(HANDSHAKE_TIMEOUT, shaking).await {
         Ok(Ok(stream)) => stream,

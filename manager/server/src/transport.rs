@@ -56,12 +56,16 @@ impl Peers {
         }
     }
 
-    /// The same, but over connections with priority.
-    pub(crate) fn for_raft(&self) -> Self {
-        Peers {
+    /// Returns the transport of Raft, whose connections have priority.
+    pub(crate) fn for_raft(&self) -> RaftTransport {
+        let connections = || Peers {
             for_raft: true,
             moves: self.moves.clone(),
             ..Peers::new(self.tls.clone())
+        };
+        RaftTransport {
+            urgent: connections(),
+            bulk: connections(),
         }
     }
 
@@ -141,7 +145,7 @@ pub async fn runs_elsewhere(tls: &Tls, address: &str, raft_id: u64) -> bool {
     };
     let asking = async {
         let mut client = Peers::new(tls.clone()).raft(&member).ok()?;
-        client.describe(DescribeRequest {}).await.ok()
+        client.describe(DescribeRequest::default()).await.ok()
     };
     let answer = tokio::time::timeout(SEARCH_TIMEOUT, asking).await;
     answer
@@ -150,7 +154,15 @@ pub async fn runs_elsewhere(tls: &Tls, address: &str, raft_id: u64) -> bool {
         .is_some_and(|reply| reply.get_ref().raft_id == raft_id)
 }
 
-impl Transport for Peers {
+/// The connections for Raft. Entries and snapshots have their own, so that heartbeats and votes
+/// never wait behind them.
+#[derive(Clone)]
+pub(crate) struct RaftTransport {
+    urgent: Peers,
+    bulk: Peers,
+}
+
+impl Transport for RaftTransport {
     async fn call(
         &self,
         to: &Member,
@@ -158,11 +170,15 @@ impl Transport for Peers {
         message: Bytes,
         deadline: Duration,
     ) -> Result<Bytes, TransportError> {
-        let mut client = self.raft(to)?;
+        let mut client = match rpc {
+            Rpc::Append => self.bulk.raft(to)?,
+            _ => self.urgent.raft(to)?,
+        };
         let request = Request::new(RaftMessage { body: message });
         let asking = async {
             match rpc {
-                Rpc::Append => client.append(request).await,
+                Rpc::Append | Rpc::Heartbeat => client.append(request).await,
+                Rpc::Ping => client.ping(request).await,
                 Rpc::Vote => client.vote(request).await,
                 Rpc::PreVote => client.pre_vote(request).await,
                 Rpc::Transfer => client.transfer(request).await,
@@ -170,6 +186,10 @@ impl Transport for Peers {
         };
         match tokio::time::timeout(deadline, asking).await {
             Ok(Ok(reply)) => Ok(reply.into_inner().body),
+            // An earlier version knows no pings, but its refusal takes just as long.
+            Ok(Err(status)) if rpc == Rpc::Ping && status.code() == Code::Unimplemented => {
+                Ok(Bytes::new())
+            }
             Ok(Err(status)) => Err(failure(to, &status)),
             Err(_) => Err(TransportError::Broken(format!(
                 "{to} did not answer within {deadline:?}"
@@ -182,7 +202,7 @@ impl Transport for Peers {
         to: &Member,
         records: SnapshotStream,
     ) -> Result<Bytes, TransportError> {
-        let mut client = self.raft(to)?;
+        let mut client = self.bulk.raft(to)?;
         let (tx, messages) = mpsc::channel(4);
         let sending = tokio::spawn(send_all(records, tx));
         let sent = tokio::time::timeout(

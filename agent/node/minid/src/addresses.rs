@@ -32,6 +32,11 @@ pub(crate) enum AddressError {
     Several(Vec<String>),
     #[error("{0} is not an address that other nodes can reach: set one with --advertise-addr")]
     Unspecified(SocketAddr),
+    #[error(
+        "nodes reach each other only over IPv4: give this host an IPv4 address and use that of the manager, \
+         or connect all nodes with a VPN such as Tailscale or WireGuard, and name its interface with --advertise-addr"
+    )]
+    OnlyIpv6,
 }
 
 spec::into_message!(AddressError);
@@ -81,7 +86,36 @@ pub(crate) fn choose(
     let listen = listen(wanted_listen, options.cluster_port).map_err(Status::invalid_argument)?;
     let advertise =
         advertise(advertise_option, listen, &local()).map_err(Status::invalid_argument)?;
+    if ip_of(&advertise).is_some_and(|address| address.is_ipv6() && !address.is_loopback()) {
+        return Err(Status::invalid_argument(AddressError::OnlyIpv6));
+    }
     Ok((listen, advertise))
+}
+
+/// Returns the addresses for a host whose packets the leader sees at `address`.
+pub(crate) fn behind_nat(options: &Options, address: IpAddr) -> (SocketAddr, String) {
+    let port = options.cluster_port;
+    let listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
+    (listen, SocketAddr::new(address, port).to_string())
+}
+
+/// Returns whether an address is one of this host.
+pub(crate) fn is_own(address: IpAddr) -> bool {
+    address.is_loopback() || local().iter().any(|own| own.address == address)
+}
+
+/// Returns whether the managers have only IPv6 addresses.
+pub(crate) fn are_only_ipv6(managers: &[String]) -> bool {
+    let mut found = resolve(managers).peekable();
+    found.peek().is_some() && found.all(|address| address.is_ipv6() && !address.ip().is_loopback())
+}
+
+/// Returns the addresses of these `host:port`s. Names that can't be resolved are left out.
+pub(crate) fn resolve(managers: &[String]) -> impl Iterator<Item = SocketAddr> {
+    let found = managers
+        .iter()
+        .filter_map(|manager| manager.to_socket_addrs().ok());
+    found.flatten()
 }
 
 /// What to listen on: an address, a port, both, or neither.
@@ -174,11 +208,7 @@ pub(crate) fn ip_of(advertised: &str) -> Option<IpAddr> {
 
 /// The address from which this host reaches the managers.
 pub(crate) fn source_address(managers: &[String]) -> Option<IpAddr> {
-    let mut targets = managers
-        .iter()
-        .filter_map(|manager| manager.to_socket_addrs().ok())
-        .flatten();
-    targets.find_map(|target| {
+    resolve(managers).find_map(|target| {
         let socket = UdpSocket::bind(("0.0.0.0", 0)).ok()?;
         // Sends nothing: the kernel chooses a route and with it an address.
         socket.connect(target).ok()?;

@@ -11,7 +11,7 @@ use crate::error::Result;
 use crate::member::Member;
 use crate::options::Options;
 use crate::repair::{self, FIRST_PAUSE, LONGEST_PAUSE};
-use crate::{gossip_task, host_state, images, session, work};
+use crate::{gossip_task, host_state, images, paths, session, work};
 
 /// How long to wait for the managers to see a new node as ready.
 const READY: Duration = Duration::from_secs(3);
@@ -75,6 +75,7 @@ impl Daemon {
         } else if state.raft_id.is_some() {
             self.start_manager(&member).await?;
         }
+        member.spawn(paths::keep_ports_open(self.options().clone()));
         member.spawn(session::run(self.clone(), member.clone()));
         images::start(&member, self.options().image_bandwidth);
         member.spawn(repair::watch_manager(self.clone(), member.clone()));
@@ -124,6 +125,7 @@ impl Daemon {
             self.stop_manager(&member).await;
         }
         self.set_phase(Phase::Inactive);
+        paths::open_ports(self.options(), false);
         self.files().forget()
     }
 

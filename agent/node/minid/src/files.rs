@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use api::v1::RaftTimings;
 use identity::Vault;
 use model::FEATURE_LEVEL;
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,9 @@ pub(crate) struct NodeState {
     pub(crate) forcing: Option<u64>,
     /// `host:port` where others reach it.
     pub(crate) advertise: String,
+    /// Whether that is the only address of the host, which nobody has asked for. It may turn out to
+    /// be behind NAT.
+    pub(crate) is_default_address: bool,
     /// The original address, while another one is used instead.
     pub(crate) first_address: Option<IpAddr>,
     /// The interface that has that address; empty if there is none, or before the lookup.
@@ -44,6 +48,14 @@ pub(crate) struct NodeState {
 }
 
 impl NodeState {
+    /// Records the timings that a manager of this cluster starts with, if they were sent.
+    pub(crate) fn set_timings(&mut self, timings: Option<RaftTimings>) {
+        if let Some(timings) = timings {
+            self.heartbeat_ms = timings.heartbeat_ms;
+            self.election_ms = timings.election_ms;
+        }
+    }
+
     /// Records the cluster's feature level, capped at the one that this version supports.
     pub(crate) fn reach(&mut self, cluster: u32) {
         self.feature_level = self.feature_level.max(cluster.min(FEATURE_LEVEL));

@@ -1,17 +1,19 @@
 //! Runs gossip once the managers have sent the key. Reports suspected nodes to the local manager,
-//! which checks them if it leads, and to the worker, which avoids them for new connections.
+//! which checks them if it leads, and to the worker, which avoids them for new connections. The
+//! worker also gets the round trips and the broken paths.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use gossip::{Gossip, Keys, Liveness, Options};
 use tokio::sync::watch;
-use worker::AvoidedNodes;
+use worker::NodeHints;
 
-use crate::addresses::{ip_of, source_address};
+use crate::addresses::{ip_of, resolve, source_address};
 use crate::member::Member;
+use crate::paths;
 
 /// The pause before the port is tried again.
 const AGAIN: Duration = Duration::from_secs(5);
@@ -28,7 +30,8 @@ pub(crate) async fn run(member: Member, port: u16, interval: Duration) {
     let mut has_warned = false;
     loop {
         // Forget the suspicions of the previous gossip.
-        member.worker().avoid(AvoidedNodes::default());
+        member.worker().set_hints(NodeHints::default());
+        member.set_paths(Vec::new());
         if keys.wait_for(Option::is_some).await.is_err() {
             return;
         }
@@ -94,8 +97,15 @@ async fn take_part(
             .filter(|(_, state)| **state == Liveness::Unreachable)
             .map(|(node, _)| node.clone())
             .collect();
+        gossip.set_path_plan(paths::plan(member));
+        let reports = gossip.paths();
+        member.set_paths(paths::for_managers(&reports));
+        let broken = reports.iter().filter(|(_, report)| report.is_broken);
+        let round_trips = reports
+            .iter()
+            .map(|(node, report)| (node.clone(), report.steady_round_trip));
         let is_lost = !member.session_error().is_empty();
-        member.worker().avoid(AvoidedNodes {
+        member.worker().set_hints(NodeHints {
             suspected: suspicions.recent(&suspected, Instant::now()),
             unreachable,
             down: if is_lost {
@@ -104,6 +114,8 @@ async fn take_part(
                 BTreeSet::new()
             },
             tasks: gossip.outages(),
+            broken: broken.map(|(node, _)| node.clone()).collect(),
+            round_trips: round_trips.filter(|(_, time)| !time.is_zero()).collect(),
         });
         if let Some(manager) = member.manager() {
             manager.suspect_nodes(suspected, port);
@@ -185,10 +197,7 @@ fn seeds_of(member: &Member) -> Vec<IpAddr> {
 }
 
 fn hosts(managers: &[String]) -> Vec<IpAddr> {
-    let found = managers
-        .iter()
-        .filter_map(|manager| manager.to_socket_addrs().ok());
-    found.flatten().map(|address| address.ip()).collect()
+    resolve(managers).map(|address| address.ip()).collect()
 }
 
 #[cfg(test)]

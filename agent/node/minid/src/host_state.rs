@@ -6,6 +6,8 @@ use std::time::Duration;
 use api::v1::membership_client::MembershipClient;
 use api::v1::{JoinGroupRequest, SessionRequest};
 use model::NodeDescription;
+use model::endpoint::is_public;
+use server::HostAddress;
 
 use crate::addresses;
 use crate::daemon::Daemon;
@@ -100,6 +102,34 @@ pub(crate) fn update_address(member: &Member) {
             reason = reason.to_string(),
             "the new address of this host can't be kept"
         );
+    }
+}
+
+impl HostAddress for Member {
+    fn adopt(&self, public: SocketAddr) -> bool {
+        let state = self.state();
+        let is_private = addresses::ip_of(&state.advertise).is_some_and(|own| !is_public(own));
+        if !state.is_default_address || !is_private || addresses::is_own(public.ip()) {
+            return false;
+        }
+        let saved = self.change_state(|state| {
+            state.advertise = public.to_string();
+            state.managers = vec![public.to_string()];
+            state.is_default_address = false;
+            state.first_address = None;
+            state.interface.clear();
+        });
+        match &saved {
+            Ok(()) => {
+                tracing::warn!(%public, "this host is behind NAT, and advertises its public address from now on")
+            }
+            Err(reason) => tracing::error!(%reason, "the new address of this host can't be kept"),
+        }
+        saved.is_ok()
+    }
+
+    fn is_behind_nat(&self) -> bool {
+        addresses::ip_of(&self.state().advertise).is_some_and(|address| !addresses::is_own(address))
     }
 }
 

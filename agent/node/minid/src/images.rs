@@ -62,7 +62,11 @@ fn dial(tls: Tls, source: &DownloadSource) -> Result<Channel, Status> {
         Ok(address) => SocketAddr::new(address, IMAGE_PORT).to_string(),
         Err(_) => format!("{}:{IMAGE_PORT}", source.address),
     };
-    Ok(api::connect::tls(&address, move || tls.client(), name))
+    Ok(api::connect::tls_for_transfers(
+        &address,
+        move || tls.client(),
+        name,
+    ))
 }
 
 async fn serve(tls: Tls, routes: Routes) {

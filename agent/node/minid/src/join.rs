@@ -1,19 +1,26 @@
 //! Becoming a node: from a token and an address to a certificate.
 
+use std::convert::Infallible;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use api::v1::authority_client::AuthorityClient;
-use api::v1::{GetRootsRequest, IssueReply, IssueRequest};
+use api::v1::{GetRootsRequest, IssueReply, IssueRequest, JoinPath, JoinRequest};
 use identity::{
     Credential, JoinToken, NodeKey, TrustBundle, anonymous_config, server_name, unverified_config,
 };
 use model::NodeDescription;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpListener;
 use tonic::Status;
+
+use crate::addresses;
 
 /// How long one manager may take to answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to keep trying all of them: they may be electing a leader.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// An issued certificate, with the managers' reply.
 pub(crate) struct Issued {
@@ -26,7 +33,7 @@ pub(crate) async fn request_certificate(
     token: &str,
     addresses: &[String],
     description: &NodeDescription,
-    availability: i32,
+    wishes: &JoinRequest,
 ) -> Result<Issued, Status> {
     let token: JoinToken = token
         .parse()
@@ -42,19 +49,81 @@ pub(crate) async fn request_certificate(
             used_ranges: Vec::new(),
             ..description.clone()
         }),
-        availability,
+        availability: wishes.availability,
+        witness: wishes.witness,
+        path: None,
     };
+    let has_address = !wishes.advertise_address.is_empty() || !wishes.listen_address.is_empty();
+    let call_back = CallBack::listen().await.filter(|_| !has_address);
+    let nonce = call_back.as_ref().map(|call_back| call_back.nonce);
+    let asking = keep_asking(&token, addresses, &request, nonce);
+    let (reply, bundle) = match call_back {
+        None => asking.await?,
+        Some(call_back) => tokio::select! {
+            issued = asking => issued?,
+            never = call_back.answer() => match never {},
+        },
+    };
+    let credential = Credential {
+        key_pem: key.pem(),
+        chain_pem: reply.chain_pem.clone(),
+        bundle,
+    };
+    Ok(Issued { credential, reply })
+}
+
+/// What tells the leader that it has reached this host, and not another one behind the same NAT.
+type Nonce = [u8; 16];
+
+/// Answers on the image port until the host is a node and serves images there.
+struct CallBack {
+    listener: TcpListener,
+    nonce: Nonce,
+}
+
+impl CallBack {
+    /// Returns `None` if the port is taken, which the node will report itself.
+    async fn listen() -> Option<CallBack> {
+        let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, api::IMAGE_PORT)).await;
+        Some(CallBack {
+            listener: listener.ok()?,
+            nonce: rand::random(),
+        })
+    }
+
+    async fn answer(self) -> Infallible {
+        loop {
+            match self.listener.accept().await {
+                // The caller notices if this fails.
+                Ok((mut stream, _)) => drop(stream.write_all(&self.nonce).await),
+                Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
+            }
+        }
+    }
+}
+
+/// Describes the connection to a manager as this host sees it.
+fn path_to(manager: &str, nonce: Nonce) -> Option<JoinPath> {
+    let destination = addresses::resolve(&[manager.to_owned()]).find(SocketAddr::is_ipv4)?;
+    let destination = destination.to_string();
+    Some(JoinPath {
+        source: addresses::source_address(std::slice::from_ref(&destination))?.to_string(),
+        destination,
+        nonce: nonce.to_vec().into(),
+    })
+}
+
+/// Asks the managers until one of them answers, or the time is up.
+async fn keep_asking(
+    token: &JoinToken,
+    addresses: &[String],
+    request: &IssueRequest,
+    nonce: Option<Nonce>,
+) -> Result<(IssueReply, TrustBundle), Status> {
     let deadline = tokio::time::Instant::now() + TOTAL_TIMEOUT;
     loop {
-        let reasons = match try_managers(&token, addresses, &request).await? {
-            Ok((reply, bundle)) => {
-                let credential = Credential {
-                    key_pem: key.pem(),
-                    chain_pem: reply.chain_pem.clone(),
-                    bundle,
-                };
-                return Ok(Issued { credential, reply });
-            }
+        let reasons = match try_managers(token, addresses, request, nonce).await? {
+            Ok(issued) => return Ok(issued),
             Err(reasons) => reasons,
         };
         if tokio::time::Instant::now() > deadline {
@@ -63,7 +132,7 @@ pub(crate) async fn request_certificate(
                 reasons.join("; ")
             )));
         }
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
@@ -73,10 +142,15 @@ async fn try_managers(
     token: &JoinToken,
     addresses: &[String],
     request: &IssueRequest,
+    nonce: Option<Nonce>,
 ) -> Result<Result<(IssueReply, TrustBundle), Vec<String>>, Status> {
     let mut reasons = Vec::new();
     for address in addresses {
-        match tokio::time::timeout(REQUEST_TIMEOUT, request_from(token, address, request)).await {
+        let request = IssueRequest {
+            path: nonce.and_then(|nonce| path_to(address, nonce)),
+            ..request.clone()
+        };
+        match tokio::time::timeout(REQUEST_TIMEOUT, request_from(token, address, &request)).await {
             Ok(Ok(issued)) => return Ok(Ok(issued)),
             Ok(Err(status)) if status.code() == tonic::Code::Unavailable => {
                 reasons.push(format!("{address}: {}", status.message()))

@@ -29,6 +29,7 @@ mod member;
 mod metrics;
 mod notify;
 mod options;
+mod paths;
 mod repair;
 mod session;
 mod socket;

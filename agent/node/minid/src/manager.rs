@@ -43,6 +43,7 @@ impl Daemon {
             snapshot_every: self.options().snapshot_every,
             host_services: images::upload_service(member),
             repositories: Some(Arc::new(self.repositories())),
+            host_address: Some(Arc::new(member.clone())),
         };
         let manager = Manager::start(setup, listening)
             .await

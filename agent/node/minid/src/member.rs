@@ -1,10 +1,11 @@
 //! A host that is part of a cluster: credential, saved state, manager and worker.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use api::v1::PeerPath;
 use identity::{Credential, DataKey, Identity, Peer, UnlockKey, server_name};
-use server::{Manager, Tls};
+use server::{HostAddress, Manager, Tls};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tonic::transport::Channel;
@@ -36,6 +37,8 @@ struct Inner {
     gossip_keys: watch::Sender<Option<gossip::Keys>>,
     /// Some live nodes, known from gossip, while there is no session.
     gossip_peers: Mutex<Vec<IpAddr>>,
+    /// What gossip has measured. Watchers are only notified of tests and faults.
+    paths: watch::Sender<Vec<PeerPath>>,
     /// Runs the assigned tasks.
     worker: Worker,
 }
@@ -76,6 +79,7 @@ impl Member {
             tasks: Mutex::default(),
             gossip_keys: watch::Sender::default(),
             gossip_peers: Mutex::default(),
+            paths: watch::Sender::default(),
             worker,
         }))
     }
@@ -112,8 +116,20 @@ impl Member {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
+    /// Returns a channel to the manager at an address.
     pub(crate) fn channel(&self, address: &str) -> Channel {
         let tls = self.0.tls.clone();
+        let state = self.state();
+        // Not every NAT lets a host reach its own public address.
+        if address == state.advertise
+            && self.is_behind_nat()
+            && let Ok(mut listen) = state.listen.parse::<SocketAddr>()
+        {
+            if listen.ip().is_unspecified() {
+                listen.set_ip(Ipv4Addr::LOCALHOST.into());
+            }
+            return api::connect::tls(&listen.to_string(), move || tls.client(), server_name());
+        }
         api::connect::tls(address, move || tls.client(), server_name())
     }
 
@@ -185,6 +201,25 @@ impl Member {
 
     pub(crate) fn set_gossip_peers(&self, peers: Vec<IpAddr>) {
         *lock(&self.0.gossip_peers) = peers;
+    }
+
+    /// Watches the paths to the other nodes.
+    pub(crate) fn paths(&self) -> watch::Receiver<Vec<PeerPath>> {
+        self.0.paths.subscribe()
+    }
+
+    pub(crate) fn set_paths(&self, paths: Vec<PeerPath>) {
+        let is_same = |one: &PeerPath, other: &PeerPath| {
+            one.node_id == other.node_id && one.tested == other.tested && one.faults == other.faults
+        };
+        self.0.paths.send_if_modified(|known| {
+            let before = std::mem::replace(known, paths);
+            before.len() != known.len()
+                || !before
+                    .iter()
+                    .zip(&*known)
+                    .all(|(old, new)| is_same(old, new))
+        });
     }
 
     /// Runs a task for as long as the host is this node.

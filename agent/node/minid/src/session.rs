@@ -36,6 +36,8 @@ const BEGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often to check at least whether the certificate needs renewal: the clock may be changed
 /// meanwhile.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(3600);
+/// How often the managers hear about an image that is travelling.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a manager tries to join the group.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -211,6 +213,9 @@ async fn run_one(
     let mut host_meter = dashboard::HostMeter::default();
     let mut count_round = 0;
     let mut storage_report = None;
+    let mut paths = member.paths();
+    let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
+    let mut has_downloads = false;
     loop {
         if renewal.serial != member.peer().serial {
             // Connections from now on use the new certificate.
@@ -273,6 +278,8 @@ async fn run_one(
                 }
                 let has_changed = now.has_changed_since(&reported);
                 let requests = member.worker().requests(heartbeat.unwrap_or_default() / 10).await;
+                let downloads = member.worker().downloads();
+                has_downloads = !downloads.is_empty();
                 let request = HeartbeatRequest {
                     session_id: session_id.clone(),
                     usage: member.worker().usage(),
@@ -281,6 +288,8 @@ async fn run_one(
                     host: host_meter.read(&daemon.options().data_root),
                     changed: has_changed.then(|| now.to_request()),
                     storage: storage_report.take(),
+                    paths: paths.borrow_and_update().clone(),
+                    downloads,
                 };
                 // Another manager can still be found before the leader has missed too many.
                 let timeout = heartbeat.unwrap_or(BEGIN_TIMEOUT);
@@ -300,6 +309,10 @@ async fn run_one(
                 storage_report = Some(report);
                 heartbeats.reset_immediately();
             }
+            Ok(()) = paths.changed() => heartbeats.reset_immediately(),
+            _ = progress.tick() => if has_downloads || !member.worker().downloads().is_empty() {
+                heartbeats.reset_immediately();
+            },
             () = addresses.changed() => {
                 if host_state::address(member) != reported.address {
                     return address_changed();
@@ -382,6 +395,7 @@ async fn apply(
             state.managers.clone_from(&message.manager_addresses);
         }
         state.reach(message.feature_level);
+        state.set_timings(message.timings);
     })?;
     let credential = member.tls().credential();
     if credential.bundle.pem() != message.roots_pem {

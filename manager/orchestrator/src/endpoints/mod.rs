@@ -58,6 +58,7 @@ pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
         ports,
         published_by: published_by.unwrap_or_default(),
         endpoints,
+        balance_evenly: service.spec.endpoint.balance_evenly,
         prefer_local: service.spec.endpoint.prefer_local,
         drain_ms: service.spec.endpoint.drain_ms,
         options: options.collect(),

@@ -71,7 +71,11 @@ pub fn find<'v>(view: &'v View, reference: &str) -> Option<&'v Arc<ClusterImage>
 
 /// The nodes that keep all images.
 pub fn managers(view: &View) -> impl Iterator<Item = &Arc<Node>> {
-    view.nodes().iter().filter(|node| node.member.is_some())
+    view.nodes().iter().filter(|node| keeps_all(node))
+}
+
+fn keeps_all(node: &Node) -> bool {
+    node.member.is_some() && !node.spec.is_witness()
 }
 
 /// Whether a node can send and receive layers now.
@@ -253,7 +257,7 @@ pub fn references(view: &View) -> impl Iterator<Item = (&str, ImageUse)> {
 /// for them.
 pub fn next_for(view: &View, node: &Node, inventory: &Inventory) -> NodeWork {
     let has_failed = |id: &str| inventory.failures.contains_key(id);
-    let all = view.images().iter().filter(|_| node.member.is_some());
+    let all = view.images().iter().filter(|_| keeps_all(node));
     let mut wanted = upcoming_on(view, node).chain(all);
     let fetch = wanted.find(|image| !inventory.has(image) && !has_failed(&image.id));
     // A copy that no manager has may be the last one.
@@ -277,7 +281,7 @@ pub fn may_download(view: &View, node: &Node, reference: &str) -> bool {
 }
 
 fn may_have(view: &View, node: &Node, image: &ClusterImage) -> bool {
-    node.member.is_some()
+    keeps_all(node)
         || task_images(view, node).any(|named| image.is_meant_by(named))
         || upcoming_on(view, node).any(|upcoming| upcoming.id == image.id)
 }

@@ -264,6 +264,7 @@ impl Needs<'_> {
             ports,
             mode: _,
             prefer_local: _,
+            balance_evenly: _,
             drain_ms: _,
             addresses: _,
         } = endpoint;

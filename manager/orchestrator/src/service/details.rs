@@ -274,6 +274,7 @@ impl Lines {
             mode,
             ports,
             prefer_local,
+            balance_evenly,
             drain_ms,
             addresses,
         } = new;
@@ -283,6 +284,12 @@ impl Lines {
             "prefer_local",
             &old.prefer_local,
             prefer_local,
+            bool::to_string,
+        );
+        self.described(
+            "balance_evenly",
+            &old.balance_evenly,
+            balance_evenly,
             bool::to_string,
         );
         self.map("address", &old.addresses, addresses);

@@ -5,7 +5,7 @@ use model::OperationKind::{
 };
 use model::OperationPhase::{Activate, Copy, Ended, Finish, Prepare, Start, Stop};
 use model::VolumeOperation;
-use spec::units::decimal;
+use spec::units::progress;
 use store::View;
 
 use super::group::{Group, is_up};
@@ -39,11 +39,13 @@ pub fn describe(view: &View, operation: &VolumeOperation) -> String {
         (Prepare | Copy, Some(job)) => format!("waiting for the job {job} to end"),
         (Prepare, _) => "preparing".to_owned(),
         (Copy, _) if operation.report.bytes == 0 => "copying".to_owned(),
-        (Copy, _) => format!(
-            "copying, {} of about {}",
-            decimal(operation.report.bytes),
-            decimal(size.max(operation.report.bytes))
-        ),
+        (Copy, _) => {
+            let report = &operation.report;
+            format!(
+                "copying, {}",
+                progress(report.bytes, size, report.bytes_per_second)
+            )
+        }
         (Stop, _) if !is_up(view, &operation.from) && holds_leases(view, &operation.from) => {
             "waiting for the leases of its tasks to expire".to_owned()
         }

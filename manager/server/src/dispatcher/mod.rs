@@ -7,6 +7,7 @@
 mod acks;
 mod assignments;
 mod laggards;
+mod measurements;
 mod notify;
 mod progress;
 mod requests;
@@ -30,6 +31,7 @@ use tokio::sync::watch;
 
 pub(crate) use acks::covered;
 pub(crate) use laggards::{ACK_DEADLINE, Laggards};
+pub(crate) use measurements::Measurements;
 pub(crate) use notify::{notify_streams, publish_cluster_info, rebuild_topology};
 pub(crate) use requests::RequestCounts;
 pub(crate) use session_streams::SessionStreams;
@@ -39,7 +41,6 @@ pub(crate) use streams::{held_role, send_assignments, send_session};
 use topology::Topology;
 pub(crate) use usage::Usages;
 
-/// What the leader keeps for its nodes, in memory only.
 /// The results of the periodic jobs that only the leader's memory has.
 #[derive(Default)]
 pub(crate) struct LastRuns {
@@ -48,11 +49,13 @@ pub(crate) struct LastRuns {
     pub(crate) clean_ups: BTreeMap<String, StoredAttempt>,
 }
 
+/// What the leader keeps for its nodes, in memory only.
 #[derive(Default)]
 pub(crate) struct DispatcherState {
     cluster_info: watch::Sender<Arc<ClusterInfo>>,
     reports: Arc<StatusReports>,
     usages: Mutex<Usages>,
+    measurements: Mutex<Measurements>,
     histories: Mutex<Histories>,
     requests: Mutex<RequestCounts>,
     last_runs: Mutex<LastRuns>,
@@ -122,6 +125,13 @@ impl DispatcherState {
     /// What tasks use.
     pub(crate) fn usages(&self) -> std::sync::MutexGuard<'_, Usages> {
         self.usages.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The paths between nodes, and their downloads.
+    pub(crate) fn measurements(&self) -> std::sync::MutexGuard<'_, Measurements> {
+        self.measurements
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// What tasks, services, stacks and nodes have used in the last hour.

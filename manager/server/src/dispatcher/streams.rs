@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::refusal;
-use api::v1::{AssignmentsMessage, SessionMessage};
+use api::v1::{AssignmentsMessage, RaftTimings, SessionMessage};
 use model::{Node, NodeRole};
 use store::View;
 use tokio::sync::mpsc;
@@ -164,6 +164,7 @@ fn message(
         pending: node.pending,
         storage_query: None,
         count_round: 0,
+        timings: view.cluster().map(|cluster| RaftTimings::of(&cluster.spec)),
     })
 }
 

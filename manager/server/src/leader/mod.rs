@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 use api::overview::Histories;
 
 use crate::background::Background;
-use crate::dispatcher::{self, LastRuns, RequestCounts};
+use crate::dispatcher::{self, LastRuns, Measurements, RequestCounts};
 use crate::manager::Manager;
 
 pub(crate) use nodes::set_unreachable;
@@ -144,6 +144,7 @@ fn forget(manager: &Manager) {
     manager.peers().forget_moves();
     manager.dispatcher().reports().clear();
     manager.dispatcher().usages().clear();
+    *manager.dispatcher().measurements() = Measurements::default();
     *manager.dispatcher().histories() = Histories::default();
     *manager.dispatcher().requests() = RequestCounts::default();
     *manager.dispatcher().last_runs() = LastRuns::default();
@@ -159,6 +160,10 @@ async fn run_checks(manager: &Manager, key_rotation: &mut gossip::KeyRotation) {
         (
             "keep the group as the cluster wants it",
             membership::keep(manager).await,
+        ),
+        (
+            "mark nodes that are cut off",
+            nodes::mark_cut_off(manager).await,
         ),
         ("rotate the root", root::finish(manager).await),
         ("raise the feature level", root::level(manager).await),

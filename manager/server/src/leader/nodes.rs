@@ -7,6 +7,7 @@ use store::{Change, View};
 use tonic::Status;
 
 use crate::manager::Manager;
+use crate::services::paths;
 
 /// Nodes that were up, and those that were admitted and have not registered yet.
 pub(super) fn present(view: &View) -> Vec<String> {
@@ -51,6 +52,33 @@ pub(super) async fn mark_silent(manager: &Manager) -> Result<(), Status> {
         }
     }
     marked.map(|_| ())
+}
+
+/// Stores which nodes get no new tasks because of broken paths.
+pub(super) async fn mark_cut_off(manager: &Manager) -> Result<(), Status> {
+    let mark = |view: &View| {
+        let mut measured = manager.dispatcher().measurements();
+        measured.retain(|id| {
+            view.nodes()
+                .get(id)
+                .is_some_and(|node| paths::takes_part(node))
+        });
+        // A new leader has to hear from every node before it knows that a path works again.
+        let mut nodes = view.nodes().iter();
+        let is_complete =
+            nodes.all(|node| !paths::takes_part(node) || measured.has_heard(&node.id));
+        let cut_off = paths::cut_off(view, &measured);
+        let changes = view.nodes().iter().filter_map(|known| {
+            let is_cut_off = cut_off.contains(&known.id) || (known.status.cut_off && !is_complete);
+            (is_cut_off != known.status.cut_off).then(|| {
+                let mut node = Node::clone(known);
+                node.status.cut_off = is_cut_off;
+                Change::update(node)
+            })
+        });
+        Ok(changes.collect())
+    };
+    manager.change("", mark).await.map(drop)
 }
 
 /// Stores whether a node that is not down has stopped answering.

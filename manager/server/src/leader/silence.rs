@@ -1,12 +1,8 @@
 //! Logs when managers stop answering the leader, and when they answer again, once each.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use consensus::{MemberStatus, Status};
-
-/// A manager that has not answered for this long is reported.
-const SILENT_AFTER: Duration = Duration::from_secs(2);
 
 /// The managers that do not answer.
 #[derive(Default)]
@@ -16,7 +12,7 @@ impl SilentManagers {
     /// Looks at the group, and tells what has changed.
     pub(super) fn look(&mut self, status: &Status) {
         let silent = |member: &MemberStatus| {
-            member.id != status.id && member.silent_for.is_some_and(|ago| ago > SILENT_AFTER)
+            member.id != status.id && member.silent_for.is_some_and(|ago| ago > status.patience)
         };
         for member in &status.members {
             let was = self.0.contains(&member.id);

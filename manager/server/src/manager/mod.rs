@@ -4,6 +4,7 @@ mod changes;
 mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -35,10 +36,6 @@ use crate::sessions::Sessions;
 use crate::tls::Tls;
 use crate::transport::Peers;
 
-/// A leader that has not heard from a majority for this long returns an error instead of letting
-/// callers wait.
-const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
-
 /// How long a manager that doesn't lead holds a forwarded request.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -66,6 +63,18 @@ pub struct ManagerSetup {
     pub host_services: Routes,
     /// How its host backs the cluster up; `None` for a manager without a host.
     pub repositories: Option<Arc<dyn Repositories>>,
+    /// The address of its host; `None` for a manager without a host.
+    pub host_address: Option<Arc<dyn HostAddress>>,
+}
+
+/// The address that the host of a manager advertises.
+pub trait HostAddress: Send + Sync {
+    /// Advertises the public address at which another host has reached this one, unless a person
+    /// has chosen the address or it is public already. Returns whether it does.
+    fn adopt(&self, public: SocketAddr) -> bool;
+
+    /// Returns whether the address belongs to a NAT in front of the host.
+    fn is_behind_nat(&self) -> bool;
 }
 
 /// A manager that cannot start.
@@ -112,6 +121,7 @@ struct Inner {
     volume_orders: OrdersByNode,
     host_services: Routes,
     repositories: Option<Arc<dyn Repositories>>,
+    host_address: Option<Arc<dyn HostAddress>>,
     /// Held during work on the cluster's own backups.
     backup_turn: tokio::sync::Mutex<()>,
     counters: Counters,
@@ -165,6 +175,7 @@ impl Manager {
             volume_orders: OrdersByNode::default(),
             host_services: setup.host_services,
             repositories: setup.repositories,
+            host_address: setup.host_address,
             backup_turn: tokio::sync::Mutex::default(),
             counters: Counters::default(),
             ready_term: watch::Sender::new(0),
@@ -332,6 +343,10 @@ impl Manager {
         self.0.repositories.as_deref()
     }
 
+    pub(crate) fn host_address(&self) -> Option<&dyn HostAddress> {
+        self.0.host_address.as_deref()
+    }
+
     pub(crate) fn backup_turn(&self) -> &tokio::sync::Mutex<()> {
         &self.0.backup_turn
     }
@@ -431,7 +446,7 @@ impl Manager {
         status.voters() == 1
             || status
                 .quorum_acknowledged
-                .is_none_or(|ago| ago < QUORUM_TIMEOUT)
+                .is_none_or(|ago| ago < status.patience)
     }
 
     fn leaderless(&self) -> String {

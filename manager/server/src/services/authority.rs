@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use api::refusal;
 use api::v1::authority_server::Authority as Service;
-use api::v1::{GetRootsReply, GetRootsRequest, IssueReply, IssueRequest};
+use api::v1::{GetRootsReply, GetRootsRequest, IssueReply, IssueRequest, RaftTimings};
 use identity::{JoinToken, Role, RootCa, TrustBundle, Validity, peer};
 use jiff::{SignedDuration, Timestamp};
 use model::{
@@ -17,6 +17,7 @@ use store::{Change, View};
 use tonic::{Request, Response, Status};
 
 use super::description::{self, Reservation, UniqueValue};
+use super::join_path;
 use super::request::{caller, request_id};
 use crate::dispatcher::held_role;
 use crate::failure;
@@ -44,10 +45,16 @@ impl Service for Authority {
         let request_id = request_id(&request)?;
         let mut request = request.into_inner();
         let mut reserved = None;
+        let mut address = None;
         if node_id.is_none() {
             let (description, name) = self.introduce(&request).await?;
             request.description = Some(description);
             reserved = name;
+            if let Some(path) = &request.path {
+                let seen = caller.address.as_deref().unwrap_or_default();
+                address = join_path::address_of_host(path, seen).await?;
+                join_path::learn_own_address(&self.0, path).await?;
+            }
         }
         let mut reply = IssueReply::default();
         let now = Timestamp::now();
@@ -68,6 +75,10 @@ impl Service for Authority {
                     roots_pem: cluster.root.bundle_pem.clone(),
                     manager_addresses: manager_addresses(&self.0.status()),
                     pending: node.pending,
+                    timings: Some(RaftTimings::of(&cluster.spec)),
+                    address: address
+                        .map(|address| address.to_string())
+                        .unwrap_or_default(),
                 };
                 Ok(vec![if new {
                     Change::create(node)
@@ -158,11 +169,19 @@ pub(super) fn admitted(
     if let Some(node) = view.nodes().get(&id) {
         return Ok((Node::clone(node), false));
     }
-    let spec = NodeSpec {
+    let mut spec = NodeSpec {
         role: role.into(),
         availability: request.availability,
         ..NodeSpec::default()
     };
+    if request.witness {
+        if role != NodeRole::Manager {
+            return Err(Status::permission_denied(
+                "a witness is a manager: use the token that `minictl cluster join-token manager` prints",
+            ));
+        }
+        spec.make_witness();
+    }
     let description = request.description.clone().unwrap_or_default();
     let status = NodeStatus {
         state: NodeState::Unknown.into(),

@@ -1,11 +1,6 @@
 //! What people ask of the cluster as a whole.
 
-use std::time::Duration;
-
-use api::v1::{
-    ClusterView, DescribeRequest, JoinTokensReply, ManagerStatus, StatusReply, UnlockKeyReply,
-    UpdateClusterRequest,
-};
+use api::v1::{ClusterView, JoinTokensReply, UnlockKeyReply, UpdateClusterRequest};
 use identity::{JoinToken, RootCa, TrustBundle, UnlockKey};
 use ipnet::IpNet;
 use jiff::Timestamp;
@@ -18,8 +13,6 @@ use crate::clock::now_ms;
 use crate::failure;
 use crate::manager::{Manager, manager_addresses, timings};
 
-/// How long a manager may take to describe itself.
-const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(700);
 /// The minimum validity of certificates, in seconds. Nodes renew them after half of it.
 const MIN_LIFE_S: u64 = 10;
 
@@ -51,6 +44,11 @@ pub(crate) async fn update(
                 if spec.retention.is_some() && cluster.feature_level < model::retention::LOGS_LEVEL {
                     return Err(Status::failed_precondition(
                         "a manager runs a version without limits for logs and images; upgrade all managers first",
+                    ));
+                }
+                if spec.encrypt_public.is_some() && cluster.feature_level < model::endpoint::PUBLIC_TUNNELS_LEVEL {
+                    return Err(Status::failed_precondition(
+                        "a manager runs a version without --encrypt-public; upgrade all managers first",
                     ));
                 }
                 cluster.replace_spec(spec.clone());
@@ -160,77 +158,6 @@ pub(crate) fn trust(cluster: &mut Cluster, bundle: &TrustBundle) -> Result<(), S
             .to_string();
     }
     Ok(())
-}
-
-/// The Raft group as this manager sees it, with or without a leader.
-pub(crate) async fn status(manager: &Manager) -> StatusReply {
-    let status = manager.status();
-    let view = manager.replica().view();
-    let asking = status.members.iter().map(|member| {
-        let client = manager.peers().raft(&member.member);
-        async move {
-            let request = async { client.ok()?.describe(DescribeRequest {}).await.ok() };
-            tokio::time::timeout(DESCRIBE_TIMEOUT, request)
-                .await
-                .ok()
-                .flatten()
-                .map(tonic::Response::into_inner)
-        }
-    });
-    let answers = futures_util::future::join_all(asking).await;
-    // A leader that is cut off doesn't notice at once. Without a majority there is no leader.
-    let answering = status.members.iter().zip(&answers);
-    let answering = answering.filter(|(member, answer)| member.voter && answer.is_some());
-    let has_quorum = answering.count() >= status.quorum();
-    let leader = status.leadership.leader.filter(|_| has_quorum);
-    let managers = status.members.iter().zip(answers).map(|(member, answer)| {
-        let node = view.nodes().get(&member.member.node_id);
-        let (reachable, described) = (answer.is_some(), answer.unwrap_or_default());
-        ManagerStatus {
-            node_id: member.member.node_id.clone(),
-            hostname: node
-                .map(|node| node.description.hostname.clone())
-                .unwrap_or_default(),
-            address: member.member.address.clone(),
-            raft_id: member.id,
-            voter: member.voter,
-            leader: reachable && leader == Some(member.id),
-            reachable,
-            term: described.term,
-            last_index: described.last_index,
-            committed: described.committed,
-            applied: described.applied,
-            snapshot: described.snapshot,
-            version: described.version,
-        }
-    });
-    let managers: Vec<ManagerStatus> = managers.collect();
-    let leader = managers.iter().find(|manager| manager.leader);
-    StatusReply {
-        cluster_id: manager.cluster_id().to_owned(),
-        term: status.leadership.term,
-        leader_node_id: leader.map_or_else(String::new, |leader| leader.node_id.clone()),
-        managers,
-        quorum: u32::try_from(status.quorum()).unwrap_or(u32::MAX),
-        tolerance: u32::try_from(status.tolerance()).unwrap_or(u32::MAX),
-    }
-}
-
-/// Refuses to force a new cluster while a majority answers. Both clusters would run every service.
-pub async fn refuse_beside_majority(manager: &Manager) -> Result<(), Status> {
-    let status = status(manager).await;
-    let voters = status.managers.iter().filter(|manager| manager.voter);
-    let (voters, answer) = voters.fold((0, 0), |(all, answer), manager| {
-        (all + 1, answer + u32::from(manager.reachable))
-    });
-    if voters <= 1 || answer < status.quorum {
-        return Ok(());
-    }
-    Err(Status::failed_precondition(format!(
-        "this cluster has not lost its quorum: {answer} of the {voters} managers answer, and {} are enough. Two clusters would run every service twice; \
-         to have fewer managers, use `minictl node demote`",
-        status.quorum
-    )))
 }
 
 /// The cluster without its secrets.

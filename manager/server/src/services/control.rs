@@ -66,7 +66,7 @@ impl Service for Control {
     }
 
     async fn get_status(&self, _: Request<GetStatusRequest>) -> Answer<StatusReply> {
-        Ok(Response::new(cluster::status(&self.0).await))
+        Ok(Response::new(super::group::status(&self.0).await))
     }
 
     async fn backup(&self, _: Request<BackupRequest>) -> Answer<Self::BackupStream> {

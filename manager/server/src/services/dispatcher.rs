@@ -94,6 +94,7 @@ impl Service for Dispatcher {
         };
         let (view, state) = (self.0.replica().view(), self.0.dispatcher());
         state.usages().put(&view, &node_id, &info.usage, now);
+        state.measurements().put(&node_id, info);
         if let Some(host) = info.host {
             state.usages().put_node(&node_id, host, now);
         }
@@ -146,7 +147,11 @@ impl Service for Dispatcher {
         if self.other_host(&node_id, &caller).is_some() {
             return Ok(Response::new(GoodbyeReply {}));
         }
-        let (state, message) = match request.get_ref().left_running {
+        let GoodbyeRequest {
+            left_running,
+            join_failed,
+        } = *request.get_ref();
+        let (state, message) = match left_running {
             false => (NodeState::Disconnected, "it has left the cluster"),
             true => (
                 NodeState::Down,
@@ -159,6 +164,11 @@ impl Service for Dispatcher {
                 let Some(known) = view.nodes().get(&node_id) else {
                     return Ok(Vec::new());
                 };
+                // One that stays in the group is still needed to remove it from there.
+                if join_failed && known.member.is_none() && view.tasks_on(&node_id).next().is_none()
+                {
+                    return nodes::forget(view, known);
+                }
                 let mut node = Node::clone(known);
                 node.status.state = state.into();
                 node.status.unreachable = false;

@@ -21,6 +21,8 @@ use crate::manager::Manager;
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long it may take to catch up before it gets a vote.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long it may take after that to show that it keeps up.
+const READY_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) struct Membership(pub(crate) Manager);
 
@@ -37,9 +39,14 @@ impl Service for Membership {
             node_id: node_id.clone(),
             address: address.clone(),
         };
-        self.call_back(&member, raft_id).await?;
         let known = self.0.status().members;
         let known = known.iter().find(|known| known.id == raft_id);
+        if let Err(reason) = self.call_back(&member, raft_id).await {
+            if known.is_some_and(|known| known.voter) {
+                return Err(Status::failed_precondition(reason));
+            }
+            return Err(self.turn_away(&node_id, &reason).await);
+        }
         if let Some(known) = known.filter(|known| known.member != member) {
             // The group may need its vote to agree on anything, including this change.
             self.0.peers().moved(&known.member.address, &member);
@@ -90,9 +97,13 @@ impl Service for Membership {
         }
         let caught_up =
             tokio::time::timeout(CATCH_UP_TIMEOUT, consensus.add_learner(raft_id, member)).await;
-        caught_up
-            .map_err(|_| Status::deadline_exceeded("the joining manager does not catch up"))?
-            .map_err(failure::membership)?;
+        let Ok(added) = caught_up else {
+            return Err(self.turn_away(&node_id, "it does not catch up").await);
+        };
+        added.map_err(failure::membership)?;
+        if let Err(reason) = consensus.await_ready(raft_id, READY_TIMEOUT).await {
+            return Err(self.turn_away(&node_id, &reason.to_string()).await);
+        }
         consensus
             .promote(BTreeSet::from([raft_id]))
             .await
@@ -112,14 +123,26 @@ impl Service for Membership {
         request: Request<LeaveGroupRequest>,
     ) -> Result<Response<LeaveGroupReply>, Status> {
         let node_id = caller(&request)?.node_id()?.to_owned();
+        self.demote(&node_id, None).await?;
+        Ok(Response::new(LeaveGroupReply {}))
+    }
+}
+
+impl Membership {
+    /// Makes a node a worker, and removes it from the group. `message` tells people why.
+    async fn demote(&self, node_id: &str, message: Option<&str>) -> Result<(), Status> {
         self.0
             .change("", |view| {
-                let Some(node) = view.nodes().get(&node_id) else {
+                let Some(node) = view.nodes().get(node_id) else {
                     return Ok(Vec::new());
                 };
                 let mut node = Node::clone(node);
                 node.spec.role = NodeRole::Worker.into();
+                node.spec.witness = None;
                 node.member = None;
+                if let Some(message) = message {
+                    message.clone_into(&mut node.status.message);
+                }
                 Ok(vec![Change::update(node)])
             })
             .await?;
@@ -134,28 +157,44 @@ impl Service for Membership {
         for id in places {
             consensus.remove(id).await.map_err(failure::membership)?;
         }
-        Ok(Response::new(LeaveGroupReply {}))
+        Ok(())
     }
-}
 
-impl Membership {
+    /// Undoes the join of a manager that must not get a vote. Returns the error for it.
+    async fn turn_away(&self, node_id: &str, reason: &str) -> Status {
+        if !self.0.status().leadership.is_self {
+            return Status::unavailable("another manager leads now");
+        }
+        let message = format!("it can't be a manager: {reason}");
+        tracing::warn!(node = node_id, reason, "a manager is turned away");
+        match self.demote(node_id, Some(&message)).await {
+            Ok(()) => Status::failed_precondition(format!(
+                "this node can't be a manager: {reason}. The managers are as they were, and it can join as a worker"
+            )),
+            Err(status) => status,
+        }
+    }
+
     /// Checks that the new manager can be reached at its address. A member that can't be reached
     /// could cost the group its quorum.
-    async fn call_back(&self, member: &Member, raft_id: u64) -> Result<(), Status> {
+    async fn call_back(&self, member: &Member, raft_id: u64) -> Result<(), String> {
         let unreachable = |reason: String| {
-            Status::failed_precondition(format!(
+            format!(
                 "the leader ({}) can't reach the joining manager at {}: {reason}; check --advertise-addr, and open the port",
                 self.0.hostname(),
                 member.address
-            ))
+            )
         };
         let mut client = self
             .0
             .peers()
             .raft(member)
             .map_err(|error| unreachable(error.to_string()))?;
-        let answer =
-            tokio::time::timeout(CALL_BACK_TIMEOUT, client.describe(DescribeRequest {})).await;
+        let answer = tokio::time::timeout(
+            CALL_BACK_TIMEOUT,
+            client.describe(DescribeRequest::default()),
+        )
+        .await;
         let answer = answer
             .map_err(|_| unreachable("no answer".to_owned()))?
             .map_err(|status| unreachable(status.message().to_owned()))?;

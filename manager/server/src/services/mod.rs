@@ -14,14 +14,17 @@ pub(crate) mod find;
 pub(crate) mod for_keys;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
+mod group;
 mod image_distribution;
 mod images;
+mod join_path;
 mod keys;
 mod membership;
 mod networks;
 mod node_view;
 pub(crate) mod nodes;
 mod overview;
+pub(crate) mod paths;
 mod periodic;
 mod problems;
 mod raft;
@@ -57,7 +60,8 @@ use crate::manager::Manager;
 use crate::unauthenticated::MAX_UNAUTHENTICATED_BYTES;
 
 pub(crate) use cluster::trust;
-pub use cluster::{check_pools, check_spec, refuse_beside_majority};
+pub use cluster::{check_pools, check_spec};
+pub use group::refuse_beside_majority;
 pub(crate) use problems::status_reader;
 
 /// All services of a manager.

@@ -74,13 +74,7 @@ fn peers(view: &View, network: &Network) -> Vec<NetworkPeer> {
     }
     let known = |(id, slices)| {
         let node = view.nodes().get(id)?;
-        let peer = Peer {
-            node_id: node.id.clone(),
-            hostname: node.description.hostname.clone(),
-            number: node.number,
-            address: node.status.address.clone(),
-            tunnel_key: node.description.tunnel_key.clone(),
-        };
+        let peer = Peer::of(node, view.cluster().map(AsRef::as_ref));
         Some(NetworkPeer {
             peer: Some(peer),
             slices,

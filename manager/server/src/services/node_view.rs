@@ -1,15 +1,11 @@
 //! What only the leader knows of a node.
 
-use std::time::Duration;
-
 use api::v1::NodeView;
 use model::{Node, NodeState};
 
+use super::paths;
 use super::problems::Problems;
 use crate::manager::Manager;
-
-/// A manager that has not answered the leader for this long is unreachable.
-pub(super) const UNREACHABLE_AFTER: Duration = Duration::from_secs(2);
 
 /// Whether other nodes can't reach a node that is not down yet.
 pub(super) fn is_suspected(node: &Node, manager: &Manager) -> bool {
@@ -27,13 +23,12 @@ pub(super) fn live(node: &Node, problems: &Problems, manager: &Manager) -> NodeV
             .find(|known| known.id == member.raft_id)
     });
     let leader = place.is_some_and(|place| status.leadership.leader == Some(place.id));
-    let reachable = place.is_some_and(|place| {
-        leader
-            || place
-                .silent_for
-                .is_some_and(|silent| silent < UNREACHABLE_AFTER)
-    });
+    let reachable = leader || place.is_some_and(|place| place.acknowledges);
+    let view = manager.replica().view();
+    let paths = paths::of_node(&view, &manager.dispatcher().measurements(), node);
     NodeView {
+        paths,
+        untested: Vec::new(),
         node: Some(node.clone()),
         leader,
         reachable,

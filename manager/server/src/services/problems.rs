@@ -6,14 +6,17 @@ use std::collections::BTreeMap;
 use std::sync::PoisonError;
 use std::time::Instant;
 
+use api::v1::ImageDownload;
 use diagnosis::{Advice, Kind, Problem};
 use model::{Availability, Node, NodeState, Service};
 use orchestrator::status::{self, ServiceStatus};
-use orchestrator::{allocator, data, volumes};
+use orchestrator::{allocator, data, images, volumes};
+use spec::units::progress;
 use store::View;
 
 use super::certificates;
 use super::nodes::unfinished;
+use super::paths;
 use super::subject::{node_subject, service_subject};
 use crate::clock::now_ms;
 use crate::dispatcher::{ACK_DEADLINE, covered};
@@ -31,6 +34,9 @@ pub(super) struct Problems {
     of_services: BTreeMap<String, Vec<Problem>>,
     /// The version up to which all nodes that answer have reported their problems.
     reported_up_to: u64,
+    /// The images that are travelling, each with the name of the node that receives it. They are no
+    /// problems, but the reason why a service waits.
+    downloads: Vec<(String, ImageDownload)>,
 }
 
 #[derive(PartialEq)]
@@ -51,9 +57,17 @@ impl Problems {
         let policies = volumes::Policies::of(view);
         let mut of_nodes = of_ready_nodes(view, manager);
         let mut refused = manager.sessions().refused();
+        let measured = manager.dispatcher().measurements();
+        let mut downloads = Vec::new();
         for node in view.nodes().iter() {
             let problem = |kind, cause| Problem::new(node_subject(node), kind, cause);
             let mut entries = Vec::new();
+            entries.extend(paths::problems(view, &measured, node));
+            if paths::takes_part(node) {
+                let of_node = measured.downloads(&node.id).iter().cloned();
+                downloads
+                    .extend(of_node.map(|download| (node.description.hostname.clone(), download)));
+            }
             entries.extend(unfinished(node));
             entries.extend(awaited_approval(node));
             entries.extend(
@@ -67,6 +81,7 @@ impl Problems {
             entries.extend(of_data.map(|cause| problem(Kind::Volume, cause)));
             of_nodes.extend(entries.into_iter().map(|entry| OfNode::own(node, entry)));
         }
+        drop(measured);
 
         let mut certificates = certificates::summaries(view);
         certificates.retain(|certificate| !certificate.problem.is_empty());
@@ -85,12 +100,15 @@ impl Problems {
             of_nodes,
             of_services: of_services.collect(),
             reported_up_to,
+            downloads,
         }
     }
 
     /// Whether both name the same problems.
     pub(super) fn is_same(&self, other: &Problems) -> bool {
-        self.of_nodes == other.of_nodes && self.of_services == other.of_services
+        self.of_nodes == other.of_nodes
+            && self.of_services == other.of_services
+            && self.downloads == other.downloads
     }
 
     /// Returns the problems of a service's certificate and volumes.
@@ -141,6 +159,29 @@ impl Problems {
             .into_iter()
             .map(|(text, nodes)| format!("{}: {text}", nodes.join(", ")))
             .collect()
+    }
+
+    /// Describes the downloads of a service's image.
+    fn downloads_of(&self, view: &View, service: &Service) -> Vec<String> {
+        let image = &service.spec.task.container.image;
+        let is_meant = |download: &ImageDownload| {
+            download.image == *image
+                || images::find(view, image).is_some_and(|found| found.id == download.image)
+        };
+        let name = image.split('@').next().unwrap_or(image);
+        let own = self
+            .downloads
+            .iter()
+            .filter(|(_, download)| is_meant(download));
+        own.map(|(node, download)| {
+            let progress = progress(
+                download.bytes,
+                download.total_bytes,
+                download.bytes_per_second,
+            );
+            format!("{node} is receiving {name}: {progress}")
+        })
+        .collect()
     }
 
     fn reports_of(&self, node_id: &str) -> impl Iterator<Item = &OfNode> {
@@ -263,6 +304,12 @@ pub(super) fn status_of(
     problems: &Problems,
 ) -> ServiceStatus {
     let mut status = status::of(view, service, now_ms);
+    if !status.converged {
+        let downloads = problems.downloads_of(view, service).into_iter();
+        status
+            .reasons
+            .extend(downloads.map(|text| model::ReasonKind::Transfer.with(text)));
+    }
     let are_current = problems.are_current(service);
     if !are_current {
         status.unproven_ms = status.unproven_ms.max(REPORT_MS);

@@ -60,6 +60,10 @@ impl Service for Raft {
         self.serve(Rpc::Transfer, request).await
     }
 
+    async fn ping(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
+        self.serve(Rpc::Ping, request).await
+    }
+
     async fn snapshot(
         &self,
         request: Request<Streaming<RaftMessage>>,
@@ -80,18 +84,41 @@ impl Service for Raft {
 
     async fn describe(
         &self,
-        _: Request<DescribeRequest>,
+        request: Request<DescribeRequest>,
     ) -> Result<Response<DescribeReply>, Status> {
-        let status = self.0.status();
-        Ok(Response::new(DescribeReply {
-            node_id: self.0.node_id().to_owned(),
-            raft_id: status.id,
-            term: status.leadership.term,
-            last_index: status.last_index.unwrap_or(0),
-            committed: status.committed.unwrap_or(0),
-            applied: status.applied.unwrap_or(0),
-            snapshot: status.snapshot.unwrap_or(0),
-            version: self.0.version().to_owned(),
-        }))
+        Ok(Response::new(describe(&self.0, *request.get_ref()).await))
     }
+}
+
+/// Returns the state of this manager's member of the group.
+pub(super) async fn describe(manager: &Manager, request: DescribeRequest) -> DescribeReply {
+    let commits = if request.try_commit {
+        Some(commits(manager).await)
+    } else {
+        None
+    };
+    let status = manager.status();
+    let acknowledging = status.members.iter().filter(|member| member.acknowledges);
+    DescribeReply {
+        node_id: manager.node_id().to_owned(),
+        raft_id: status.id,
+        term: status.leadership.term,
+        last_index: status.last_index.unwrap_or(0),
+        committed: status.committed.unwrap_or(0),
+        applied: status.applied.unwrap_or(0),
+        snapshot: status.snapshot.unwrap_or(0),
+        version: manager.version().to_owned(),
+        acknowledging: acknowledging.map(|member| member.id).collect(),
+        commits,
+    }
+}
+
+/// Finds out whether this manager leads and can commit an empty transaction.
+async fn commits(manager: &Manager) -> bool {
+    let status = manager.status();
+    let committing = manager.propose(status.leadership.term, Vec::new());
+    status.leadership.is_self
+        && tokio::time::timeout(status.patience, committing)
+            .await
+            .is_ok_and(|result| result.is_ok())
 }

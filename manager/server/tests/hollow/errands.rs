@@ -91,7 +91,10 @@ async fn logs_of_several_tasks_are_merged() {
     for left_running in [true, false] {
         let node = place.worker("w1").await;
         let mut dispatcher = node.dispatcher.clone();
-        let goodbye = GoodbyeRequest { left_running };
+        let goodbye = GoodbyeRequest {
+            join_failed: false,
+            left_running,
+        };
         dispatcher.goodbye(goodbye).await.expect("gone");
         let replies = place.control.logs(asked.clone()).await.expect("logs");
         let lines = read(replies.into_inner()).await;

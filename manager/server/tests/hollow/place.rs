@@ -66,6 +66,7 @@ impl Place {
             snapshot_every: None,
             host_services: tonic::service::Routes::default(),
             repositories: None,
+            host_address: None,
         };
         let manager = Manager::start(setup, listening).await.expect("a manager");
         manager.found(objects).await.expect("a cluster");

@@ -45,6 +45,8 @@ impl Host {
         let state = NodeState {
             raft_id: Some(raft_id),
             advertise: advertise.clone(),
+            is_default_address: request.advertise_address.is_empty()
+                && request.listen_address.is_empty(),
             listen: listen.to_string(),
             managers: vec![advertise.clone()],
             issuer: founded.fingerprint.clone(),
@@ -106,6 +108,7 @@ impl Host {
                 .change_state(|state| {
                     (state.listen, state.advertise) = (listen.to_string(), advertise);
                     state.first_address = None;
+                    state.is_default_address = false;
                 })
                 .map_err(Status::internal)?;
         }

@@ -125,7 +125,11 @@ impl Host {
         member.abort_tasks();
         leave_group(member).await;
         if ends_tasks.is_some() {
-            report_departure(member, !left.is_empty()).await;
+            let goodbye = GoodbyeRequest {
+                left_running: !left.is_empty(),
+                join_failed: false,
+            };
+            report_departure(member, goodbye).await;
         }
         left
     }
@@ -180,9 +184,8 @@ async fn depart(member: &Member, request: DepartRequest) -> Option<DepartReply> 
 }
 
 /// Tells a manager that this node has left, and whether tasks are still running.
-pub(super) async fn report_departure(member: &Member, left_running: bool) {
+pub(super) async fn report_departure(member: &Member, goodbye: GoodbyeRequest) {
     let answer = call(member, |mut managers| async move {
-        let goodbye = GoodbyeRequest { left_running };
         managers.goodbye(goodbye).await.map(drop)
     });
     if !matches!(answer.await, Some(Ok(()))) {

@@ -17,6 +17,7 @@ use crate::daemon::{Daemon, Phase};
 use crate::description::{describe, hostname};
 use crate::files::NodeState;
 use crate::member::{Admission, Member};
+use crate::paths;
 use crate::session::join_group;
 use crate::ui::Ui;
 use crate::{addresses, join};
@@ -308,17 +309,22 @@ impl Host {
             &request.advertise_address,
         );
         let chosen = if explicit { Some(chosen?) } else { chosen.ok() };
+        if chosen.is_none() && addresses::are_only_ipv6(&addresses) {
+            return Err(Status::invalid_argument(addresses::AddressError::OnlyIpv6));
+        }
         // The first session sends the rest; join requests are limited in size.
         let mut description = describe(self.0.options());
         description.used_ranges.clear();
-        let issued = join::request_certificate(
-            &request.token,
-            &addresses,
-            &description,
-            request.availability,
-        )
-        .await?;
+        // The leader may have to call back.
+        paths::open_ports(self.0.options(), true);
+        let issued = join::request_certificate(&request.token, &addresses, &description, &request)
+            .await
+            .inspect_err(|_| paths::open_ports(self.0.options(), false))?;
         let reply = issued.reply;
+        let found = reply.address.parse().ok();
+        let chosen = found
+            .map(|address| addresses::behind_nat(self.0.options(), address))
+            .or(chosen);
         let (listen, advertise) = match chosen {
             Some((listen, advertise)) => (listen.to_string(), advertise),
             None if reply.role() == NodeRole::Manager => {
@@ -337,12 +343,13 @@ impl Host {
                 .into_iter()
                 .filter(|address| !reply.manager_addresses.contains(address)),
         );
-        let state = NodeState {
+        let mut state = NodeState {
             advertise,
             listen,
             managers: managers.clone(),
             ..NodeState::default()
         };
+        state.set_timings(reply.timings);
         let identity = Identity {
             credential: issued.credential,
             data_key: DataKey::generate(),
@@ -356,7 +363,11 @@ impl Host {
                     // It may have been given tasks meanwhile.
                     let left = self.0.remove_tasks().await;
                     member.abort_tasks();
-                    report_departure(&member, !left.is_empty()).await;
+                    let goodbye = GoodbyeRequest {
+                        left_running: !left.is_empty(),
+                        join_failed: true,
+                    };
+                    report_departure(&member, goodbye).await;
                     self.0.deactivate().await.map_err(Status::internal)?;
                     return Err(status);
                 }

@@ -273,7 +273,13 @@ fn digest_node(node: &Node) -> u64 {
     (node.status.state, &node.status.address, node.leaving_ms).hash(&mut hasher);
     let storage = node.storage.as_ref();
     storage.map(Message::encode_to_vec).hash(&mut hasher);
-    (node.pending, node.status.unreachable, node.status.fenced).hash(&mut hasher);
+    (
+        node.pending,
+        node.status.unreachable,
+        node.status.fenced,
+        node.status.cut_off,
+    )
+        .hash(&mut hasher);
     hasher.finish()
 }
 

@@ -62,7 +62,7 @@ impl Topology {
         }
         for id in &dirty.nodes {
             let changed = match view.nodes().get(id) {
-                Some(node) => self.put_node(node),
+                Some(node) => self.put_node(view, node),
                 None => self.forget_node(id),
             };
             for id in &changed {
@@ -117,7 +117,11 @@ impl Topology {
                     let names = [&secret.id, &secret.spec.name];
                     affected.all |= names.into_iter().any(|it| self.secrets.contains(it));
                 }
-                EventObject::Cluster(_) | EventObject::SiteCertificate(_) => {
+                EventObject::Cluster(_) => {
+                    dirty.nodes.extend(self.peers.keys().cloned());
+                    dirty.services.extend(self.publishing.iter().cloned());
+                }
+                EventObject::SiteCertificate(_) => {
                     dirty.services.extend(self.publishing.iter().cloned())
                 }
                 EventObject::Config(_)

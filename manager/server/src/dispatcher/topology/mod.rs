@@ -88,7 +88,7 @@ impl Topology {
             ..Topology::default()
         };
         for node in view.nodes().iter() {
-            topology.put_node(node);
+            topology.put_node(view, node);
         }
         for network in view.networks().iter() {
             topology.put_network(network);
@@ -166,12 +166,12 @@ impl Topology {
 
     /// Updates a peer. Returns the nodes that have changed for others. Nodes that wait for approval
     /// are ignored.
-    fn put_node(&mut self, node: &Node) -> BTreeSet<String> {
+    fn put_node(&mut self, view: &View, node: &Node) -> BTreeSet<String> {
         if node.pending {
             return self.forget_node(&node.id);
         }
         let mut changed = self.address_owners.put(node);
-        if self.put_peer(node) {
+        if self.put_peer(view, node) {
             changed.insert(node.id.clone());
         }
         changed
@@ -187,7 +187,7 @@ impl Topology {
         changed
     }
 
-    fn put_peer(&mut self, node: &Node) -> bool {
+    fn put_peer(&mut self, view: &View, node: &Node) -> bool {
         match node.status.gets_traffic() {
             true => self.up.insert(node.id.clone()),
             false => self.up.remove(&node.id),
@@ -195,13 +195,7 @@ impl Topology {
         if node.number == 0 || node.status.address.is_empty() {
             return self.peers.remove(&node.id).is_some();
         }
-        let peer = Digested::new(Peer {
-            node_id: node.id.clone(),
-            hostname: node.description.hostname.clone(),
-            number: node.number,
-            address: node.status.address.clone(),
-            tunnel_key: node.description.tunnel_key.clone(),
-        });
+        let peer = Digested::new(Peer::of(node, view.cluster().map(AsRef::as_ref)));
         let digest = peer.digest;
         let before = self.peers.insert(node.id.clone(), peer);
         before.is_none_or(|before| before.digest != digest)

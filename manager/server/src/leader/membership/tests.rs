@@ -54,6 +54,8 @@ fn group(others: &[(u64, u64, u64)]) -> consensus::Status {
         voter: true,
         matched: Some(matched),
         silent_for: Some(Duration::from_secs(silent)),
+        acknowledges: silent < 2,
+        round_trip: None,
     };
     let mut members = vec![member(1, 0, 100)];
     members.extend(
@@ -74,6 +76,7 @@ fn group(others: &[(u64, u64, u64)]) -> consensus::Status {
         applied: Some(100),
         snapshot: None,
         members,
+        patience: Duration::from_secs(2),
         quorum_acknowledged: Some(Duration::ZERO),
         failure: None,
     }

@@ -21,16 +21,23 @@ use super::node_view;
 use super::overview::tasks;
 use super::problems::{Problems, status_of};
 use crate::clock::now_ms;
-use crate::manager::Manager;
+use crate::manager::{HostAddress, Manager};
 
 /// Answers `ListProblems`.
 pub(super) async fn list(manager: &Manager, probe_nodes: bool) -> Result<Vec<Problem>, Status> {
     let view = manager.read().await?;
-    let silent = if probe_nodes {
+    let mut silent = if probe_nodes {
         probe::silent_nodes(&view, probe::GOSSIP_PORT).await
     } else {
         BTreeSet::new()
     };
+    if manager
+        .host_address()
+        .is_some_and(HostAddress::is_behind_nat)
+    {
+        // Not every NAT lets a host reach its own public address.
+        silent.remove(manager.node_id());
+    }
     Ok(all(manager, &view, &silent))
 }
 

@@ -5,7 +5,7 @@ pub(crate) mod removal;
 use api::v1::{
     ListNodesReply, NodeReply, NodeView, RemoveNodeReply, RemoveNodeRequest, UpdateNodeRequest,
 };
-use model::{Availability, Node, NodeRole};
+use model::{Availability, Node, NodeRole, NodeSpec};
 use orchestrator::data;
 use std::time::Duration;
 use store::{Change, View};
@@ -14,11 +14,11 @@ use tonic::Status;
 
 use super::diagnose;
 use super::find::find_node;
-use super::node_view::{UNREACHABLE_AFTER, is_suspected, live};
+use super::node_view::{is_suspected, live};
 use super::problems::Problems;
 use crate::manager::Manager;
 use removal::Step;
-pub(crate) use removal::{depart, unfinished};
+pub(crate) use removal::{depart, remove as forget, unfinished};
 
 /// How often to check, at least, whether the tasks of a node have ended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -38,9 +38,11 @@ pub(crate) async fn list(manager: &Manager) -> Result<ListNodesReply, Status> {
 pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<NodeReply, Status> {
     let view = manager.read().await?;
     let node = find_node(&view, name_or_id)?;
+    let untested = super::paths::untested(&view, &manager.dispatcher().measurements(), node);
     Ok(NodeReply {
         node: Some(NodeView {
             data: data::on_node(&view, &node.id),
+            untested,
             ..show(node, &Problems::of(&view, manager), manager)
         }),
     })
@@ -79,7 +81,7 @@ pub(crate) async fn update(
                     node.description.hostname, node.id
                 )));
             }
-            node.spec = spec.clone();
+            node.spec = settle_witness(&node, spec.clone())?;
             if node.spec.availability() != Availability::Drain {
                 // It stays after all.
                 node.leaving_ms = 0;
@@ -183,6 +185,23 @@ pub(super) fn show(node: &Node, problems: &Problems, manager: &Manager) -> NodeV
     }
 }
 
+/// Completes the new spec of a node. A witness stays one until it is demoted or a request says
+/// otherwise, and has to be drained for so long.
+fn settle_witness(node: &Node, mut spec: NodeSpec) -> Result<NodeSpec, Status> {
+    let is_manager = spec.role() == NodeRole::Manager;
+    spec.witness = spec
+        .witness
+        .or(node.spec.witness)
+        .filter(|&witness| witness && is_manager);
+    if spec.is_witness() && spec.availability() != Availability::Drain {
+        let name = &node.description.hostname;
+        return Err(Status::failed_precondition(format!(
+            "{name} is a witness and runs no tasks; to change that, use `minictl node update --role manager --availability active {name}`"
+        )));
+    }
+    Ok(spec)
+}
+
 fn check_labels<'a>(labels: impl Iterator<Item = (&'a String, &'a String)>) -> Result<(), Status> {
     for (key, _) in labels {
         if key.is_empty() || key.contains(['=', ' ']) {
@@ -217,11 +236,7 @@ fn may_demote(node: &Node, view: &View, status: &consensus::Status) -> Result<()
     let (mut alive, mut all) = (0, 0);
     for other in others {
         all += 1;
-        if other.id == status.id
-            || other
-                .silent_for
-                .is_some_and(|silent| silent < UNREACHABLE_AFTER)
-        {
+        if other.id == status.id || other.acknowledges {
             alive += 1;
         }
     }

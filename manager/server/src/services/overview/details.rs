@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use api::overview::Subject;
-use api::v1::{DeploymentDiff, Details, Fact, Link, SubjectRef};
+use api::v1::{DeploymentDiff, Details, Fact, Link, PeerPath, SubjectRef};
 use model::{Health, Node, Service, Stack, Task};
 use orchestrator::status::ServiceStatus;
 use store::View;
@@ -14,6 +14,7 @@ use super::tasks::{slot_of, summary};
 use crate::clock::now_ms;
 use crate::errands::exec::health_results;
 use crate::manager::Manager;
+use crate::services::paths;
 use crate::services::problems::Problems;
 use crate::services::problems::status_of;
 
@@ -29,7 +30,11 @@ pub(crate) async fn details(manager: &Manager, request: SubjectRef) -> Result<De
     let view = manager.read().await?;
     let gone = |noun| Status::not_found(format!("this {noun} no longer exists"));
     let mut details = match &subject {
-        Subject::Node(id) => of_node(view.nodes().get(id).ok_or_else(|| gone("node"))?),
+        Subject::Node(id) => {
+            let node = view.nodes().get(id).ok_or_else(|| gone("node"))?;
+            let measured = manager.dispatcher().measurements();
+            of_node(node, &paths::of_node(&view, &measured, node))
+        }
         Subject::Stack(name) => of_stack(
             &view,
             view.stacks().named(name).ok_or_else(|| gone("stack"))?,
@@ -62,7 +67,7 @@ pub(crate) async fn details(manager: &Manager, request: SubjectRef) -> Result<De
     Ok(details)
 }
 
-fn of_node(node: &Node) -> Details {
+fn of_node(node: &Node, paths: &[PeerPath]) -> Details {
     let description = &node.description;
     let labels = node
         .spec
@@ -73,9 +78,10 @@ fn of_node(node: &Node) -> Details {
         title: description.hostname.clone(),
         facts: vec![
             Fact::new("State", node.status.state()),
-            Fact::new("Role", node.spec.role()),
+            Fact::new("Role", node.spec.role_name()),
             Fact::new("Availability", node.spec.availability()),
             Fact::new("Address", &node.status.address),
+            Fact::new("Round trips", api::paths::round_trips(paths)),
             Fact::new("Labels", labels.collect::<Vec<_>>().join(", ")),
             Fact::new("Version", &description.version),
             Fact::new("Kernel", &description.kernel),

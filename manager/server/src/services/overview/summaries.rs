@@ -34,7 +34,7 @@ pub(super) fn node(
         name: node.description.hostname.clone(),
         role: match live.leader {
             true => "leader".to_owned(),
-            false => node.spec.role().to_string(),
+            false => node.spec.role_name(),
         },
         reachable,
         condition: condition.to_owned(),

@@ -81,6 +81,7 @@ impl Group {
                 snapshot_every: None,
                 host_services: tonic::service::Routes::default(),
                 repositories: None,
+                host_address: None,
             };
             let manager = Manager::start(setup, listening).await.expect("a manager");
             match founder {

@@ -1,0 +1,97 @@
+//! Finds the addresses of a host that joins and of this manager, if there is NAT between the two.
+//!
+//! A server in a cloud often has only a private address, which its provider translates 1:1 to a
+//! public one. It can't know that one, but the other end of a connection sees it.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use api::IMAGE_PORT;
+use api::v1::JoinPath;
+use consensus::Member;
+use model::endpoint::is_public;
+use model::{ManagerMember, Node};
+use store::{Change, View};
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+use tonic::Status;
+
+use crate::failure;
+use crate::manager::Manager;
+
+/// How long a call back may take. It allows for one lost packet.
+const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns the address at which a host that joins is reached, if that takes finding out. `seen` is
+/// the address that its request came from.
+///
+/// # Errors
+/// FAILED_PRECONDITION if no node could reach it.
+pub(super) async fn address_of_host(path: &JoinPath, seen: &str) -> Result<Option<IpAddr>, Status> {
+    let (Ok(own), Ok(seen)) = (path.source.parse::<IpAddr>(), seen.parse::<IpAddr>()) else {
+        return Ok(None);
+    };
+    let seen = seen.to_canonical();
+    if seen == own || seen.is_loopback() || own.is_loopback() {
+        return Ok(None);
+    }
+    // Nodes that join later may be farther away, so the translated address is the better one.
+    let own_answers = tokio::spawn(answers(own, path.nonce.to_vec()));
+    if answers(seen, path.nonce.to_vec()).await {
+        return Ok(Some(seen));
+    }
+    if own_answers.await.unwrap_or(false) {
+        return Ok(Some(own));
+    }
+    Err(Status::failed_precondition(format!(
+        "this host is behind NAT: it has the address {own}, its packets come from {seen}, and the leader reaches it at neither. \
+         If {seen} belongs to this host alone, as in a cloud, open the ports of a node there ({IMAGE_PORT}/tcp was tried). \
+         Behind a home router, connect all nodes with a VPN such as Tailscale or WireGuard, and name its interface with --advertise-addr"
+    )))
+}
+
+/// Finds out whether the host that has sent this nonce is at an address.
+async fn answers(address: IpAddr, nonce: Vec<u8>) -> bool {
+    let calling = async {
+        let mut stream = TcpStream::connect((address, IMAGE_PORT)).await.ok()?;
+        let mut answer = vec![0; nonce.len()];
+        stream.read_exact(&mut answer).await.ok()?;
+        Some(answer == nonce)
+    };
+    tokio::time::timeout(CALL_BACK_TIMEOUT, calling).await == Ok(Some(true))
+}
+
+/// Lets the only node of a cluster advertise the public address at which the first other host has
+/// reached it. Later, other nodes depend on the address that it has.
+pub(super) async fn learn_own_address(manager: &Manager, path: &JoinPath) -> Result<(), Status> {
+    let view = manager.replica().view();
+    let Ok(public) = path.destination.parse::<SocketAddr>() else {
+        return Ok(());
+    };
+    let is_alone = view.nodes().iter().all(|node| node.id == manager.node_id());
+    let host = manager.host_address();
+    if !is_alone || !is_public(public.ip()) || !host.is_some_and(|host| host.adopt(public)) {
+        return Ok(());
+    }
+    let address = public.to_string();
+    let moved = |view: &View| {
+        let known = view.nodes().get(manager.node_id());
+        let changes = known.map(|known| {
+            let mut node = Node::clone(known);
+            node.status.address = public.ip().to_string();
+            node.member = Some(ManagerMember {
+                raft_id: manager.raft_id(),
+                address: address.clone(),
+            });
+            Change::update(node)
+        });
+        Ok(changes.into_iter().collect())
+    };
+    let member = Member {
+        node_id: manager.node_id().to_owned(),
+        address: address.clone(),
+    };
+    let moving = manager.consensus().move_member(manager.raft_id(), member);
+    moving.await.map_err(failure::membership)?;
+    manager.change("", moved).await.map(drop)
+}

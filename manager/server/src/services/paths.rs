@@ -1,0 +1,285 @@
+//! Decides what the paths between nodes mean for the cluster: which faults are problems, which
+//! nodes get no tasks because of them, and where traffic is not encrypted although it should be.
+//! Pure.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use api::v1::PeerPath;
+use api::v1::path_fault::Kind as Fault;
+use diagnosis::{Advice, Kind, Problem};
+use model::endpoint::{PUBLIC_TUNNELS_LEVEL, is_public};
+use model::{Node, NodeState, Peer};
+use store::View;
+
+use super::subject::node_subject;
+use crate::dispatcher::Measurements;
+
+/// The UDP ports of VXLAN and of the tunnel.
+const VXLAN_PORT: u32 = 4789;
+const TUNNEL_PORT: u32 = 7947;
+/// A new node waits for the tests of its paths with at most this many others. Large clusters take
+/// minutes to test them all.
+const MAX_AWAITED: usize = 16;
+
+/// Returns the paths from a node to the other ready ones, without the faults that don't matter.
+pub(super) fn of_node(view: &View, measured: &Measurements, node: &Node) -> Vec<PeerPath> {
+    let shown = |path: &PeerPath| {
+        let other = view.nodes().get(&path.node_id)?;
+        if !takes_part(node) || !takes_part(other) {
+            return None;
+        }
+        let mut path = path.clone();
+        path.hostname.clone_from(&other.description.hostname);
+        // Nodes test both ports until they have a network, but would use only one of them.
+        path.faults.retain(|fault| match fault.kind {
+            Some(Fault::UdpPort(port)) => port == overlay_port(view, node, other),
+            kind => kind.is_some(),
+        });
+        Some(path)
+    };
+    let mut paths: Vec<PeerPath> = measured.paths(&node.id).iter().filter_map(shown).collect();
+    paths.sort_by(|one, other| one.hostname.cmp(&other.hostname));
+    paths
+}
+
+/// Returns the names of the nodes for which a test of the path from or to a node is still missing.
+pub(super) fn untested(view: &View, measured: &Measurements, node: &Node) -> Vec<String> {
+    let is_tested = |from: &Node, to: &Node| {
+        let mut paths = measured.paths(&from.id).iter();
+        paths.any(|path| path.node_id == to.id && path.tested)
+    };
+    let can_test =
+        |node: &Node| takes_part(node) && node.description.feature_level >= PUBLIC_TUNNELS_LEVEL;
+    let others = view.nodes().iter();
+    let others = others.filter(|other| other.id != node.id && can_test(node) && can_test(other));
+    let (tested, untested): (Vec<_>, Vec<_>) =
+        others.partition(|other| is_tested(node, other) && is_tested(other, node));
+    if tested.len() >= MAX_AWAITED {
+        return Vec::new();
+    }
+    let names = untested
+        .iter()
+        .map(|other| other.description.hostname.clone());
+    names.collect()
+}
+
+/// Returns the problems with what a node sends to others.
+pub(super) fn problems(view: &View, measured: &Measurements, node: &Node) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for path in of_node(view, measured, node) {
+        let faults = path.faults.iter().filter_map(|fault| fault.kind);
+        problems.extend(faults.map(|fault| describe(node, &path.hostname, fault)));
+    }
+    problems.extend(clear_text(view, node));
+    problems
+}
+
+/// Returns the IDs of the nodes that must get no new tasks, so that the tasks of all others reach
+/// each other. A broken path has two ends, and only one has to go: the node with the most broken
+/// paths, or else the one that has joined last.
+pub(crate) fn cut_off(view: &View, measured: &Measurements) -> BTreeSet<String> {
+    let mut broken: Vec<[&Node; 2]> = Vec::new();
+    for node in view.nodes().iter() {
+        for path in of_node(view, measured, node) {
+            let stops_tasks = path
+                .faults
+                .iter()
+                .any(|fault| !matches!(fault.kind, Some(Fault::TcpPort(_))));
+            if stops_tasks && let Some(other) = view.nodes().get(&path.node_id) {
+                broken.push([node, other]);
+            }
+        }
+    }
+    // A witness has no tasks that others would have to reach.
+    broken.retain(|ends| !ends.iter().any(|node| node.spec.is_witness()));
+    let mut cut_off = BTreeSet::new();
+    loop {
+        let touches = |ends: &[&Node; 2], node: &Node| ends.iter().any(|end| end.id == node.id);
+        let worst = broken.iter().flatten().copied().max_by_key(|node| {
+            let count = broken.iter().filter(|ends| touches(ends, node)).count();
+            (count, node.meta.created_ms, Reverse(&node.id))
+        });
+        let Some(worst) = worst else {
+            return cut_off;
+        };
+        broken.retain(|ends| !touches(ends, worst));
+        cut_off.insert(worst.id.clone());
+    }
+}
+
+/// Returns whether a node is expected to exchange packets with the others.
+pub(crate) fn takes_part(node: &Node) -> bool {
+    node.status.state() == NodeState::Ready && !node.pending
+}
+
+fn peer(view: &View, node: &Node) -> Peer {
+    Peer::of(node, view.cluster().map(AsRef::as_ref))
+}
+
+fn overlay_port(view: &View, from: &Node, to: &Node) -> u32 {
+    if peer(view, from).tunnels_to(&peer(view, to)) {
+        TUNNEL_PORT
+    } else {
+        VXLAN_PORT
+    }
+}
+
+fn describe(node: &Node, to: &str, fault: Fault) -> Problem {
+    let from = &node.description.hostname;
+    let closed = |what: &str, port: String| {
+        (
+            format!("{what} from {from} don't reach port {port} of {to}"),
+            format!(
+                "open that port for {from} in the firewalls of {to} and of its provider; a node behind a home router needs a VPN"
+            ),
+        )
+    };
+    let (cause, advice) = match fault {
+        Fault::TcpPort(port) => closed("connections", format!("{port}/tcp")),
+        Fault::UdpPort(port) | Fault::OverlayPort(port) => {
+            closed("the packets of tasks", format!("{port}/udp"))
+        }
+        Fault::LargestPacket(bytes) => (
+            format!(
+                "the packets of tasks from {from} reach {to} only up to a size of {bytes} bytes"
+            ),
+            format!(
+                "let IP fragments pass between the two, or create the networks with the option com.docker.network.driver.mtu={bytes}"
+            ),
+        ),
+    };
+    Problem::new(node_subject(node), Kind::Network, cause).with_advice(Advice::text(advice))
+}
+
+/// Returns the problem of a node that can't encrypt what it exchanges over a public path.
+fn clear_text(view: &View, node: &Node) -> Option<Problem> {
+    let is_wanted = view.cluster()?.spec.encrypt_public != Some(false);
+    if !is_wanted || !takes_part(node) || !node.description.tunnel_key.is_empty() {
+        return None;
+    }
+    let has_public_address = |node: &Node| node.status.address.parse().is_ok_and(is_public);
+    let other = view.nodes().iter().find(|other| {
+        other.id != node.id
+            && takes_part(other)
+            && (has_public_address(node) || has_public_address(other))
+    })?;
+    let cause = format!(
+        "its kernel has no WireGuard, so the packets of tasks cross public addresses in clear text, such as those to {}",
+        other.description.hostname
+    );
+    let advice = Advice::text(
+        "run `modprobe wireguard` there; if the path is private, allow it with `minictl cluster update --encrypt-public=false`",
+    );
+    Some(Problem::new(node_subject(node), Kind::Network, cause).with_advice(advice))
+}
+
+#[cfg(test)]
+mod tests {
+    use api::v1::{HeartbeatRequest, PathFault};
+    use model::Cluster;
+    use store::{Change, State, Transaction};
+
+    use super::*;
+
+    /// Three nodes with these addresses, which have joined in their order.
+    fn view(addresses: [&str; 3], has_wireguard: bool) -> View {
+        let mut state = State::default();
+        let cluster = Cluster {
+            id: "c".to_owned(),
+            feature_level: model::FEATURE_LEVEL,
+            ..Cluster::default()
+        };
+        let mut changes = vec![Change::create(cluster)];
+        for (number, address) in (1..).zip(addresses) {
+            let mut node = Node {
+                id: format!("n{number}"),
+                ..Node::default()
+            };
+            node.description.hostname = format!("node{number}");
+            node.description.feature_level = model::FEATURE_LEVEL;
+            node.description.tunnel_key = if has_wireguard {
+                vec![1; 32]
+            } else {
+                Vec::new()
+            };
+            node.status.set_state(NodeState::Ready);
+            address.clone_into(&mut node.status.address);
+            changes.push(Change::create(node));
+            let transaction = Transaction {
+                at_ms: number,
+                changes: std::mem::take(&mut changes),
+                ..Transaction::default()
+            };
+            state.advance(1, number as u64);
+            assert_eq!(state.apply(transaction).reply.refusal, None);
+        }
+        state
+    }
+
+    fn measured(faults: &[(&str, &str, Fault)]) -> Measurements {
+        let mut measured = Measurements::default();
+        for node_id in ["n1", "n2", "n3"] {
+            let own = faults.iter().filter(|(from, ..)| *from == node_id);
+            let paths = own.map(|(_, to, fault)| PeerPath {
+                node_id: (*to).to_owned(),
+                faults: vec![PathFault { kind: Some(*fault) }],
+                ..PeerPath::default()
+            });
+            let heartbeat = HeartbeatRequest {
+                paths: paths.collect(),
+                ..HeartbeatRequest::default()
+            };
+            measured.put(node_id, &heartbeat);
+        }
+        measured
+    }
+
+    const PRIVATE: [&str; 3] = ["10.0.0.1", "10.0.0.2", "100.64.0.3"];
+    const ONE_PUBLIC: [&str; 3] = ["10.0.0.1", "10.0.0.2", "203.0.113.3"];
+
+    #[test]
+    fn as_few_nodes_as_possible_are_cut_off() {
+        let check = |addresses, faults: &[(&str, &str, Fault)], expected: &[&str]| {
+            let found = cut_off(&view(addresses, true), &measured(faults));
+            assert_eq!(
+                found.into_iter().collect::<Vec<_>>(),
+                expected,
+                "{faults:?}"
+            );
+        };
+        let closed = Fault::OverlayPort(VXLAN_PORT);
+        check(
+            PRIVATE,
+            &[("n2", "n1", closed), ("n3", "n1", closed)],
+            &["n1"],
+        );
+        check(PRIVATE, &[("n2", "n1", closed)], &["n2"]);
+        check(
+            PRIVATE,
+            &[("n1", "n3", Fault::LargestPacket(1350))],
+            &["n3"],
+        );
+        check(PRIVATE, &[("n1", "n3", Fault::TcpPort(7949))], &[]);
+        // Only the port that two nodes would use has to be open.
+        check(PRIVATE, &[("n1", "n3", Fault::UdpPort(TUNNEL_PORT))], &[]);
+        check(ONE_PUBLIC, &[("n1", "n3", Fault::UdpPort(VXLAN_PORT))], &[]);
+        check(
+            ONE_PUBLIC,
+            &[("n1", "n3", Fault::UdpPort(TUNNEL_PORT))],
+            &["n3"],
+        );
+    }
+
+    #[test]
+    fn clear_text_is_a_problem_only_on_public_paths() {
+        let count = |addresses, has_wireguard| {
+            let view = view(addresses, has_wireguard);
+            let nodes = view.nodes().iter();
+            nodes.filter_map(|node| clear_text(&view, node)).count()
+        };
+        assert_eq!(count(PRIVATE, false), 0);
+        assert_eq!(count(ONE_PUBLIC, true), 0);
+        assert_eq!(count(ONE_PUBLIC, false), 3);
+    }
+}
