@@ -29,6 +29,9 @@ pub(crate) struct Args {
     /// Read the join token from this file, or - for standard input
     #[arg(long, value_name = "FILE", conflicts_with = "token")]
     token_file: Option<String>,
+    /// Join as a witness: a manager that only votes (needs the token of managers)
+    #[arg(long, conflicts_with = "availability")]
+    witness: bool,
     #[command(flatten)]
     addresses: AddressArgs,
     /// Addresses of managers; the first that answers is used
@@ -50,11 +53,13 @@ pub(crate) fn join(args: Args, context: &Context) -> Outcome {
         (None, Some(path)) => fs::read_to_string(path)
             .map_err(|error| Failure::new(format!("read {path}: {error}")))?,
     };
-    let joined = join_cluster(&client, &args.addresses, token, args.managers)?;
-    print(&format!(
-        "This node joined a cluster as a {}.\n",
-        joined.role()
-    ))?;
+    let joined = join_cluster(&client, &args.addresses, token, args.managers, args.witness)?;
+    let role = if args.witness {
+        "witness".to_owned()
+    } else {
+        joined.role().to_string()
+    };
+    print(&format!("This node joined a cluster as a {role}.\n"))?;
     if joined.pending {
         print(&format!(
             "It gets no tasks until it is approved. To approve it, run the following command on a manager:\n\n    minictl node approve {}\n\n",
@@ -75,6 +80,7 @@ pub(crate) fn join_cluster(
     addresses: &AddressArgs,
     token: String,
     managers: Vec<String>,
+    witness: bool,
 ) -> Result<JoinReply, Failure> {
     let request = JoinRequest {
         token,
@@ -82,6 +88,7 @@ pub(crate) fn join_cluster(
         advertise_address: addresses.advertise_addr.clone(),
         listen_address: addresses.listen_addr.clone(),
         availability: addresses.availability.into(),
+        witness,
     };
     client.call_once(async |channel| {
         HostClient::new(channel)

@@ -16,18 +16,22 @@ pub(crate) struct Settings {
     /// Give new workers tasks and secrets only after 'minictl node approve'
     #[arg(long, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_name = "BOOL")]
     approve_workers: Option<bool>,
+    /// Encrypt the traffic of all networks between nodes of which one has a public address
+    /// (default: true)
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_name = "BOOL")]
+    encrypt_public: Option<bool>,
     /// Set how long node certificates are valid, such as 2160h
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     cert_expiry: Option<Duration>,
     /// Set the interval between heartbeats of a node, such as 5s
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     dispatcher_heartbeat: Option<Duration>,
-    /// Set the interval between heartbeats of the leader, such as 50ms; takes effect when a manager
-    /// starts
+    /// Set the shortest interval between heartbeats of the leader, such as 50ms; it grows with the
+    /// distance between the managers, and takes effect when a manager starts
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     heartbeat: Option<Duration>,
-    /// Set the time without a leader before managers elect a new one, such as 150ms; takes effect
-    /// when a manager starts
+    /// Set the time without a leader before managers elect a new one, such as 150ms; it grows
+    /// with the heartbeats, and takes effect when a manager starts
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     election: Option<Duration>,
     /// Keep this many old tasks for each replica
@@ -64,6 +68,7 @@ impl Settings {
     pub(crate) fn any(&self) -> bool {
         self.autolock.is_some()
             || self.approve_workers.is_some()
+            || self.encrypt_public.is_some()
             || self.cert_expiry.is_some()
             || self.dispatcher_heartbeat.is_some()
             || self.heartbeat.is_some()
@@ -82,6 +87,9 @@ impl Settings {
         }
         if self.approve_workers.is_some() {
             spec.approve_workers = self.approve_workers;
+        }
+        if self.encrypt_public.is_some() {
+            spec.encrypt_public = self.encrypt_public;
         }
         if let Some(life) = self.cert_expiry {
             spec.certificate_life_s = life.as_secs();

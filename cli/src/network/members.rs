@@ -120,6 +120,7 @@ mod tests {
             }),
             peers: vec![NetworkPeer {
                 peer: Some(Peer {
+                    encrypts_public: false,
                     node_id: "n".to_owned(),
                     hostname: "asburn".to_owned(),
                     number: 3,

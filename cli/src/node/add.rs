@@ -3,15 +3,16 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use api::v1::GetJoinTokensRequest;
-use model::{NodeRole, NodeState};
+use api::v1::{GetJoinTokensRequest, ListNodesRequest, NodeView, PeerPath};
+use model::NodeState;
 
 use super::requests;
+use super::role::Role;
 use crate::cluster::{AddressArgs, join_cluster};
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
 use crate::provision::{Server, wait};
-use crate::remote::Client;
+use crate::remote::{Client, ssh};
 
 /// How long a node that has joined may take to be ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -22,15 +23,16 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 Examples:
   minictl node add ssh://root@node2 --package mini_0.2.0_amd64.deb
   minictl node add ssh://root@node3 --role manager --advertise-addr eth1
+  minictl node add ssh://root@small --role witness
 
 If it is interrupted, run it again.")]
 pub(crate) struct Args {
     /// Install this Debian package of mini (or the right one in this folder) first
     #[arg(long, value_name = "PATH")]
     package: Option<PathBuf>,
-    /// Set the role of the node: worker or manager
-    #[arg(long, value_name = "WORD", default_value = "worker", value_parser = super::update::role)]
-    role: NodeRole,
+    /// Set the role of the node: worker, manager or witness (a manager that only votes)
+    #[arg(long, value_name = "WORD", default_value = "worker", value_parser = Role::parse)]
+    role: Role,
     #[command(flatten)]
     addresses: AddressArgs,
     /// Server: ssh://root@HOST[:PORT]
@@ -40,9 +42,9 @@ pub(crate) struct Args {
 
 pub(crate) fn add(args: &Args, context: &Context) -> Outcome {
     let (client, server) = (Client::of(context)?, &args.server);
-    let id = join(args, &client)?;
+    let id = join(args, &client, context)?;
     let (node, _) = requests::get(&client, &id)?;
-    let (name, role) = (&node.description.hostname, node.spec.role());
+    let (name, role) = (&node.description.hostname, Role::of(&node.spec));
     if role != args.role {
         return Err(format!(
             "{name} is a {role} already; use `minictl node update --role {} {name}`",
@@ -69,10 +71,8 @@ pub(crate) fn add(args: &Args, context: &Context) -> Outcome {
         of_manager
             .iter()
             .try_for_each(|it| it.reach(&node.status.address))?;
-        view.alerts
-            .into_iter()
-            .next()
-            .map_or(Ok(node.description.hostname), |alert| Err(alert.into()))
+        check_paths(&client, &view)?;
+        Ok(node.description.hostname)
     })
     .map_err(|failure| {
         format!(
@@ -81,14 +81,41 @@ pub(crate) fn add(args: &Args, context: &Context) -> Outcome {
         )
     })?;
     print(&format!("Node {name} is a {role} of the cluster.\n"))?;
-    if role == NodeRole::Manager {
+    if role != Role::Worker {
         requests::warn_of_even(&client)?;
     }
     Ok(0)
 }
 
+/// Fails unless a node has no problems, and the paths from and to it have passed their tests.
+fn check_paths(client: &Client, view: &NodeView) -> Result<(), Failure> {
+    if let Some(alert) = view.alerts.first() {
+        return Err(Failure::new(alert));
+    }
+    if !view.untested.is_empty() {
+        return Err(Failure::new(format!(
+            "the paths between it and {} could not be tested; open port 7946/udp between all nodes",
+            view.untested.join(", ")
+        )));
+    }
+    let id = view.node.as_ref().map(|node| &node.id);
+    let others = client.call(ListNodesRequest {}, |channel, request| async move {
+        api::control(channel).list_nodes(request).await
+    })?;
+    // A fault is a problem of the node that sends.
+    let is_broken = |path: &PeerPath| Some(&path.node_id) == id && !path.faults.is_empty();
+    match others
+        .nodes
+        .iter()
+        .find(|other| other.paths.iter().any(is_broken))
+    {
+        Some(sender) => Err(Failure::new(sender.alerts.join("; "))),
+        None => Ok(()),
+    }
+}
+
 /// Returns the ID of the node, which may have joined in an earlier run.
-fn join(args: &Args, client: &Client) -> Result<String, Failure> {
+fn join(args: &Args, client: &Client, context: &Context) -> Result<String, Failure> {
     let server = &args.server;
     let reply = client.call(GetJoinTokensRequest {}, |channel, request| async move {
         api::control(channel).get_join_tokens(request).await
@@ -96,17 +123,31 @@ fn join(args: &Args, client: &Client) -> Result<String, Failure> {
     let facts = server.facts()?;
     if !facts.node_id().is_empty() {
         return match requests::get(client, facts.node_id()) {
-Ok((node, _)) => { server.report("it has joined already, so nothing is installed"); Ok(node.id) }
-Err(failure) if failure.is_not_found() => Err(format!("{server} belongs to another cluster, or was removed from this one; run `minictl -H {server} cluster leave` first").into()),
-Err(failure) => Err(failure),
-};
+            Ok((node, _)) => {
+                server.report("it has joined already, so nothing is installed");
+                Ok(node.id)
+            }
+            Err(failure) if failure.is_not_found() => Err(Failure::new(format!(
+                "{server} belongs to another cluster, or was removed from this one; run `minictl -H {server} cluster leave` first"
+            ))),
+            Err(failure) => Err(failure),
+        };
     }
     let daemon = server.prepare_node(&facts, args.package.as_deref(), &args.addresses)?;
     let tokens = reply.tokens.unwrap_or_default();
     let token = match args.role {
-        NodeRole::Worker => tokens.worker,
-        NodeRole::Manager => tokens.manager,
+        Role::Worker => tokens.worker,
+        Role::Manager | Role::Witness => tokens.manager,
     };
+    let mut managers = reply.manager_addresses;
+    // A manager behind NAT may not know yet the address at which it was reached for this command.
+    let port = managers
+        .first()
+        .and_then(|address| address.rsplit_once(':'));
+    let by_login = context.ssh_host().and_then(ssh::host_name).zip(port);
+    let by_login = by_login.map(|(host, (_, port))| format!("{host}:{port}"));
+    managers.extend(by_login);
     server.report("joining");
-    Ok(join_cluster(&daemon, &args.addresses, token, reply.manager_addresses)?.node_id)
+    let is_witness = args.role == Role::Witness;
+    Ok(join_cluster(&daemon, &args.addresses, token, managers, is_witness)?.node_id)
 }

@@ -63,13 +63,17 @@ fn time(ms: i64) -> String {
 /// What Docker doesn't show.
 fn extra(node: &Node, view: &NodeView) -> Value {
     let mut object = json!({
-        "Spec": { "Membership": membership(node) },
+        "Spec": { "Membership": membership(node), "Witness": node.spec.is_witness() },
         "Description": { "KernelVersion": node.description.kernel },
         "Status": { "Detail": node.status.message },
         "Certificate": { "Serial": node.certificate.serial, "Role": node.certificate.role().to_string(), "NotAfter": time(node.certificate.not_after_ms) },
     });
     let problems: Vec<&str> = view.problems.iter().map(|it| it.text.as_str()).collect();
     object["Problems"] = json!(problems);
+    let paths = view.paths.iter();
+    let round_trips =
+        paths.filter_map(|path| Some((path.hostname.clone(), json!(path.round_trip_ms()?))));
+    object["RoundTripsMs"] = Value::Object(round_trips.collect());
     if let Some(place) = &node.member {
         object["ManagerStatus"] = json!({ "RaftID": place.raft_id.to_string() });
     }
@@ -90,6 +94,10 @@ fn pretty(node: &Node, view: &NodeView) -> String {
     }
     table.row(["Availability:", &node.spec.availability().to_string()]);
     table.row(["Address:", &node.status.address]);
+    table.row(["Role:", &node.spec.role_name()]);
+    if !view.paths.is_empty() {
+        table.row(["Round trips:", &api::paths::round_trips(&view.paths)]);
+    }
     table.row(["Labels:", &crate::output::joined(&node.spec.labels)]);
     if node.spec.role() == NodeRole::Manager || node.member.is_some() {
         let place = node.member.clone().unwrap_or_default();

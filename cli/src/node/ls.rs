@@ -26,6 +26,7 @@ const COLUMNS: Columns = Columns {
         ("Address", "ADDRESS"),
         ("Labels", "LABELS"),
         ("Problems", "PROBLEMS"),
+        ("RoundTrips", "ROUND TRIPS"),
     ],
     shown: &[
         "ID",
@@ -36,6 +37,21 @@ const COLUMNS: Columns = Columns {
         "EngineVersion",
     ],
 };
+
+/// The columns for a cluster that has a round trip of more than [`DISTANT_MS`].
+const WITH_ROUND_TRIPS: Columns = Columns {
+    all: COLUMNS.all,
+    shown: &[
+        "ID",
+        "Hostname",
+        "Status",
+        "Availability",
+        "ManagerStatus",
+        "EngineVersion",
+        "RoundTrips",
+    ],
+};
+const DISTANT_MS: f64 = 20.0;
 
 /// List nodes
 #[derive(Debug, clap::Args)]
@@ -82,7 +98,10 @@ pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
         .iter()
         .map(|(view, node)| row(view, node, node.id == own, plain))
         .collect();
-    print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
+    let mut paths = nodes.iter().flat_map(|view| &view.paths);
+    let is_wide = paths.any(|path| path.round_trip_ms().is_some_and(|ms| ms > DISTANT_MS));
+    let columns = if is_wide { &WITH_ROUND_TRIPS } else { &COLUMNS };
+    print(&listing(&rows, columns, args.format.as_deref())?)?;
     if plain {
         for (view, node) in &fitting {
             for problem in &view.problems {
@@ -137,15 +156,17 @@ fn row(view: &NodeView, node: &Node, own: bool, plain: bool) -> Value {
         },
         "Availability": match node.pending {
             true => capital(membership(node)),
+            false if node.spec.is_witness() => "Witness".to_owned(),
             false => capital(&node.spec.availability().to_string()),
         },
         "ManagerStatus": manager,
         "EngineVersion": node.description.version,
         "Self": own,
-        "Role": node.spec.role().to_string(),
+        "Role": node.spec.role_name(),
         "Address": node.status.address,
         "Labels": crate::output::joined(&node.spec.labels),
         "Problems": problems.join("; "),
+        "RoundTrips": api::paths::round_trips(&view.paths),
     })
 }
 

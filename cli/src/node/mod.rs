@@ -11,6 +11,7 @@ mod promote;
 mod ps;
 pub(crate) mod requests;
 pub(crate) mod rm;
+mod role;
 mod stats;
 mod update;
 

@@ -1,7 +1,9 @@
 //! Requests to the managers about nodes.
 
-use api::v1::{GetClusterRequest, GetNodeRequest, NodeView, UpdateNodeRequest};
-use model::{Node, NodeRole, NodeSpec};
+use std::time::{Duration, Instant};
+
+use api::v1::{GetClusterRequest, GetNodeRequest, GetStatusRequest, NodeView, UpdateNodeRequest};
+use model::{Node, NodeRole, NodeSpec, NodeState};
 
 use crate::cluster::messages::even_managers_warning;
 use crate::context::Context;
@@ -10,6 +12,9 @@ use crate::remote::Client;
 
 /// The name for the node of the connected daemon.
 pub(super) const SELF: &str = "self";
+/// How long a promoted node may take to get its vote, and how often that is checked.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The name as the managers know it.
 fn resolve(client: &Client, name: &str) -> Result<String, Failure> {
@@ -95,6 +100,9 @@ pub(super) fn give_role(
             spec.role = role.into();
             Ok(())
         })?;
+        if role == NodeRole::Manager {
+            await_vote(&client, &node)?;
+        }
         changed = true;
         print(&format!("Node {name} {done}\n"))
     })?;
@@ -102,6 +110,41 @@ pub(super) fn give_role(
         warn_of_even(&client)?;
     }
     Ok(code)
+}
+
+/// Waits until a node that was promoted has a vote. One that is down gets it when it is back.
+pub(super) fn await_vote(client: &Client, node: &Node) -> Result<(), Failure> {
+    let name = &node.description.hostname;
+    let deadline = Instant::now() + VOTE_TIMEOUT;
+    loop {
+        let (now, _) = get(client, &node.id)?;
+        if now.spec.role() != NodeRole::Manager {
+            return Err(Failure::new(format!(
+                "{name} stays a worker: {}",
+                now.status.message
+            )));
+        }
+        let status = client.call(GetStatusRequest {}, |channel, request| async move {
+            api::control(channel).get_status(request).await
+        })?;
+        let mut managers = status.managers.iter();
+        if managers.any(|manager| manager.node_id == node.id && manager.voter) {
+            return Ok(());
+        }
+        if now.status.unreachable || now.status.state() != NodeState::Ready {
+            warn(&format!(
+                "{name} does not answer; it gets its vote when it is back"
+            ));
+            return Ok(());
+        }
+        if Instant::now() > deadline {
+            return Err(Failure::new(format!(
+                "{name} has no vote after {} s; see the log of its minid, or undo this with `minictl node demote {name}`",
+                VOTE_TIMEOUT.as_secs()
+            )));
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
 }
 
 /// Warns when the cluster has an even number of managers now: it tolerates no more losses than with

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use model::{Availability, NodeRole};
 
 use super::evacuation;
+use super::role::Role;
 use crate::cluster::messages::availability;
 use crate::context::Context;
 use crate::failure::{Failure, Outcome, print};
@@ -29,9 +30,9 @@ pub(crate) struct Args {
     /// Wait until all tasks that can move have left the node (with --availability drain)
     #[arg(long, requires = "availability")]
     wait: bool,
-    /// Set the role: worker or manager
-    #[arg(long, value_name = "ROLE", value_parser = role)]
-    role: Option<NodeRole>,
+    /// Set the role: worker, manager or witness (a manager that only votes, and is drained)
+    #[arg(long, value_name = "ROLE", value_parser = Role::parse)]
+    role: Option<Role>,
     /// Name or ID; 'self' is this host's node
     #[arg(value_name = "NODE")]
     node: String,
@@ -48,11 +49,6 @@ impl Args {
     }
 }
 
-pub(super) fn role(word: &str) -> Result<NodeRole, String> {
-    word.parse()
-        .map_err(|error: model::node::UnknownName| error.to_string())
-}
-
 pub(crate) fn update(args: &Args, context: &Context) -> Outcome {
     if args.label_add.is_empty()
         && args.label_rm.is_empty()
@@ -63,7 +59,7 @@ pub(crate) fn update(args: &Args, context: &Context) -> Outcome {
             "no changes given; see `minictl node update --help`",
         ));
     }
-    let drains = args.availability == Some(Availability::Drain);
+    let drains = args.availability == Some(Availability::Drain) || args.role == Some(Role::Witness);
     if args.wait && !drains {
         return Err(Failure::new("--wait needs --availability drain"));
     }
@@ -86,16 +82,23 @@ pub(crate) fn update(args: &Args, context: &Context) -> Outcome {
             let (key, value) = label.split_once('=').unwrap_or((label, ""));
             spec.labels.insert(key.to_owned(), value.to_owned());
         }
+        if let Some(role) = args.role {
+            role.give(spec);
+        }
         if let Some(availability) = args.availability {
             spec.availability = availability.into();
         }
-        if let Some(role) = args.role {
-            spec.role = role.into();
-        }
         Ok(())
     })?;
+    let was_worker = node.spec.role() == NodeRole::Worker;
+    let changes_managers = args
+        .role
+        .is_some_and(|role| (role == Role::Worker) != was_worker);
+    if changes_managers && was_worker {
+        super::requests::await_vote(&client, &node)?;
+    }
     print(&format!("{}\n", args.node))?;
-    if args.role.is_some_and(|role| role != node.spec.role()) {
+    if changes_managers {
         super::requests::warn_of_even(&client)?;
     }
     if drains {

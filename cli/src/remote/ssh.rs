@@ -40,6 +40,15 @@ pub(crate) fn command(host: &str, line: &str) -> Command {
     ssh
 }
 
+/// Returns the name or address that ssh connects to for a destination, which may be an alias.
+pub(crate) fn host_name(host: &str) -> Option<String> {
+    let settings = configuration(host)?;
+    let name = settings
+        .lines()
+        .find_map(|line| line.strip_prefix("hostname "));
+    name.map(str::to_owned)
+}
+
 fn program() -> Command {
     let mut ssh = Command::new("ssh");
     #[cfg(target_os = "linux")]

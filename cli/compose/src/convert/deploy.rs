@@ -85,6 +85,7 @@ pub(super) fn endpoint<'a>(
     Ok(EndpointSpec {
         mode: mode as i32,
         ports,
+        balance_evenly: extensions::balance_evenly(fields, deploy)?,
         prefer_local: extensions::prefer_local(fields, deploy)?,
         drain_ms: extensions::drain_ms(fields, deploy)?,
         addresses,

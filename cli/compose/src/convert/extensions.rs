@@ -146,6 +146,10 @@ pub(super) fn prefer_local<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Resu
     flag(fields, deploy, "x-prefer-local")
 }
 
+pub(super) fn balance_evenly<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<bool> {
+    flag(fields, deploy, "x-balance-evenly")
+}
+
 pub(super) fn stateless<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<bool> {
     flag(fields, deploy, "x-stateless")
 }

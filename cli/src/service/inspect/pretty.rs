@@ -300,6 +300,9 @@ fn endpoint(page: &mut Page, service: &Service, networks: &[Network]) {
     if service.spec.endpoint.prefer_local {
         page.line("Balancing", "tasks of the node that is asked first");
     }
+    if service.spec.endpoint.balance_evenly {
+        page.line("Balancing", "evenly, also to distant tasks");
+    }
     if let Some(ms) = service.spec.endpoint.drain_ms {
         page.line("Draining", &format!("{} at most", duration(ms)));
     }

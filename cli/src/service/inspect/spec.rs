@@ -43,6 +43,7 @@ pub(super) fn extra(spec: &ServiceSpec) -> Value {
         },
         "EndpointSpec": {
             "PreferLocal": spec.endpoint.prefer_local,
+            "BalanceEvenly": spec.endpoint.balance_evenly,
             "DrainTimeout": spec.endpoint.drain_ms.map(|ms| ms * NANOS),
         },
         "Canary": spec.canary.map(|of| json!({ "Replicas": of.replicas, "For": of.for_ms * NANOS })),

@@ -85,5 +85,6 @@ fn read(spec: docker::NodeSpec) -> Result<NodeSpec> {
         labels: read_map(spec.labels),
         role: role.into(),
         availability: availability.into(),
+        witness: None,
     })
 }

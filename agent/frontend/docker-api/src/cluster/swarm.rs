@@ -153,6 +153,7 @@ async fn join(mut call: Call) -> Result<Response> {
     let availability = entry.availability()?;
     refuse(&[("DataPathAddr", join.data_path_addr.and_then(some).is_some())])?;
     let request = JoinRequest {
+        witness: false,
         token: join.join_token.unwrap_or_default(),
         manager_addresses: join.remote_addrs.unwrap_or_default(),
         advertise_address: join.advertise_addr.unwrap_or_default(),

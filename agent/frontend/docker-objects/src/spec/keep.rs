@@ -23,7 +23,7 @@ pub(super) fn unchanged(requested: &mut ServiceSpec, seen: &ServiceSpec, current
     keep! { EndpointSpec.endpoint;
         value: addresses;
         items: ports;
-        as_sent: mode, prefer_local, drain_ms;
+        as_sent: mode, prefer_local, balance_evenly, drain_ms;
     }
     keep! { TaskSpec.task;
         items: networks;

@@ -19,7 +19,7 @@ struct Setting {
     show: fn(&ServiceSpec) -> Option<String>,
 }
 
-const SETTINGS: [Setting; 13] = [
+const SETTINGS: [Setting; 14] = [
     Setting {
         label: "mini.depends-on",
         read: read_dependencies,
@@ -69,6 +69,11 @@ const SETTINGS: [Setting; 13] = [
         label: "mini.prefer-local",
         read: |spec, text| set(&mut spec.endpoint.prefer_local, boolean(text)),
         show: |spec| unless_default(spec.endpoint.prefer_local),
+    },
+    Setting {
+        label: "mini.balance-evenly",
+        read: |spec, text| set(&mut spec.endpoint.balance_evenly, boolean(text)),
+        show: |spec| unless_default(spec.endpoint.balance_evenly),
     },
     Setting {
         label: "mini.drain-timeout",

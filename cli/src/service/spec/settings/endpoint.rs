@@ -12,6 +12,9 @@ pub(crate) struct EndpointOptions {
     /// Prefer tasks on the node that receives a connection
     #[arg(long, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_name = "BOOL")]
     prefer_local: Option<bool>,
+    /// Send connections to all tasks evenly, not to the nearest ones
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_name = "BOOL")]
+    balance_evenly: Option<bool>,
     /// Give open connections this long to finish before a task is stopped (default: 10s)
     #[arg(long, value_name = "DURATION", value_parser = milliseconds)]
     drain_timeout: Option<u64>,
@@ -25,6 +28,9 @@ impl EndpointOptions {
     pub(super) fn apply(&self, spec: &mut ServiceSpec) {
         if let Some(prefer) = self.prefer_local {
             spec.endpoint.prefer_local = prefer;
+        }
+        if let Some(evenly) = self.balance_evenly {
+            spec.endpoint.balance_evenly = evenly;
         }
         if self.drain_timeout.is_some() {
             spec.endpoint.drain_ms = self.drain_timeout;
