@@ -1,11 +1,14 @@
 //! End-to-end tests of networks across hosts, published ports, and updates while clients send
 //! requests.
 
+mod distances;
 mod faults;
 mod hosts;
 mod http;
 mod https;
 mod ipv6;
+mod nat;
+mod paths;
 mod ports;
 mod reach;
 mod replace;

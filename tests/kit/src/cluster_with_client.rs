@@ -6,6 +6,7 @@ use crate::args::Args;
 use crate::cluster::{Cluster, program};
 use crate::cluster_registry::BUSYBOX;
 use crate::command::{Output, Running};
+use crate::host::Host;
 use serde_json::Value;
 
 /// The published port of most services.
@@ -44,6 +45,16 @@ impl ClusterWithClient {
             cluster,
             managers + workers + 1,
         ))
+    }
+
+    /// Starts a manager in each of three cities, with default settings, and a client that is 20 ms
+    /// from the nearest one. `more` has further options for `minictl lab up`.
+    pub fn start_in_cities(more: &str) -> Option<ClusterWithClient> {
+        let delays = "--link node1:delay=40ms --link node2:delay=70ms --link node3:delay=10ms";
+        let options = format!("{delays} --link jitter=1ms {more}");
+        let options: Vec<&str> = options.split_whitespace().collect();
+        let cluster = Cluster::up_on(Host::start()?, 3, 1, &options);
+        Some(ClusterWithClient::on_last_node(cluster, 4))
     }
 
     /// Makes the last of the `count` nodes of a cluster its client.

@@ -1,0 +1,106 @@
+//! Paths between nodes that answer each other, but lose the packets of tasks.
+
+use tests::cluster::Cluster;
+use tests::cluster_with_client::ClusterWithClient;
+
+/// Drops packets on their way into a node, before any of its firewalls could accept them.
+fn drop_at(cluster: &Cluster, node: &str, packets: &str) {
+    let chain = "add chain ip provider in { type filter hook prerouting priority -500; }";
+    let rules = format!(
+        "add table ip provider; {chain}; add rule ip provider in iifname eth0 {packets} drop"
+    );
+    cluster.sh(node, &format!("nft '{rules}'")).ok();
+}
+
+fn wait_for_problem(cluster: &Cluster, words: &str) {
+    cluster.eventually(&format!("doctor says: {words}"), || {
+        let doctor = cluster.on("node1", "doctor").stdout;
+        let line = doctor.split_whitespace().collect::<Vec<_>>().join(" ");
+        line.contains(words).then_some(())
+    });
+}
+
+fn heal(cluster: &Cluster, node: &str) {
+    cluster.sh(node, "nft delete table ip provider").ok();
+    cluster.eventually("no node has a problem", || {
+        let problems = cluster.on("node1", "node ls --format {{.Problems}}").ok();
+        problems.text().is_empty().then_some(())
+    });
+}
+
+#[test]
+fn a_broken_path_is_named_and_avoided() {
+    let cluster = tests::cluster_with_client!(1, 2);
+    // No network exists yet.
+    drop_at(&cluster, "node3", "udp dport 4789");
+    wait_for_problem(
+        &cluster,
+        "the packets of tasks from node1 don't reach port 4789/udp of node3",
+    );
+    heal(&cluster, "node3");
+
+    cluster.serve(
+        "web",
+        "graceful",
+        "--replicas 3 --replicas-max-per-node 1 -p 3001:80",
+    );
+    drop_at(&cluster, "node3", "udp dport 4789");
+    wait_for_problem(
+        &cluster,
+        "the packets of tasks from node2 don't reach port 4789/udp of node3",
+    );
+    all_nodes_answer(&cluster);
+    cluster.serve("later", "graceful", "--replicas 3 -p 3002:80");
+    assert!(
+        cluster
+            .tasks("later")
+            .iter()
+            .all(|(node, _)| node != "node3")
+    );
+    heal(&cluster, "node3");
+
+    drop_at(&cluster, "node2", "ip saddr 10.66.0.11 ip length > 1400");
+    wait_for_problem(
+        &cluster,
+        "from node1 reach node2 only up to a size of 1350 bytes",
+    );
+    heal(&cluster, "node2");
+
+    drop_at(&cluster, "node2", "tcp dport 7949");
+    wait_for_problem(
+        &cluster,
+        "connections from node3 don't reach port 7949/tcp of node2",
+    );
+    heal(&cluster, "node2");
+}
+
+/// Waits until no node sends requests over a broken path any more.
+fn all_nodes_answer(cluster: &ClusterWithClient) {
+    for node in ["node1", "node2", "node3"] {
+        let url = format!("http://{}:3001/", cluster.address(node));
+        let script = format!("for i in $(seq 30); do curl -sf -m 1 {url} || exit; done");
+        cluster.eventually(&format!("{node} answers every request"), || {
+            (cluster.sh(&cluster.client, &script).code == 0).then_some(())
+        });
+    }
+}
+
+#[test]
+fn clear_text_between_public_addresses_is_a_problem_unless_it_is_allowed() {
+    let Some(cluster) = Cluster::start_in_subnet("203.0.113.0/24", 1, 1) else {
+        return;
+    };
+    // With WireGuard there is no clear text, which the virtual machines check.
+    if cluster.sh("node1", "ip link add test type wireguard").code == 0 {
+        return;
+    }
+    wait_for_problem(
+        &cluster,
+        "cross public addresses in clear text, such as those to node2",
+    );
+    cluster
+        .on("node1", "cluster update --encrypt-public=false")
+        .ok();
+    let problems = cluster.on("node1", "node ls --format {{.Problems}}").ok();
+    assert_eq!(problems.text(), "");
+}
