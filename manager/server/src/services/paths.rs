@@ -4,12 +4,13 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use api::v1::PeerPath;
 use api::v1::path_fault::Kind as Fault;
 use diagnosis::{Advice, Kind, Problem};
 use model::endpoint::{PUBLIC_TUNNELS_LEVEL, is_public};
-use model::{Node, NodeState, Peer};
+use model::{Cluster, Node, NodeState, Peer};
 use store::View;
 
 use super::subject::node_subject;
@@ -71,7 +72,6 @@ pub(super) fn problems(view: &View, measured: &Measurements, node: &Node) -> Vec
         let faults = path.faults.iter().filter_map(|fault| fault.kind);
         problems.extend(faults.map(|fault| describe(node, &path.hostname, fault)));
     }
-    problems.extend(clear_text(view, node));
     problems
 }
 
@@ -152,18 +152,31 @@ fn describe(node: &Node, to: &str, fault: Fault) -> Problem {
     Problem::new(node_subject(node), Kind::Network, cause).with_advice(Advice::text(advice))
 }
 
-/// Returns the problem of a node that can't encrypt what it exchanges over a public path.
-fn clear_text(view: &View, node: &Node) -> Option<Problem> {
-    let is_wanted = view.cluster()?.spec.encrypt_public != Some(false);
-    if !is_wanted || !takes_part(node) || !node.description.tunnel_key.is_empty() {
-        return None;
-    }
+/// Returns the problems of the nodes that can't encrypt what they exchange over a public path.
+pub(super) fn clear_text(view: &View) -> Vec<(&Node, Problem)> {
+    let is_wanted = |cluster: &Arc<Cluster>| cluster.spec.encrypt_public != Some(false);
+    let nodes = view.nodes().iter().map(AsRef::as_ref);
+    let nodes: Vec<&Node> = nodes.filter(|node| takes_part(node)).collect();
     let has_public_address = |node: &Node| node.status.address.parse().is_ok_and(is_public);
-    let other = view.nodes().iter().find(|other| {
-        other.id != node.id
-            && takes_part(other)
-            && (has_public_address(node) || has_public_address(other))
-    })?;
+    let public = nodes.iter().find(|node| has_public_address(node));
+    let Some(public) = public.filter(|_| view.cluster().is_some_and(is_wanted)) else {
+        return Vec::new();
+    };
+    let without_key = nodes
+        .iter()
+        .filter(|node| node.description.tunnel_key.is_empty());
+    let problems = without_key.filter_map(|&node| {
+        let other = if node.id == public.id {
+            nodes.iter().find(|other| other.id != node.id)?
+        } else {
+            public
+        };
+        Some((node, without_wireguard(node, other)))
+    });
+    problems.collect()
+}
+
+fn without_wireguard(node: &Node, other: &Node) -> Problem {
     let cause = format!(
         "its kernel has no WireGuard, so the packets of tasks cross public addresses in clear text, such as those to {}",
         other.description.hostname
@@ -171,13 +184,12 @@ fn clear_text(view: &View, node: &Node) -> Option<Problem> {
     let advice = Advice::text(
         "run `modprobe wireguard` there; if the path is private, allow it with `minictl cluster update --encrypt-public=false`",
     );
-    Some(Problem::new(node_subject(node), Kind::Network, cause).with_advice(advice))
+    Problem::new(node_subject(node), Kind::Network, cause).with_advice(advice)
 }
 
 #[cfg(test)]
 mod tests {
     use api::v1::{HeartbeatRequest, PathFault};
-    use model::Cluster;
     use store::{Change, State, Transaction};
 
     use super::*;
@@ -273,11 +285,7 @@ mod tests {
 
     #[test]
     fn clear_text_is_a_problem_only_on_public_paths() {
-        let count = |addresses, has_wireguard| {
-            let view = view(addresses, has_wireguard);
-            let nodes = view.nodes().iter();
-            nodes.filter_map(|node| clear_text(&view, node)).count()
-        };
+        let count = |addresses, has_wireguard| clear_text(&view(addresses, has_wireguard)).len();
         assert_eq!(count(PRIVATE, false), 0);
         assert_eq!(count(ONE_PUBLIC, true), 0);
         assert_eq!(count(ONE_PUBLIC, false), 3);
