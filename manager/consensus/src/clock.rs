@@ -26,7 +26,7 @@ pub(crate) struct Clock(Arc<Mutex<Pace>>);
 #[derive(Clone, Copy, Debug)]
 struct Pace {
     since: Instant,
-    /// What the clock showed then.
+    /// The time that the clock showed at `since`.
     showed: Instant,
     /// How many real seconds one of its seconds takes; at least 1.
     slowdown: f64,

@@ -25,8 +25,7 @@ pub(crate) struct NodeState {
     pub(crate) forcing: Option<u64>,
     /// `host:port` where others reach it.
     pub(crate) advertise: String,
-    /// Whether that is the only address of the host, which nobody has asked for. It may turn out to
-    /// be behind NAT.
+    /// Whether the daemon has chosen that address itself. It may then replace it by a public one.
     pub(crate) is_default_address: bool,
     /// The original address, while another one is used instead.
     pub(crate) first_address: Option<IpAddr>,

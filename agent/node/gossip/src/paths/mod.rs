@@ -34,7 +34,7 @@ const MAX_NEW_ROUNDS: usize = 4;
 /// How often [`Paths::tick`] should be called.
 pub(crate) const TICK: Duration = Duration::from_millis(250);
 
-/// What this node tests.
+/// The links and ports that this node tests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PathPlan {
     /// The overlay links that lead to other nodes now, by their addresses.
@@ -58,7 +58,7 @@ pub struct OverlayLink {
     pub mtu: u16,
 }
 
-/// What is known about the path to another node.
+/// The results of the tests of the path to another node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PathReport {
     /// The round trip, once it is measured.
@@ -67,7 +67,7 @@ pub struct PathReport {
     pub steady_round_trip: Duration,
     /// Whether each probe has either passed or become a fault.
     pub is_tested: bool,
-    /// What does not pass from this node to that one.
+    /// The faults in the direction from this node to that one.
     pub faults: Vec<Fault>,
     /// Whether the packets of tasks are lost, in either direction.
     pub is_broken: bool,
@@ -102,7 +102,7 @@ pub(crate) enum Probe {
     },
 }
 
-/// What the sockets have to do.
+/// A message or probe that the sockets have to send.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     /// Send a message to the gossip port of a node.
