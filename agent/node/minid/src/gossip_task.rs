@@ -167,9 +167,14 @@ struct Suspicions(BTreeMap<String, Instant>);
 impl Suspicions {
     /// The nodes that became suspected recently.
     fn recent(&mut self, suspected: &BTreeSet<String>, now: Instant) -> BTreeSet<String> {
-        self.0.retain(|node, _| suspected.contains(node));
+        for (node, _) in self.0.extract_if(.., |node, _| !suspected.contains(node)) {
+            tracing::info!(node, "a node is no longer suspected");
+        }
         for node in suspected {
-            self.0.entry(node.clone()).or_insert(now);
+            self.0.entry(node.clone()).or_insert_with(|| {
+                tracing::info!(node, "a node doesn't answer the gossip");
+                now
+            });
         }
         let recent = self.0.iter().filter(|(_, since)| now - **since < AVOIDED);
         recent.map(|(node, _)| node.clone()).collect()
