@@ -1,6 +1,6 @@
 //! Recovery from a lost quorum and from a backup, and locked managers.
 
-use tests::Cluster;
+use tests::{Cluster, Running};
 
 #[test]
 fn a_cluster_that_lost_its_quorum_can_be_forced_and_extended() {
@@ -40,6 +40,31 @@ fn a_cluster_that_lost_its_quorum_can_be_forced_and_extended() {
     }
     cluster.wait_for_status("node3", "3 managers, quorum 2, tolerates the loss of 1");
     assert_eq!(cluster.configs("node3"), ["from-before"]);
+}
+
+#[test]
+fn a_cluster_whose_managers_answer_but_commit_nothing_can_be_forced() {
+    let cluster = tests::cluster!(2, 0);
+    cluster.create_config("node1", "from-before").ok();
+    let leader = cluster.leader("node1");
+    let follower = if leader == "node1" { "node2" } else { "node1" };
+    // The follower's disk hangs.
+    let mut command = cluster.host().command("strace");
+    command
+        .args(["-f", "-e", "trace=fsync,fdatasync", "-e"])
+        .arg("inject=fsync,fdatasync:delay_enter=600s")
+        .args(["-p", &cluster.pid(follower).to_string()]);
+    let hang = Running::start(command);
+    cluster.eventually("strace has attached", || {
+        hang.stderr().contains("attached").then_some(())
+    });
+    let _change = cluster.spawn(&leader, "network create -d overlay stuck");
+    cluster.eventually("the status tells that the quorum is lost", || {
+        (cluster.on(&leader, "cluster status").code == 1).then_some(())
+    });
+    cluster.on(&leader, "cluster init --force-new-cluster").ok();
+    cluster.create_config(&leader, "new").ok();
+    assert_eq!(cluster.configs(&leader), ["from-before", "new"]);
 }
 
 #[test]

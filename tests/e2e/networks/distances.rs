@@ -12,7 +12,7 @@ const CITIES: [&str; 3] = ["node1", "node2", "node3"];
 /// The cases share a cluster, because it takes long to start one.
 #[test]
 fn a_cluster_works_on_three_continents() {
-    let Some(cluster) = ClusterWithClient::start_in_cities("--link loss=0.5%") else {
+    let Some(cluster) = ClusterWithClient::start_in_cities(3, 0) else {
         return;
     };
     the_round_trips_are_shown(&cluster);

@@ -1,6 +1,7 @@
 //! End-to-end tests of networks across hosts, published ports, and updates while clients send
 //! requests.
 
+mod continents;
 mod distances;
 mod faults;
 mod hosts;

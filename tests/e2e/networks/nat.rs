@@ -1,8 +1,12 @@
 //! Hosts behind NAT join without being told their addresses, or are refused with the reason.
 
+use std::process::Command;
+
 use tests::cluster::Cluster;
 use tests::cluster_registry::BUSYBOX;
+use tests::command::{Running, run};
 use tests::host::Host;
+use tests::images::repository;
 
 /// The host that translates addresses. It is no node.
 const ROUTER: &str = "node4";
@@ -30,9 +34,8 @@ fn hide(cluster: &Cluster, number: u8, is_one_to_one: bool) {
     cluster.sh(&format!("node{number}"), &on_host).ok();
 }
 
-#[test]
-fn hosts_behind_one_to_one_nat_form_a_cluster_and_others_are_refused() {
-    let Some(host) = Host::start() else { return };
+/// Starts hosts with public addresses, one of which is the router.
+fn hosts_and_router() -> Option<Cluster> {
     // Links with a delay have no checksum offload, which NAT between namespaces gets wrong.
     let options = [
         "--no-cluster",
@@ -41,13 +44,21 @@ fn hosts_behind_one_to_one_nat_form_a_cluster_and_others_are_refused() {
         "--link",
         "delay=1ms",
     ];
-    let mut cluster = Cluster::up_on(host, 4, 0, &options);
+    let cluster = Cluster::up_on(Host::start()?, 4, 0, &options);
     let router = "sysctl -q net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.eth0.send_redirects=0 && \
                   nft 'add table ip cloud; add chain ip cloud in { type nat hook prerouting priority -100; }; \
                   add chain ip cloud out { type nat hook postrouting priority 100; }; \
                   add chain ip cloud private { type filter hook prerouting priority -300; }; \
                   add rule ip cloud private ip daddr 192.168.0.0/16 drop'";
     cluster.sh(ROUTER, router).ok();
+    Some(cluster)
+}
+
+#[test]
+fn hosts_behind_one_to_one_nat_form_a_cluster_and_others_are_refused() {
+    let Some(mut cluster) = hosts_and_router() else {
+        return;
+    };
     hide(&cluster, 1, true);
     hide(&cluster, 2, true);
     hide(&cluster, 3, false);
@@ -84,4 +95,64 @@ fn hosts_behind_one_to_one_nat_form_a_cluster_and_others_are_refused() {
         let answer = cluster.sh("node1", "curl -s -m 2 http://192.168.1.2:3001/");
         (answer.text() == "hello").then_some(())
     });
+}
+
+/// The steps of "Behind a home router" in `docs/guides/regions.md`. Like Tailscale, it uses
+/// WireGuard outside the kernel.
+#[test]
+fn a_host_behind_a_home_router_joins_over_a_vpn() {
+    let Some(mut cluster) = hosts_and_router() else {
+        return;
+    };
+    hide(&cluster, 2, false);
+    cluster.registry(&["node2"]);
+    let mut setup = Command::new(repository().join("tests/setup/debian"));
+    setup.args(["bookworm", "wireguard", "wireguard-go", "wireguard-tools"]);
+    let environment = format!(
+        "PATH={}/usr/bin:$PATH; cd {}",
+        run(setup).ok().text(),
+        cluster.host().directory().display()
+    );
+    let sh = |node: &str, script: &str| cluster.sh(node, &format!("{environment}; {script}"));
+
+    let _interfaces = ["node1", "node2"].map(|node| {
+        let prepare = format!(
+            "mkdir -p /run/wireguard; mount -t tmpfs none /run/wireguard; wg genkey | tee {node}.key | wg pubkey >{node}.pub"
+        );
+        sh(node, &prepare).ok();
+        let mut command = cluster.command(node, "sh");
+        command.args(["-ec", &format!("{environment}; exec wireguard-go -f wg0")]);
+        let interface = Running::start(command);
+        cluster.eventually("the interface exists", || {
+            (sh(node, "wg show wg0").code == 0).then_some(())
+        });
+        interface
+    });
+    let server = "wg set wg0 private-key node1.key listen-port 51820 peer $(cat node2.pub) allowed-ips 100.64.0.2
+                  ip address add 100.64.0.1/24 dev wg0; ip link set wg0 mtu 1280 up";
+    sh("node1", server).ok();
+    let home = "wg set wg0 private-key node2.key peer $(cat node1.pub) allowed-ips 100.64.0.1 endpoint 203.0.113.11:51820 persistent-keepalive 25
+                ip address add 100.64.0.2/24 dev wg0; ip link set wg0 mtu 1280 up";
+    sh("node2", home).ok();
+
+    cluster
+        .on("node1", "cluster init --advertise-addr wg0")
+        .ok();
+    let token = cluster.on("node1", "cluster join-token -q worker").ok();
+    let join = format!(
+        "cluster join --advertise-addr wg0 --token {} 100.64.0.1",
+        token.text()
+    );
+    cluster.on("node2", join).ok();
+    let create = format!(
+        "service create -q --update-monitor 100ms --name web --constraint node.hostname==node2 -p 3001:80 --init {BUSYBOX} \
+         sh -c 'head -c 1000000 /dev/zero >/tmp/index.html; exec httpd -f -p 80 -h /tmp'"
+    );
+    cluster.on("node1", create).ok();
+    cluster.eventually("a visitor of the server gets the page from home", || {
+        let visit = "curl -s -m 10 http://203.0.113.11:3001/ | wc -c";
+        (cluster.sh("node3", visit).text() == "1000000").then_some(())
+    });
+    let problems = cluster.on("node1", "node ls --format {{.Problems}}").ok();
+    assert_eq!(problems.text(), "");
 }

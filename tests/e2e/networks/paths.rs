@@ -2,6 +2,7 @@
 
 use tests::cluster::Cluster;
 use tests::cluster_with_client::ClusterWithClient;
+use tests::sshd::SshLab;
 
 /// Drops packets on their way into a node, before any of its firewalls could accept them.
 fn drop_at(cluster: &Cluster, node: &str, packets: &str) {
@@ -72,6 +73,27 @@ fn a_broken_path_is_named_and_avoided() {
         "connections from node3 don't reach port 7949/tcp of node2",
     );
     heal(&cluster, "node2");
+}
+
+#[test]
+fn node_add_reports_success_only_when_the_paths_work() {
+    let Some(cluster) = Cluster::unjoined_hosts(3) else {
+        return;
+    };
+    let servers = [("node1", "10.66.0.11"), ("node2", "10.66.0.12")];
+    let lab = SshLab::start(&cluster, "node3", &servers);
+    cluster.on("node1", "cluster init").ok();
+    drop_at(&cluster, "node2", "udp dport 4789");
+    let add = "minictl node add ssh://root@node2";
+    lab.laptop(add).refused(
+        1,
+        &[
+            "doesn't work yet",
+            "from node1 don't reach port 4789/udp of node2",
+        ],
+    );
+    cluster.sh("node2", "nft delete table ip provider").ok();
+    lab.laptop(add).ok().has("Node node2 is a worker");
 }
 
 /// Waits until no node sends requests over a broken path any more.

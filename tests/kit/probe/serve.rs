@@ -22,7 +22,8 @@ pub(crate) enum Manner {
 }
 
 /// Answers each request with `WHO CALLER PATH`; `/fail` with 500, `/slow` after two seconds,
-/// `/echo` with what was asked. If WHO is `broken`, every status is 500.
+/// `/echo` with what was asked, `/via/HOST` with the response of that host. If WHO is `broken`,
+/// every status is 500.
 pub(crate) fn serve(port: u16, manner: Manner, who: &str) -> ! {
     // Dual-stack, if available.
     let listener =
@@ -90,6 +91,7 @@ fn talk(mut stream: TcpStream, who: &str) {
             STOPS.load(Ordering::SeqCst) || question.to_lowercase().contains("connection: close");
         let body = match path {
             "/echo" => question.clone(),
+            _ if path.starts_with("/via/") => fetch(&path["/via/".len()..]),
             _ => format!("{who} {caller} {path}\n"),
         };
         let connection = if last { "connection: close\r\n" } else { "" };
@@ -113,4 +115,12 @@ fn linger(mut stream: TcpStream) {
     let _ = stream.shutdown(Shutdown::Write);
     let _ = stream.set_read_timeout(Some(Duration::from_secs(1)));
     while stream.read(&mut [0; 4096]).is_ok_and(|count| count > 0) {}
+}
+
+/// Returns the whole response of a host to a request on a new connection.
+fn fetch(host: &str) -> String {
+    let mut stream = TcpStream::connect((host, 80)).expect("connect to the other service");
+    let request = format!("GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).expect("send");
+    std::io::read_to_string(stream).expect("a response")
 }

@@ -47,14 +47,13 @@ impl ClusterWithClient {
         ))
     }
 
-    /// Starts a manager in each of three cities, with default settings, and a client that is 20 ms
-    /// from the nearest one. `more` has further options for `minictl lab up`.
-    pub fn start_in_cities(more: &str) -> Option<ClusterWithClient> {
-        let delays = "--link node1:delay=40ms --link node2:delay=70ms --link node3:delay=10ms";
-        let options = format!("{delays} --link jitter=1ms {more}");
-        let options: Vec<&str> = options.split_whitespace().collect();
-        let cluster = Cluster::up_on(Host::start()?, 3, 1, &options);
-        Some(ClusterWithClient::on_last_node(cluster, 4))
+    /// The same with the nodes in three cities, in turn. The client is 20 ms from the nearest one.
+    pub fn start_in_cities(managers: usize, workers: usize) -> Option<ClusterWithClient> {
+        let count = managers + workers;
+        let links = lossy_links_to_cities(count);
+        let options: Vec<&str> = links.split_whitespace().collect();
+        let cluster = Cluster::up_on(Host::start()?, managers, workers + 1, &options);
+        Some(ClusterWithClient::on_last_node(cluster, count + 1))
     }
 
     /// Makes the last of the `count` nodes of a cluster its client.
@@ -114,14 +113,7 @@ impl ClusterWithClient {
     /// Like [`load`](Self::load) for these addresses with ports.
     #[track_caller]
     pub fn load_at(&self, flags: &str, addresses: &[String]) -> Load {
-        let program = program("load");
-        let mut command = self.command(&self.client, &program);
-        command.args("--json --timeout 5".args());
-        command.args(flags.args());
-        for address in addresses {
-            command.arg(format!("http://{address}/"));
-        }
-        Load(Running::start(command))
+        Load::start(self, &self.client, flags, addresses)
     }
 
     /// The node and ID of each running task of a service.
@@ -170,11 +162,35 @@ impl ClusterWithClient {
     }
 }
 
+/// Returns the options of `minictl lab up` that put the first hosts into the cities of `--cities`,
+/// in turn, and make all links lose 0.5 % of their packets.
+pub fn lossy_links_to_cities(hosts: usize) -> String {
+    let delays_ms = [40, 70, 10].into_iter().cycle();
+    let links: Vec<String> = (1..=hosts)
+        .zip(delays_ms)
+        .map(|(number, delay)| format!("--link node{number}:delay={delay}ms"))
+        .collect();
+    format!("{} --link jitter=1ms,loss=0.5%", links.join(" "))
+}
+
 /// Running clients.
 #[derive(Debug)]
 pub struct Load(Running);
 
 impl Load {
+    /// Starts to send requests from a host of the lab to these addresses with ports. `flags` are
+    /// those of the program `load`.
+    #[track_caller]
+    pub fn start(cluster: &Cluster, from: &str, flags: &str, addresses: &[String]) -> Load {
+        let mut command = cluster.command(from, &program("load"));
+        command.args("--json --timeout 5".args());
+        command.args(flags.args());
+        for address in addresses {
+            command.arg(format!("http://{address}/"));
+        }
+        Load(Running::start(command))
+    }
+
     /// Starts a phase: results are counted for each phase. Returns after its first request has
     /// started, so that what follows is under load.
     #[track_caller]
@@ -196,8 +212,9 @@ impl Load {
 
     /// Stops the clients. Asserts that there were requests in every phase, and that none failed.
     #[track_caller]
-    pub fn none_failed(self) {
-        for phase in self.end() {
+    pub fn none_failed(self) -> Vec<Phase> {
+        let phases = self.end();
+        for phase in phases.clone() {
             let Phase {
                 name,
                 requests,
@@ -211,6 +228,7 @@ impl Load {
                 "{name}: of {requests} requests {failed} failed: {reasons}"
             );
         }
+        phases
     }
 }
 

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use crate::Host;
 use crate::command::{Output, run};
+use crate::{Cluster, Host};
 
 const SOCKET: &str = "socket";
 
@@ -18,14 +18,25 @@ pub struct Docker {
 impl Docker {
     /// Starts both with their images and containers in `data`.
     pub fn start(host: &Host, data: &Path) -> Docker {
-        let directory = host.path("docker");
+        Docker::start_as(host, host.command("dockerd"), host.path("docker"), data)
+    }
+
+    /// Starts both on a host of a lab. Their files are in a directory with its name.
+    pub fn start_in_lab(cluster: &Cluster, node: &str) -> Docker {
+        let host = cluster.host();
+        let directory = host.path(node);
+        let data = directory.join("data");
+        Docker::start_as(host, cluster.command(node, "dockerd"), directory, &data)
+    }
+
+    fn start_as(host: &Host, mut command: Command, directory: PathBuf, data: &Path) -> Docker {
         std::fs::create_dir_all(&directory).expect("docker's directory");
         let config = directory.join("daemon.json");
         std::fs::write(&config, "{}").expect("docker's configuration");
         let plugins = [installation().join("usr/libexec/docker/cli-plugins")];
         let client = serde_json::json!({"cliPluginsExtraDirs": plugins}).to_string();
         std::fs::write(directory.join("config.json"), client).expect("the client's configuration");
-        let mut command = program(host, "dockerd");
+        command.env("PATH", search_path());
         command.arg("--config-file").arg(config);
         command
             .arg("--data-root")
@@ -115,6 +126,12 @@ impl Docker {
         })
     }
 
+    /// Ends the daemon with SIGKILL. Its containerd is killed by the kernel then.
+    pub fn kill(&mut self) {
+        self.daemon.kill().expect("kill dockerd");
+        self.daemon.wait().expect("reap dockerd");
+    }
+
     /// Ends the daemon, which ends its containerd.
     pub fn stop(&mut self) {
         let pid = i32::try_from(self.daemon.id()).expect("a process id is small");
@@ -136,12 +153,13 @@ pub fn installation() -> PathBuf {
 
 /// A program of that installation, which finds the others before those of the machine.
 fn program(host: &Host, name: &str) -> Command {
+    let mut command = host.command(name);
+    command.env("PATH", search_path());
+    command
+}
+
+fn search_path() -> String {
     let root = installation();
     let root = root.display();
-    let mut command = host.command(name);
-    command.env(
-        "PATH",
-        format!("{root}/usr/bin:{root}/usr/sbin:/usr/sbin:/usr/bin:/sbin:/bin"),
-    );
-    command
+    format!("{root}/usr/bin:{root}/usr/sbin:/usr/sbin:/usr/bin:/sbin:/bin")
 }

@@ -1,9 +1,10 @@
-//! OpenSSH's server on a host, and a "laptop" that logs in to it.
+//! OpenSSH's server on a host or in a lab, and a "laptop" that logs in to it.
 
 use std::net::TcpStream;
 use std::process::Command;
 
-use crate::command::{Running, run};
+use crate::cluster::Cluster;
+use crate::command::{Output, Running, run};
 use crate::host::Host;
 use crate::images::repository;
 use crate::wait::eventually;
@@ -18,9 +19,7 @@ impl<'a> Sshd<'a> {
     /// Starts it, and writes `ssh/ssh`: a client to which every name means this server. Sessions
     /// get the host's settings, and the further `NAME=VALUE` words of `environment`.
     pub fn start(host: &'a Host, environment: &str) -> Sshd<'a> {
-        let mut setup = Command::new(repository().join("tests/setup/debian"));
-        setup.args(["bookworm", "sshd", "openssh-server", "libwrap0"]);
-        let root = run(setup).ok().text();
+        let root = installation();
         host.script(&format!(r#"mkdir -p ssh /run/sshd; cd ssh
             ssh-keygen -q -t ed25519 -N '' -f key
             printf '%s\n' "HostKey $PWD/key" "AuthorizedKeysFile $PWD/key.pub" 'StrictModes no' 'PidFile none' \
@@ -60,4 +59,74 @@ impl Drop for Sshd<'_> {
     fn drop(&mut self) {
         self.host.sh("umount --lazy /etc/passwd");
     }
+}
+
+/// A lab in which one host is a laptop, and all others run a server. They are `ssh://root@nodeN`
+/// to the laptop.
+pub struct SshLab<'a> {
+    cluster: &'a Cluster,
+    laptop: &'a str,
+    _servers: Vec<Running>,
+}
+
+impl<'a> SshLab<'a> {
+    /// Starts the servers. `servers` are their names and addresses.
+    pub fn start(cluster: &'a Cluster, laptop: &'a str, servers: &[(&str, &str)]) -> SshLab<'a> {
+        let root = installation();
+        let host = cluster.host();
+        let aliases: String = servers
+            .iter()
+            .map(|(name, address)| format!("Host {name}\nHostName {address}\n"))
+            .collect();
+        host.write_file("aliases", aliases);
+        host.script(r#"mkdir -p ssh /run/sshd; cd ssh
+            ssh-keygen -q -t ed25519 -N '' -f key
+            printf '%s\n' "HostKey $PWD/key" "AuthorizedKeysFile $PWD/key.pub" 'StrictModes no' 'PidFile none' >server
+            printf '%s\n' "IdentityFile $PWD/key" "UserKnownHostsFile $PWD/known" | cat - ../aliases >client
+            echo "* $(cat key.pub)" >known
+            printf '#!/bin/sh\nexec /usr/bin/ssh -oControlPersist=1 -F %s "$@"' $PWD/client >ssh; chmod +x ssh
+            printf '%s\n' "root:*:0:0::$PWD:/bin/sh" 'sshd:*:65534:65534::/:/bin/false' >passwd"#).ok();
+        let directory = host.path("ssh");
+        let script = format!(
+            r#"cd {}; mount --bind passwd /etc/passwd; mkdir -p /run/sshd
+            export LD_LIBRARY_PATH=$(echo {root}/usr/lib/*-linux-gnu)
+            exec {root}/usr/sbin/sshd -D -e -f server -o "SetEnv PATH=$PATH $(env | grep ^MINI_ | xargs)""#,
+            directory.display()
+        );
+        let start = |(name, _): &(&str, &str)| {
+            let mut command = cluster.command(name, "sh");
+            command.args(["-ec", &script]);
+            let server = Running::start(command);
+            eventually("sshd listens", || {
+                server.stderr().contains("Server listening").then_some(())
+            });
+            server
+        };
+        SshLab {
+            cluster,
+            laptop,
+            _servers: servers.iter().map(start).collect(),
+        }
+    }
+
+    /// Runs a shell script on the laptop, in the directory of the lab's host. `MINI_HOST` is
+    /// `ssh://root@node1`.
+    #[track_caller]
+    pub fn laptop(&self, script: &str) -> Output {
+        let mut command = self.cluster.command(self.laptop, "sh");
+        let script = format!(
+            "cd {}; export PATH=$PWD/ssh:$PATH XDG_RUNTIME_DIR=/run/sshd MINI_HOST=ssh://root@node1; {script}",
+            self.cluster.host().directory().display()
+        );
+        command.args(["-ec", &script]);
+        // `node add` waits a minute for a path before it gives up.
+        Running::start(command).wait_for(testkit::wait::timeout() * 3)
+    }
+}
+
+/// Returns the directory that OpenSSH's server was unpacked in.
+fn installation() -> String {
+    let mut setup = Command::new(repository().join("tests/setup/debian"));
+    setup.args(["bookworm", "sshd", "openssh-server", "libwrap0"]);
+    run(setup).ok().text()
 }
