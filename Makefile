@@ -57,7 +57,7 @@ help:
 	@echo "make clients    lets real clients of Docker's API do a job each: Compose, Traefik, Testcontainers and others (JOBS='compose traefik')"
 	@echo 'make pictures   takes the pictures of the dashboard in docs/pictures, from a running lab'
 	@echo 'make bench      measures time and memory, and compares with Docker, Swarm, containerd, runc, crun and etcd'
-	@echo 'make chaos      causes random failures for ten minutes, in a lab whose services are under load (SEED=17 MINUTES=1 ONLY=drained)'
+	@echo 'make chaos      causes random failures for ten minutes, in a lab whose services are under load (SEED=17 MINUTES=1 ONLY=drained; CITIES=1: far apart)'
 	@echo 'make chaos-volumes  causes random failures while four databases are moved and replicated (FAULTS=50 for each)'
 	@echo 'make scenarios  types random commands on simulated clusters and on labs, and checks what the product promises (SIMULATED=0..2000 LABS=0..12)'
 	@echo 'make differential  runs random compose commands with minictl and with Docker Compose, and compares their effects (SCRIPTS=0..300; API=1: requests)'
@@ -243,7 +243,7 @@ chaos: lab-tools
 	$(CARGO) build --package tests --bin cluster-chaos
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
 	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' \
-	    $(TARGET_DIR)/debug/cluster-chaos $(if $(SEED),--seed $(SEED)) --minutes $(or $(MINUTES),10) --only '$(ONLY)'
+	    $(TARGET_DIR)/debug/cluster-chaos $(if $(SEED),--seed $(SEED)) --minutes $(or $(MINUTES),10) --only '$(ONLY)' $(if $(CITIES),--cities)
 
 # Four seeds in a row give the four databases.
 chaos-volumes: dev test-packages images

@@ -6,6 +6,7 @@
 mod adopt;
 mod backups;
 mod cluster;
+mod distance;
 mod host;
 mod ingress;
 mod measure;
@@ -31,6 +32,7 @@ fn main() -> ExitCode {
         &network::ROWS.map(|row| row.0),
         &volumes::ROWS.map(|row| row.0),
         &backups::ROWS.map(|row| row.0),
+        &distance::ROWS.map(|row| row.0),
         &["adopt", "ingress", "ingress-memory"],
     ]
     .concat();
@@ -51,7 +53,7 @@ fn main() -> ExitCode {
     for (name, measure) in network::ROWS {
         report.add(name, measure);
     }
-    for (name, measure) in volumes::ROWS.into_iter().chain(backups::ROWS) {
+    for (name, measure) in [&volumes::ROWS[..], &backups::ROWS, &distance::ROWS].concat() {
         report.add(name, || row::table(name, measure()));
     }
     report.add("adopt", || row::table("adopt", adopt::rows()));

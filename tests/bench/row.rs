@@ -12,7 +12,7 @@ pub(crate) struct Row {
     pub(crate) ours: f64,
     /// The peer's name and value, if it was measured too.
     pub(crate) peer: Option<(&'static str, f64)>,
-    /// `ms`, `s`, `MB`, `KB`, `KiB`, `%` or `/s`.
+    /// `ms`, `s`, `MB`, `KB`, `KiB`, `%`, `/s` or `times`.
     pub(crate) unit: &'static str,
     /// What ours must be within.
     pub(crate) bar: Bar,

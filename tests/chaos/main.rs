@@ -3,13 +3,15 @@
 //! constant load.
 //!
 //! ```text
-//! cluster-chaos [--seed N] [--minutes 10] [--only WORDS]
+//! cluster-chaos [--seed N] [--minutes 10] [--only WORDS] [--cities]
 //! ```
 //!
 //! The seed decides how many managers there are, which events hit which nodes, and in which order;
 //! `--only` keeps only events with those words. When an event is over, each of the
 //! `verdict::QUESTIONS` is asked until the answer is yes, and is late if that takes longer than
 //! documented. Only requests that `event::excused` allows may fail. Exits with 1 otherwise.
+//!
+//! With `--cities`, the nodes are on three continents, and their links lose packets.
 
 mod cluster;
 mod event;
@@ -34,6 +36,7 @@ struct Options {
     seed: u64,
     minutes: f64,
     only: String,
+    in_cities: bool,
 }
 
 fn main() -> ExitCode {
@@ -41,7 +44,7 @@ fn main() -> ExitCode {
         Ok(options) => options,
         Err(reason) => {
             eprintln!(
-                "cluster-chaos: {reason}\nusage: cluster-chaos [--seed N] [--minutes M] [--only WORDS]"
+                "cluster-chaos: {reason}\nusage: cluster-chaos [--seed N] [--minutes M] [--only WORDS] [--cities]"
             );
             return ExitCode::from(2);
         }
@@ -49,7 +52,7 @@ fn main() -> ExitCode {
     let mut random = Random::new(options.seed);
     let managers = *random.one_of(&[1, 3]);
     println!("seed {}: {managers} managers and 2 workers", options.seed);
-    let Some(mut chaos) = ChaosCluster::start(managers, 2) else {
+    let Some(mut chaos) = ChaosCluster::start(managers, 2, options.in_cities) else {
         return ExitCode::FAILURE;
     };
     let began = Instant::now();
@@ -120,9 +123,14 @@ fn read(words: impl Iterator<Item = String>) -> Result<Options, String> {
         seed: now.map_or(0, |since| since.as_secs() % 100_000),
         minutes: 10.0,
         only: String::new(),
+        in_cities: false,
     };
     let mut words = words;
     while let Some(word) = words.next() {
+        if word == "--cities" {
+            options.in_cities = true;
+            continue;
+        }
         let value = words.next().unwrap_or_default();
         let wrong = || format!("{word} needs a number, not {value:?}");
         match word.as_str() {

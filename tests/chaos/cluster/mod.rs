@@ -50,8 +50,12 @@ const NETWORK: &str = "shop";
 impl ChaosCluster {
     /// A cluster, its services, and clients that ask them by way of every node. Nothing without
     /// root.
-    pub(crate) fn start(managers: usize, workers: usize) -> Option<ChaosCluster> {
-        let cluster = ClusterWithClient::start_with_default_timers(managers, workers)?;
+    pub(crate) fn start(managers: usize, workers: usize, in_cities: bool) -> Option<ChaosCluster> {
+        let cluster = if in_cities {
+            ClusterWithClient::start_in_cities(managers, workers)?
+        } else {
+            ClusterWithClient::start_with_default_timers(managers, workers)?
+        };
         let name = |number: usize| format!("node{number}");
         let mut chaos = ChaosCluster {
             cluster,
