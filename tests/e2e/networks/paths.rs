@@ -58,6 +58,12 @@ fn a_broken_path_is_named_and_avoided() {
             .iter()
             .all(|(node, _)| node != "node3")
     );
+    // A task that has no other place still runs there.
+    cluster.serve(
+        "bound",
+        "graceful",
+        "--constraint node.hostname==node3 -p 3003:80",
+    );
     heal(&cluster, "node3");
 
     drop_at(&cluster, "node2", "ip saddr 10.66.0.11 ip length > 1400");

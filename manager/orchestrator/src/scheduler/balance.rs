@@ -7,7 +7,7 @@ use model::{Node, Revision};
 use store::View;
 
 use super::Scheduler;
-use super::chooser::{Chooser, fails};
+use super::chooser::{Chooser, is_last_resort};
 use super::filter::{STATIC_FILTERS, passes};
 use super::group::Group;
 use super::node_set::{NodeInfo, NodeSet};
@@ -32,7 +32,7 @@ pub(crate) fn crowded_node(view: &View, revision: &Revision, now_ms: i64) -> Opt
         .next(&node_set, &group)?;
     let target = node_set.at(to);
     let to = target.node.as_deref()?;
-    if fails(&group, target, now_ms) {
+    if is_last_resort(&group, target, now_ms) {
         return None;
     }
     let may_leave = |node: &Node, info: &NodeInfo| {

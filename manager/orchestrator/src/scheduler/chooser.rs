@@ -1,9 +1,10 @@
 //! Chooses the best node for the next task of a group. The nodes are in a tree of the values that
 //! tasks are spread over, with heaps as leaves, so that a choice doesn't look at every node.
 //!
-//! Nodes on which the service failed recently come last. Then the spread preferences decide, level
-//! by level: the value with the fewest tasks of the same revision wins. Then the node with the
-//! fewest tasks of the service, then the fewest tasks at all, then the lowest ID.
+//! Nodes on which the service failed recently, or whose paths are broken, come last. Then the
+//! spread preferences decide, level by level: the value with the fewest tasks of the same revision
+//! wins. Then the node with the fewest tasks of the service, then the fewest tasks at all, then the
+//! lowest ID.
 //!
 //! A task that is being replaced doesn't count for its service. Otherwise a start-first update
 //! would push each new task away from the node that is about to have one fewer.
@@ -68,7 +69,7 @@ impl Chooser {
             .map(|(place, node, info)| Candidate {
                 place,
                 fit: location.allows(&node.id) && passes(STATIC_FILTERS, group, info),
-                failing: fails(group, info, now_ms),
+                failing: is_last_resort(group, info, now_ms),
                 staying: info.wanted(group) - replaced.get(&place).unwrap_or(&0),
             })
             .collect();
@@ -96,10 +97,14 @@ impl Chooser {
     }
 }
 
-/// Whether the service has failed too often on a node recently.
-pub(super) fn fails(group: &Group, node: &NodeInfo, now_ms: i64) -> bool {
+/// Returns whether a node is only used if there is no other: the service has failed there too often
+/// recently, or the packets of its tasks would be lost. That is no filter, because a task that
+/// belongs to the node or to its data still serves the visitors who arrive there.
+pub(super) fn is_last_resort(group: &Group, node: &NodeInfo, now_ms: i64) -> bool {
     let after_ms = now_ms.saturating_sub(FAILURE_WINDOW_MS);
+    let is_cut_off = node.node.as_ref().is_some_and(|node| node.status.cut_off);
     node.failures_after(group, after_ms) >= MAX_FAILURES
+        || (is_cut_off && !group.subnets.is_empty())
 }
 
 fn build_tree(

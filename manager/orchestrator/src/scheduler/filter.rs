@@ -25,7 +25,6 @@ pub(super) const STATIC_FILTERS: &[&dyn Filter] = &[
     &PlatformFilter,
     &SpreadLabelFilter,
     &EncryptionFilter,
-    &PathFilter,
     &AddressRangeFilter,
     &ExternalVolumeFilter,
 ];
@@ -178,23 +177,6 @@ impl Filter for EncryptionFilter {
 
     fn explain(&self, _: &Group, _: &NodeInfo) -> String {
         "no WireGuard for an encrypted network: run `modprobe wireguard` on the node".to_owned()
-    }
-}
-
-/// The packets of tasks pass between it and the other nodes.
-struct PathFilter;
-
-impl Filter for PathFilter {
-    fn check(&self, group: &Group, node: &NodeInfo) -> bool {
-        group.subnets.is_empty()
-            || node
-                .node
-                .as_deref()
-                .is_some_and(|node| !node.status.cut_off)
-    }
-
-    fn explain(&self, _: &Group, _: &NodeInfo) -> String {
-        "its tasks and those of other nodes can't reach each other: see `minictl doctor`".to_owned()
     }
 }
 

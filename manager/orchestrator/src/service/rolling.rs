@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::rollout::RolloutWait;
-use model::{RestartCondition, Rollout, RolloutState, Task, TaskState};
+use model::{RestartCondition, Rollout, RolloutState, ServiceMode, Task, TaskState};
 
 use super::draft::Draft;
 use super::promote::holding;
@@ -287,7 +287,16 @@ fn begin<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, slot: &[&'a Task]) {
     if let (Some(_), Some(newest)) = (current.older, current.newest) {
         draft.end(newest, TaskState::Shutdown, &reason);
     }
-    if let Some(task) = current.older.or(current.newest) {
+    let Some(task) = current.older.or(current.newest) else {
+        return;
+    };
+    // The task of a global service can only be replaced on its own node.
+    let is_global = matches!(draft.service.spec.mode, Some(ServiceMode::Global(_)));
+    let node = draft.view.nodes().get(&task.node_id);
+    if is_global && node.is_some_and(|node| !rules.suits(rules.goal, node)) {
+        let reason = format!("revision {} doesn't run on its node", rules.goal);
+        draft.take_out(task, None, TaskState::Shutdown, &reason);
+    } else {
         replace(draft, rules, slot, task, rules.goal, &reason);
     }
 }

@@ -63,6 +63,28 @@ fn a_global_service_is_where_it_may_be() {
 }
 
 #[test]
+fn a_new_constraint_takes_a_global_service_off_nodes_and_a_rollback_brings_it_back() {
+    for order in [
+        model::UpdateOrder::StartFirst,
+        model::UpdateOrder::StopFirst,
+    ] {
+        let mut world = three_nodes(2);
+        let everywhere = world::specs::updated(global("log", "log:1"), order, 1);
+        world.create(everywhere.clone()).unwrap();
+        assert!(world.settle(MINUTE_MS));
+        world
+            .create(where_(everywhere, "node.hostname == n1"))
+            .unwrap();
+        assert!(world.settle(MINUTE_MS));
+        assert_eq!(places(&world, "log"), ["n1"]);
+        assert!(world.tasks("log").len() <= 3);
+        world.roll_back("log").unwrap();
+        assert!(world.settle(MINUTE_MS));
+        assert_eq!(places(&world, "log"), ["n1", "n2", "n3"]);
+    }
+}
+
+#[test]
 fn tasks_of_a_lost_node_run_elsewhere_and_not_twice() {
     let mut world = three_nodes(3);
     world
