@@ -145,7 +145,7 @@ fn two_servers_and_a_distant_witness_survive_the_loss_of_either() {
     let Some(mut cluster) = first_of(3, &["node3:delay=150ms,mtu=1400"]) else {
         return;
     };
-    cluster.registry(&["node1"]);
+    cluster.registry(&["node1", "node2"]);
     cluster.on("node2", join(&cluster, "manager")).ok();
     cluster
         .on("node3", format!("{} --witness", join(&cluster, "worker")))
@@ -175,12 +175,20 @@ fn two_servers_and_a_distant_witness_survive_the_loss_of_either() {
                 .contains(&format!("{left}Leader"))
                 .then_some(())
         });
+        let push = format!(
+            "minictl pull -q {BUSYBOX} && minictl tag {BUSYBOX} cluster.local/{left} && minictl push cluster.local/{left}"
+        );
+        cluster.sh(left, &push).ok();
         cluster.lab("start", lost).ok();
         cluster.eventually(&format!("{lost} has caught up"), || {
             let status = cluster.on(left, "cluster status --format {{.Reachable}}");
             (status.lines() == ["yes"; 3]).then_some(())
         });
     }
+    cluster.on("node1", "node demote node2").ok();
+    cluster
+        .on("node1", "node demote node1")
+        .refused(1, &["not a witness"]);
 }
 
 #[test]

@@ -57,7 +57,21 @@ fn show(manager: &Manager, view: &View, image: &ClusterImage) -> ImageView {
             shown.problems.push(format!("{name}: it is not connected"));
         }
     }
-    shown.has_majority = shown.managers.len() * 2 > images::managers(view).count();
+    // A witness keeps no images. Its place in a majority must not keep a push from succeeding while
+    // one of two servers is down.
+    let keepers = images::managers(view).count();
+    let witnesses = view
+        .nodes()
+        .iter()
+        .filter(|node| node.spec.is_witness())
+        .count();
+    let holders = shown.managers.len();
+    shown.has_majority = holders > 0 && (holders + witnesses) * 2 > keepers + witnesses;
+    if keepers == 0 {
+        let advice =
+            "all managers are witnesses; change one with `minictl node update --role manager`";
+        shown.problems.push(advice.to_owned());
+    }
     shown.managers.sort();
     shown.services.sort();
     shown

@@ -82,6 +82,7 @@ pub(crate) async fn update(
                 )));
             }
             node.spec = settle_witness(&node, spec.clone())?;
+            keep_a_full_manager(view, known, &node.spec)?;
             if node.spec.availability() != Availability::Drain {
                 // It stays after all.
                 node.leaving_ms = 0;
@@ -200,6 +201,19 @@ fn settle_witness(node: &Node, mut spec: NodeSpec) -> Result<NodeSpec, Status> {
         )));
     }
     Ok(spec)
+}
+
+/// Refuses a change that would leave only witnesses as managers. They keep no images.
+fn keep_a_full_manager(view: &View, node: &Node, new: &NodeSpec) -> Result<(), Status> {
+    let is_full = |spec: &NodeSpec| spec.role() == NodeRole::Manager && !spec.is_witness();
+    let mut others = view.nodes().iter().filter(|other| other.id != node.id);
+    if is_full(&node.spec) && !is_full(new) && !others.any(|other| is_full(&other.spec)) {
+        return Err(Status::failed_precondition(format!(
+            "{} is the last manager that is not a witness: promote another node first",
+            node.description.hostname
+        )));
+    }
+    Ok(())
 }
 
 fn check_labels<'a>(labels: impl Iterator<Item = (&'a String, &'a String)>) -> Result<(), Status> {
