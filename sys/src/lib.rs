@@ -20,10 +20,13 @@ pub mod parallel;
 #[cfg(target_os = "linux")]
 pub mod process;
 pub mod program;
+pub mod root;
 pub mod signals;
 pub mod streams;
 #[cfg(target_os = "linux")]
 pub mod tap;
+#[cfg(target_os = "linux")]
+pub mod tcp;
 pub mod tree;
 #[cfg(target_os = "linux")]
 pub mod user_namespace;
