@@ -28,6 +28,17 @@ impl Sets {
         }
     }
 
+    /// Returns the sets of a process that has these capabilities, and passes none on.
+    pub(crate) fn only(capabilities: &[Capability]) -> Sets {
+        let set = bits(Some(&capabilities.iter().copied().collect()));
+        Sets {
+            bounding: set,
+            effective: set,
+            permitted: set,
+            ..Sets::default()
+        }
+    }
+
     /// Removes what the kernel would refuse: capabilities that are not in `available`, and those
     /// that another set must contain too. Returns a warning for each reason.
     pub(crate) fn grantable(mut self, available: u64) -> (Sets, Vec<String>) {

@@ -16,6 +16,7 @@
 //! | What does a container inherit from the caller of `minictl`? | `detach.rs` |
 //! | When is a container unhealthy? | `monitor/health/` |
 //! | Which system calls may a container make? | `seccomp/` |
+//! | What confines the ingress and the backups? | `sandbox/` |
 //! | What is hidden below `/proc` and `/sys`? | `system_paths.rs` |
 //! | What keeps the network after a container has ended? | `monitor/linger.rs`, `agent/host/network/src/linger.rs` |
 
@@ -26,6 +27,7 @@ pub mod detach;
 pub mod fuzz;
 pub mod log;
 pub mod monitor;
+pub mod sandbox;
 pub mod seccomp;
 pub mod system_paths;
 

@@ -18,6 +18,15 @@ pub fn mount_inside(directory: &Path) -> io::Result<Option<PathBuf>> {
     find_mount(|target| target.starts_with(&directory) && *target != directory)
 }
 
+/// Returns the mount points inside a directory, relative to it.
+pub(crate) fn all_inside(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let table = fs::read("/proc/thread-self/mountinfo")?;
+    let table = String::from_utf8_lossy(&table);
+    let mounts = table.lines().filter_map(Mount::parse);
+    let paths = mounts.filter_map(|mount| Some(mount.target.strip_prefix(directory).ok()?.into()));
+    Ok(paths.filter(|path| path != Path::new("")).collect())
+}
+
 fn find_mount(is_wanted: impl Fn(&PathBuf) -> bool) -> io::Result<Option<PathBuf>> {
     let table = fs::read("/proc/thread-self/mountinfo")?;
     let table = String::from_utf8_lossy(&table);

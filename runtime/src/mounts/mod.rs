@@ -1,6 +1,7 @@
 //! The mounts of a specification. [`MountPlan`] has the decisions. The mounts are created in the
 //! container's mount namespace, only by descriptor.
 
+pub(crate) mod attributes;
 pub(crate) mod cgroup;
 pub(crate) mod devices;
 pub(crate) mod filesystem;
@@ -315,19 +316,15 @@ fn new(root: &Root, planned: &MountPlan) -> Result<OwnedFd> {
         Err(error) if planned.kind == "sysfs" && error.kind() == ErrorKind::Permission => {
             let host = open_path(Path::new("/sys"))?;
             let tree = mount::clone_tree(host.as_fd(), true).map_err(|_| error)?;
-            let asked = mount::Change {
-                set: planned.options.own.set,
-                ..mount::Change::default()
-            };
-            (tree, asked)
+            // The host's cgroups and other file systems of the kernel come with it.
+            (tree, Some(planned.options.own.set & !attr::ATIME))
         }
-        other => (other?, mount::Change::default()),
+        other => (other?, None),
     };
     place(&tree, &target, planned)?;
-    mount::change(tree.as_fd(), lacking).map_err(Error::sys(
-        "set the options of",
-        planned.destination.display(),
-    ))?;
+    if let Some(attributes) = lacking {
+        attributes::set_on_tree(&tree, attributes)?;
+    }
     if kernel {
         let magic = if planned.kind == "proc" {
             PROC_SUPER_MAGIC

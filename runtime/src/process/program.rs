@@ -249,8 +249,7 @@ pub(crate) struct ExecContext<'a> {
 }
 
 /// Drops all privileges that the plan does not grant, and executes the program. Returns only on
-/// failure. `before` runs as the container's user, and can't pass on more capabilities than the
-/// program gets.
+/// failure. `before` may run programs of the image, so it is confined like the program.
 pub(crate) fn exec_program(
     plan: &ProcessPlan,
     program: &PreparedExec,
@@ -258,8 +257,8 @@ pub(crate) fn exec_program(
     before: impl FnOnce() -> Result<()>,
 ) -> Error {
     let prepared = drop_privileges(plan, context)
-        .and_then(|()| before())
-        .and_then(|()| confine(plan, context.channel));
+        .and_then(|()| confine(plan, context.channel))
+        .and_then(|()| before());
     match prepared {
         Ok(()) => exec_error(plan, program.execute()),
         Err(error) => error,

@@ -12,6 +12,7 @@ mod tests;
 
 pub(crate) use agent::Agent;
 use error::SeccompError;
+pub(crate) use profile::allow;
 pub use profile::docker_default;
 
 use libc::sock_filter;

@@ -80,7 +80,8 @@ fn address_families() -> impl Iterator<Item = LinuxSyscall> {
         .chain(above.map(|family| allow_if("socket", LinuxSeccompOperator::ScmpCmpEq, family)))
 }
 
-fn allow(names: &str) -> LinuxSyscall {
+/// Returns the rule that allows these calls, whose names are separated by spaces.
+pub(crate) fn allow(names: &str) -> LinuxSyscall {
     let mut rule = LinuxSyscall::default();
     rule.set_names(names.split_ascii_whitespace().map(str::to_owned).collect());
     rule.set_action(LinuxSeccompAction::ScmpActAllow);

@@ -67,6 +67,22 @@ fn a_hook_from_the_image_has_only_the_privileges_of_the_container() {
 }
 
 #[test]
+fn a_hook_from_the_image_runs_under_the_seccomp_filter() {
+    let host = tests::host!();
+    let profile = json!({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [{"names": ["sync"], "action": "SCMP_ACT_ERRNO"}]});
+    for no_new_privileges in [true, false] {
+        Bundle::new(&host, "c1", "cat /dev/shm/seen")
+            .mount(json!({"destination": "/dev/shm", "type": "tmpfs"}))
+            .set("/linux/seccomp", profile.clone())
+            .set("/process/noNewPrivileges", json!(no_new_privileges))
+            .set("/hooks", json!({"startContainer": [shell("grep Seccomp: /proc/self/status >/dev/shm/seen")]}))
+            .run()
+            .ok()
+            .prints("Seccomp:\t2");
+    }
+}
+
+#[test]
 fn a_failed_poststart_hook_deletes_the_container() {
     let host = tests::host!();
     let hooks = json!({"poststart": [shell("exit 1")], "poststop": [shell(": > stopped")]});

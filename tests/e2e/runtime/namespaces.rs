@@ -46,6 +46,25 @@ fn a_time_namespace_has_its_offsets() {
 }
 
 #[test]
+fn all_of_a_read_only_sys_is_read_only_when_it_comes_from_the_host() {
+    let host = tests::host!();
+    let mappings = json!([{"containerID": 0, "hostID": 0, "size": 1000}]);
+    // Without a network namespace of its own, a user namespace can't mount a new sysfs.
+    let namespaces = ["user", "mount", "pid", "uts"].map(|kind| json!({"type": kind}));
+    let script = "awk '$5 ~ /^.sys/ {print substr($6, 1, 2)}' /proc/self/mountinfo | sort -u";
+    Bundle::new(&host, "c1", script)
+        .set("/linux/namespaces", json!(namespaces))
+        .set("/linux/uidMappings", mappings.clone())
+        .set("/linux/gidMappings", mappings)
+        .mount(
+            json!({"destination": "/sys", "type": "sysfs", "source": "sysfs", "options": ["ro"]}),
+        )
+        .run()
+        .ok()
+        .prints("ro");
+}
+
+#[test]
 fn a_user_namespace_is_joined_and_reaches_private_directories() {
     let host = tests::host!();
     let mappings = json!([{"containerID": 0, "hostID": 100_000, "size": 1000}]);
