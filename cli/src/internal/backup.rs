@@ -16,11 +16,13 @@ pub(crate) fn work() -> Outcome {
     let job = serde_json::from_str(&line).map_err(io::Error::from)?;
     let held = HeldLocks::default();
     let watched = held.clone();
-    std::thread::spawn(move || {
-        // The input ends when the job is cancelled, or when the caller dies.
-        let _ = io::copy(&mut io::stdin(), &mut io::sink());
-        watched.release_and_exit(1)
-    });
-    print(&serde_json::json!(backup::run(&job, &held)).to_string())?;
+    let watch_input = || {
+        std::thread::spawn(move || {
+            // The input ends when the job is cancelled, or when the caller dies.
+            let _ = io::copy(&mut io::stdin(), &mut io::sink());
+            watched.release_and_exit(1)
+        });
+    };
+    print(&serde_json::json!(backup::run(&job, &held, watch_input)).to_string())?;
     Ok(0)
 }

@@ -514,3 +514,53 @@ fn a_bind_mount_is_backed_up_drilled_and_restored() {
     host.script("minictl down -v; test -e files/first; ! minictl volume inspect p_files")
         .ok();
 }
+
+#[test]
+fn extracted_files_give_no_privileges() {
+    let mut host = tests::host!();
+    prepare(&mut host);
+    let files = "cd data/volumes/v/_data; touch program; chmod 4755 program; mknod null c 1 3";
+    host.script(&format!(
+        "minictl volume create v; ({files}); minictl volume backup $REPO v"
+    ))
+    .ok();
+    host.script("minictl volume extract $REPO v /program out >&2; stat -c %a out")
+        .ok()
+        .prints("755");
+    host.script("minictl volume extract $REPO v / all")
+        .refused(1, &["devices"]);
+    host.script("test ! -e all; minictl volume rm v").ok();
+}
+
+#[test]
+fn a_job_sees_only_its_own_files() {
+    let mut host = tests::host!();
+    prepare(&mut host);
+    // This store never answers, so the job can be looked at.
+    let bind = || std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let store = host.namespaces().enter(bind);
+    let port = store.local_addr().unwrap().port();
+    host.script(
+        "minictl volume create v; printf 'AWS_ACCESS_KEY_ID=a\\nAWS_SECRET_ACCESS_KEY=b\\n' >>keys",
+    )
+    .ok();
+    let command = host.spawn_script(&format!(
+        "exec minictl volume backup --repo s3:http://localhost:{port}/b --secret-file keys v"
+    ));
+    store.set_nonblocking(true).unwrap();
+    let _request = eventually("the job asks the store", || store.accept().ok());
+    let job = format!(
+        "cd /proc/$(pgrep -P {} -f 'internal backup')",
+        command.pid()
+    );
+    let look = |script: &str| host.sh(&format!("{job}; {script}")).ok();
+    look(&format!("ls root{}", host.directory().display())).prints("data");
+    look("test ! -e root/bin; test ! -e root/run");
+    look("ls root/etc | grep -c shadow || true").prints("0");
+    look("cat task/*/status | grep -E '^(Seccomp|NoNewPrivs):' | sort -u")
+        .prints("NoNewPrivs:\t1\nSeccomp:\t2");
+    look("grep 'Max data size' limits | grep -v unlimited");
+    command.signal(libc::SIGINT);
+    command.wait();
+    host.minictl("volume rm v").ok();
+}

@@ -123,7 +123,7 @@ impl Browser {
             let draft = target.with_file_name(format!(".mini-extract-{}", std::process::id()));
             fs::create_dir(&draft).map_err(at(&draft))?;
             let write = || -> Result<()> {
-                let mut output = Output::new(reader, &draft)?;
+                let mut output = Output::new(reader, &draft)?.on_host();
                 output.add(NAME.as_ref(), node)?;
                 output.writer.sync()?;
                 renameat_with(CWD, draft.join(NAME), CWD, target, RenameFlags::NOREPLACE)

@@ -13,17 +13,20 @@ use crate::repository::{Listing, Place};
 use crate::restore::restore;
 use crate::save::{PATIENCE, save};
 use crate::storage::path;
-use crate::writer;
+use crate::{confine, writer};
 
-/// Carries out a job. A process can call this once.
+/// Confines this process and carries out a job. A process can call this once, and must have no
+/// other threads: `on_confined` is the place to start them.
 ///
 /// # Errors
 /// Earlier backups stay usable.
-pub fn run(job: &Job, held: &HeldLocks) -> Outcome {
+pub fn run(job: &Job, held: &HeldLocks, on_confined: impl FnOnce()) -> Outcome {
     let place = Place::of(
         &job.repository.destination,
         job.repository.of.repository_name(),
     )?;
+    confine::enter(job)?;
+    on_confined();
     let done = match &job.action {
         Action::Save(request) => save(&place, job, request, held),
         _ => read(&place, job, held),

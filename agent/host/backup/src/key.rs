@@ -14,6 +14,28 @@ use rustic_core::repofile::{KeyFile, MasterKey};
 /// log2(N), r and p: 32 MiB, as restic itself uses, and as much work as the library's default.
 const SCRYPT: (u8, u32, u32) = (15, 8, 4);
 
+/// The limits for N × r, which is memory in units of 128 bytes, and for N × r × p, which is time.
+/// They are twice the memory and 32 times the time of the defaults of `rustic_core`.
+const MAX_MEMORY: u128 = 1 << 21;
+const MAX_WORK: u128 = 1 << 25;
+
+/// Refuses a key file whose derivation would take too much memory or time. Its parameters are not
+/// signed, so the store can choose them.
+pub(crate) fn check_cost(file: &[u8]) -> io::Result<()> {
+    // The library can't read it either.
+    let Ok(key) = serde_json::from_slice::<KeyFile>(file) else {
+        return Ok(());
+    };
+    let block = u128::from(key.r);
+    let memory = block * u128::from(key.n.max(key.p));
+    if memory > MAX_MEMORY || block * u128::from(key.n) * u128::from(key.p) > MAX_WORK {
+        return Err(io::Error::other(
+            "a file in `keys` asks for more memory or time than any real key; put the original back",
+        ));
+    }
+    Ok(())
+}
+
 /// Returns the name and the content of a key file.
 pub(crate) fn seal(master: &MasterKey, password: &str) -> io::Result<(Id, Vec<u8>)> {
     let (log_n, r, p) = SCRYPT;
@@ -76,4 +98,23 @@ impl Cipher {
 
 fn failed(error: impl std::fmt::Display) -> io::Error {
     io::Error::other(format!("encrypt a file of the repository: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_may_not_ask_for_any_amount_of_work() {
+        for (n, r, p, is_accepted) in [
+            (1 << 15, 8, 4, true),
+            (1 << 17, 8, 1, true),
+            (1 << 20, 8, 1, false),
+            (1 << 15, 8, 1000, false),
+        ] {
+            let file = serde_json::json!({"kdf": "scrypt", "N": n, "r": r, "p": p, "data": "", "salt": ""});
+            let checked = check_cost(file.to_string().as_bytes());
+            assert_eq!(checked.is_ok(), is_accepted, "{file}");
+        }
+    }
 }

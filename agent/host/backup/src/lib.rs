@@ -6,7 +6,8 @@
 //! lacks: restic's locks, a single writer, and the repair of damaged packs. A backup that has
 //! skipped a file is not stored, and a restore checks every block and fails if it can't set an
 //! owner. A [job](run) runs in a process of its own, because the library starts many threads and
-//! may panic. The rules that need no repository are in [`spec::backup`].
+//! may panic. That process sees only the files of its job. The rules that need no repository are in
+//! [`spec::backup`].
 //!
 //! Besides restic's files, a repository has these, which restic ignores:
 //!
@@ -19,6 +20,7 @@
 //! [restic's format]: https://restic.readthedocs.io/en/stable/100_references.html
 
 mod browse;
+mod confine;
 mod directory;
 mod error;
 mod job;

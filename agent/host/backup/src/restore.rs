@@ -196,6 +196,8 @@ pub(crate) struct Output<'a> {
     covered: Vec<PathBuf>,
     /// By inode: the first path of a file with several names.
     links: HashMap<u64, Vec<CString>>,
+    /// Whether the directory is among the files of the host, and not a volume.
+    is_on_host: bool,
 }
 
 impl<'a> Output<'a> {
@@ -206,7 +208,28 @@ impl<'a> Output<'a> {
             path: Vec::new(),
             covered: Vec::new(),
             links: HashMap::new(),
+            is_on_host: false,
         })
+    }
+
+    /// Refuses devices, and leaves out setuid bits and capabilities. A container has chosen them,
+    /// and any user of the host could use them.
+    pub(crate) fn on_host(self) -> Output<'a> {
+        Output {
+            is_on_host: true,
+            ..self
+        }
+    }
+
+    fn attributes(&self, node: &Node) -> io::Result<Attributes> {
+        let mut attributes = attributes(&node.meta)?;
+        if self.is_on_host {
+            attributes.mode &= !0o6000;
+            attributes
+                .extended
+                .retain(|(name, _)| name.to_bytes() != b"security.capability");
+        }
+        Ok(attributes)
     }
 
     /// Writes a file or a directory into the current one.
@@ -254,6 +277,9 @@ impl<'a> Output<'a> {
             link @ NodeType::Symlink { .. } => {
                 Special::Symlink(text(link.to_link().as_os_str().as_bytes())?)
             }
+            NodeType::Dev { .. } | NodeType::Chardev { .. } if self.is_on_host => {
+                return Err(sys::root::device_refused().into());
+            }
             NodeType::Dev { device } => Special::BlockDevice(*device),
             NodeType::Chardev { device } => Special::CharacterDevice(*device),
             NodeType::Fifo => Special::Fifo,
@@ -283,7 +309,8 @@ impl<'a> Output<'a> {
         if offset != node.meta.size {
             return Err(damaged(node));
         }
-        Ok(self.writer.apply(&Change::Close(attributes(&node.meta)?))?)
+        let attributes = self.attributes(node)?;
+        Ok(self.writer.apply(&Change::Close(attributes))?)
     }
 }
 

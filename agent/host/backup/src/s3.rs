@@ -11,7 +11,7 @@ use rusty_s3::{Bucket, Credentials, S3Action, UrlStyle};
 use spec::backup::Keys;
 use tokio::runtime::Runtime;
 
-use crate::storage::Storage;
+use crate::storage::{MAX_FILE_BYTES, Storage, check_listing};
 
 /// The pauses before a request is repeated, in seconds.
 const PAUSES: [u64; 3] = [1, 3, 9];
@@ -35,9 +35,8 @@ impl S3 {
         prefix: String,
         keys: &Keys,
     ) -> io::Result<S3> {
-        // This only fails if it was done before.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let client = Client::builder()
+        let client = trust::Trusted::System
+            .http_client()
             .redirect(redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(REQUEST_TIMEOUT);
@@ -68,10 +67,20 @@ impl S3 {
         let mut pauses = PAUSES.into_iter();
         loop {
             let reply: reqwest::Result<_> = self.runtime.block_on(async {
-                let reply = request(&self.client).send().await?;
-                Ok((reply.status(), reply.bytes().await?))
+                let mut reply = request(&self.client).send().await?;
+                let mut body = Vec::new();
+                while body.len() as u64 <= MAX_FILE_BYTES
+                    && let Some(chunk) = reply.chunk().await?
+                {
+                    body.extend_from_slice(&chunk);
+                }
+                Ok((reply.status(), Bytes::from(body)))
             });
             let (why, may_pass) = match reply {
+                Ok((_, body)) if body.len() as u64 > MAX_FILE_BYTES => (
+                    format!("the server sends more than {MAX_FILE_BYTES} bytes"),
+                    false,
+                ),
                 Ok((status, body)) if status.is_success() => return Ok(body),
                 Ok((status @ StatusCode::NOT_FOUND, body)) => {
                     return Err(io::Error::new(
@@ -122,6 +131,7 @@ impl Storage for S3 {
                 let name = object.key.rsplit('/').next().unwrap_or_default();
                 (name.to_owned(), object.size.unwrap_or_default())
             }));
+            check_listing(found.len())?;
             token = page
                 .next_continuation_token
                 .filter(|token| !token.is_empty());

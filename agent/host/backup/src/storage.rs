@@ -12,10 +12,29 @@ use rustic_core::{
 };
 use sys::files::if_there;
 
-use crate::warnings;
+use crate::{key, warnings};
 
 /// How long one access to the storage may take, with all its attempts.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20 * 60);
+
+/// The size of the largest file that is read whole. restic's packs have at most 128 MiB.
+pub(crate) const MAX_FILE_BYTES: u64 = 256 << 20;
+
+/// The most files in one list: with our packs, 16 TiB.
+const MAX_FILES: usize = 4 << 20;
+
+/// The most passwords of a repository. Each one costs a key derivation.
+const MAX_KEYS: usize = 64;
+
+/// Fails if a list has grown beyond that of any real repository.
+pub(crate) fn check_listing(files: usize) -> io::Result<()> {
+    if files > MAX_FILES {
+        return Err(io::Error::other(format!(
+            "it lists more than {MAX_FILES} files"
+        )));
+    }
+    Ok(())
+}
 
 /// Abandons a call that takes too long. One to a file server that is gone never returns, and would
 /// block all later backups of this host.
@@ -141,6 +160,8 @@ impl Backend {
     ) -> RusticResult<Option<Bytes>> {
         self.attempt(|storage| match storage.read(&path(kind, id), range) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
+            // The store may send other content each time, so every read is checked.
+            Ok(file) if kind == FileType::Key => key::check_cost(&file).map(|()| Some(file)),
             read => if_there(read),
         })
     }
@@ -182,7 +203,14 @@ impl ReadBackend for Backend {
     }
 
     fn list_with_size(&self, kind: FileType) -> RusticResult<Vec<(Id, u32)>> {
-        let files = self.attempt(|storage| storage.list(kind.dirname()))?;
+        let files = self.attempt(|storage| match storage.list(kind.dirname())? {
+            keys if kind == FileType::Key && keys.len() > MAX_KEYS => {
+                Err(io::Error::other(format!(
+                    "it has more than {MAX_KEYS} files in `keys`; remove those that aren't used"
+                )))
+            }
+            files => Ok(files),
+        })?;
         let hidden = self.hidden();
         let ours = files.into_iter().filter_map(|(name, size)| {
             let id = match kind {

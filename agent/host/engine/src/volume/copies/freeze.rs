@@ -280,7 +280,7 @@ fn hook(engine: &Engine, record: &Record, label: &str) -> Result<()> {
     let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let child = child.map_err(Error::io("run the hook of", &record.name))?;
     let (pid, (sender, ended)) = (Pid::from_raw(child.id().cast_signed()), mpsc::channel());
-    std::thread::spawn(move || sender.send(child.wait_with_output()));
+    std::thread::spawn(move || sender.send(sys::program::finish(child)));
     let why = match ended.recv_timeout(HOOK_TIMEOUT) {
         Ok(Ok(output)) if output.status.success() => return Ok(()),
         Ok(Ok(output)) => {

@@ -313,7 +313,7 @@ impl Trial<'_> {
             .spawn()
             .map_err(Error::io("run the check in", NAME))?;
         // If we give up, it ends with the container.
-        let waiting = std::thread::spawn(move || child.wait_with_output());
+        let waiting = std::thread::spawn(move || sys::program::finish(child));
         while !waiting.is_finished() {
             self.tick("pass its check")?;
         }

@@ -1,18 +1,19 @@
 //! Runs the process that works on a repository, until it ends or is cancelled.
 
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use spec::backup::{
     Action, BackupOf, Cause, Destination, Directory, Failure, History, Job, Outcome, Plan,
     Repository,
 };
 use sys::error::chain;
+use sys::root::read_at_most;
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -22,6 +23,13 @@ use crate::volume::Volume;
 
 /// How often work looks whether it was cancelled.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long a job may take, and how long it may take to release its locks when it is cancelled.
+const JOB_TIMEOUT: Duration = Duration::from_secs(48 * 3600);
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The most that a job may print: enough for a list of 100,000 backups.
+const MAX_OUTPUT_BYTES: u64 = 64 << 20;
 
 /// A volume with all that is needed to work on its backups.
 #[derive(Clone)]
@@ -225,16 +233,43 @@ impl Engine {
             .spawn()?;
         // The process ends when this is closed, so it doesn't outlive us.
         let mut input = child.stdin.take();
-        let (sender, ended) = mpsc::channel();
-        std::thread::Builder::new().spawn(move || sender.send(child.wait_with_output()))?;
         let pipe = input.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
         writeln!(pipe, "{}", serde_json::to_string(job)?)?;
-        loop {
-            match ended.recv_timeout(POLL_INTERVAL) {
-                Ok(output) => return output,
-                Err(RecvTimeoutError::Timeout) => drop(input.take_if(|_| turn.check().is_err())),
-                Err(RecvTimeoutError::Disconnected) => return Err(io::ErrorKind::BrokenPipe.into()),
+        let stdout = collect(child.stdout.take())?;
+        let stderr = collect(child.stderr.take())?;
+        let mut deadline = Instant::now() + JOB_TIMEOUT;
+        let stdout = loop {
+            match stdout.recv_timeout(POLL_INTERVAL) {
+                Ok(bytes) => break bytes,
+                Err(RecvTimeoutError::Disconnected) => break Err(io::ErrorKind::BrokenPipe.into()),
+                Err(RecvTimeoutError::Timeout) if Instant::now() > deadline => {
+                    break Err(io::Error::other(
+                        "its process did not end in time, and was killed",
+                    ));
+                }
+                Err(RecvTimeoutError::Timeout) => {
+                    if input.take_if(|_| turn.check().is_err()).is_some() {
+                        deadline = Instant::now() + CANCEL_TIMEOUT;
+                    }
+                }
             }
-        }
+        };
+        // Its output has ended, so it is exiting, or else it is not to go on.
+        child.kill()?;
+        Ok(Output {
+            status: child.wait()?,
+            stdout: stdout?,
+            stderr: stderr.recv().map_err(io::Error::other)??,
+        })
     }
+}
+
+/// Reads a pipe to its end, on another thread.
+fn collect(
+    pipe: Option<impl Read + Send + 'static>,
+) -> io::Result<mpsc::Receiver<io::Result<Vec<u8>>>> {
+    let pipe = pipe.ok_or(io::ErrorKind::BrokenPipe)?;
+    let (sender, collected) = mpsc::channel();
+    std::thread::Builder::new().spawn(move || sender.send(read_at_most(pipe, MAX_OUTPUT_BYTES)))?;
+    Ok(collected)
 }

@@ -1,12 +1,12 @@
 //! Makes, lists and reads back the backups of volumes.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use spec::backup::{Action, Consent, Duty, Failure, Outcome, Report, Save};
 use sys::error::chain;
 
-use super::job::{Cancellation, Protected, Turn, directory};
+use super::job::{Cancellation, POLL_INTERVAL, Protected, Turn, directory};
 use crate::engine::Engine;
 use crate::error::{Error, ErrorKind, Result};
 use crate::state::lock::Lock;
@@ -57,10 +57,7 @@ impl Engine {
             if probed.iter().all(Result::is_err) {
                 return Ok(probed);
             }
-            // One at a time, so that the disk holds one set of copies.
-            let path = self.layout.backup_lock();
-            let locked = sys::lock::open(&path).and_then(sys::lock::Lock::wait);
-            let _copies = locked.map_err(Error::io("lock", &path))?;
+            let _copies = self.wait_for_other_backups(&turn)?;
             turn.check()?;
             let still = self.hold_still(volumes, lent)?;
             paused = still.taken.paused;
@@ -74,6 +71,22 @@ impl Engine {
         BackedUp {
             outcomes: volumes.iter().zip(outcomes).map(record).collect(),
             paused,
+        }
+    }
+
+    /// Backups run one at a time, so that the disk holds one set of copies. But a slow store must
+    /// not keep all others from getting theirs, so the wait is limited.
+    fn wait_for_other_backups(&self, turn: &Turn) -> Result<Option<sys::lock::Lock>> {
+        const PATIENCE: Duration = Duration::from_secs(15 * 60);
+        let path = self.layout.backup_lock();
+        let began = Instant::now();
+        loop {
+            let lock = sys::lock::open(&path).and_then(sys::lock::Lock::attempt);
+            let lock = lock.map_err(Error::io("lock", &path))?;
+            if lock.is_some() || began.elapsed() > PATIENCE || turn.check().is_err() {
+                return Ok(lock);
+            }
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
