@@ -62,11 +62,10 @@ impl SecretUrl {
 
     /// Sends a message with POST, or without one a GET. Only a status of 2xx is a success.
     pub(super) fn request(&self, message: Option<Message>) -> Result<(), Undelivered> {
-        // This only fails if it was done before.
-        let _ = rustls::crypto::ring::default_provider().install_default();
         let exchange = async {
             // A redirect would turn the POST into a GET, and lose the message.
-            let client = reqwest::Client::builder()
+            let client = trust::Trusted::System
+                .http_client()
                 .timeout(TIMEOUT)
                 .redirect(Policy::none())
                 .user_agent("mini")

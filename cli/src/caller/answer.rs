@@ -2,7 +2,7 @@
 //! the command line and the compose files name.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, Metadata};
+use std::fs::{self, Metadata};
 use std::io::{self, BufReader, Read};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -11,6 +11,8 @@ use dockerfile::Ignore;
 use registries::auth::Credentials;
 use serde_json::{Value, json};
 use sys::error::at;
+use sys::files::if_there;
+use sys::root::{Links, OFlag, Root, explain, refuse_link};
 
 use super::tree::{self, Content, Listing};
 use super::unpack::unpack;
@@ -45,6 +47,8 @@ pub(super) struct Offers {
     pub(super) share_logins: bool,
     /// The entries that the other host has been told about.
     pub(super) listed: BTreeMap<PathBuf, Listing>,
+    /// The destinations that it has written, as absolute paths.
+    pub(super) written: Vec<PathBuf>,
 }
 
 pub(super) fn serve(
@@ -126,6 +130,7 @@ impl Offers {
     }
 
     fn list(&mut self, root: &Path, names: &[String]) -> Result<Listing, Failure> {
+        self.refuse_after_write()?;
         let (root, sources) = self
             .sources
             .get_key_value(root)
@@ -159,7 +164,7 @@ impl Offers {
 
     /// Sends a stream for each file, which is cut short after an error.
     fn send(&self, root: &Path, files: &[PathBuf], mut output: &UnixStream) -> Result<(), Failure> {
-        let mut result = Ok(());
+        let mut result = self.refuse_after_write();
         for name in files {
             let (path, entry) = (
                 tree::below(root, name),
@@ -168,7 +173,7 @@ impl Offers {
             wire::send_stream(&mut output, |out| {
                 result = std::mem::replace(&mut result, Ok(())).and_then(|()| {
                     match entry.map(|it| &it.content) {
-                        Some(Content::File(_)) => Ok(File::open(&path)
+                        Some(Content::File(_)) => Ok(tree::open(root, name)
                             .and_then(|mut file| io::copy(&mut file, out))
                             .map(drop)
                             .map_err(at(&path))?),
@@ -181,12 +186,38 @@ impl Offers {
         result
     }
 
+    /// What the other host has written may contain links, and no command needs to read after that.
+    fn refuse_after_write(&self) -> Result<(), Failure> {
+        if self.written.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::new(
+            "the other host has asked for files after it has sent its results",
+        ))
+    }
+
+    /// Refuses a destination that is reached through a link in an earlier one.
+    fn begin_write(&mut self, path: &Path) -> io::Result<()> {
+        refuse_link(path)?;
+        let path = std::path::absolute(path)?;
+        for earlier in self.written.iter().filter(|earlier| earlier.is_dir()) {
+            if let Ok(inside) = path.strip_prefix(earlier) {
+                let root = Root::at(earlier, Links::Refuse)?;
+                let found = root.open(inside, OFlag::O_NONBLOCK);
+                if_there(found.map_err(|errno| explain(errno.into())))?;
+            }
+        }
+        self.written.push(path);
+        Ok(())
+    }
+
     /// Returns the bytes of a copy.
     fn store(&mut self, path: &Path, mut content: impl Read) -> Result<u64, Failure> {
         let (path, destination) = self
             .destinations
             .remove_entry(path)
             .ok_or_else(|| not_offered(path))?;
+        self.begin_write(&path).map_err(at(&path))?;
         let (source, keep_owners) = match destination {
             Destination::File => {
                 return file::replace(&path, |out| {
@@ -281,5 +312,48 @@ mod tests {
                 "{name}"
             );
         }
+    }
+
+    #[test]
+    fn links_that_appear_later_are_not_followed() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name| directory.path().join(name);
+        fs::create_dir_all(path("context/dist")).unwrap();
+        for name in ["key", "context/source", "context/dist/app"] {
+            fs::write(path(name), "mine").unwrap();
+        }
+        let mut offers = Offers {
+            sources: [(path("context"), vec![Source::default()])].into(),
+            destinations: [
+                (path("context/dist"), Destination::Directory),
+                (path("context/dist/up/key"), Destination::File),
+            ]
+            .into(),
+            ..Offers::default()
+        };
+        offers.list(&path("context"), &[]).unwrap();
+        let (output, _input) = UnixStream::pair().unwrap();
+        let is_sent = |offers: &Offers, name: &str| {
+            offers
+                .send(&path("context"), &[name.into()], &output)
+                .is_ok()
+        };
+
+        fs::remove_file(path("context/dist/app")).unwrap();
+        std::os::unix::fs::symlink(path("key"), path("context/dist/app")).unwrap();
+        assert!(!is_sent(&offers, "dist/app"));
+        assert!(is_sent(&offers, "source"));
+
+        offers.store(&path("context/dist"), &[0; 1024][..]).unwrap();
+        assert!(!is_sent(&offers, "source"));
+        assert!(offers.list(&path("context"), &[]).is_err());
+
+        std::os::unix::fs::symlink("../..", path("context/dist/up")).unwrap();
+        assert!(
+            offers
+                .store(&path("context/dist/up/key"), &b"new"[..])
+                .is_err()
+        );
+        assert_eq!(fs::read(path("key")).unwrap(), b"mine");
     }
 }

@@ -76,7 +76,7 @@ pub(super) fn find_dockerfile(
         Some(path) => vec![context.join(path)],
         None => DOCKERFILES.map(|name| context.join(name)).to_vec(),
     };
-    read_first(candidates.clone())?
+    read_first(context, candidates.clone())?
         .ok_or_else(|| format!("the Dockerfile {} doesn't exist", candidates[0].display()).into())
 }
 
@@ -86,7 +86,7 @@ pub(super) fn offer_context(root: &Path, dockerfile: Option<PathBuf>) -> Result<
         .map(|it| it.with_added_extension("dockerignore"))
         .into_iter()
         .chain(IGNORE_FILES.map(|name| root.join(name)));
-    let (path, text) = read_first(candidates)?.unwrap_or_default();
+    let (path, text) = read_first(root, candidates)?.unwrap_or_default();
     let ignore = Ignore::parse(&text).map_err(|why| format!("{}: {why}", path.display()))?;
     caller::offer(
         root,
@@ -98,9 +98,12 @@ pub(super) fn offer_context(root: &Path, dockerfile: Option<PathBuf>) -> Result<
     Ok(ignore)
 }
 
-fn read_first(paths: impl IntoIterator<Item = PathBuf>) -> io::Result<Option<(PathBuf, String)>> {
+fn read_first(
+    context: &Path,
+    paths: impl IntoIterator<Item = PathBuf>,
+) -> io::Result<Option<(PathBuf, String)>> {
     for path in paths {
-        if let Some(bytes) = if_there(caller::read(&path)).map_err(at(&path))? {
+        if let Some(bytes) = if_there(caller::read_for_build(context, &path)).map_err(at(&path))? {
             return Ok(Some((path, String::from_utf8_lossy(&bytes).into_owned())));
         }
     }

@@ -139,6 +139,12 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     recorded(path, || std::fs::read(path))
 }
 
+/// Reads a Dockerfile or an ignore file. If it is in the context, its links must stay in there.
+pub(crate) fn read_for_build(context: &Path, path: &Path) -> io::Result<Vec<u8>> {
+    let read = || sys::root::read_named(context, path, dockerfile::MAX_BYTES);
+    recorded(path, read).map_err(sys::root::explain)
+}
+
 /// Sends a small file with the command. An error is recorded too, and the other host reports it if
 /// it needs the file.
 pub(crate) fn attach(path: &Path) {
@@ -210,7 +216,8 @@ pub(crate) fn write(path: &Path, content: &[u8]) -> Result<(), Failure> {
         Some(link) => link
             .write(path, |out| Ok(out.write_all(content)?))
             .map(drop),
-        None => std::fs::write(path, content)
+        None => sys::root::refuse_link(path)
+            .and_then(|()| std::fs::write(path, content))
             .map_err(|error| format!("can't write {}: {error}", path.display()).into()),
     }
 }

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use sys::error::at;
 use sys::files::if_there;
+use sys::root::{Links, Root};
 
 /// The entries of a tree by their relative paths. That of the root is empty.
 pub(crate) type Listing = BTreeMap<PathBuf, Entry>;
@@ -80,15 +81,7 @@ pub(crate) fn list(
         let mut read = || {
             name.to_str().ok_or_else(not_text)?;
             if metadata.is_file() {
-                // It may have been replaced by a pipe.
-                copy(
-                    File::options()
-                        .read(true)
-                        .custom_flags(libc::O_NONBLOCK)
-                        .open(&path)?
-                        .take(metadata.len()),
-                    io::sink(),
-                )
+                copy(open(root, &name)?.take(metadata.len()), io::sink())
             } else if metadata.is_symlink() {
                 Ok(Content::Link(
                     path.read_link()?.to_str().ok_or_else(not_text)?.to_owned(),
@@ -117,6 +110,19 @@ pub(crate) fn list(
         listing.insert(name, entry);
     }
     Ok(listing)
+}
+
+/// Opens a file of a listing. Whatever has replaced it since, no link below `root` is followed.
+pub(super) fn open(root: &Path, name: &Path) -> io::Result<File> {
+    if name.as_os_str().is_empty() {
+        // The user has named the file itself. It may have been replaced by a pipe.
+        return File::options()
+            .read(true)
+            .custom_flags(libc::O_NONBLOCK)
+            .open(root);
+    }
+    let file = Root::at(root, Links::Refuse)?.open_file(name);
+    file.map_err(sys::root::explain)
 }
 
 /// Copies the content of a file, and describes it.

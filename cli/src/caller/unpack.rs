@@ -13,9 +13,9 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, lchown, syml
 use std::path::{Component, Path, PathBuf};
 
 use nix::fcntl::AT_FDCWD;
-use nix::sys::stat::{Mode, SFlag, UtimensatFlags, mknod, utimensat};
+use nix::sys::stat::{Mode, UtimensatFlags, utimensat};
 use nix::sys::time::TimeSpec;
-use rustix::fs::{XattrFlags, lsetxattr, makedev};
+use rustix::fs::{XattrFlags, lsetxattr};
 use spec::copy::{Ending, Existing, Placement, place};
 use sys::error::at;
 use sys::files::if_there;
@@ -34,6 +34,7 @@ pub(super) fn unpack(
     target: &Path,
     keep_owners: bool,
 ) -> io::Result<u64> {
+    sys::root::refuse_link(target)?;
     let name = source
         .file_name()
         .filter(|_| Ending::of(source) != Ending::Dot);
@@ -133,13 +134,6 @@ impl Staged {
         path: &Path,
     ) -> io::Result<()> {
         let header = entry.header().clone();
-        let device = |kind| {
-            let number = makedev(
-                header.device_major()?.unwrap_or(0),
-                header.device_minor()?.unwrap_or(0),
-            );
-            Ok(mknod(path, kind, Mode::empty(), number)?)
-        };
         match header.entry_type() {
             EntryType::Regular => {
                 io::copy(entry, &mut File::create_new(path)?).map(|bytes| self.bytes += bytes)
@@ -157,8 +151,7 @@ impl Staged {
                 }
             }
             EntryType::Fifo => Ok(nix::unistd::mkfifo(path, Mode::empty())?),
-            EntryType::Char => device(SFlag::S_IFCHR),
-            EntryType::Block => device(SFlag::S_IFBLK),
+            EntryType::Char | EntryType::Block => Err(sys::root::device_refused()),
             _ => Err(io::ErrorKind::Unsupported.into()),
         }?;
         attributes.apply(path)
@@ -315,6 +308,7 @@ mod tests {
             (vec![(Link, "site/a", "key")], false),
             (vec![link, (Link, "site/a", "site/up/key")], false),
             (vec![link, through], false),
+            (vec![(EntryType::Char, "site/null", "")], false),
             (vec![(Directory, "site/up/", ""), link, through], false),
         ] {
             let mut archive = Vec::new();
@@ -337,6 +331,22 @@ mod tests {
             assert_eq!(result.is_ok(), is_accepted, "{entries:?}: {result:?}");
             assert_eq!(fs::read(key).unwrap(), b"mine");
         }
+    }
+
+    #[test]
+    fn a_link_at_the_target_is_only_followed_with_a_slash() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name| directory.path().join(name);
+        fs::create_dir(path("real")).unwrap();
+        symlink("real", path("link")).unwrap();
+        let mut archive = tar::Builder::new(Vec::new());
+        archive.append_dir("site", path("real")).unwrap();
+        let archive = archive.into_inner().unwrap();
+        let copy = |target| unpack(&archive[..], "/site".as_ref(), &path(target), false);
+        assert!(copy("link").is_err());
+        assert!(!path("real/site").exists());
+        copy("link/").unwrap();
+        assert!(path("real/site").is_dir());
     }
 
     #[test]

@@ -14,6 +14,7 @@ pub(crate) fn replace(
     write: impl FnOnce(&mut dyn Write) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let failed = |error: io::Error| Failure::new(format!("write {}: {error}", path.display()));
+    sys::root::refuse_link(path).map_err(failed)?;
     if fs::symlink_metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
         return write_through(File::create(path).map_err(failed)?, write);
     }

@@ -213,10 +213,14 @@ impl Server {
             .chain(arguments.iter().copied());
         let line = Vec::from_iter(words.map(|word| format!("'{}'", word.replace('\'', r"'\''"))))
             .join(" ");
-        let output = ssh::command(&self.0, &line)
+        let child = ssh::command(&self.0, &line)
             .stdin(input)
-            .output()
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
             .map_err(ssh::not_installed)?;
+        let output = sys::program::finish(child)
+            .map_err(|error| format!("read the answer of {}: {error}", self.0))?;
         let errors = String::from_utf8_lossy(&output.stderr);
         match output.status.code() {
             Some(0) => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),

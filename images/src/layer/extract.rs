@@ -1,7 +1,7 @@
 //! Copies trees and archives into a directory that is in use, and that untrusted processes may
 //! change meanwhile.
 //!
-//! The kernel resolves each parent directory inside a root (`RESOLVE_IN_ROOT`, openat2(2)).
+//! The kernel resolves each parent directory inside a root ([`Root`]).
 //! Everything else uses one name and the descriptor of that directory, and follows no symlink. So
 //! neither the entries nor a concurrent change can lead out of the root.
 
@@ -16,11 +16,12 @@ use std::path::Path;
 use std::rc::Rc;
 
 use nix::errno::Errno;
-use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, openat, openat2, renameat};
+use nix::fcntl::{AtFlags, OFlag, openat, renameat};
 use nix::sys::stat::{Mode, SFlag, fstat, fstatat, makedev, mkdirat, mknodat};
 use nix::unistd::{UnlinkatFlags, linkat, symlinkat, syncfs, unlinkat};
 use sys::files::copy_content;
 use sys::mount::refuse_mount_point;
+use sys::root::{Links, Root};
 
 use super::archive::{Archive, Entry, Kind};
 use super::attributes::{Attributes, IdShift, is_directory, new_file};
@@ -48,6 +49,7 @@ pub struct Extractor<'a> {
     destination: Vec<u8>,
     owner: Owner,
     shift: Option<IdShift>,
+    refuses_devices: bool,
     /// The directory of the last entry, with its path below the destination.
     last_parent: Option<(Vec<u8>, Rc<OwnedFd>)>,
     /// Their attributes are set last, because new entries change their times.
@@ -68,6 +70,7 @@ impl<'a> Extractor<'a> {
             destination: destination.as_os_str().as_bytes().to_vec(),
             owner,
             shift: None,
+            refuses_devices: false,
             last_parent: None,
             directories: Vec::new(),
             unsynced: None,
@@ -78,6 +81,15 @@ impl<'a> Extractor<'a> {
     #[must_use]
     pub fn with_shift(self, shift: Option<IdShift>) -> Extractor<'a> {
         Extractor { shift, ..self }
+    }
+
+    /// Fails at a device. Among the files of a host, one could give any user access to a disk.
+    #[must_use]
+    pub fn without_devices(self) -> Extractor<'a> {
+        Extractor {
+            refuses_devices: true,
+            ..self
+        }
     }
 
     /// Syncs the copies to the disk at the end, so that they survive a power failure.
@@ -223,6 +235,9 @@ impl<'a> Extractor<'a> {
                 .map_err(io::Error::from)
                 .and_then(|()| self.finish_node(parent, name, SFlag::S_IFLNK, attributes)),
             Kind::Hardlink { target } => self.link(target, parent, name),
+            Kind::Character { .. } | Kind::Block { .. } if self.refuses_devices => {
+                Err(sys::root::device_refused())
+            }
             Kind::Character { major, minor } => node(SFlag::S_IFCHR, *major, *minor),
             Kind::Block { major, minor } => node(SFlag::S_IFBLK, *major, *minor),
             Kind::Fifo => node(SFlag::S_IFIFO, 0, 0),
@@ -325,15 +340,10 @@ impl<'a> Extractor<'a> {
     /// Opens a directory below the destination.
     fn open(&self, path: &[u8], flags: OFlag) -> nix::Result<OwnedFd> {
         let path = [b"/", &self.destination[..], b"/", path].concat();
-        let how = OpenHow::new()
-            .flags(flags | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC)
-            .resolve(ResolveFlag::RESOLVE_IN_ROOT | ResolveFlag::RESOLVE_NO_MAGICLINKS);
-        loop {
-            match openat2(self.root, &path[..], how) {
-                // A concurrent rename interferes with the lookup.
-                Err(Errno::EAGAIN) => {}
-                other => return other,
-            }
-        }
+        let root = Root::new(self.root, Links::AsInContainer);
+        root.open(
+            OsStr::from_bytes(&path).as_ref(),
+            flags | OFlag::O_DIRECTORY,
+        )
     }
 }

@@ -1,19 +1,22 @@
 //! The directory that a layer is written to. All access to it goes through this module.
 //!
 //! Every operation uses a single path component and the descriptor of its parent directory. These
-//! descriptors come from `openat2(2)`, which stays below the root and refuses symlinks. So no name
+//! descriptors come from [`Root`], which stays below the root and refuses symlinks. So no name
 //! or link in a layer can reach anything outside.
 
 use std::collections::{BTreeSet, HashMap};
+use std::ffi::OsStr;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::ffi::OsStringExt;
 use std::rc::Rc;
 
 use nix::errno::Errno;
-use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, openat2, readlinkat};
+use nix::fcntl::{AtFlags, OFlag, readlinkat};
 use nix::sys::stat::{FileStat, Mode, fstatat, mkdirat};
 use nix::unistd::{UnlinkatFlags, unlinkat};
+use sys::root::{Links, Root};
 
 use super::path;
 
@@ -179,26 +182,16 @@ pub(super) fn is_at_or_below(candidate: &[u8], path: &[u8]) -> bool {
 
 /// Opens a single path component as a directory.
 fn open_directory(above: BorrowedFd<'_>, name: &[u8]) -> Result<OwnedFd, OpenError> {
-    let how = OpenHow::new()
-        .flags(OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC)
-        .resolve(
-            ResolveFlag::RESOLVE_BENEATH
-                | ResolveFlag::RESOLVE_NO_SYMLINKS
-                | ResolveFlag::RESOLVE_NO_MAGICLINKS
-                | ResolveFlag::RESOLVE_NO_XDEV,
-        );
-    loop {
-        return match openat2(above, name, how) {
-            Ok(fd) => Ok(fd),
-            // A concurrent rename interferes with the lookup (openat2(2)).
-            Err(Errno::EAGAIN) => continue,
-            Err(Errno::ENOENT) => Err(OpenError::Absent),
-            Err(Errno::ELOOP) => Err(OpenError::Symlink),
-            Err(Errno::ENOTDIR) => match fstatat(above, name, AtFlags::AT_SYMLINK_NOFOLLOW) {
-                Ok(stat) if stat.st_mode & libc::S_IFMT == libc::S_IFLNK => Err(OpenError::Symlink),
-                _ => Err(OpenError::NotDirectory),
-            },
-            Err(error) => Err(error.into()),
-        };
+    let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW;
+    let root = Root::new(above, Links::Refuse);
+    match root.open(OsStr::from_bytes(name).as_ref(), flags) {
+        Ok(fd) => Ok(fd),
+        Err(Errno::ENOENT) => Err(OpenError::Absent),
+        Err(Errno::ELOOP) => Err(OpenError::Symlink),
+        Err(Errno::ENOTDIR) => match fstatat(above, name, AtFlags::AT_SYMLINK_NOFOLLOW) {
+            Ok(stat) if stat.st_mode & libc::S_IFMT == libc::S_IFLNK => Err(OpenError::Symlink),
+            _ => Err(OpenError::NotDirectory),
+        },
+        Err(error) => Err(error.into()),
     }
 }

@@ -127,6 +127,21 @@ fn parse_mirror(mirror: &str, options: &PullOptions) -> Result<Endpoint> {
     })
 }
 
+/// Returns whether a server sends us from elsewhere to this machine or its link. Services there
+/// trust whoever can reach them.
+pub(super) fn leads_inside(from: &str, to: &Url) -> bool {
+    let is_inside = |host: &str| {
+        let address = without_port(host).parse::<IpAddr>();
+        is_loopback(host)
+            || match address.map(|address| address.to_canonical()) {
+                Ok(IpAddr::V4(address)) => address.is_loopback() || address.is_link_local(),
+                Ok(IpAddr::V6(address)) => address.is_unicast_link_local(),
+                Err(_) => false,
+            }
+    };
+    is_inside(&authority(to)) && !is_inside(from)
+}
+
 fn is_loopback(host: &str) -> bool {
     match without_port(host) {
         "localhost" => true,

@@ -2,6 +2,8 @@
 
 use reqwest::Url;
 
+use super::endpoint::{authority, leads_inside};
+
 /// A redirect that is not followed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum RedirectError {
@@ -15,6 +17,8 @@ pub(super) enum RedirectError {
     Scheme(String),
     #[error("a redirect from https to plain http at {0}, which is not allowed")]
     Downgrade(String),
+    #[error("a redirect to {0}, which is an address of this machine or its link")]
+    Inside(String),
 }
 
 /// Redirects followed for one request.
@@ -48,6 +52,9 @@ pub(super) fn follow(
         return Err(RedirectError::Downgrade(
             url.host_str().unwrap_or_default().to_owned(),
         ));
+    }
+    if leads_inside(&authority(from), &url) {
+        return Err(RedirectError::Inside(authority(&url)));
     }
     let same_server = url.origin() == from.origin();
     // Credentials in a redirect are not sent.
@@ -94,6 +101,9 @@ mod tests {
                 0,
                 Ok(("https://cdn.example/y", false)),
             ),
+            (Some("https://127.1:2375/y"), 0, Err("of this machine")),
+            (Some("https://localhost/y"), 0, Err("of this machine")),
+            (Some("https://169.254.169.254/y"), 0, Err("of this machine")),
             (Some("/other"), 10, Err("more than 10")),
             (Some("http://r.example:5000/y"), 0, Err("plain http")),
             (

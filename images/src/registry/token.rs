@@ -62,6 +62,10 @@ impl Session {
                 )
             })?;
         let host = challenge::host_of(&realm);
+        if super::endpoint::leads_inside(&self.endpoint.host, &realm) {
+            let why = format!("its token server {host} is an address of this machine or its link");
+            return Err(unexpected(self.endpoint.host.clone(), why));
+        }
         let trusted = challenge::may_see_credentials(registry, &realm);
         let response = self
             .request_token(transport, realm, &bearer, trusted, context)

@@ -12,12 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use ::trust::Trusted;
 use bytes::Bytes;
 use futures_util::stream;
 use reqwest::header::{CONTENT_LENGTH, HeaderMap};
-use reqwest::{
-    Certificate, ClientBuilder, Identity, Method, RequestBuilder, Response, Url, redirect,
-};
+use reqwest::{Method, RequestBuilder, Response, Url, redirect};
+use rustls::ClientConfig;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::pem::PemObject;
 
 use super::endpoint::{Trust, authority, trust};
 use crate::error::{Error, Result};
@@ -79,8 +81,6 @@ pub(super) enum TransportError {
 
 impl Transport {
     pub(super) fn new(options: &PullOptions) -> Transport {
-        // Fails if the process has a provider already, which is as good.
-        let _ = rustls::crypto::ring::default_provider().install_default();
         Transport {
             clients: Default::default(),
             insecure: options.insecure.clone(),
@@ -232,52 +232,60 @@ impl Transport {
     }
 
     fn build(&self, trust: Trust, certificates: Option<&Path>) -> Result<reqwest::Client> {
-        let mut builder = reqwest::Client::builder()
+        let tls = tls_client(trust, certificates).map_err(|error| Error::Configuration {
+            object: format!(
+                "certificates in {}",
+                certificates.unwrap_or(Path::new("")).display()
+            ),
+            reason: sys::error::chain(&error),
+        })?;
+        let mut builder = ::trust::http_client(tls)
             .redirect(redirect::Policy::none())
             .referer(false)
             .http1_only()
             .connect_timeout(self.connect_timeout)
             .user_agent(concat!("mini/", env!("CARGO_PKG_VERSION")));
-        if let Some(directory) = certificates {
-            builder =
-                with_certificates(builder, directory).map_err(|error| Error::Configuration {
-                    object: format!("certificates in {}", directory.display()),
-                    reason: sys::error::chain(&error),
-                })?;
-        }
-        match trust {
-            Trust::Verified => {}
-            Trust::Insecure => builder = builder.tls_danger_accept_invalid_certs(true),
-            Trust::Loopback => builder = builder.tls_danger_accept_invalid_certs(true).no_proxy(),
+        if trust == Trust::Loopback {
+            builder = builder.no_proxy();
         }
         builder.build().map_err(|error| Error::Configuration {
-            object: "system certificates".to_owned(),
-            reason: format!(
-                "can't be used ({}); is the package ca-certificates installed?",
-                super::failure::innermost(&error)
-            ),
+            object: "HTTP client".to_owned(),
+            reason: super::failure::innermost(&error),
         })
     }
 }
 
-fn with_certificates(mut builder: ClientBuilder, directory: &Path) -> io::Result<ClientBuilder> {
+/// Configures TLS with the files of a registry's directory: `*.crt` are trusted, and `*.cert` with
+/// `*.key` is the client's own certificate.
+fn tls_client(trust: Trust, directory: Option<&Path>) -> io::Result<ClientConfig> {
     let read = |path: &Path| std::fs::read(path).map_err(sys::error::at(path));
-    for name in sys::files::names(directory)? {
-        let path = directory.join(&name);
-        let invalid = |what| io::Error::other(format!("{name} is not {what} in PEM format"));
-        if name.ends_with(".crt") {
-            let found = Certificate::from_pem_bundle(&read(&path)?)
-                .ok()
-                .filter(|it| !it.is_empty());
-            builder = builder.tls_certs_merge(found.ok_or_else(|| invalid("a certificate"))?);
-        } else if name.ends_with(".cert") {
-            let pem = [read(&path)?, read(&path.with_extension("key"))?].join(&b'\n');
-            builder = builder.identity(
-                Identity::from_pem(&pem).map_err(|_| invalid("a certificate with a key"))?,
-            );
+    let mut trusted = Vec::new();
+    let mut own = None;
+    if let Some(directory) = directory {
+        for name in sys::files::names(directory)? {
+            let path = directory.join(&name);
+            let invalid = |what| io::Error::other(format!("{name} is not {what} in PEM format"));
+            if name.ends_with(".crt") {
+                let found = ::trust::certificates(&read(&path)?);
+                trusted.extend(found.ok_or_else(|| invalid("a certificate"))?);
+            } else if name.ends_with(".cert") {
+                let chain = ::trust::certificates(&read(&path)?);
+                let key = PrivateKeyDer::from_pem_slice(&read(&path.with_extension("key"))?);
+                let both = chain.zip(key.ok());
+                own = Some(both.ok_or_else(|| invalid("a certificate with a key"))?);
+            }
         }
     }
-    Ok(builder)
+    let builder = match trust {
+        Trust::Verified => Trusted::SystemAnd(trusted).tls_client(),
+        Trust::Insecure | Trust::Loopback => Trusted::Anything.tls_client(),
+    };
+    match own {
+        Some((chain, key)) => builder
+            .with_client_auth_cert(chain, key)
+            .map_err(io::Error::other),
+        None => Ok(builder.with_no_client_auth()),
+    }
 }
 
 #[cfg(test)]

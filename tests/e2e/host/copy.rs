@@ -149,6 +149,38 @@ fn links_in_a_container_never_lead_to_the_host() {
 }
 
 #[test]
+fn an_earlier_copy_gives_a_container_no_way_to_the_host() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let own = host.write_file("own", "of the host").display().to_string();
+    let files = format!("ln -s {own} /link; echo new >/file; mkdir /d; mknod /d/null c 1 3");
+    script(
+        &host,
+        &format!("minictl run --name db {image} sh -c '{files}'; cp db:/link dump"),
+    )
+    .ok();
+    for line in ["cp db:/file dump", "minictl export -o dump db"] {
+        script(&host, line).refused(1, &["symbolic link"]);
+        assert_eq!(std::fs::read_to_string(&own).unwrap(), "of the host");
+    }
+    script(&host, "cp db:/d d").refused(1, &["devices"]);
+    script(&host, "test ! -e d/null").ok();
+
+    // A Dockerfile that is such a link is not read either.
+    let refused = script(
+        &host,
+        "mkdir app; cp db:/link app/Dockerfile; minictl build app",
+    );
+    assert!(
+        !refused
+            .refused(1, &["leads out"])
+            .stderr
+            .contains("of the host")
+    );
+    host.minictl("rm db").ok();
+}
+
+#[test]
 fn a_copy_never_replaces_a_mount_or_disappears_below_one() {
     let mut host = tests::host!();
     let image = host.busybox();

@@ -58,7 +58,7 @@ fn syslog_gets_the_lines_over_each_transport() {
     let dir = host.directory().display().to_string();
     host.script("for name in own other; do
         openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$name -keyout $name.key -out $name.pem \
-            -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE; done").ok();
+            -addext subjectAltName=IP:127.0.0.1; done").ok();
     let inputs = format!(
         r#"
         global(defaultNetstreamDriverCAFile="{dir}/own.pem" defaultNetstreamDriverCertFile="{dir}/own.pem" defaultNetstreamDriverKeyFile="{dir}/own.key")

@@ -346,6 +346,17 @@ fn a_host_has_mirrors_and_certificates_for_its_registries() {
     host.script("cp ca.crt own.* settings/certs.d/192.0.2.9:5443")
         .ok();
     minictl("push 192.0.2.9:5443/app").ok();
+
+    // Without options, openssl makes a certificate that says that it is an authority.
+    host.script("mkdir settings/certs.d/192.0.2.9:5444; cd settings/certs.d/192.0.2.9:5444
+        openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=self -addext subjectAltName=IP:192.0.2.9 -out ca.crt -keyout ../../../self.key").ok();
+    let _self_signed = host.spawn_script(&format!("export REGISTRY_HTTP_ADDR=:5444 REGISTRY_STORAGE_FILESYSTEM_ROOTDIRECTORY=$PWD/secure
+        export REGISTRY_HTTP_TLS_CERTIFICATE=settings/certs.d/192.0.2.9:5444/ca.crt REGISTRY_HTTP_TLS_KEY=self.key
+        exec docker-registry serve {}/tests/images/registry.yml", tests::images::repository().display()));
+    tests::eventually("it listens", || {
+        (host.script("ss -tln | grep :5444").code == 0).then_some(())
+    });
+    minictl("pull 192.0.2.9:5444/app").ok();
     host.script("ip address del 192.0.2.9/32 dev lo").ok();
 }
 

@@ -1,14 +1,14 @@
 //! Looks at the files of containers; at those of Docker through the roots of their processes.
 
 use std::fs::{self, File, Metadata};
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use engine::{Container, Engine};
-use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use sys::root::{Links, OFlag, Root};
 
 use crate::docker::{Docker, Json};
 use crate::error::Result;
@@ -29,14 +29,14 @@ pub(crate) struct Files {
 
 impl Files {
     pub(crate) fn of(docker: &Docker, inspect: &Value) -> Result<Files> {
-        let status = |path: &Path| open(inspect, path, OFlags::PATH)?.metadata();
+        let status = |path: &Path| open(inspect, path, OFlag::O_PATH)?.metadata();
         let (directories, changes) = changes(docker, inspect["Id"].text())?
             .into_iter()
             .partition(|path| {
                 open(
                     inspect,
                     path,
-                    OFlags::PATH | OFlags::NOFOLLOW | OFlags::DIRECTORY,
+                    OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_DIRECTORY,
                 )
                 .is_ok()
             });
@@ -115,23 +115,16 @@ pub(crate) fn written_in_mini(
 
 /// Reads a file of a running container. For a secret, `docker cp` would give an empty file.
 pub(crate) fn read(inspect: &Value, path: &Path) -> io::Result<Vec<u8>> {
-    let mut file = open(inspect, path, OFlags::NONBLOCK)?;
-    if !file.metadata()?.is_file() {
-        return Err(io::Error::other("it is not a regular file"));
-    }
-    let mut content = Vec::new();
-    file.read_to_end(&mut content)?;
-    Ok(content)
+    /// Far more than any secret or config has.
+    const LIMIT: u64 = 16 << 20;
+    root_of(inspect)?.read(path, LIMIT)
 }
 
-fn open(inspect: &Value, path: &Path, flags: OFlags) -> io::Result<File> {
-    let root = File::open(format!("/proc/{}/root", inspect["State"]["Pid"]))?;
-    Ok(openat2(
-        root,
-        path,
-        flags | OFlags::CLOEXEC,
-        Mode::empty(),
-        ResolveFlags::IN_ROOT,
-    )?
-    .into())
+fn open(inspect: &Value, path: &Path, flags: OFlag) -> io::Result<File> {
+    Ok(root_of(inspect)?.open(path, flags)?.into())
+}
+
+fn root_of(inspect: &Value) -> io::Result<Root> {
+    let path = format!("/proc/{}/root", inspect["State"]["Pid"]);
+    Root::at(path.as_ref(), Links::AsInContainer)
 }

@@ -10,6 +10,7 @@ use dockerfile::{DOCKERFILES, IGNORE_FILES};
 use engine::{BuildWorkspace, Engine};
 use images::layer::Owner;
 use sys::files::if_there;
+use sys::root;
 
 use crate::archive::Archive;
 use crate::cache::{self, Cache};
@@ -214,18 +215,21 @@ impl<'a> Context<'a> {
     /// Reads a file that the request names. It may be outside a directory of the host, but not
     /// outside fetched files.
     fn read(&self, path: &Path) -> Result<Option<String>> {
-        let on_host = match &self.origin {
-            Origin::Directory(directory) => directory.join(path),
-            _ if path.is_absolute() => path.to_owned(),
+        let directory = match &self.origin {
+            Origin::Directory(directory) => directory,
+            _ if path.is_absolute() => Path::new("/"),
             _ => return self.read_inside(path),
         };
-        let bytes = if_there(fs::read(on_host)).map_err(Error::io("read", path))?;
+        let bytes = root::read_named(directory, &directory.join(path), dockerfile::MAX_BYTES);
+        let bytes = if_there(bytes.map_err(root::explain)).map_err(Error::io("read", path))?;
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
     pub(crate) fn read_inside(&self, path: &Path) -> Result<Option<String>> {
         let file = self.tree.content(&self.tree.resolve(path)?);
-        if_there(file.and_then(io::read_to_string)).map_err(Error::io("read", path))
+        let bytes = file.and_then(|file| root::read_at_most(file, dockerfile::MAX_BYTES));
+        let text = bytes.and_then(|bytes| io::read_to_string(&bytes[..]));
+        if_there(text).map_err(Error::io("read", path))
     }
 
     fn ignore(&mut self, name: &str, text: &str) -> Result<()> {

@@ -419,9 +419,13 @@ fn name(tag: impl AsRef<str>) -> Result<Reference> {
 }
 
 fn copy_files(tree: &Tree, path: &Path) -> Result<()> {
-    let directory = fs::create_dir_all(path).and_then(|()| File::open(path));
+    let directory = sys::root::refuse_link(path)
+        .and_then(|()| fs::create_dir_all(path))
+        .and_then(|()| File::open(path));
     let directory = directory.map_err(Error::io("create", path))?;
-    let extractor = Extractor::new(directory.as_fd(), Path::new("/"), Owner::Caller).durable();
+    let extractor = Extractor::new(directory.as_fd(), Path::new("/"), Owner::Caller)
+        .without_devices()
+        .durable();
     let all = OsStr::new(".");
     Ok(extractor.copy(tree.root(), all, all).map(drop)?)
 }
@@ -436,6 +440,7 @@ fn write_file(path: Option<&Path>, write: impl FnOnce(&mut dyn Write) -> Result<
     let Some(path) = path else {
         return buffered(&mut io::stdout().lock(), Path::new("to standard output"));
     };
+    sys::root::refuse_link(path).map_err(Error::io("write", path))?;
     // A device or a pipe must not be replaced.
     if path.metadata().is_ok_and(|found| !found.is_file()) {
         let mut file = File::create(path).map_err(Error::io("open", path))?;

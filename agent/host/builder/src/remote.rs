@@ -42,14 +42,13 @@ pub(crate) fn download_for(step: Option<&Running<'_>>, url: &str, path: &Path) -
     let mut options = File::options();
     let file = options.write(true).create_new(true).mode(0o600).open(path);
     let mut file = file.map_err(Error::io("create", path))?;
-    // Fails if the process has a provider already, which is as good.
-    let _ = rustls::crypto::ring::default_provider().install_default();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| failed(error.to_string()))?;
     runtime.block_on(async {
-        let client = reqwest::Client::builder()
+        let client = trust::Trusted::System
+            .http_client()
             .user_agent(concat!("minictl/", env!("CARGO_PKG_VERSION")))
             .connect_timeout(TIMEOUT)
             .read_timeout(TIMEOUT);
@@ -185,7 +184,8 @@ fn git(directory: &Path, settings: &[String], arguments: &[&str]) -> Result<Stri
         command.env_remove(name);
     }
     sys::user_namespace::start_as_ordinary_user(&mut command);
-    let output = command.output();
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let output = command.spawn().and_then(sys::program::finish);
     let output = output.map_err(|error| format!("can't run git: {error}; install it"))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     match output.status.success() {

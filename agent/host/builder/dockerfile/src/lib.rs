@@ -40,5 +40,8 @@ spec::into_message!(ChmodError, GitUrlError, PatternError);
 /// The default names of a Dockerfile. The first that exists is used.
 pub const DOCKERFILES: [&str; 3] = ["Dockerfile", "dockerfile", "Containerfile"];
 
+/// The size of the largest Dockerfile or ignore file that is read.
+pub const MAX_BYTES: u64 = 16 << 20;
+
 /// The names of a context's ignore file, likewise.
 pub const IGNORE_FILES: [&str; 2] = [".dockerignore", ".containerignore"];

@@ -1,7 +1,7 @@
 //! A directory that is treated as a root: no path and no symbolic link leads out of it.
 //!
 //! [`Tree::resolve`] follows links inside the tree. All other methods take its results, and let the
-//! kernel refuse every link (openat2(2)). So a context can't lead out either by changing while it
+//! kernel refuse every link ([`Root`]). So a context can't lead out either by changing while it
 //! is read.
 
 use std::ffi::{CString, OsStr, OsString};
@@ -12,8 +12,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use dockerfile::Ignore;
-use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2, readlinkat};
+use nix::fcntl::{OFlag, readlinkat};
 use sys::files::{beneath, if_there};
+use sys::root::{Links, Root};
 
 use crate::error::{Error, Result};
 
@@ -145,14 +146,8 @@ impl Tree {
     }
 
     fn open(&self, path: &Path, flags: OFlag) -> io::Result<File> {
-        let how = OpenHow::new()
-            .flags(flags | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC)
-            .resolve(ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_SYMLINKS);
-        let path = match path.as_os_str().is_empty() {
-            true => Path::new("."),
-            false => path,
-        };
-        Ok(openat2(&self.root, path, how)?.into())
+        let root = Root::new(&self.root, Links::Refuse);
+        Ok(root.open(path, flags | OFlag::O_NOFOLLOW)?.into())
     }
 
     fn describe(&self, metadata: &Metadata) -> Stat {

@@ -2,45 +2,30 @@
 //! of it.
 
 use std::ffi::OsString;
-use std::fs::{DirBuilder, File};
+use std::fs::DirBuilder;
 use std::io::{self, Read};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
-use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2, readlinkat};
+use nix::fcntl::{OFlag, readlinkat};
 use sys::files::{beneath, if_there};
+use sys::root::{Links, Root};
 
 /// How many symbolic links are followed in one path (path_resolution(7)).
 const MAX_LINKS: usize = 40;
 
-/// Opens `path` inside the tree of `root`: symbolic links and `..` never lead out of it
-/// (openat2(2)).
+/// Opens `path` inside the tree of `root`: symbolic links and `..` never lead out of it.
 pub(crate) fn open(root: impl AsFd, path: &Path, flags: OFlag) -> io::Result<OwnedFd> {
-    let relative = path.strip_prefix("/").unwrap_or(path);
-    let relative = if relative.as_os_str().is_empty() {
-        Path::new(".")
-    } else {
-        relative
-    };
-    let how = OpenHow::new()
-        .flags(flags | OFlag::O_CLOEXEC)
-        .resolve(ResolveFlag::RESOLVE_IN_ROOT | ResolveFlag::RESOLVE_NO_MAGICLINKS);
-    loop {
-        match openat2(&root, relative, how) {
-            // A concurrent rename interferes with the lookup of `..`.
-            Err(Errno::EAGAIN) => {}
-            other => return Ok(other?),
-        }
-    }
+    Ok(Root::new(root, Links::AsInContainer).open(path, flags)?)
 }
 
 /// The absolute path inside `root` that `path` leads to, without symbolic links and `..`. Parts
 /// that don't exist stay as they are.
 ///
 /// The tree may change afterwards, so the result is only safe for calls that stay inside `root`
-/// themselves (openat2(2)).
+/// themselves.
 ///
 /// # Errors
 /// Too many links, or I/O errors.
@@ -109,8 +94,9 @@ pub(crate) fn remove(root: impl AsFd, path: &Path) -> io::Result<()> {
 
 /// Reads up to `most` bytes of a file below `root`; `None` if it is not a regular file.
 pub(crate) fn read(root: impl AsFd, path: &Path, most: u64) -> io::Result<Option<String>> {
-    let fd = match open(root, path, OFlag::O_RDONLY | OFlag::O_NONBLOCK) {
-        Ok(fd) => fd,
+    let file = match Root::new(root, Links::AsInContainer).open_file(path) {
+        Ok(file) => file,
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => return Ok(None),
         Err(error) => {
             return match error.raw_os_error() {
                 Some(libc::ENOENT | libc::ENOTDIR | libc::ELOOP) => Ok(None),
@@ -118,10 +104,6 @@ pub(crate) fn read(root: impl AsFd, path: &Path, most: u64) -> io::Result<Option
             };
         }
     };
-    let file = File::from(fd);
-    if !file.metadata()?.is_file() {
-        return Ok(None);
-    }
     let mut bytes = Vec::new();
     file.take(most).read_to_end(&mut bytes)?;
     Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
@@ -130,7 +112,7 @@ pub(crate) fn read(root: impl AsFd, path: &Path, most: u64) -> io::Result<Option
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs;
+    use std::fs::{self, File};
     use std::os::unix::fs::symlink;
 
     #[test]

@@ -275,12 +275,14 @@ fn copy_to_host(
 ) -> Result<u64> {
     let host = open_host_root()?;
     let host = Side::host(&host);
+    sys::root::refuse_link(target).map_err(host.failed("copy to", target))?;
     let (directory, name) = host.target(target, source)?;
     // The target directory is the root here, so that nothing from the container can be written
     // outside of it.
     let root = host.open_directory(&directory)?;
     let extractor = Extractor::new(root.as_fd(), Path::new("/"), options.owner_on_host())
         .with_shift(shift)
+        .without_devices()
         .durable();
     Ok(extractor.copy(source.directory.as_fd(), &source.name, &name)?)
 }

@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::socket::{setsockopt, sockopt};
+use rustls::ClientConnection;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use spec::log::{Syslog, SyslogAddress};
+use trust::Trusted;
 
 /// A receiver that takes nothing for this long is reported.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -169,21 +170,16 @@ pub(super) fn tls_client(receiver: &Syslog) -> io::Result<Option<ClientConnectio
             CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
         all.map_err(|why| unreadable(path, why))
     };
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(match &receiver.ca {
-        Some(path) => certificates(path)?,
-        None => rustls_native_certs::load_native_certs().certs,
-    });
-    if roots.is_empty() {
+    let trusted = match &receiver.ca {
+        Some(path) => Trusted::Only(certificates(path)?),
+        None => Trusted::System,
+    };
+    if matches!(&trusted, Trusted::Only(certificates) if certificates.is_empty()) {
         return Err(io::Error::other(
             "no certificate authority was found; name a PEM file in syslog-tls-ca-cert",
         ));
     }
-    let builder =
-        ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(io::Error::other)?
-            .with_root_certificates(roots);
+    let builder = trusted.tls_client();
     let config = match (&receiver.certificate, &receiver.key) {
         (Some(certificate), Some(key)) => {
             let key = PrivateKeyDer::from_pem_file(key).map_err(|why| unreadable(key, why))?;

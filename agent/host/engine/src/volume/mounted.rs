@@ -16,11 +16,12 @@ use std::path::{Path, PathBuf};
 use std::thread;
 
 use nix::errno::Errno;
-use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
+use nix::fcntl::OFlag;
 use nix::sched::{CloneFlags, setns, unshare};
 use oci_spec::runtime::Spec;
 use spec::mount::MountSource;
 use spec::volume::VolumeSpec;
+use sys::root::{Links, Root};
 
 use super::{MountedVolume, MountedVolumes, Volume};
 use crate::container::records;
@@ -161,20 +162,12 @@ pub(crate) fn mount_subpath(engine: &Engine, volume: &Volume, subpath: &Path) ->
 
 /// Opens a path below `data`, which has the files of a volume. Links must stay inside it.
 pub(crate) fn open_subpath(data: &Path, volume: &str, subpath: &Path) -> Result<OwnedFd> {
-    let root = File::open(data).map_err(Error::io("open", data))?;
-    let how = OpenHow::new()
-        .flags(OFlag::O_PATH | OFlag::O_CLOEXEC)
-        .resolve(ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_MAGICLINKS);
-    let why = loop {
-        match openat2(&root, subpath, how) {
-            // A concurrent rename interferes with the lookup of `..`.
-            Err(Errno::EAGAIN) => {}
-            Err(Errno::EXDEV) => break "leads out of the volume",
-            Err(Errno::ENOENT) => break "does not exist; create it first",
-            other => {
-                return other.map_err(|errno| Error::io("open", data.join(subpath))(errno.into()));
-            }
-        }
+    let root = Root::at(data, Links::Inside).map_err(Error::io("open", data))?;
+    let why = match root.open(subpath, OFlag::O_PATH) {
+        Ok(opened) => return Ok(opened),
+        Err(Errno::EXDEV) => "leads out of the volume",
+        Err(Errno::ENOENT) => "does not exist; create it first",
+        Err(errno) => return Err(Error::io("open", data.join(subpath))(errno.into())),
     };
     Err(Error::Invalid(format!(
         "the subpath {subpath:?} of volume {volume} {why}"
