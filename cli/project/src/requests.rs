@@ -115,9 +115,9 @@ impl RequestWatch {
     /// Returns a watch that doesn't know how the old containers have answered. It only fails a new
     /// one if most of its requests fail. Returns `None` without a site, or if the settings say so.
     pub(crate) fn without_baseline(service: &ServiceSpec, new: &Container) -> Option<RequestWatch> {
-        let (site, http) = (Site::served(service)?, new.record.spec.http.as_ref()?);
+        let http = new.record.spec.http.as_ref()?;
         let config = service.update_config();
-        let margin = site.rules.error_margin;
+        let margin = Site::served(service).first()?.rules.error_margin;
         if margin >= FULL_MARGIN || config.failure_action() == FailureAction::Continue {
             return None;
         }

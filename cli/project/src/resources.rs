@@ -43,8 +43,9 @@ impl Runner<'_> {
         }
         self.prepare_directories(project, services)?;
         let directory = self.directory();
+        let salt = self.salt(project)?;
         for service in services {
-            for (name, path) in site::of(project, service, &directory)
+            for (name, path) in site::of(project, service, &directory, &salt)
                 .into_iter()
                 .flat_map(|it| it.secrets)
             {
@@ -62,7 +63,7 @@ impl Runner<'_> {
                 };
                 write(&directory, &path, &file).map_err(Error::io("write", &path))?;
             }
-            for file in desired::files(project, service)? {
+            for file in desired::files(project, service, &salt)? {
                 let path = directory.join(&file.name);
                 write(&directory, &path, &file).map_err(Error::io("write", &path))?;
             }

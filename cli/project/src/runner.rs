@@ -1,5 +1,6 @@
 //! What all commands on a project need: its containers, its lock, waiting, and reports.
 
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -7,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use engine::{Container, Engine, ErrorKind, LogOptions, State, Status, Stdio};
 use model::{Dependency, GateSpec};
+use sys::files::{Draft, Durable};
 use sys::lock::Lock;
 
 use crate::error::{Error, Result};
@@ -131,6 +133,28 @@ impl<'a> Runner<'a> {
     pub(crate) fn directory(&self) -> PathBuf {
         let projects = self.engine.config().data_root.join("projects");
         projects.join(self.name)
+    }
+
+    /// Returns the random text that goes into the names of a project's secret files on this host.
+    /// Those names follow the content, and whoever sees them could otherwise test guesses.
+    pub(crate) fn salt(&self, project: &compose::Project) -> Result<String> {
+        if project.secrets.is_empty() {
+            return Ok(String::new());
+        }
+        let path = self.engine.config().data_root.join("secret-salt");
+        if !path.exists() {
+            let salt = engine::random_id()?;
+            let create = || {
+                let mut draft = Draft::new(&path)?;
+                draft.write_all(salt.as_bytes())?;
+                draft.publish_new(Durable::Yes)
+            };
+            match create() {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+                created => created.map_err(Error::io("create", &path))?,
+            }
+        }
+        std::fs::read_to_string(&path).map_err(Error::io("read", &path))
     }
 
     pub(crate) fn tell(&self, kind: &str, name: &str, text: &str) {

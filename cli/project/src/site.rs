@@ -4,14 +4,23 @@ use std::path::Path;
 
 use compose::{Project, Service};
 use engine::HttpSite;
-use model::http::{PREFIX, Site};
+use model::http::{self, PREFIX, Site};
 
+use crate::desired::digest;
 use crate::error::{Error, Result};
 
 /// What the containers of a service record for the ingress. Their secrets are in `directory`, under
 /// names that follow their content.
-pub(crate) fn of(project: &Project, service: &Service, directory: &Path) -> Option<HttpSite> {
-    let (spec, rules) = (&service.spec, Site::served(&service.spec)?.rules);
+pub(crate) fn of(
+    project: &Project,
+    service: &Service,
+    directory: &Path,
+    salt: &str,
+) -> Option<HttpSite> {
+    let spec = &service.spec;
+    if !Site::is_served(spec) {
+        return None;
+    }
     let ports = spec
         .endpoint
         .ports
@@ -19,10 +28,11 @@ pub(crate) fn of(project: &Project, service: &Service, directory: &Path) -> Opti
         .filter_map(|it| it.published.try_into().ok().zip(it.target.try_into().ok()));
     let mut labels = spec.labels.clone();
     labels.retain(|name, _| name.starts_with(PREFIX));
-    let secrets = rules.secrets().map(|name| {
+    let secrets = http::secrets(&spec.labels).map(|name| {
+        let identity = digest(format!("{name}{salt}").as_bytes());
         (
-            name.clone(),
-            directory.join(format!("site-{}", name.replace('/', "-"))),
+            name.to_owned(),
+            directory.join(format!("site-{}", &identity[..24])),
         )
     });
     Some(HttpSite {

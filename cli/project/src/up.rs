@@ -163,7 +163,8 @@ impl Runner<'_> {
         for service in services {
             let checked = desired::check_replicas(service, options.replicas(service));
             checked.map_err(|error| error.of_service(&service.name))?;
-            if let Some(wanted) = Site::served(&service.spec) {
+            let wanted = Site::served(&service.spec);
+            if !wanted.is_empty() {
                 sites::check(self.engine, self.name, &wanted, |name| {
                     site::secret(project, name).ok()
                 })
@@ -283,6 +284,7 @@ impl Runner<'_> {
             project,
             service,
             directory,
+            salt: self.salt(project)?,
             owners,
             image_id: image.id.to_string(),
         };
@@ -395,7 +397,7 @@ impl Run<'_> {
             })?;
             Ok(containers)
         };
-        let mut containers = if stops_containers && Site::served(&service.spec).is_some() {
+        let mut containers = if stops_containers && Site::is_served(&service.spec) {
             runner.counting_requests(&service.name, &site::name(self.project, service), update)?
         } else {
             update()?
@@ -410,7 +412,7 @@ impl Run<'_> {
             {
                 return Err(Error::Paused(paused.name().to_owned()));
             }
-            if Site::served(&service.spec).is_some()
+            if Site::is_served(&service.spec)
                 && let Some(problem) = runner.engine.sync_sites("")?.into_iter().find(|problem| {
                     problem.kind == diagnosis::Kind::Site
                         && problem.concerns(&site::name(self.project, service))

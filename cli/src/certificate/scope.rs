@@ -54,7 +54,7 @@ pub(crate) enum Scope<'a> {
 pub(crate) fn names<'a>(services: impl IntoIterator<Item = &'a ServiceSpec>) -> Vec<String> {
     services
         .into_iter()
-        .filter_map(Site::served)
+        .flat_map(Site::served)
         .flat_map(|it| it.rules.automatic.into_keys())
         .collect()
 }

@@ -64,9 +64,8 @@ pub(crate) fn up(args: &Args, context: &Context) -> Outcome {
     let client = Client::of(context)?;
     let spec = args.deploy.spec(&client, args.dry_run, context)?;
     let name = spec.name.clone();
-    let is_watched = !args.dry_run
-        && !args.wait.detach
-        && spec.services.iter().any(|it| Site::served(it).is_some());
+    let is_watched =
+        !args.dry_run && !args.wait.detach && spec.services.iter().any(Site::is_served);
     let (hosts, began) = (scope::names(&spec.services), Instant::now());
     let before = is_watched
         .then(|| requests::count(&client, &name))

@@ -18,12 +18,6 @@ use crate::store::now_ms;
 const TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_RESPONSE: usize = 256 << 10;
 
-pub(crate) fn builder() -> reqwest::ClientBuilder {
-    // This only fails if it was done before.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    reqwest::Client::builder().timeout(TIMEOUT)
-}
-
 /// The `Retry-After` of the last response, in milliseconds since 1970 (UTC); 0 without one.
 #[derive(Clone, Default)]
 pub(crate) struct RetryAfter(Arc<AtomicI64>);
@@ -46,11 +40,9 @@ impl RetryAfter {
 }
 
 pub(crate) fn account(settings: &AcmeSettings, retry_after: RetryAfter) -> Result<AccountBuilder> {
-    let builder = match settings::roots(settings)? {
-        Some(roots) => builder().tls_certs_only(roots),
-        None => builder(),
-    };
-    let http = builder
+    let http = settings::trusted(settings)?
+        .http_client()
+        .timeout(TIMEOUT)
         .build()
         .map_err(Error::temporary("load the trusted certificates"))?;
     Ok(Account::builder_with_http(Box::new(Client {

@@ -72,21 +72,32 @@ async fn hook(program: &str, action: Action, record: &DnsRecord) -> io::Result<(
         Action::Present => "present",
         Action::Cleanup => "cleanup",
     };
-    let output = Command::new(program)
+    /// How much of the hook's error output is looked at.
+    const MAX_ERROR_BYTES: u64 = 64 << 10;
+    let mut child = Command::new(program)
         .args([verb, &record.name, &record.value])
         .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
         .kill_on_drop(true)
-        .output();
-    let output = timeout(HOOK_TIMEOUT, output).await??;
-    if output.status.success() {
+        .spawn()?;
+    let mut errors = child.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
+    let mut said = Vec::new();
+    let finished = async {
+        (&mut errors)
+            .take(MAX_ERROR_BYTES)
+            .read_to_end(&mut said)
+            .await?;
+        tokio::io::copy(&mut errors, &mut tokio::io::sink()).await?;
+        child.wait().await
+    };
+    let status = timeout(HOOK_TIMEOUT, finished).await??;
+    if status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    Err(io::Error::other(format!(
-        "{:.300} ({})",
-        said.trim().lines().last().unwrap_or("it has failed"),
-        output.status
-    )))
+    let said = String::from_utf8_lossy(&said);
+    let last_line = said.trim().lines().last().unwrap_or("it has failed");
+    Err(io::Error::other(format!("{last_line:.300} ({status})")))
 }
 
 async fn update(

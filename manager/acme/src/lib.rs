@@ -27,4 +27,4 @@ pub use error::Error;
 pub use maintain::maintain;
 
 pub use store::{State, Store};
-pub use summary::{check_secrets, of_secret};
+pub use summary::{certificate_secrets, check_secrets, of_secret};

@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use model::http::PLAIN_PORT;
 
-use crate::client;
 use crate::error::{Error, Result};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,10 +50,10 @@ pub(crate) async fn leads_to_us(name: &str, thumbprint: &str, is_urgent: bool) -
 
 /// Like an authority, it follows redirects and accepts any certificate.
 async fn ask(name: &str, address: SocketAddr, thumbprint: &str) -> reqwest::Result<bool> {
-    let client = client::builder()
+    let client = trust::Trusted::Anything
+        .http_client()
         .no_proxy()
         .timeout(TIMEOUT)
-        .tls_danger_accept_invalid_certs(true)
         .resolve(name, SocketAddr::new(address.ip(), 0))
         .build()?;
     let token = identity::new_id();

@@ -7,7 +7,8 @@ use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use instant_acme::{ExternalAccountKey, LetsEncrypt};
 use model::AcmeSettings;
 use model::site::Issuer;
-use reqwest::{Certificate, Url};
+use reqwest::Url;
+use trust::Trusted;
 
 use crate::error::{Error, Result};
 
@@ -72,7 +73,7 @@ pub(crate) fn has_same_account(one: &AcmeSettings, other: &AcmeSettings) -> bool
 }
 
 fn check(settings: &AcmeSettings) -> Result<()> {
-    roots(settings)?;
+    trusted(settings)?;
     binding(settings)?;
     let (has_key, has_server, hook) = (
         signer(settings)?.is_some(),
@@ -106,17 +107,16 @@ fn optional<T>(text: &str, parse: fn(&str) -> Option<T>, why: &str) -> Result<Op
     }
 }
 
-pub(crate) fn roots(settings: &AcmeSettings) -> Result<Option<Vec<Certificate>>> {
-    let parse = |text: &str| {
-        Certificate::from_pem_bundle(text.as_bytes())
-            .ok()
-            .filter(|it| !it.is_empty() && !text.contains("PRIVATE KEY"))
-    };
-    optional(
+/// Returns the certificates that are trusted for the ACME server itself.
+pub(crate) fn trusted(settings: &AcmeSettings) -> Result<Trusted> {
+    let parse =
+        |text: &str| trust::certificates(text.as_bytes()).filter(|_| !text.contains("PRIVATE KEY"));
+    let own = optional(
         settings.roots_pem(),
         parse,
         "the CA file must have only certificates, in PEM format",
-    )
+    )?;
+    Ok(own.map_or(Trusted::System, Trusted::Only))
 }
 
 pub(crate) fn binding(settings: &AcmeSettings) -> Result<Option<ExternalAccountKey>> {

@@ -19,13 +19,15 @@ pub struct State {
 }
 
 impl State {
-    /// Adds the names of a service. If services disagree, the public authority signs.
+    /// Adds the names of a site of a service. If services disagree, the public authority signs.
     pub fn want(&mut self, service: &str, rules: &HttpRules) {
         for (name, by) in &rules.automatic {
             let (authority, services) =
                 self.wanted.entry(name.clone()).or_insert((*by, Vec::new()));
             *authority = (*authority).min(*by);
-            services.push(service.to_owned());
+            if !services.iter().any(|known| known == service) {
+                services.push(service.to_owned());
+            }
         }
     }
 

@@ -75,15 +75,37 @@ impl State {
     }
 }
 
-/// The certificate that a service has from a secret, in PEM format.
-pub fn of_secret(service: &str, certificate: &[u8], now_ms: i64) -> CertificateSummary {
+/// Returns the secrets that have the certificates of a service's sites, each with the index of the
+/// first site that uses it.
+pub fn certificate_secrets(sites: &[HttpRules]) -> Vec<(usize, &str)> {
+    let mut found: Vec<(usize, &str)> = Vec::new();
+    for (index, site) in sites.iter().enumerate() {
+        if let Some(tls) = &site.tls
+            && !found.iter().any(|(_, known)| *known == tls.certificate)
+        {
+            found.push((index, &tls.certificate));
+        }
+    }
+    found
+}
+
+/// Describes the certificate, in PEM format, that the site with this index has from a secret.
+pub fn of_secret(
+    service: &str,
+    site: usize,
+    certificate: &[u8],
+    now_ms: i64,
+) -> CertificateSummary {
     let leaf = site::leaf(certificate);
     let problem = leaf.as_ref().map_or_else(ToString::to_string, |it| {
         expiry(it.valid.start * 1000, it.valid.end * 1000, now_ms)
     });
     let leaf = leaf.unwrap_or_default();
     CertificateSummary {
-        id: format!("service:{service}"),
+        id: match site {
+            0 => format!("service:{service}"),
+            _ => format!("service:{service}:{}", site + 1),
+        },
         names: leaf.names,
         services: vec![service.to_owned()],
         source: "secret".to_owned(),

@@ -98,6 +98,6 @@ spec::into_message!(
 /// level 11 [deploy keys](key::KEYS_LEVEL), [alerts](alerting::ALERTING_LEVEL) and
 /// [log drivers](retention::LOGS_LEVEL), level 12
 /// [proven backups](volume::PROVEN_BACKUPS_LEVEL), and level 13
-/// [encryption between public addresses](endpoint::PUBLIC_TUNNELS_LEVEL). Nothing depends on the
-/// lower ones.
+/// [encryption between public addresses](endpoint::PUBLIC_TUNNELS_LEVEL) and
+/// [several sites of a service](site::SEVERAL_SITES_LEVEL). Nothing depends on the lower ones.
 pub const FEATURE_LEVEL: u32 = 13;

@@ -8,6 +8,8 @@ use crate::{HttpRules, Meta};
 
 /// The feature level that has added these objects, and most HTTP labels.
 pub const HTTPS_LEVEL: u32 = 10;
+/// The feature level from which a service can have several sites, and tasks can speak HTTPS.
+pub const SEVERAL_SITES_LEVEL: u32 = 13;
 
 /// Who issues a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -230,16 +232,15 @@ pub struct SiteKeys {
 impl SiteKeys {
     /// Those of a service. `find` returns the certificate of a name.
     pub fn of(
-        rules: &HttpRules,
+        sites: &[HttpRules],
         issuer: &Issuer,
         find: impl Fn(&str) -> Option<KeyPair>,
     ) -> SiteKeys {
-        let is_challenged = rules.automatic.values().any(|by| *by == Authority::Acme);
+        let automatic = || sites.iter().flat_map(|site| &site.automatic);
+        let is_challenged = automatic().any(|(_, by)| *by == Authority::Acme);
         SiteKeys {
-            pairs: rules
-                .automatic
-                .keys()
-                .filter_map(|name| Some((name.clone(), find(name)?)))
+            pairs: automatic()
+                .filter_map(|(name, _)| Some((name.clone(), find(name)?)))
                 .collect(),
             thumbprint: if is_challenged {
                 issuer.thumbprint.clone()

@@ -227,13 +227,13 @@ impl Controller<'_> {
         let state = &self.certificates;
         for site in services::sites(&containers) {
             let reason = match http::rules(&site.labels) {
-                Ok(rules) => {
-                    let keys = SiteKeys::of(&rules, &state.issuer, |name| {
+                Ok(sites) => {
+                    let keys = SiteKeys::of(&sites, &state.issuer, |name| {
                         state.certificates.get(name)?.pair.clone()
                     });
                     let service = Service {
                         name: &site.service,
-                        rules,
+                        sites,
                         keys,
                         ports: site.ports.iter().copied().collect(),
                         tasks: services::tasks(&containers, site, &self.leaving),

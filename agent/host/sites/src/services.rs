@@ -85,7 +85,7 @@ pub(crate) fn tasks(
     serving.filter_map(task).collect()
 }
 
-/// Refuses a site of a project that can't be served beside those of other projects, or whose
+/// Refuses the sites of a service that can't be served beside those of other projects, or whose
 /// secrets, which `read` returns, are unusable.
 ///
 /// # Errors
@@ -93,7 +93,7 @@ pub(crate) fn tasks(
 pub fn check<'a>(
     engine: &Engine,
     project: &str,
-    site: &Site,
+    wanted: &[Site],
     read: impl Fn(&str) -> Option<&'a [u8]>,
 ) -> Result<(), Error> {
     if sys::user_namespace::ordinary_user().is_some() {
@@ -101,8 +101,10 @@ pub fn check<'a>(
             "the HTTP ingress needs root; use sudo, or plain `ports`".to_owned(),
         ));
     }
-    acme::check_secrets(&site.rules, read, crate::now_ms())?;
-    check_conflicts(engine, project, site)
+    for site in wanted {
+        acme::check_secrets(&site.rules, &read, crate::now_ms())?;
+    }
+    check_conflicts(engine, project, wanted)
 }
 
 /// Creates a container of a project. If it has a site, no other project can take that between the
@@ -112,24 +114,23 @@ pub fn check<'a>(
 /// Another project has taken the site since [`check`], or the engine fails.
 pub fn create(engine: &Engine, project: &str, spec: &RunSpec) -> Result<Container, Error> {
     let mut _lock = None;
-    if let Some(site) = spec.http.as_ref().and_then(parsed) {
+    if let Some(http) = &spec.http {
         let directory = engine.sites_socket().with_file_name("");
         engine::private_directory(&directory)?;
         _lock = Some(Lock::wait(File::open(directory)?)?);
-        check_conflicts(engine, project, &site)?;
+        check_conflicts(engine, project, &parsed(http))?;
     }
     Ok(engine.create(spec)?)
 }
 
-/// `None` if its labels are invalid: it is not served then.
-fn parsed(site: &HttpSite) -> Option<Site> {
-    Some(Site {
-        rules: http::rules(&site.labels).ok()?,
-        ports: site.ports.iter().map(|it| it.0).collect(),
-    })
+/// Returns the sites of a service; none if its labels are invalid, because it is not served then.
+pub(crate) fn parsed(service: &HttpSite) -> Vec<Site> {
+    let ports = service.ports.iter().map(|(published, _)| *published);
+    let rules = http::rules(&service.labels).unwrap_or_default();
+    Site::on_ports(rules, &ports.collect())
 }
 
-fn check_conflicts(engine: &Engine, project: &str, site: &Site) -> Result<(), Error> {
+fn check_conflicts(engine: &Engine, project: &str, wanted: &[Site]) -> Result<(), Error> {
     let mut others = containers(engine)?;
     others.retain(|it| {
         it.record
@@ -138,7 +139,7 @@ fn check_conflicts(engine: &Engine, project: &str, site: &Site) -> Result<(), Er
             .is_none_or(|it| it != project)
     });
     for other in sites(&others) {
-        if let Some(why) = parsed(other).and_then(|other| site.conflict(&other)) {
+        if let Some(why) = Site::conflict(wanted, &parsed(other)) {
             return Err(Error::Refused(format!(
                 "service `{}` {why}; change one of the two",
                 other.service

@@ -83,19 +83,23 @@ impl Certificates<'_> {
                 );
             }
         }
-        all.extend(services::sites(containers).filter_map(|site| {
-            let file = site
-                .secrets
-                .get(&http::rules(&site.labels).ok()?.tls?.certificate)?;
-            let summary = |content: &[u8]| acme::of_secret(&site.service, content, now_ms());
-            Some(match fs::read(file) {
-                Ok(content) => summary(&content),
-                Err(error) => CertificateSummary {
-                    problem: format!("can't read {}: {error}", file.display()),
-                    ..summary(&[])
-                },
-            })
-        }));
+        for service in services::sites(containers) {
+            let rules = http::rules(&service.labels).unwrap_or_default();
+            for (index, secret) in acme::certificate_secrets(&rules) {
+                let Some(file) = service.secrets.get(secret) else {
+                    continue;
+                };
+                let summary =
+                    |content: &[u8]| acme::of_secret(&service.service, index, content, now_ms());
+                all.push(match fs::read(file) {
+                    Ok(content) => summary(&content),
+                    Err(error) => CertificateSummary {
+                        problem: format!("can't read {}: {error}", file.display()),
+                        ..summary(&[])
+                    },
+                });
+            }
+        }
         all
     }
 
@@ -113,11 +117,10 @@ impl Certificates<'_> {
             certificates,
             ..acme::State::default()
         };
-        for site in services::sites(containers) {
-            state.want(
-                &site.service,
-                &http::rules(&site.labels).unwrap_or_default(),
-            );
+        for service in services::sites(containers) {
+            for site in services::parsed(service) {
+                state.want(&service.service, &site.rules);
+            }
         }
         Ok(state)
     }

@@ -1,7 +1,10 @@
 //! The client that configures an ingress.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
+use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -13,7 +16,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::{Config, Problem};
-use crate::protocol::{Applied, Identity, Reply, Request, receive, send};
+use crate::control_socket;
+use crate::protocol::{Applied, Identity, Reply, Request, receive, send, send_sockets};
 use crate::stats::Stats;
 
 /// Why a request to an ingress failed.
@@ -53,10 +57,15 @@ pub struct Client {
     older: Option<String>,
     /// Whether the process applies the options of routes.
     knows_options: bool,
+    /// The ports of the configuration that was applied. The process gets sockets for no others,
+    /// whatever it asks for.
+    ports: BTreeSet<u16>,
 }
 
 /// How long an answer may take.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// How many connections may wait to be accepted.
+const BACKLOG: i32 = 4096;
 
 impl Client {
     /// Connects to the ingress at this socket. If none runs, starts one in the background, in its
@@ -94,7 +103,7 @@ impl Client {
 
     /// Connects to a running ingress.
     pub async fn connect(socket: &Path) -> Result<Self> {
-        let stream = UnixStream::connect(socket)
+        let stream = control_socket::connect(socket)
             .await
             .map_err(|source| Error::Talk {
                 socket: socket.to_owned(),
@@ -105,6 +114,7 @@ impl Client {
             stream,
             older: None,
             knows_options: true,
+            ports: BTreeSet::new(),
         })
     }
 
@@ -146,28 +156,73 @@ impl Client {
                 }
             }
         }
-        let request = Request::Configure(config);
-        match self.ask(&request).await? {
-            Reply::Applied(mut applied) => {
-                let older = self.older.clone().map(Problem::general);
-                applied.problems.extend(older);
-                Ok(applied)
-            }
-            other => Err(unexpected(&other)),
+        self.ports = config
+            .listeners
+            .iter()
+            .map(|listener| listener.port)
+            .collect();
+        let mut applied = match self.ask(&Request::Configure(config)).await? {
+            Reply::Applied(applied) => applied,
+            other => return Err(unexpected(&other)),
+        };
+        if self.bind(&applied.unbound).await? {
+            let stats = self.ask_for_stats().await?;
+            applied.problems = stats.problems;
+            applied.unbound = stats.unbound;
         }
+        let older = self.older.clone().map(Problem::general);
+        applied.problems.extend(older);
+        Ok(applied)
     }
 
-    /// Returns its statistics.
+    /// Returns its statistics. Ports that could not be bound for [`Client::apply`] are tried again.
     pub async fn stats(&mut self) -> Result<Stats> {
+        let stats = self.ask_for_stats().await?;
+        if self.bind(&stats.unbound).await? {
+            return self.ask_for_stats().await;
+        }
+        Ok(stats)
+    }
+
+    async fn ask_for_stats(&mut self) -> Result<Stats> {
         match self.ask(&Request::Stats).await? {
             Reply::Stats(stats) => Ok(*stats),
             other => Err(unexpected(&other)),
         }
     }
 
+    /// Gives the process a socket for each of these ports, or the reason why there is none. Returns
+    /// whether it was told anything.
+    async fn bind(&mut self, unbound: &[u16]) -> Result<bool> {
+        let mut ports = self.ports.clone();
+        ports.retain(|port| unbound.contains(port));
+        for &port in &ports {
+            let reply = match bind(port) {
+                Ok(socket) => self.exchange(&Request::Listen(port), Some(socket)).await?,
+                Err(error) => {
+                    let reason = match error.kind() {
+                        io::ErrorKind::AddrInUse => format!(
+                            "port {port} is already in use: stop the program that uses it, or publish another port"
+                        ),
+                        _ => format!("listen on port {port}: {error}"),
+                    };
+                    self.ask(&Request::CannotListen(port, reason)).await?
+                }
+            };
+            if !matches!(reply, Reply::Noted) {
+                return Err(unexpected(&reply));
+            }
+        }
+        Ok(!ports.is_empty())
+    }
+
     /// Stops the ingress. It accepts no more connections, and requests in flight get up to 30
     /// seconds to finish.
     pub async fn stop(mut self) -> Result<()> {
+        // Now, because a new process may have these names as soon as this one has stopped.
+        control_socket::names(&self.socket)
+            .and_then(|names| names.iter().try_for_each(|name| sys::files::remove(name)))
+            .map_err(|source| self.cannot_talk(source))?;
         match self.ask(&Request::Stop).await? {
             Reply::Stopping => Ok(()),
             other => Err(unexpected(&other)),
@@ -175,8 +230,15 @@ impl Client {
     }
 
     async fn ask(&mut self, request: &Request) -> Result<Reply> {
+        self.exchange(request, None).await
+    }
+
+    async fn exchange(&mut self, request: &Request, socket: Option<TcpListener>) -> Result<Reply> {
         let exchange = async {
             send(&mut self.stream, request).await?;
+            if let Some(socket) = socket {
+                send_sockets(&self.stream, &[socket.as_fd()]).await?;
+            }
             receive(&mut self.stream)
                 .await?
                 .ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
@@ -184,10 +246,14 @@ impl Client {
         timeout(PATIENCE, exchange)
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
-            .map_err(|source| Error::Talk {
-                socket: self.socket.clone(),
-                source,
-            })
+            .map_err(|source| self.cannot_talk(source))
+    }
+
+    fn cannot_talk(&self, source: io::Error) -> Error {
+        Error::Talk {
+            socket: self.socket.clone(),
+            source,
+        }
     }
 }
 
@@ -212,6 +278,8 @@ async fn start(launcher: &[OsString], binary: &Path, socket: &Path, take_over: b
     if take_over {
         command.arg("--take-over");
     }
+    // By default, the allocator maps 1 GiB at its start, to which no memory limit would apply.
+    command.env("MIMALLOC_ARENA_RESERVE", "32MiB");
     command.stdin(Stdio::null());
     let started = spawn_blocking(move || Starting::spawn(&mut command)?.ready()).await;
     started
@@ -220,4 +288,24 @@ async fn start(launcher: &[OsString], binary: &Path, socket: &Path, take_over: b
             binary: binary.to_owned(),
             reason: error.to_string(),
         })
+}
+
+/// Returns a listening socket for every address of the host.
+fn bind(port: u16) -> io::Result<TcpListener> {
+    let socket = match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)) {
+        // No IPv6 on this host.
+        Err(error)
+            if matches!(
+                error
+                    .raw_os_error()
+                    .map(rustix::io::Errno::from_raw_os_error),
+                Some(rustix::io::Errno::AFNOSUPPORT | rustix::io::Errno::ADDRNOTAVAIL)
+            ) =>
+        {
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))
+        }
+        bound => bound,
+    }?;
+    rustix::net::listen(&socket, BACKLOG)?;
+    Ok(socket)
 }

@@ -13,7 +13,7 @@ Usage: mini-ingress --socket PATH [OPTIONS]
 
 Options:
       --socket PATH    Receive the configuration on this socket
-      --log FILE       Write the access log and errors to this file; at 16 MiB it is renamed to FILE.1
+      --log FILE       Write the access log and errors to this file; at 16 MiB it is moved to FILE.1
       --take-over      Replace the process at the same socket, without refusing a connection
       --detached       Leave the session of the caller, and print `ready` when connections are accepted
       --threads N      Serve connections with this many threads (default: one per processor, up to 8)

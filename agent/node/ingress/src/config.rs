@@ -1,6 +1,6 @@
 //! The configuration of an ingress.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 
@@ -33,7 +33,35 @@ pub struct Listener {
     pub tls: bool,
 }
 
-/// The requests of a port that go to one service; see [`Route::of`].
+impl Listener {
+    /// Takes over the certificates of an `earlier` configuration for the names that it still serves
+    /// and has none for. So a site stays up while the order for its next certificate fails.
+    pub(crate) fn keep_certificates(&mut self, earlier: &Listener) {
+        if !self.tls {
+            return;
+        }
+        let routes = self.routes.iter();
+        let mut lacking: BTreeSet<&String> = routes
+            .flat_map(|route| route.hosts.iter().chain(&route.options.redirect_from))
+            .collect();
+        for name in self.certificates.iter().flat_map(|known| &known.hosts) {
+            lacking.remove(name);
+        }
+        for old in &earlier.certificates {
+            let mut hosts = old.hosts.clone();
+            hosts.retain(|name| lacking.remove(name));
+            if !hosts.is_empty() {
+                self.certificates.push(Certificate {
+                    hosts,
+                    only_by_name: true,
+                    ..old.clone()
+                });
+            }
+        }
+    }
+}
+
+/// The requests of a port that go to one site of a service; see [`Route::of`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
     /// Lower-case host names; `*` matches one label. If empty, matches all names that no other
@@ -83,6 +111,8 @@ impl Route {
             protocol: match rules.protocol {
                 HttpProtocol::Http1 => Protocol::Http1,
                 HttpProtocol::H2c => Protocol::H2c,
+                HttpProtocol::Https => Protocol::Https,
+                HttpProtocol::H2 => Protocol::H2,
             },
         }
     }
@@ -103,7 +133,7 @@ pub struct Backend {
 }
 
 /// The protocol of a backend.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Protocol {
     /// HTTP/1.1.
@@ -111,6 +141,20 @@ pub enum Protocol {
     Http1,
     /// HTTP/2 without TLS, as gRPC servers speak it.
     H2c,
+    /// HTTP/1.1 over TLS.
+    Https,
+    /// HTTP/2 over TLS.
+    H2,
+}
+
+impl Protocol {
+    pub(crate) fn is_http2(self) -> bool {
+        matches!(self, Protocol::H2c | Protocol::H2)
+    }
+
+    pub(crate) fn has_tls(self) -> bool {
+        matches!(self, Protocol::Https | Protocol::H2)
+    }
 }
 
 /// A part of a configuration that can't be served.

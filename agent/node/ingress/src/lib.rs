@@ -6,17 +6,23 @@
 //! - [`Client::ensure`] starts the process if none runs, and puts a new one in place of an older
 //!   one without a connection lost.
 //! - [`Client::apply`] tells it what to serve, and returns when it is served.
+//!
+//! The process runs in a [sandbox](runtime::sandbox), so it can neither open a file nor bind a
+//! port. It opens its log and its control socket before it enters that, and the client binds the
+//! ports for it.
 
 mod backend;
 mod client;
 mod clock;
 pub mod command;
 mod config;
+mod control_socket;
 mod log;
 mod protocol;
 mod proxy;
 mod server;
 mod service;
+mod shares;
 mod site;
 mod stats;
 mod table;

@@ -3,9 +3,9 @@
 
 use std::cell::RefCell;
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Seek, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
@@ -15,7 +15,7 @@ const BATCH: usize = 32 << 10;
 /// Batches that may wait to be written.
 const WAITING: usize = 64;
 /// The log is rotated at this size. One old file is kept.
-const FULL: u64 = 16 << 20;
+pub(crate) const FULL: u64 = 16 << 20;
 
 static WRITER: OnceLock<SyncSender<Batch>> = OnceLock::new();
 static LOST: AtomicU64 = AtomicU64::new(0);
@@ -25,16 +25,15 @@ thread_local! {
 }
 
 /// Starts logging to this file, and redirects standard error to it. The default is standard output.
-pub(crate) fn start(file: Option<&Path>) -> io::Result<()> {
-    let target = match file {
-        Some(path) => Target::open(path, true)?,
-        None => Target::Stdout,
-    };
+pub(crate) fn start(file: Option<LogFile>) -> io::Result<()> {
+    if let Some(file) = &file {
+        rustix::stdio::dup2_stderr(&file.current)?;
+    }
     let (sender, receiver) = sync_channel(WAITING);
     if WRITER.set(sender).is_ok() {
         std::thread::Builder::new()
             .name("log".to_owned())
-            .spawn(move || write(target, &receiver))?;
+            .spawn(move || write(file, &receiver))?;
     }
     Ok(())
 }
@@ -95,63 +94,48 @@ pub(crate) fn lost() -> u64 {
     LOST.load(Relaxed)
 }
 
-enum Target {
-    Stdout,
-    File {
-        path: PathBuf,
-        file: File,
-        length: u64,
-        /// Standard error goes there too.
-        errors: bool,
-    },
+/// The log and its predecessor, `FILE.1`. A confined process can't rename files, so a full log is
+/// copied.
+pub(crate) struct LogFile {
+    current: File,
+    old: File,
 }
 
-impl Target {
-    fn open(path: &Path, errors: bool) -> io::Result<Self> {
-        let file = File::options()
-            .append(true)
-            .create(true)
-            .mode(0o600)
-            .open(path)?;
-        if errors {
-            rustix::stdio::dup2_stderr(&file)?;
-        }
-        Ok(Self::File {
-            path: path.to_owned(),
-            length: file.metadata()?.len(),
-            file,
-            errors,
+impl LogFile {
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+        let open = |path: &Path| {
+            let mut options = File::options();
+            options.read(true).append(true).create(true).mode(0o600);
+            options.open(path).map_err(sys::error::at(path))
+        };
+        Ok(LogFile {
+            current: open(path)?,
+            old: open(&path.with_added_extension("1"))?,
         })
     }
 
     fn write(&mut self, batch: &[u8]) -> io::Result<()> {
-        match self {
-            Self::Stdout => io::stdout().lock().write_all(batch),
-            Self::File {
-                path,
-                file,
-                length,
-                errors,
-            } => {
-                if *length >= FULL {
-                    let mut old = path.clone().into_os_string();
-                    old.push(".1");
-                    std::fs::rename(&*path, old)?;
-                    *self = Self::open(&path.clone(), *errors)?;
-                    return self.write(batch);
-                }
-                *length += batch.len() as u64;
-                file.write_all(batch)
-            }
+        if self.current.seek(io::SeekFrom::End(0))? >= FULL {
+            self.current.rewind()?;
+            self.old.set_len(0)?;
+            let copied = io::copy(&mut self.current, &mut self.old);
+            // Also if the disk has no room for the copy, because the log could never go on.
+            self.current.set_len(0)?;
+            copied?;
         }
+        self.current.write_all(batch)
     }
 }
 
-fn write(mut target: Target, batches: &Receiver<Batch>) {
+fn write(mut file: Option<LogFile>, batches: &Receiver<Batch>) {
     for batch in batches {
         match batch {
             Batch::Lines(lines) => {
-                if target.write(&lines).is_err() {
+                let written = match &mut file {
+                    Some(file) => file.write(&lines),
+                    None => io::stdout().lock().write_all(&lines),
+                };
+                if written.is_err() {
                     count_lost(&lines);
                 }
             }
@@ -297,13 +281,9 @@ mod tests {
     fn a_full_file_becomes_the_old_one() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("ingress.log");
-        let mut target = Target::open(&path, false).expect("opened");
+        let mut target = LogFile::open(&path).expect("opened");
         target.write(b"first\n").expect("written");
-        let Target::File { length, .. } = &mut target else {
-            unreachable!("a file");
-        };
-        assert_eq!(*length, 6);
-        *length = FULL;
+        target.current.set_len(FULL).expect("filled");
         target.write(b"second\n").expect("written");
         assert_eq!(std::fs::read(&path).expect("a log"), b"second\n");
         // The log contains clients' addresses and query strings.
@@ -313,6 +293,10 @@ mod tests {
             .mode();
         assert_eq!(mode & 0o777, 0o600);
         let old = directory.path().join("ingress.log.1");
-        assert_eq!(std::fs::read(old).expect("an old log"), b"first\n");
+        assert!(
+            std::fs::read(old)
+                .expect("an old log")
+                .starts_with(b"first\n")
+        );
     }
 }

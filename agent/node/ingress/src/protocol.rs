@@ -1,10 +1,17 @@
 //! The protocol of the control socket: JSON with a four-byte big-endian length prefix.
 
-use std::io;
+use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
+use std::os::fd::{BorrowedFd, OwnedFd};
 
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
+    SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
+};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest};
+use tokio::net::UnixStream;
 
 use crate::config::{Config, Problem};
 use crate::stats::Stats;
@@ -17,6 +24,10 @@ pub(crate) enum Request {
     Hello,
     /// Apply this configuration.
     Configure(Box<Config>),
+    /// Accept connections for this port on the listening socket that follows the message.
+    Listen(u16),
+    /// This port can't be listened on, for this reason.
+    CannotListen(u16, String),
     /// Get its statistics.
     Stats,
     /// Stop accepting connections, finish the open ones, and exit.
@@ -35,6 +46,8 @@ pub(crate) enum Reply {
     Hello(Identity),
     /// To `Configure`.
     Applied(Applied),
+    /// To `Listen` and `CannotListen`.
+    Noted,
     /// To `Stats`.
     Stats(Box<Stats>),
     /// To `Stop` and `Serving`.
@@ -72,9 +85,12 @@ pub struct Applied {
     /// The version that is served now.
     pub version: u64,
     /// The parts that failed, such as a port in use or a certificate that doesn't match its key.
-    /// The rest is served. Ports are retried every second; [`Stats::problems`] has what is left.
+    /// The rest is served. [`Client::stats`](crate::Client::stats) tries the ports again.
     #[serde(rename = "troubles")]
     pub problems: Vec<Problem>,
+    /// The ports that lack a listening socket.
+    #[serde(default)]
+    pub unbound: Vec<u16>,
 }
 
 /// No real configuration is this large.
@@ -117,4 +133,51 @@ pub(crate) async fn receive<T: DeserializeOwned>(
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     Ok(Some(serde_json::from_slice(&frame)?))
+}
+
+const SPACE: usize = rustix::cmsg_space!(ScmRights(SOCKETS_PER_MESSAGE));
+
+/// Sends descriptors of sockets, with one byte.
+pub(crate) async fn send_sockets(
+    stream: &UnixStream,
+    sockets: &[BorrowedFd<'_>],
+) -> io::Result<()> {
+    stream
+        .async_io(Interest::WRITABLE, || {
+            let mut space = [MaybeUninit::uninit(); SPACE];
+            let mut control = SendAncillaryBuffer::new(&mut space);
+            control.push(SendAncillaryMessage::ScmRights(sockets));
+            sendmsg(
+                stream,
+                &[IoSlice::new(b"s")],
+                &mut control,
+                SendFlags::NOSIGNAL,
+            )?;
+            Ok(())
+        })
+        .await
+}
+
+/// Receives what [`send_sockets`] has sent.
+pub(crate) async fn receive_sockets(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
+    stream
+        .async_io(Interest::READABLE, || {
+            let mut space = [MaybeUninit::uninit(); SPACE];
+            let mut control = RecvAncillaryBuffer::new(&mut space);
+            let mut byte = [0];
+            recvmsg(
+                stream,
+                &mut [IoSliceMut::new(&mut byte)],
+                &mut control,
+                RecvFlags::CMSG_CLOEXEC,
+            )?;
+            let mut sockets = Vec::new();
+            for message in control.drain() {
+                if let RecvAncillaryMessage::ScmRights(descriptors) = message {
+                    sockets.extend(descriptors);
+                }
+            }
+            Ok(sockets)
+        })
+        .await
 }

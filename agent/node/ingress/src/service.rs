@@ -15,8 +15,8 @@ use crate::config::{Backend, Certificate, Config, Listener, Route};
 pub struct Service<'a> {
     /// Its name.
     pub name: &'a str,
-    /// Its labels.
-    pub rules: HttpRules,
+    /// Its labels, for each of its sites.
+    pub sites: Vec<HttpRules>,
     /// For each published port, that of the tasks.
     pub ports: BTreeMap<u16, u16>,
     /// Its tasks.
@@ -39,27 +39,44 @@ pub struct Task {
 }
 
 impl Config {
-    /// Adds a service, whose secrets `read` returns by name. Returns the reason if it can't be
-    /// served. It then keeps its routes and answers 503, so that no less protected service gets its
-    /// requests.
+    /// Adds a service, whose secrets `read` returns by name. Returns the reason if a site can't be
+    /// served. That then keeps its routes and answers 503, so that no less protected service gets
+    /// its requests.
     pub fn add(
         &mut self,
         service: Service<'_>,
         read: impl Fn(&str) -> Option<io::Result<Vec<u8>>>,
     ) -> Option<String> {
-        let site = Site {
-            rules: service.rules,
-            ports: service.ports.keys().copied().collect(),
-        };
+        let ports = service.ports.keys().copied().collect();
+        let sites = Site::on_ports(service.sites.clone(), &ports);
+        let obstacle = Site::obstacle(&sites);
+        let mut first_problem = None;
+        for site in &sites {
+            let problem = self.add_site(&service, site, obstacle.as_ref(), &read);
+            first_problem = first_problem.or(problem);
+        }
+        first_problem
+    }
+
+    fn add_site(
+        &mut self,
+        service: &Service<'_>,
+        site: &Site,
+        obstacle: Option<&String>,
+        read: impl Fn(&str) -> Option<io::Result<Vec<u8>>>,
+    ) -> Option<String> {
         let mut route = Route::of(&site.rules, service.name, Vec::new());
-        let pairs = service.keys.pairs.into_iter();
-        let mut certificates = Vec::from_iter(pairs.map(|(name, pair)| Certificate {
-            // Clients don't name an address in their handshake.
-            only_by_name: name.parse::<IpAddr>().is_err(),
-            hosts: vec![name],
-            certificate_pem: pair.certificate_pem,
-            key_pem: pair.key_pem,
-        }));
+        let pairs = service.keys.pairs.iter();
+        let mut certificates: Vec<Certificate> = pairs
+            .filter(|(name, _)| site.rules.automatic.contains_key(*name))
+            .map(|(name, pair)| Certificate {
+                // Clients don't name an address in their handshake.
+                only_by_name: name.parse::<IpAddr>().is_err(),
+                hosts: vec![name.clone()],
+                certificate_pem: pair.certificate_pem.clone(),
+                key_pem: pair.key_pem.clone(),
+            })
+            .collect();
         let read = |name: &str| {
             let bytes = read(name)
                 .ok_or_else(|| format!("its secret {name} has not arrived on this node"))?
@@ -79,8 +96,7 @@ impl Config {
                 route.users =
                     users(&read(name)?).map_err(|error| format!("secret {name}: {error}"))?;
             }
-            site.missing_port()
-                .map_or(Ok(()), |why| Err(why.to_owned()))
+            obstacle.cloned().map_or(Ok(()), Err)
         };
         let problem = complete().err();
         let tasks = if problem.is_none() {
@@ -89,10 +105,10 @@ impl Config {
             route.options.wait = Some(0);
             &[]
         };
-        for (port, target) in service.ports {
+        for (&port, &target) in &service.ports {
             let backend = |task: &Task| Backend {
                 id: task.id.clone(),
-                address: SocketAddr::new(task.address, target),
+                address: SocketAddr::new(task.address, site.rules.port.unwrap_or(target)),
                 ready: task.ready,
                 tier: task.tier,
             };

@@ -29,6 +29,9 @@ pub struct Stats {
     /// The parts of the configuration that can't be served.
     #[serde(rename = "troubles")]
     pub problems: Vec<Problem>,
+    /// The ports that lack a listening socket.
+    #[serde(default)]
+    pub unbound: Vec<u16>,
     /// Lines of the access log that were lost because the disk was too slow.
     pub lost_log_lines: u64,
     /// By name.
@@ -78,6 +81,19 @@ pub struct BackendStats {
     pub in_flight: u32,
     /// Requests per second, smoothed over about 5 s.
     pub requests_per_second: f64,
+}
+
+impl BackendStats {
+    /// Adds the numbers of another port of the same task.
+    pub(crate) fn add(&mut self, other: BackendStats) {
+        self.id = other.id;
+        self.ready |= other.ready;
+        self.requests += other.requests;
+        self.successes += other.successes;
+        self.errors += other.errors;
+        self.in_flight += other.in_flight;
+        self.requests_per_second += other.requests_per_second;
+    }
 }
 
 /// The counters of a service.

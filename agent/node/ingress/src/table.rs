@@ -74,6 +74,23 @@ impl<T: Clone> Table<T> {
         }
         longest(&self.any, path)
     }
+
+    /// Returns whether `test` holds for a route that some path of a host leads to.
+    pub(crate) fn any_of_host(&self, host: &str, test: impl Fn(&T) -> bool) -> bool {
+        let parent = host.split_once('.').map(|(_, parent)| parent);
+        let by_wildcard = parent.and_then(|parent| self.below.get(parent));
+        let lists = [self.exact.get(host), by_wildcard, Some(&self.any)];
+        for (prefix, target) in lists.into_iter().flatten().flatten() {
+            if test(target) {
+                return true;
+            }
+            // This route takes all paths that are left.
+            if prefix.is_empty() {
+                break;
+            }
+        }
+        false
+    }
 }
 
 fn insert<T: Clone>(paths: &mut Paths<T>, prefix: &str, target: &T) -> bool {

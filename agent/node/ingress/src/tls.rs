@@ -12,9 +12,18 @@ use rustls::sign::CertifiedKey;
 
 use crate::config::Certificate;
 
+/// The TLS configuration of a port.
+#[derive(Debug)]
+pub(crate) struct TlsServer {
+    /// It offers HTTP/2 and HTTP/1.1.
+    pub(crate) usual: Arc<ServerConfig>,
+    /// For sites with `http2: false`.
+    pub(crate) only_http1: Arc<ServerConfig>,
+}
+
 /// Builds the TLS configuration, and lists the certificates' problems. `None` if no certificate is
 /// valid.
-pub(crate) fn server(certificates: &[Certificate]) -> (Option<Arc<ServerConfig>>, Vec<String>) {
+pub(crate) fn server(certificates: &[Certificate]) -> (Option<Arc<TlsServer>>, Vec<String>) {
     let mut usable = Certificates::default();
     let mut errors = Vec::new();
     for certificate in certificates {
@@ -42,14 +51,17 @@ pub(crate) fn server(certificates: &[Certificate]) -> (Option<Arc<ServerConfig>>
         });
     match config {
         Ok(mut config) => {
-            config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+            config.alpn_protocols = vec![b"http/1.1".to_vec()];
             config.ignore_client_order = true;
             config.send_tls13_tickets = 1;
             match ring::Ticketer::new() {
                 Ok(ticketer) => config.ticketer = ticketer,
                 Err(error) => errors.push(format!("resume TLS sessions: {error}")),
             }
-            (Some(Arc::new(config)), errors)
+            let only_http1 = Arc::new(config.clone());
+            config.alpn_protocols.insert(0, b"h2".to_vec());
+            let usual = Arc::new(config);
+            (Some(Arc::new(TlsServer { usual, only_http1 })), errors)
         }
         Err(error) => {
             errors.push(format!("set up TLS: {error}"));

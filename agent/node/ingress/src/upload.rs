@@ -5,9 +5,11 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
+use tokio::sync::Notify;
 
 use crate::clock;
 
@@ -15,6 +17,10 @@ use crate::clock;
 const KEPT: u64 = 64 << 10;
 /// No more is read of a body that has this many bytes before a task takes it.
 const READ_AHEAD: usize = 16 << 10;
+
+/// How long a task has to answer `Expect: 100-continue`. Then it gets the body anyway, as it would
+/// from a client (RFC 9110, section 10.1.1).
+const CONTINUE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A fault in the body of a request.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
@@ -47,6 +53,17 @@ pub(crate) struct Stream {
     /// How many more bytes it may have.
     allowance: u64,
     progress: Arc<Progress>,
+    /// What has to happen before the client is asked for the body.
+    gate: Option<Gate>,
+}
+
+/// Waits for the task's `100 Continue`. hyper sends the client one when the body is first read.
+struct Gate(Pin<Box<dyn Future<Output = ()> + Send + Sync>>);
+
+impl std::fmt::Debug for Gate {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Gate")
+    }
 }
 
 /// The progress of a request body.
@@ -57,6 +74,9 @@ pub(crate) struct Progress {
     waiting_since: AtomicU64,
     done: AtomicBool,
     error: OnceLock<BodyError>,
+    /// Whether the client still waits for `100 Continue`.
+    is_withheld: AtomicBool,
+    continued: Notify,
 }
 
 impl Progress {
@@ -75,6 +95,16 @@ impl Progress {
         self.done.load(Relaxed)
     }
 
+    /// Returns whether the client was never asked for the body.
+    pub(crate) fn is_withheld(&self) -> bool {
+        self.is_withheld.load(Relaxed)
+    }
+
+    /// Notes that the task has asked for the body.
+    pub(crate) fn allow(&self) {
+        self.continued.notify_one();
+    }
+
     /// Why the body has ended early.
     pub(crate) fn error(&self) -> Option<BodyError> {
         self.error.get().copied()
@@ -83,8 +113,13 @@ impl Progress {
 
 impl Upload {
     /// Takes what has already arrived of a body, without waiting for more. Fails if that is
-    /// malformed, or if the body has more bytes than `limit`.
-    pub(crate) async fn new(body: Incoming, limit: Option<u64>) -> Result<Self, BodyError> {
+    /// malformed, or if the body has more bytes than `limit`. With `waits_for_task`, nothing is
+    /// read until the task [allows](Progress::allow) it.
+    pub(crate) async fn new(
+        body: Incoming,
+        limit: Option<u64>,
+        waits_for_task: bool,
+    ) -> Result<Self, BodyError> {
         if body.is_end_stream() {
             return Ok(Self::Empty);
         }
@@ -98,8 +133,18 @@ impl Upload {
             size_hint: body.size_hint(),
             rest: Some(body),
             progress: Arc::default(),
+            gate: None,
         };
-        poll_fn(|context| Poll::Ready(stream.read_ahead(context))).await?;
+        if waits_for_task {
+            let progress = stream.progress.clone();
+            progress.is_withheld.store(true, Relaxed);
+            stream.gate = Some(Gate(Box::pin(async move {
+                let _ = tokio::time::timeout(CONTINUE_TIMEOUT, progress.continued.notified()).await;
+                progress.is_withheld.store(false, Relaxed);
+            })));
+        } else {
+            poll_fn(|context| Poll::Ready(stream.read_ahead(context))).await?;
+        }
         Ok(Self::Stream(stream))
     }
 
@@ -120,7 +165,8 @@ impl Upload {
             .size_hint()
             .exact()
             .is_some_and(|length| length <= KEPT);
-        if self.is_end_stream() || !is_repeatable || !is_short {
+        let is_withheld = matches!(&self, Self::Stream(stream) if stream.gate.is_some());
+        if self.is_end_stream() || !is_repeatable || !is_short || is_withheld {
             return Ok(self);
         }
         let mut whole = Vec::new();
@@ -219,6 +265,10 @@ impl Stream {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        if let Some(Gate(gate)) = &mut self.gate {
+            ready!(gate.as_mut().poll(context));
+            self.gate = None;
+        }
         let polled = match std::mem::take(&mut self.start) {
             start if start.is_empty() => self.poll_rest(context),
             start => Poll::Ready(Some(Ok(start.into()))),

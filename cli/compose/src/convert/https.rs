@@ -1,10 +1,8 @@
-//! `x-https`, the short form of a site's ports and labels.
+//! `x-https`, the short form of the ports and labels of a site, or of a list of sites.
 
 use std::collections::BTreeMap;
 
-use model::http::{
-    self, FIRST_LABELS, LATER_LABELS, PLAIN_PORT, PREFIX, RulesError, SECRETS, TLS_PORT,
-};
+use model::http::{self, FIRST_LABELS, LATER_LABELS, PLAIN_PORT, RulesError, TLS_PORT};
 use model::{PortSpec, PublishMode};
 
 use super::tables::Tables;
@@ -23,9 +21,24 @@ pub(super) fn labels(
     let mut places = BTreeMap::from_iter(entries.map(|(key, view)| (key.text.clone(), view)));
     deploy.refuse(&[("x-https", "belongs beside `image`, not in `deploy`")])?;
     let site = fields.get("x-https");
-    if let Some(site) = &site {
-        for (key, view) in read(site, ports)? {
-            let label = format!("{PREFIX}{key}");
+    let sites = match &site {
+        Some(list) if list.node.as_list().is_some() => list.items()?,
+        single => single.iter().cloned().collect(),
+    };
+    for (index, site) in sites.iter().enumerate() {
+        let (target, values) = read(site)?;
+        if index == 0 {
+            ports.extend([PLAIN_PORT, TLS_PORT].map(|published| PortSpec {
+                target: target.into(),
+                published: published.into(),
+                mode: PublishMode::Http.into(),
+                ..PortSpec::default()
+            }));
+        } else {
+            labels.insert(http::label(index, "port"), target.to_string());
+        }
+        for (key, view) in values {
+            let label = http::label(index, &key);
             let value = if view.node.as_list().is_some() {
                 view.strings()?.join(",")
             } else {
@@ -36,22 +49,22 @@ pub(super) fn labels(
             }
             places.insert(label, view);
         }
-        if !labels.keys().any(|it| it.starts_with("mini.http.tls")) {
-            labels.insert(format!("{PREFIX}tls"), "auto".to_owned());
+        let tls = http::label(index, "tls");
+        if !labels.keys().any(|label| label.starts_with(&tls)) {
+            labels.insert(tls, "auto".to_owned());
         }
     }
     if let (Err(error), Some(whole)) = (http::rules(&labels), site.clone().or(deploy.get("labels")))
     {
         return Err(match error {
-            RulesError::Invalid(key, why) if site.is_some() => places
-                .get(&format!("{PREFIX}{key}"))
-                .unwrap_or(&whole)
-                .fault(why),
+            RulesError::Invalid(label, why) if site.is_some() => {
+                places.get(&label).unwrap_or(&whole).fault(why)
+            }
             other => whole.fault(other),
         });
     }
     // The file has short names for secrets. A cluster may also have one that the file doesn't list.
-    for (label, view) in SECRETS.iter().filter_map(|it| places.get_key_value(*it)) {
+    for (label, view) in places.iter().filter(|(label, _)| http::names_secret(label)) {
         match tables.secrets.translate(view, view.text()?)? {
             Some(name) => drop(labels.insert(label.clone(), name)),
             None if site.is_some() => return Err(view.fault("must be one of the file's `secrets`")),
@@ -61,11 +74,15 @@ pub(super) fn labels(
     Ok(labels)
 }
 
-/// Returns the value for each label, without its prefix.
-fn read<'a>(site: &View<'a>, ports: &mut Vec<PortSpec>) -> Result<Vec<(String, View<'a>)>> {
+/// Returns the port of the container, and the value for the key of each label.
+fn read<'a>(site: &View<'a>) -> Result<(u16, Vec<(String, View<'a>)>)> {
     let fields = site.fields()?;
     let mut values = Vec::new();
-    for key in FIRST_LABELS.into_iter().chain(LATER_LABELS) {
+    for key in FIRST_LABELS
+        .into_iter()
+        .chain(LATER_LABELS)
+        .chain(["http2"])
+    {
         let name = key.trim_start_matches("tls.");
         match fields.get(name) {
             Some(view) => values.push((key.to_owned(), view)),
@@ -89,11 +106,5 @@ fn read<'a>(site: &View<'a>, ports: &mut Vec<PortSpec>) -> Result<Vec<(String, V
     let target = target.ok_or_else(|| {
         site.fault("must have `host`, and `port`, on which the container listens")
     })?;
-    ports.extend([PLAIN_PORT, TLS_PORT].map(|published| PortSpec {
-        target: target.get().into(),
-        published: published.into(),
-        mode: PublishMode::Http.into(),
-        ..PortSpec::default()
-    }));
-    Ok(values)
+    Ok((target.get(), values))
 }

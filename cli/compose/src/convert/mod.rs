@@ -133,19 +133,16 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
         let service = service::service(key, &view, &mut tables)?;
         let short = &key.text;
         claim_ports(short, &service.spec.endpoint, &view, &mut published)?;
-        if let Some(site) = Site::served(&service.spec) {
-            if let Some(why) = site.missing_port() {
-                return Err(view.fault(why));
-            }
-            let conflict = |other: &service::Service| {
-                Some((
-                    other.short.clone(),
-                    site.conflict(&Site::served(&other.spec)?)?,
-                ))
-            };
-            if let Some((other, why)) = made.iter().find_map(conflict) {
-                view.warn(format!("service `{other}` {why}"));
-            }
+        let sites = Site::served(&service.spec);
+        if let Some(why) = Site::obstacle(&sites) {
+            return Err(view.fault(why));
+        }
+        let conflict = |other: &service::Service| {
+            let conflict = Site::conflict(&sites, &Site::served(&other.spec))?;
+            Some(format!("service `{}` {conflict}", other.short))
+        };
+        if let Some(warning) = made.iter().find_map(conflict) {
+            view.warn(warning);
         }
         made.push(service);
     }

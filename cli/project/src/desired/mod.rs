@@ -144,7 +144,11 @@ pub(crate) struct File<'a> {
     pub(crate) original: Option<&'a Path>,
 }
 
-pub(crate) fn files<'a>(project: &'a Project, service: &Service) -> Result<Vec<File<'a>>> {
+pub(crate) fn files<'a>(
+    project: &'a Project,
+    service: &Service,
+    salt: &str,
+) -> Result<Vec<File<'a>>> {
     let container = &service.spec.task.container;
     let secrets = container.secrets.iter().map(|one| (FileKind::Secret, one));
     let configs = container.configs.iter().map(|one| (FileKind::Config, one));
@@ -163,7 +167,10 @@ pub(crate) fn files<'a>(project: &'a Project, service: &Service) -> Result<Vec<F
         let mounted = reference
             .mounted(kind)
             .map_err(|why| Error::Invalid(why.to_string()))?;
-        let identity = format!("{source} {} {} {}", mounted.uid, mounted.gid, mounted.mode);
+        let mut identity = format!("{source} {} {} {}", mounted.uid, mounted.gid, mounted.mode);
+        if matches!(kind, FileKind::Secret) {
+            identity += salt;
+        }
         files.push(File {
             name: format!("{kind}-{}", &digest(identity.as_bytes())[..24]),
             data,
@@ -180,6 +187,8 @@ pub(crate) struct Template<'a> {
     pub(crate) service: &'a Service,
     /// The directory with the project's secrets and configs.
     pub(crate) directory: &'a Path,
+    /// See [`Runner::salt`](crate::runner::Runner::salt).
+    pub(crate) salt: String,
     /// The ID of each container whose namespaces or volumes it uses.
     pub(crate) owners: BTreeMap<Owner, String>,
     pub(crate) image_id: String,
@@ -276,7 +285,7 @@ impl Template<'_> {
         for mount in &mut container.mounts {
             mount.subpath = subpaths.get(&mount.target).cloned();
         }
-        for file in files(self.project, self.service)? {
+        for file in files(self.project, self.service, &self.salt)? {
             let source = match file.original {
                 Some(original) => {
                     // The name follows the content, so `up` replaces the container after a change.
@@ -318,7 +327,7 @@ impl Template<'_> {
             networks,
             volumes_from: volumes_from.collect(),
             ports: ports.clone(),
-            http: site::of(self.project, self.service, self.directory),
+            http: site::of(self.project, self.service, self.directory, &self.salt),
             port_group: Some(format!("{}/{}", self.project.name, self.service.name)),
             expose: match network_of {
                 Some(_) => Vec::new(),

@@ -25,6 +25,7 @@ fn replica(keys: &str, number: u64) -> RunSpec {
         project: &project,
         service: &project.services[1],
         directory: Path::new("/files"),
+        salt: String::new(),
         owners: [(Owner::Service("db".to_owned()), "1d".to_owned())].into(),
         image_id: "sha256:1".to_owned(),
     };

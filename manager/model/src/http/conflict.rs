@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{HttpRules, PLAIN_PORT, RulesError, TLS_PORT, path, rules};
+use super::{HttpRules, PLAIN_PORT, RulesError, TLS_PORT, rules};
 use crate::site::Authority;
 use crate::{PublishMode, ServiceSpec};
 
-/// What a service asks of the ingress.
+/// What a service asks of the ingress for some host names. A service can have several sites.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Site {
     /// Its labels.
@@ -33,28 +33,54 @@ pub enum Conflict {
 }
 
 impl Site {
-    /// That of a service.
-    pub fn of(spec: &ServiceSpec) -> Result<Site, RulesError> {
-        let ports = spec
-            .endpoint
-            .ports
-            .iter()
-            .filter(|it| it.mode() == PublishMode::Http);
-        Ok(Site {
-            rules: rules(&spec.labels)?,
-            ports: ports
-                .filter_map(|it| it.published.try_into().ok())
-                .collect(),
+    /// Returns the sites of a service, of which there is at least one.
+    ///
+    /// # Errors
+    /// Its labels are invalid.
+    pub fn of(spec: &ServiceSpec) -> Result<Vec<Site>, RulesError> {
+        let ports = spec.endpoint.ports.iter();
+        let ports = ports.filter(|port| port.mode() == PublishMode::Http);
+        let ports = ports.filter_map(|port| port.published.try_into().ok());
+        Ok(Site::on_ports(rules(&spec.labels)?, &ports.collect()))
+    }
+
+    /// Returns the sites of a service that has valid labels and a port of mode `http`, and
+    /// otherwise none.
+    pub fn served(spec: &ServiceSpec) -> Vec<Site> {
+        let mut ports = spec.endpoint.ports.iter();
+        if !ports.any(|port| port.mode() == PublishMode::Http) {
+            return Vec::new();
+        }
+        Site::of(spec).unwrap_or_default()
+    }
+
+    /// Returns whether the ingress serves a service.
+    pub fn is_served(spec: &ServiceSpec) -> bool {
+        !Site::served(spec).is_empty()
+    }
+
+    /// Returns the sites with these rules. All sites of a service have all of its ports.
+    pub fn on_ports(rules: Vec<HttpRules>, ports: &BTreeSet<u16>) -> Vec<Site> {
+        let site = |rules| Site {
+            rules,
+            ports: ports.clone(),
+        };
+        rules.into_iter().map(site).collect()
+    }
+
+    /// Returns why the sites of one service can't be served as they ask.
+    pub fn obstacle(sites: &[Site]) -> Option<String> {
+        sites.iter().enumerate().find_map(|(index, site)| {
+            let conflict = Site::conflict(&sites[index..=index], &sites[..index]);
+            let conflict = conflict.map(|conflict| format!("another of its sites {conflict}"));
+            site.missing_port().map(str::to_owned).or(conflict)
         })
     }
 
-    /// The same, if the service has valid labels and a port of mode `http`.
-    pub fn served(spec: &ServiceSpec) -> Option<Site> {
-        spec.endpoint
-            .ports
-            .iter()
-            .find(|it| it.mode() == PublishMode::Http)
-            .and_then(|_| Site::of(spec).ok())
+    /// Returns why the sites of two services can't both be served as they ask.
+    pub fn conflict(own: &[Site], others: &[Site]) -> Option<Conflict> {
+        own.iter()
+            .find_map(|site| others.iter().find_map(|other| site.conflict_with(other)))
     }
 
     /// The port to which plain requests are redirected.
@@ -69,7 +95,7 @@ impl Site {
     }
 
     /// Which further port it needs for TLS, and why.
-    pub fn missing_port(&self) -> Option<&'static str> {
+    fn missing_port(&self) -> Option<&'static str> {
         let is_challenged =
             |(name, by): (&String, &Authority)| *by == Authority::Acme && !name.starts_with('*');
         if self.ports.is_empty() || !self.rules.has_tls() {
@@ -84,24 +110,20 @@ impl Site {
         }
     }
 
-    /// Why both can't be served as they ask.
-    pub fn conflict(&self, other: &Site) -> Option<Conflict> {
-        let (own, theirs) = (&self.rules, &other.rules);
+    fn conflict_with(&self, other: &Site) -> Option<Conflict> {
+        let own = &self.rules;
+        let theirs = &other.rules;
         let shared = || {
             own.names()
-                .filter(|name| theirs.names().any(|it| it == *name))
+                .filter(|name| theirs.names().any(|other| other == *name))
         };
-        let same_host =
-            shared().next().is_some() || own.hosts.is_empty() && theirs.hosts.is_empty();
         let differs = |name: &&String| {
             own.tls != theirs.tls || own.automatic.get(*name) != theirs.automatic.get(*name)
         };
         self.ports.intersection(&other.ports).find_map(|&port| {
             match (port, own.has_tls(), theirs.has_tls()) {
                 (0, ..) => None,
-                _ if same_host && path::key(&own.path_prefix) == path::key(&theirs.path_prefix) => {
-                    Some(Conflict::Route(port))
-                }
+                _ if own.has_route_of(theirs) => Some(Conflict::Route(port)),
                 (PLAIN_PORT, ..) => None,
                 (_, false, true) => Some(Conflict::HasTls(port)),
                 (_, true, false) => Some(Conflict::IsPlain(port)),
@@ -119,7 +141,7 @@ mod tests {
         let pairs = words.split(' ').filter_map(|it| it.split_once('='));
         let labels = pairs.map(|(key, value)| (format!("mini.http.{key}"), value.to_owned()));
         Site {
-            rules: rules(&labels.collect()).unwrap(),
+            rules: rules(&labels.collect()).unwrap().remove(0),
             ports: words.split(' ').flat_map(str::parse).collect(),
         }
     }
@@ -139,8 +161,11 @@ mod tests {
                 Some(Conflict::Certificate("a.org".into())),
             ),
         ] {
-            assert_eq!(site(words).conflict(&shop), expected, "{words}");
-            assert_eq!(shop.conflict(&site(words)).is_some(), expected.is_some());
+            assert_eq!(site(words).conflict_with(&shop), expected, "{words}");
+            assert_eq!(
+                shop.conflict_with(&site(words)).is_some(),
+                expected.is_some()
+            );
         }
         assert_eq!(shop.missing_port(), None);
         for words in ["80 host=a tls=auto", "443 host=a.org tls=auto"] {

@@ -1,6 +1,7 @@
 //! Labels of a service that configure HTTP routing.
 
 mod conflict;
+mod labels;
 mod options;
 pub mod path;
 mod users;
@@ -8,6 +9,10 @@ mod users;
 use std::collections::BTreeMap;
 
 pub use conflict::{Conflict, Site};
+pub use labels::{
+    FIRST_LABELS, LATER_LABELS, NEWEST_LABELS, PREFIX, keep_secrets, label, names_secret, rules,
+    secrets, split_label,
+};
 pub use options::{ForwardAuth, RateLimit, RouteOptions};
 pub use users::{UsersError, users};
 
@@ -25,14 +30,14 @@ pub enum RulesError {
     /// An unknown label, and the known ones.
     #[error("unknown label {0}: use one of {1}")]
     Unknown(String, String),
-    /// A label, without [`PREFIX`], and what is wrong with it.
-    #[error("label {PREFIX}{0}: {1}")]
+    /// A label, and what is wrong with it.
+    #[error("label {0}: {1}")]
     Invalid(String, String),
     /// The label of the certificate or of the key is empty.
-    #[error("labels {CERTIFICATE} and {KEY} must each name a secret")]
+    #[error("labels {PREFIX}tls.certificate and {PREFIX}tls.key must each name a secret")]
     EmptySecret,
     /// Only one of certificate and key is given.
-    #[error("labels {CERTIFICATE} and {KEY} must be used together")]
+    #[error("labels {PREFIX}tls.certificate and {PREFIX}tls.key must be used together")]
     OneSecret,
 }
 
@@ -52,7 +57,7 @@ pub enum RouteError {
     Path(String),
 }
 
-/// The HTTP routing rules of a service.
+/// The HTTP routing rules of one site of a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpRules {
     /// `mini.http.host`: names in lower case, where `*` stands for one label; none for every
@@ -60,6 +65,8 @@ pub struct HttpRules {
     pub hosts: Vec<String>,
     /// `mini.http.path`.
     pub path_prefix: String,
+    /// `mini.http.port`: the port of the tasks, in place of the targets of the published ports.
+    pub port: Option<u16>,
     /// `mini.http.tls.certificate` and `mini.http.tls.key`.
     pub tls: Option<TlsSecrets>,
     /// `mini.http.retries`.
@@ -86,6 +93,10 @@ pub enum HttpProtocol {
     Http1,
     /// HTTP/2 without TLS.
     H2c,
+    /// HTTP/1.1 over TLS.
+    Https,
+    /// HTTP/2 over TLS.
+    H2,
 }
 
 /// Names of the secrets that hold a certificate.
@@ -96,70 +107,6 @@ pub struct TlsSecrets {
     /// The private key, in PEM.
     pub key: String,
 }
-
-/// What every label of ours begins with.
-pub const PREFIX: &str = "mini.http.";
-
-const CERTIFICATE: &str = "mini.http.tls.certificate";
-const KEY: &str = "mini.http.tls.key";
-const USERS: &str = "mini.http.basic-auth";
-
-/// Gives the labels that a rollback restores the certificate and the users of the `current` ones,
-/// if both have them: the old certificate has usually expired, and old passwords were revoked.
-/// Returns whether that changed them.
-pub fn keep_secrets(
-    current: &BTreeMap<String, String>,
-    restored: &mut BTreeMap<String, String>,
-) -> bool {
-    let (Ok(now), Ok(then)) = (rules(current), rules(restored)) else {
-        return false;
-    };
-    let users = now
-        .basic_auth
-        .filter(|it| then.basic_auth.as_ref().is_some_and(|old| old != it));
-    let has_new_users = users.is_some();
-    restored.extend(users.map(|it| (USERS.to_owned(), it)));
-    let is_renewed = now.hosts == then.hosts && then.tls.is_some() && now.tls != then.tls;
-    let Some(tls) = now.tls.filter(|_| is_renewed) else {
-        return has_new_users;
-    };
-    restored.insert(CERTIFICATE.to_owned(), tls.certificate);
-    restored.insert(KEY.to_owned(), tls.key);
-    true
-}
-/// The labels whose values are names of secrets.
-pub const SECRETS: [&str; 3] = [CERTIFICATE, KEY, USERS];
-/// The labels that nodes below [`HTTPS_LEVEL`](crate::site::HTTPS_LEVEL) know, without [`PREFIX`].
-pub const FIRST_LABELS: [&str; 7] = [
-    "host",
-    "path",
-    "tls.certificate",
-    "tls.key",
-    "retries",
-    "timeout",
-    "protocol",
-];
-/// The other labels, except `headers.NAME`.
-pub const LATER_LABELS: [&str; 18] = [
-    "tls",
-    "redirect-from",
-    "hsts",
-    "compress",
-    "basic-auth",
-    "forward-auth",
-    "forward-auth-headers",
-    "allow",
-    "protect",
-    "rate-limit",
-    "max-body",
-    "strip-prefix",
-    "sticky",
-    "maintenance",
-    "trusted-proxies",
-    "proxy-protocol",
-    "wait",
-    "error-margin",
-];
 
 /// Nodes get the certificates of a service again whenever one of its tasks changes.
 const MAX_AUTOMATIC_NAMES: usize = 100;
@@ -173,6 +120,7 @@ impl Default for HttpRules {
         Self {
             hosts: Vec::new(),
             path_prefix: "/".to_owned(),
+            port: None,
             tls: None,
             retries: DEFAULT_RETRIES,
             timeout_ms: DEFAULT_TIMEOUT_MS,
@@ -182,48 +130,6 @@ impl Default for HttpRules {
             error_margin: 1,
             options: RouteOptions::default(),
         }
-    }
-}
-
-/// Parses the labels of a service. Unknown labels that begin with `mini.http.` are refused, because
-/// a typo would otherwise go unnoticed. The error says what to write.
-pub fn rules(labels: &BTreeMap<String, String>) -> Result<HttpRules, RulesError> {
-    let mut rules = HttpRules::default();
-    for (label, value) in labels {
-        let Some(key) = label.strip_prefix(PREFIX) else {
-            continue;
-        };
-        match rules.set(key, value.trim()) {
-            Ok(true) => {}
-            Ok(false) => {
-                let known = [&FIRST_LABELS[..], &LATER_LABELS, &["headers.NAME"]].concat();
-                return Err(RulesError::Unknown(
-                    label.clone(),
-                    format!("{PREFIX}{}", known.join(", .")),
-                ));
-            }
-            Err(why) => return Err(RulesError::Invalid(key.to_owned(), why)),
-        }
-    }
-    let of = |name: &str| labels.get(name).map(|value| value.trim());
-    rules.tls = match (of(CERTIFICATE), of(KEY)) {
-        (None, None) => None,
-        (Some(certificate), Some(key)) if !certificate.is_empty() && !key.is_empty() => {
-            Some(TlsSecrets {
-                certificate: certificate.to_owned(),
-                key: key.to_owned(),
-            })
-        }
-        (Some(_), Some(_)) => {
-            return Err(RulesError::EmptySecret);
-        }
-        _ => {
-            return Err(RulesError::OneSecret);
-        }
-    };
-    match rules.contradiction() {
-        Some((key, why)) => Err(RulesError::Invalid(key.to_owned(), why.to_owned())),
-        None => Ok(rules),
     }
 }
 
@@ -256,7 +162,13 @@ impl HttpRules {
             ("timeout", _) => self.timeout_ms = time_limit(1, value)?,
             ("protocol", "http1") => self.protocol = HttpProtocol::Http1,
             ("protocol", "h2c") => self.protocol = HttpProtocol::H2c,
-            ("protocol", _) => return Err(format!("{value:?} is not http1 or h2c")),
+            ("protocol", "https") => self.protocol = HttpProtocol::Https,
+            ("protocol", "h2") => self.protocol = HttpProtocol::H2,
+            ("protocol", _) => return Err(format!("{value:?} is not http1, h2c, https or h2")),
+            ("port", _) => match value.parse() {
+                Ok(port @ 1..) => self.port = Some(port),
+                _ => return Err(format!("{value:?} is not a port from 1 to 65535")),
+            },
             ("tls", _) => self.automatic = self.authorities(value)?,
             ("tls.certificate" | "tls.key", _) => {}
             ("basic-auth", _) if value.is_empty() || value.contains(':') => {
@@ -409,6 +321,8 @@ mod tests {
     const RETRIES: &str = "mini.http.retries";
     const TIMEOUT: &str = "mini.http.timeout";
     const PROTOCOL: &str = "mini.http.protocol";
+    const CERTIFICATE: &str = "mini.http.tls.certificate";
+    const KEY: &str = "mini.http.tls.key";
 
     fn labels(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs
@@ -420,7 +334,7 @@ mod tests {
     #[test]
     fn labels_are_read() {
         fn check(pairs: &[(&str, &str)], expected: HttpRules) {
-            assert_eq!(rules(&labels(pairs)), Ok(expected), "{pairs:?}");
+            assert_eq!(rules(&labels(pairs)), Ok(vec![expected]), "{pairs:?}");
         }
         let usual = HttpRules::default;
         check(&[], usual());
@@ -507,7 +421,7 @@ mod tests {
             &[(TIMEOUT, "99999999999999999999h")],
             "is not a valid duration",
         );
-        check(&[(PROTOCOL, "h3")], "is not http1 or h2c");
+        check(&[(PROTOCOL, "h3")], "is not http1, h2c, https or h2");
         check(&[(CERTIFICATE, "a")], "must be used together");
         check(&[(CERTIFICATE, "a"), (KEY, "")], "must each name a secret");
     }
@@ -535,13 +449,19 @@ mod tests {
             ("headers.a=b\nc", "one line"),
             ("hsts=yes", "365d"),
             ("path=/a/../b", "not a valid path"),
+            ("port=0", "not a port"),
+            ("host=a 3.host=b", "no site has the number 2"),
+            ("host=a 2.host=a", "same host and path as site 1"),
+            ("host=a 2.host=b 2.error-margin=3", "whole service"),
+            ("host=a 2.host=b 2.retries=x", "mini.http.2.retries"),
+            ("host=a 02.host=b", "unknown label"),
         ] {
             let pairs = given.split(' ').filter_map(|it| it.split_once('='));
             let labels = pairs.map(|(key, value)| (format!("{PREFIX}{key}"), value.to_owned()));
             let refused = rules(&labels.collect()).expect_err(given).to_string();
             assert!(refused.contains(expected), "{given}: {refused}");
         }
-        for key in FIRST_LABELS.iter().chain(&LATER_LABELS) {
+        for key in [&FIRST_LABELS[..], &LATER_LABELS, &NEWEST_LABELS].concat() {
             assert_ne!(HttpRules::default().set(key, ""), Ok(false), "{key}");
         }
     }
@@ -553,15 +473,9 @@ mod tests {
             ("mini.http.redirect-from", "www.a.org"),
             ("mini.http.tls", "auto"),
         ];
-        let mut found = rules(&labels(&given)).unwrap().automatic;
+        let mut found = rules(&labels(&given)).unwrap().remove(0).automatic;
         assert_eq!(found.len(), 5);
         found.retain(|_, by| *by == Authority::Acme);
         assert_eq!(Vec::from_iter(found.keys()), ["a.org", "www.a.org"]);
-    }
-
-    #[test]
-    fn a_rollback_brings_no_old_password_back() {
-        let (now, mut then) = (labels(&[(USERS, "new")]), labels(&[(USERS, "old")]));
-        assert!(keep_secrets(&now, &mut then) && then == now);
     }
 }

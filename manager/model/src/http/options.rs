@@ -47,6 +47,8 @@ pub struct RouteOptions {
     pub proxy_protocol: bool,
     /// See [`RouteOptions::wait_ms`].
     pub wait: Option<u64>,
+    /// `http2: false`: clients with TLS are offered only HTTP/1.1.
+    pub only_http1: bool,
 }
 
 /// A URL that the same ingress serves.
@@ -108,6 +110,7 @@ impl RouteOptions {
                 ByteSize(bytes) => self.max_body = Some(bytes),
             },
             "strip-prefix" => self.strip_prefix = flag()?,
+            "http2" => self.only_http1 = !flag()?,
             "sticky" => self.sticky = flag()?,
             "maintenance" => {
                 self.maintenance = match value {

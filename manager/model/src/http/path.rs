@@ -3,8 +3,9 @@
 
 use std::borrow::Cow;
 
-/// Removes the segments `.` and `..`, also if they are encoded (RFC 3986, section 5.2.4). This is
-/// the path that tasks get.
+/// Returns the path that tasks get if rules depend on it. It lacks the segments `.` and `..`, also
+/// if they are encoded (RFC 3986, section 5.2.4). It begins with only one slash, because URL
+/// parsers take what follows two for a host name.
 pub fn resolve(path: &str) -> Cow<'_, str> {
     if is_plain(path) {
         return path.into();
@@ -22,11 +23,12 @@ pub fn resolve(path: &str) -> Cow<'_, str> {
         }
         kept.extend(segments.peek().is_none().then_some(""));
     }
-    format!("/{}", kept.join("/")).into()
+    format!("/{}", kept.join("/").trim_start_matches(['/', '\\'])).into()
 }
 
 /// The form that is compared: without escapes, empty segments and `;` parameters, and with `/` for
-/// `\`. Returns `None` if that has dot segments or NUL, which applications read in different ways.
+/// `\`. Returns `None` if applications read it in different ways: it has dot segments or NUL, or
+/// begins with an encoded slash.
 pub fn decode(path: &str) -> Option<Cow<'_, str>> {
     if is_plain(path) {
         return Some(path.into());
@@ -41,8 +43,11 @@ pub fn decode(path: &str) -> Option<Cow<'_, str>> {
     }
     // Whether an encoded slash ends a parameter depends on the application too.
     let mut parameters = path.split('/').filter_map(|it| it.split_once(';'));
-    let is_unclear =
-        parameters.any(|(_, it)| unescape(it).contains(['/', '\\'])) || decoded.contains('\0');
+    let has_slash = |text: &str| unescape(text).contains(['/', '\\']);
+    let start = path.get(1..4).filter(|start| start.starts_with('%'));
+    let is_unclear = parameters.any(|(_, parameter)| has_slash(parameter))
+        || start.is_some_and(has_slash)
+        || decoded.contains('\0');
     (!is_unclear).then_some(decoded.into())
 }
 
@@ -64,7 +69,8 @@ pub fn is_below(path: &str, key: &str) -> bool {
             })
 }
 
-fn is_plain(path: &str) -> bool {
+/// Returns whether all applications read a path in the same way.
+pub fn is_plain(path: &str) -> bool {
     !path
         .as_bytes()
         .windows(2)
@@ -108,17 +114,20 @@ mod tests {
         ] {
             assert_eq!(judge(path), Some(false), "{path}");
         }
-        for path in ["/a%2f..", "/a/..;", "/a%00", "/;%2fa"] {
+        for path in ["/a%2f..", "/a/..;", "/a%00", "/;%2fa", "/%2Fa", "/%5ca"] {
             assert_eq!(judge(path), None, "{path}");
         }
     }
 
     #[test]
-    fn only_dot_segments_change_what_tasks_get() {
+    fn only_dot_segments_and_leading_slashes_change_what_tasks_get() {
         for (path, expected) in [
             ("/a/b/../c", "/a/c"),
             ("/a/.", "/a/"),
             ("/..", "/"),
+            ("//a/b", "/a/b"),
+            ("/\\a/b", "/a/b"),
+            ("/x/..//a", "/a"),
             ("/a//%7e%2F;b/", "/a//%7e%2F;b/"),
         ] {
             assert_eq!(resolve(path), expected);

@@ -12,13 +12,14 @@ use http::{HeaderValue, Request, StatusCode};
 use model::http::{ForwardAuth, TLS_PORT, path};
 
 use super::exchange::exchange;
+use super::headers::remove_spellings;
 use super::record::Record;
 use super::reply::{Reply, error, failed, pass_on};
 use super::request::{bad_path, uri};
 use crate::backend::Target;
 use crate::clock;
-use crate::config::Protocol;
 use crate::server::client_connection::Visitor;
+use crate::site::Refusal;
 use crate::table::{CHALLENGES, Table};
 use crate::upload::Upload;
 
@@ -134,9 +135,15 @@ pub(super) async fn authenticate(
         };
         let user = site
             .passwords
-            .check(parts.headers.get(AUTHORIZATION))
+            .check(record.visitor().ip, parts.headers.get(AUTHORIZATION))
             .await
-            .ok_or_else(refusal)?;
+            .map_err(|why| match why {
+                Refusal::Wrong => refusal(),
+                Refusal::Busy => {
+                    error(StatusCode::TOO_MANY_REQUESTS, "too many attempts to log in")
+                        .with(RETRY_AFTER, "5")
+                }
+            })?;
         parts
             .headers
             .insert("x-forwarded-user", user.try_into().map_err(|_| refusal())?);
@@ -147,6 +154,9 @@ pub(super) async fn authenticate(
     let verdict = ask(url, asked, parts, record).await?;
     if !verdict.0.status().is_success() {
         return Err(verdict);
+    }
+    for name in &site.options.forward_auth_headers {
+        remove_spellings(&mut parts.headers, name);
     }
     for (name, value) in verdict.0.headers() {
         if site
@@ -165,6 +175,16 @@ pub(super) async fn authenticate(
         .iter()
         .cloned()
         .collect())
+}
+
+/// Removes the headers by which a task would take a request for an approved one. Credentials stay,
+/// because a task has to check those anyway.
+pub(super) fn remove_approval(target: &Target, parts: &mut Parts) {
+    for name in &target.site.options.forward_auth_headers {
+        if !matches!(name.as_str(), "authorization" | "cookie") {
+            remove_spellings(&mut parts.headers, name);
+        }
+    }
 }
 
 /// Sends the head of a request straight to a task of the service that has the URL, with the headers
@@ -192,10 +212,11 @@ async fn ask(
     let headers = request.headers_mut();
     headers.clone_from(&parts.headers);
     headers.remove(CONTENT_LENGTH);
-    match target.protocol {
-        Protocol::Http1 => headers.insert(HOST, host.clone()),
-        Protocol::H2c => headers.remove(HOST),
-    };
+    if target.protocol.is_http2() {
+        headers.remove(HOST);
+    } else {
+        headers.insert(HOST, host.clone());
+    }
     headers.insert("x-forwarded-method", text(parts.method.as_str())?);
     headers.insert("x-forwarded-uri", text(asked.path.as_str())?);
     let mut record = Box::new(Record::new(outer.client.clone(), &request));

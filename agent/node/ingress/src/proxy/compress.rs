@@ -14,6 +14,8 @@ use http::header::{
 use http::{HeaderMap, HeaderValue, StatusCode};
 use hyper::body::{Body, Frame, Incoming};
 
+use crate::shares::Share;
+
 /// A shorter body fits into one packet anyway.
 const MIN_LENGTH: u64 = 1024;
 const LEVEL: u32 = 4;
@@ -45,6 +47,7 @@ pub(super) fn negotiate(status: StatusCode, headers: &mut HeaderMap, is_accepted
         .next()
         .unwrap_or_default()
         .trim();
+    let kind = kind.to_ascii_lowercase();
     let is_text = kind.starts_with("text/")
         || ["json", "xml", "javascript", "wasm"]
             .iter()
@@ -54,7 +57,7 @@ pub(super) fn negotiate(status: StatusCode, headers: &mut HeaderMap, is_accepted
         || kind.starts_with("application/grpc")
         || matches!(status.as_u16(), 204..=206 | 304)
         || headers.contains_key(CONTENT_ENCODING)
-        || text(CACHE_CONTROL).contains("no-transform")
+        || headers.get_all(CACHE_CONTROL).iter().any(forbids_changes)
         || text(CONTENT_LENGTH)
             .parse()
             .is_ok_and(|it: u64| it < MIN_LENGTH)
@@ -77,13 +80,24 @@ pub(super) fn negotiate(status: StatusCode, headers: &mut HeaderMap, is_accepted
     is_accepted
 }
 
-/// `None` after the end.
+fn forbids_changes(cache_control: &HeaderValue) -> bool {
+    let mut directives = cache_control.as_bytes().split(|byte| *byte == b',');
+    directives.any(|directive| directive.trim_ascii().eq_ignore_ascii_case(b"no-transform"))
+}
+
 #[derive(Debug)]
-pub(super) struct Compressor(Option<GzEncoder<Vec<u8>>>);
+pub(super) struct Compressor {
+    /// `None` after the end.
+    encoder: Option<GzEncoder<Vec<u8>>>,
+    _share: Share,
+}
 
 impl Compressor {
-    pub(super) fn new() -> Self {
-        Compressor(Some(GzEncoder::new(Vec::new(), Compression::new(LEVEL))))
+    pub(super) fn new(share: Share) -> Self {
+        Compressor {
+            encoder: Some(GzEncoder::new(Vec::new(), Compression::new(LEVEL))),
+            _share: share,
+        }
     }
 
     /// Each part is flushed, so a response that is streamed stays so. Trailers are dropped.
@@ -92,7 +106,7 @@ impl Compressor {
         body: &mut Incoming,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        let Some(encoder) = &mut self.0 else {
+        let Some(encoder) = &mut self.encoder else {
             return Poll::Ready(None);
         };
         let frame = std::task::ready!(Pin::new(body).poll_frame(context)).transpose()?;
@@ -104,7 +118,10 @@ impl Compressor {
                     .expect(IN_MEMORY);
                 Some(std::mem::take(encoder.get_mut()))
             }
-            None => self.0.take().map(|it| it.finish().expect(IN_MEMORY)),
+            None => self
+                .encoder
+                .take()
+                .map(|encoder| encoder.finish().expect(IN_MEMORY)),
         };
         Poll::Ready(output.map(|it| Ok(Frame::data(it.into()))))
     }
@@ -146,7 +163,7 @@ mod tests {
             ("content-type", "text/event-stream"),
             ("content-encoding", "br"),
             ("content-length", "9"),
-            ("cache-control", "no-transform"),
+            ("cache-control", "private, No-Transform"),
         ] {
             assert!(
                 !negotiate(StatusCode::OK, &mut headers(&[reason, html]), true),

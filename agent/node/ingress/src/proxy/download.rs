@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
@@ -10,6 +11,8 @@ use hyper::client::conn::http1;
 
 use super::compress::Compressor;
 use super::record::Record;
+use crate::server::streams::{self, WaitsFor};
+use crate::shares::Share;
 use crate::upload::{Progress, Upload};
 
 /// The body of a response. At its end the connection to the task is free for the next request, and
@@ -73,8 +76,8 @@ impl Download {
         }
     }
 
-    pub(crate) fn compress(&mut self) {
-        self.compressor = Some(Box::new(Compressor::new()));
+    pub(crate) fn compress(&mut self, share: Share) {
+        self.compressor = Some(Box::new(Compressor::new(share)));
     }
 
     pub(crate) fn record(&mut self, record: Box<Record>) {
@@ -92,6 +95,7 @@ impl Body for Download {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
         let this = self.get_mut();
+        streams::note(WaitsFor::Task);
         let frame = match &mut this.content {
             Content::Text(text) => text.take().map(|text| Ok(Frame::data(text))),
             Content::Backend { body, ended, .. } => {
@@ -104,6 +108,13 @@ impl Body for Download {
             }
         };
         if let Some(record) = &mut this.record {
+            streams::note(WaitsFor::Visitor {
+                address: record.visitor().ip,
+                timeout: record
+                    .target
+                    .as_ref()
+                    .map_or(Duration::ZERO, |target| target.timeout),
+            });
             match &frame {
                 Some(Ok(frame)) => {
                     record.bytes += frame.data_ref().map_or(0, Bytes::len) as u64;

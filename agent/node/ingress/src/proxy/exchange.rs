@@ -38,6 +38,8 @@ pub(crate) enum Failure {
     /// The connection broke before a response came, and the request can't be retried or has no
     /// retries left.
     Broken,
+    /// The task has sent something that is no HTTP response.
+    Malformed,
     /// No response in time.
     Late,
     /// The client has stopped sending the body.
@@ -84,7 +86,7 @@ pub(crate) async fn exchange(
                 let quiet = moved.map(|moved| Duration::from_millis(clock::now().saturating_sub(moved)));
                 match quiet {
                     Some(quiet) if quiet < allowed => end.as_mut().reset(Instant::now() + (allowed - quiet)),
-                    _ if upload.as_ref().is_some_and(|upload| upload.moved().is_some() && !upload.done()) => return Err(Failure::Stalled),
+                    _ if upload.as_ref().is_some_and(|upload| upload.waiting_since().is_some()) => return Err(Failure::Stalled),
                     _ => return Err(Failure::Late),
                 }
             }
@@ -197,8 +199,7 @@ async fn deliver(
     let (upload, is_repeatable) = (request.body().progress(), is_idempotent(request.method()));
     loop {
         let only_fresh = !is_repeatable || upload.is_some();
-        let Ok((mut sender, used)) =
-            upstream::open(backend, thread, target.protocol, only_fresh).await
+        let Ok((mut sender, used)) = upstream::open(backend, thread, target, only_fresh).await
         else {
             backend.close_idle_of(thread);
             return Err((Failure::Unreachable, Some(request.into())));
@@ -225,6 +226,9 @@ async fn deliver(
         if let Some(error) = upload.as_ref().and_then(|it| it.error()) {
             return Err((Failure::BadBody(error), None));
         }
+        if failure.error().is_parse() {
+            return Err((Failure::Malformed, None));
+        }
         backend.close_idle_of(thread);
         match failure.take_message() {
             // The connection was closed while it was idle.
@@ -242,5 +246,6 @@ fn copy(request: &Request<Upload>) -> Option<Request<Upload>> {
     copy.uri_mut().clone_from(request.uri());
     *copy.version_mut() = request.version();
     copy.headers_mut().clone_from(request.headers());
+    copy.extensions_mut().clone_from(request.extensions());
     Some(copy)
 }

@@ -12,7 +12,7 @@ use http::header::{CONNECTION, TE, TRAILER, UPGRADE};
 use http::{HeaderMap, HeaderValue, Request, Response};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncRead, ReadBuf, join, sink};
 use tokio::runtime::Builder;
 
@@ -45,7 +45,9 @@ pub fn requests(data: &[u8]) -> bool {
     runtime.expect("a runtime").block_on(async {
         let stream = TokioIo::new(join(client, sink()));
         // A parse error closes the connection.
-        let _ = reader().serve_connection(stream, service).await;
+        let _ = reader(TokioExecutor::new())
+            .serve_connection(stream, service)
+            .await;
     });
     passed.load(Relaxed)
 }

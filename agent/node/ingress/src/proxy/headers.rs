@@ -2,11 +2,17 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use http::header::{CONNECTION, CONTENT_LENGTH, COOKIE, HOST, TE, TRANSFER_ENCODING, UPGRADE};
+use http::header::{
+    CONNECTION, CONTENT_LENGTH, COOKIE, EXPECT, HOST, TE, TRANSFER_ENCODING, UPGRADE,
+};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Version};
 
 use crate::server::client_connection::{ClientConnection, Visitor};
 use crate::site::Site;
+
+/// The most headers that a request or a response with HTTP/1 can have. hyper prepares room for all
+/// of them each time, so more would slow every request down.
+pub(crate) const MOST_HEADERS: usize = 200;
 
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 
@@ -35,6 +41,13 @@ pub(crate) fn upgrade(version: Version, headers: &HeaderMap) -> Option<HeaderVal
         !name.is_empty() && !name.to_ascii_lowercase().starts_with("h2")
     };
     text.split(',').all(plain).then(|| wanted.clone())
+}
+
+/// Returns whether the client waits for `100 Continue` before it sends the body.
+pub(crate) fn expects_continue(version: Version, headers: &HeaderMap) -> bool {
+    let expected = headers.get(EXPECT).map(HeaderValue::as_bytes);
+    version == Version::HTTP_11
+        && expected.is_some_and(|value| value.eq_ignore_ascii_case(b"100-continue"))
 }
 
 /// Whether `Connection` lists this.
@@ -146,7 +159,7 @@ fn may_pass(name: &str) -> bool {
         return !is_ours && may_pass(&name);
     }
     match name {
-        // Meant for the ingress. `expect` is answered when the task asks for the body, and trailers
+        // Meant for the ingress. It sets `expect` again if it can wait for the task, and trailers
         // are not passed on.
         "expect" | "http2-settings" | "proxy-authorization" | "trailer" => false,
         // Headers that proxies set. Many applications trust them from any sender.

@@ -10,31 +10,39 @@ mod headers;
 mod record;
 mod reply;
 mod request;
+mod task_stream;
 mod tunnel;
 pub(crate) mod upstream;
 
 use std::sync::Arc;
 
-use http::header::{CONNECTION, HOST, SET_COOKIE, UPGRADE};
+use http::header::{CONNECTION, EXPECT, HOST, SET_COOKIE, TRANSFER_ENCODING, UPGRADE};
 use http::request::Parts;
 use http::uri::PathAndQuery;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use hyper::upgrade::OnUpgrade;
 use model::http::path;
 
 use crate::backend::Target;
-use crate::config::Protocol;
 use crate::server::client_connection::ClientConnection;
+use crate::shares::COMPRESSORS;
 use crate::site::Site;
+use crate::table::Table;
 use crate::upload::Upload;
 use access::Asked;
 pub(crate) use download::Download;
 use exchange::{Answer, Failure, exchange};
+pub(crate) use headers::MOST_HEADERS;
 use headers::{Origin, is_idempotent, to_backend, to_client};
 use record::Record;
 use reply::{Reply, error, failed, pass_on};
-use request::{bad_path, name_of, requested, size_of_head, uri, with_path};
+use request::{bad_path, judged, name_of, requested, size_of_head, uri, with_path};
+
+/// Returns whether a site with this host name has turned HTTP/2 off.
+pub(crate) fn refuses_http2(table: &Table<Arc<Target>>, name: &str) -> bool {
+    table.any_of_host(name, |target| target.site.options.only_http1)
+}
 
 /// The outcome of a request.
 enum Outcome {
@@ -61,7 +69,9 @@ async fn respond(
     is_additional: bool,
 ) -> Response<Download> {
     let version = request.version();
-    let mut response = match forward(request, &mut record, is_additional).await {
+    let outcome = forward(request, &mut record, is_additional).await;
+    record.client.interim.close(record.client.requests_begun());
+    let mut response = match outcome {
         Ok(Outcome::Answered(response)) => response,
         Ok(Outcome::Switched(response, client, task)) => {
             record.answered(response.status().as_u16());
@@ -105,23 +115,26 @@ async fn forward(
         )
         .closing());
     }
-    let (name, decoded) = (
-        name_of(&host)?,
-        path::decode(path.path()).ok_or_else(bad_path)?,
-    );
+    let name = name_of(&host)?;
+    let (path, decoded) = judged(&record.client.table(), &name, path)?;
+    let decoded = decoded.as_deref().unwrap_or(path.path());
+    let version = parts.version;
+    let expects_continue = headers::expects_continue(version, &parts.headers);
     let asked = Asked {
         host: &host,
         name: &name,
         path: &path,
-        decoded: &decoded,
+        decoded,
     };
     let target = admit(&asked, &mut parts, record, is_additional)?;
     let site = &target.site;
     let mut cookies = Vec::new();
     if (!site.passwords.users.is_empty() || site.options.forward_auth.is_some())
-        && site.protects(&decoded)
+        && site.protects(decoded)
     {
         cookies = Box::pin(access::authenticate(&target, &asked, &mut parts, record)).await?;
+    } else {
+        access::remove_approval(&target, &mut parts);
     }
     address(&target, &asked, &mut parts, upgrade)?;
     let takes_gzip = site.options.compress
@@ -136,14 +149,20 @@ async fn forward(
     let next_target = |record: &mut Record| {
         let table = record.client.table();
         let found = table
-            .find(&name, &decoded)
+            .find(&name, decoded)
             .filter(|it| it.continues(&target))?;
         Some(record.target.insert(found.clone()).clone())
     };
-    let answer = match Upload::new(body, site.options.max_body)
-        .await
-        .map(|body| Request::from_parts(parts, body))
-    {
+    let waits_for_task = expects_continue && !target.protocol.is_http2();
+    let body = Upload::new(body, site.options.max_body, waits_for_task).await;
+    let request = body.map(|body| {
+        let mut request = Request::from_parts(parts, body);
+        if !target.protocol.is_http2() {
+            prepare_http1(&mut request, version, record);
+        }
+        request
+    });
+    let answer = match request {
         Ok(request) if matches!(request.body(), Upload::Empty) => {
             exchange(&target, next_target, request, record).await
         }
@@ -161,12 +180,48 @@ async fn forward(
         return switch(answer, client_upgrade, &target);
     }
     let mut response = pass_on(answer);
-    if site.options.compress
-        && compress::negotiate(response.status(), response.headers_mut(), takes_gzip)
-    {
-        response.body_mut().compress();
+    if site.options.compress {
+        // Beyond the visitor's share, a response is sent as it is.
+        let share = takes_gzip.then(|| COMPRESSORS.take(record.visitor().ip));
+        let share = share.flatten();
+        if compress::negotiate(response.status(), response.headers_mut(), share.is_some())
+            && let Some(share) = share
+        {
+            response.body_mut().compress(share);
+        }
     }
     Ok(Outcome::Answered(response))
+}
+
+/// Says how the body of a request to a task is framed, and passes its interim responses on.
+/// `version` is that of the client.
+fn prepare_http1(request: &mut Request<Upload>, version: Version, record: &Record) {
+    // hyper would take a GET without a length for one without a body.
+    if request.body().size_hint().exact().is_none() {
+        let chunked = HeaderValue::from_static("chunked");
+        request.headers_mut().insert(TRANSFER_ENCODING, chunked);
+    }
+    if version != Version::HTTP_11 {
+        return;
+    }
+    let upload = request.body().progress();
+    if upload.as_ref().is_some_and(|upload| upload.is_withheld()) {
+        let expectation = HeaderValue::from_static("100-continue");
+        request.headers_mut().insert(EXPECT, expectation);
+    }
+    let client = Arc::downgrade(&record.client);
+    let number = record.client.requests_begun();
+    hyper::ext::on_informational(request, move |response| {
+        if response.status() == StatusCode::CONTINUE {
+            if let Some(upload) = &upload {
+                upload.allow();
+            }
+        } else if let Some(client) = client.upgrade() {
+            let mut headers = response.headers().clone();
+            to_client(&mut headers);
+            client.interim.add(number, response.status(), &headers);
+        }
+    });
 }
 
 /// Finds the route, applies its rules, and removes the headers that a client must not send.
@@ -188,26 +243,29 @@ fn admit(
         )
     })?;
     record.target = Some(target.clone());
+    record.client.allow_for(target.timeout);
+    record.forwarded = headers::visitor(&target.site, &record.client, &parts.headers);
+    let is_http2 = parts.version == Version::HTTP_2;
     if is_additional {
         let refused = || error(StatusCode::TOO_MANY_REQUESTS, "too many open requests");
-        record.permit = Some(record.client.permit.for_stream().ok_or_else(refused)?);
+        let permit = record.client.permit.for_stream(record.visitor().ip);
+        record.permit = Some(permit.ok_or_else(refused)?);
+    } else if let Some(visitor) = record.forwarded.as_ref().filter(|_| !is_http2) {
+        record.client.permit.pass_to(visitor.ip);
     }
-    record.forwarded = headers::visitor(&target.site, &record.client, &parts.headers);
+    // A browser reuses its connection to another name of the certificate (RFC 9113, section 9.1.1).
+    if is_http2 && record.client.peer.secure && target.site.options.only_http1 {
+        let why = "this site has HTTP/2 turned off; connect again";
+        return Err(error(StatusCode::MISDIRECTED_REQUEST, why));
+    }
     let visitor = record.visitor();
     access::screen(&target, asked, visitor)?;
-    for name in &target.site.options.forward_auth_headers {
-        headers::remove_spellings(&mut parts.headers, name);
-    }
     let origin = Origin {
         client: &visitor.address,
         secure: visitor.secure,
         host: asked.host,
     };
-    to_backend(
-        &mut parts.headers,
-        &origin,
-        target.protocol == Protocol::H2c,
-    );
+    to_backend(&mut parts.headers, &origin, target.protocol.is_http2());
     Ok(target)
 }
 
@@ -229,7 +287,7 @@ fn address(
         false => asked.path.clone(),
     };
     parts.uri = uri(target.protocol, asked.host, path)?;
-    if target.protocol == Protocol::H2c {
+    if target.protocol.is_http2() {
         parts.headers.remove(HOST);
     }
     parts.version = Version::HTTP_11;
@@ -251,7 +309,10 @@ fn strip(key: &str, whole: &PathAndQuery, parts: &mut Parts) -> Result<PathAndQu
         "x-forwarded-prefix",
         prefix.parse().map_err(|_| bad_path())?,
     );
-    with_path(whole, rest)
+    // What is left may begin with two slashes, or with an encoded one.
+    let rest = path::resolve(rest);
+    path::decode(&rest).ok_or_else(bad_path)?;
+    with_path(whole, &rest)
 }
 
 /// The cookie for the task that has answered, unless the client has it.
@@ -270,7 +331,7 @@ fn sticky_cookie(site: &Site, old: &[u8], record: &Record) -> Option<HeaderValue
     .ok()
 }
 
-/// An [`exchange`] of a request with a body, within its client's share of uploads.
+/// An [`exchange`] of a request with a body, within its visitor's share of uploads.
 async fn upload(
     target: &Arc<Target>,
     next_target: impl Fn(&mut Record) -> Option<Arc<Target>>,
@@ -281,11 +342,12 @@ async fn upload(
     let mut ticket = None;
     // gRPC streams may be silent for long, and they share one connection to their task.
     if let Some((progress, held)) = body.incomplete()
-        && target.protocol != Protocol::H2c
+        && !target.protocol.is_http2()
     {
-        let queued = client
-            .permit
-            .for_upload(progress, held + size_of_head(&parts));
+        let queued =
+            client
+                .permit
+                .for_upload(record.visitor().ip, progress, held + size_of_head(&parts));
         let admitted = ticket
             .insert(queued.ok_or(Failure::TooManyUploads)?)
             .admitted();

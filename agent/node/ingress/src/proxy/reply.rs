@@ -42,6 +42,16 @@ pub(super) fn pass_on(answer: Answer) -> Response<Download> {
     let keep_ms = to_client(&mut parts.headers);
     parts.version = Version::HTTP_11;
     parts.extensions.clear();
+    if answer
+        .upload
+        .as_ref()
+        .is_some_and(|upload| upload.is_withheld())
+    {
+        // It is unknown whether the client's next bytes are the body or another request.
+        parts
+            .headers
+            .insert(CONNECTION, HeaderValue::from_static("close"));
+    }
     let connection = answer.sender.map(|sender| Connection {
         sender,
         keep_ms,
@@ -64,6 +74,10 @@ pub(super) fn failed(target: &Target, failure: &Failure) -> Reply {
         Failure::Broken => error(
             StatusCode::BAD_GATEWAY,
             format!("{service}: the task closed the connection without a response"),
+        ),
+        Failure::Malformed => error(
+            StatusCode::BAD_GATEWAY,
+            format!("{service}: the task's response is not valid HTTP, or its head is too large"),
         ),
         Failure::Late => error(
             StatusCode::GATEWAY_TIMEOUT,

@@ -1,6 +1,7 @@
 //! The target of a request.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use http::header::HOST;
 use http::request::Parts;
@@ -9,10 +10,11 @@ use http::{HeaderValue, Method, StatusCode, Uri, Version};
 use model::http::path;
 
 use super::reply::{Reply, error};
+use crate::backend::Target;
 use crate::config::Protocol;
-use crate::table::host_name;
+use crate::table::{Table, host_name};
 
-/// The host and the path that a request asks for, without dot segments.
+/// The host and the path that a request asks for.
 pub(super) fn requested(parts: &Parts) -> Result<(HeaderValue, PathAndQuery), Reply> {
     let bad = |text: &str| error(StatusCode::BAD_REQUEST, text).closing();
     if parts.method == Method::CONNECT {
@@ -40,10 +42,33 @@ pub(super) fn requested(parts: &Parts) -> Result<(HeaderValue, PathAndQuery), Re
         Some(path) if path != "/" => path.clone(),
         _ => PathAndQuery::from_static("/"),
     };
-    match path::resolve(path.path()) {
-        Cow::Owned(resolved) => Ok((host, with_path(&path, &resolved)?)),
-        Cow::Borrowed(_) => Ok((host, path)),
+    Ok((host, path))
+}
+
+/// Returns the path that tasks get, and the form in which rules compare it, if that may differ.
+///
+/// If anything depends on the path, all applications must read it as the rules do. Other sites get
+/// every path as it was sent.
+pub(super) fn judged(
+    table: &Table<Arc<Target>>,
+    name: &str,
+    path: PathAndQuery,
+) -> Result<(PathAndQuery, Option<String>), Reply> {
+    if path::is_plain(path.path()) {
+        return Ok((path, None));
     }
+    let has_rules = table.any_of_host(name, |target| target.site.has_path_rules());
+    let is_asked = || table.any_of_host(name, |target| target.site.options.forward_auth.is_some());
+    if !has_rules && !is_asked() {
+        return Ok((path, None));
+    }
+    let resolved = with_path(&path, &path::resolve(path.path()))?;
+    let decoded = match path::decode(resolved.path()) {
+        Some(decoded) => decoded.into_owned(),
+        None if has_rules => return Err(bad_path()),
+        None => "/".to_owned(),
+    };
+    Ok((resolved, Some(decoded)))
 }
 
 /// The host name to look up in the routes; empty if the request has none.
@@ -63,8 +88,12 @@ pub(super) fn uri(
     path: PathAndQuery,
 ) -> Result<Uri, Reply> {
     let mut parts = http::uri::Parts::default();
-    if protocol == Protocol::H2c {
-        parts.scheme = Some(Scheme::HTTP);
+    if protocol.is_http2() {
+        parts.scheme = Some(if protocol.has_tls() {
+            Scheme::HTTPS
+        } else {
+            Scheme::HTTP
+        });
         parts.authority = Authority::try_from(host.as_bytes()).ok();
     }
     parts.path_and_query = Some(path);
@@ -86,5 +115,8 @@ pub(super) fn with_path(old: &PathAndQuery, path: &str) -> Result<PathAndQuery, 
 }
 
 pub(super) fn bad_path() -> Reply {
-    error(StatusCode::BAD_REQUEST, "the path is not valid")
+    error(
+        StatusCode::BAD_REQUEST,
+        "the path is not valid, or applications read it in different ways",
+    )
 }

@@ -1,24 +1,30 @@
 //! Connections to tasks.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::client::conn::{TrySendError, http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use rustix::net::sockopt;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use trust::Trusted;
 
-use crate::backend::Backend;
-use crate::config::Protocol;
+use super::headers::MOST_HEADERS;
+use super::task_stream::TaskStream;
+use crate::backend::{Backend, Target};
 use crate::upload::Upload;
 
 /// The connect timeout; it allows for one lost SYN.
 const CONNECT: Duration = Duration::from_millis(1500);
-/// A host that acknowledges nothing for this long counts as down, even if it is still configured.
-const SILENT: Duration = Duration::from_secs(15);
+
+static HTTP1_OVER_TLS: LazyLock<TlsConnector> = LazyLock::new(|| connector(b"http/1.1"));
+static HTTP2_OVER_TLS: LazyLock<TlsConnector> = LazyLock::new(|| connector(b"h2"));
 
 /// A connection that takes a request.
 pub(crate) enum Sender {
@@ -30,37 +36,80 @@ pub(crate) enum Sender {
 pub(crate) async fn open(
     backend: &Arc<Backend>,
     thread: usize,
-    protocol: Protocol,
+    target: &Target,
     only_fresh: bool,
 ) -> io::Result<(Sender, bool)> {
-    while protocol == Protocol::Http1
+    while !target.protocol.is_http2()
         && let Some(mut sender) = backend.take_idle(thread, only_fresh)
     {
         if sender.ready().await.is_ok() {
             return Ok((Sender::Http1(sender), true));
         }
     }
-    if protocol == Protocol::H2c
+    if target.protocol.is_http2()
         && let Some(mut sender) = backend.shared(thread)
         && sender.ready().await.is_ok()
     {
         return Ok((Sender::Http2(sender), true));
     }
     // Boxed, because it is large, and few requests need it.
-    Ok((Box::pin(open_new(backend, thread, protocol)).await?, false))
+    Ok((Box::pin(open_new(backend, thread, target)).await?, false))
 }
 
-async fn open_new(backend: &Backend, thread: usize, protocol: Protocol) -> io::Result<Sender> {
-    let stream = TokioIo::new(connect(backend).await?);
-    if protocol == Protocol::Http1 {
-        let (sender, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
+async fn open_new(backend: &Backend, thread: usize, target: &Target) -> io::Result<Sender> {
+    let stream = TaskStream::new(connect(backend).await?)?;
+    if !target.protocol.has_tls() {
+        return shake_hands(stream, backend, thread, target).await;
+    }
+    let connector = if target.protocol.is_http2() {
+        &HTTP2_OVER_TLS
+    } else {
+        &HTTP1_OVER_TLS
+    };
+    // Some servers choose their certificate by the name. A wildcard is none.
+    let mut names = target.site.hosts.iter();
+    let name = names.find_map(|name| ServerName::try_from(name.clone()).ok());
+    let name = name.unwrap_or_else(|| backend.address.ip().into());
+    let stream = connector.connect(name, stream).await;
+    let stream = stream.inspect_err(|_| backend.connect_failed())?;
+    shake_hands(stream, backend, thread, target).await
+}
+
+/// The network decides which task has an address, so its certificate is not checked. Most are
+/// self-signed.
+fn connector(protocol: &[u8]) -> TlsConnector {
+    let mut config = Trusted::Anything.tls_client().with_no_client_auth();
+    config.alpn_protocols = vec![protocol.to_vec()];
+    Arc::new(config).into()
+}
+
+async fn shake_hands<S>(
+    stream: S,
+    backend: &Backend,
+    thread: usize,
+    target: &Target,
+) -> io::Result<Sender>
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let stream = TokioIo::new(stream);
+    if !target.protocol.is_http2() {
+        // The response is written anew for the client, so these faults of a task can't mislead it.
+        let (sender, connection) = http1::Builder::new()
+            .allow_obsolete_multiline_headers_in_responses(true)
+            .allow_spaces_after_header_name_in_responses(true)
+            .ignore_invalid_headers_in_responses(true)
+            .max_headers(MOST_HEADERS)
+            .title_case_headers(true)
+            .handshake(stream)
+            .await
+            .map_err(io::Error::other)?;
         tokio::spawn(connection.with_upgrades());
         return Ok(Sender::Http1(sender));
     }
+    // No pings are sent: gRPC servers close connections that have too many of them.
     let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
-        .timer(TokioTimer::new())
-        .keep_alive_interval(Duration::from_secs(10))
-        .keep_alive_timeout(Duration::from_secs(5))
+        .max_header_list_size(256 << 10)
         .handshake(stream)
         .await
         .map_err(io::Error::other)?;
@@ -72,7 +121,7 @@ async fn open_new(backend: &Backend, thread: usize, protocol: Protocol) -> io::R
 
 /// Connects to a task, which remembers the outcome.
 pub(crate) async fn connect(backend: &Backend) -> io::Result<TcpStream> {
-    let connected = tokio::time::timeout(CONNECT, TcpStream::connect(backend.address)).await;
+    let connected = timeout(CONNECT, TcpStream::connect(backend.address)).await;
     let stream = match connected {
         Ok(connected) => connected.inspect_err(|error| {
             backend.connect_failed();
@@ -86,18 +135,7 @@ pub(crate) async fn connect(backend: &Backend) -> io::Result<TcpStream> {
         }
     };
     backend.connected();
-    stream.set_nodelay(true)?;
-    set_timeouts(&stream, SILENT)?;
     Ok(stream)
-}
-
-/// Lets the kernel close the connection when the other side has acknowledged nothing for so long.
-pub(crate) fn set_timeouts(stream: &TcpStream, silent: Duration) -> io::Result<()> {
-    let milliseconds = u32::try_from(silent.as_millis()).unwrap_or(u32::MAX);
-    sockopt::set_tcp_user_timeout(stream, milliseconds)?;
-    sockopt::set_tcp_keepidle(stream, silent / 3)?;
-    sockopt::set_tcp_keepintvl(stream, Duration::from_secs(1))?;
-    Ok(sockopt::set_socket_keepalive(stream, true)?)
 }
 
 impl Sender {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use arc_swap::Guard;
 use http::{HeaderValue, Version};
 
+use super::interim::Interim;
 use super::permits::{Activity, Permit};
 use super::port::PortContext;
 use crate::backend::{Target, lock};
@@ -58,6 +59,9 @@ pub(crate) struct ClientConnection {
     pub(crate) has_input: AtomicBool,
     /// Whether its socket has not taken the last write.
     pub(crate) has_output: AtomicBool,
+    pub(crate) interim: Interim,
+    /// The longest timeout of the sites that it has asked for, in milliseconds.
+    timeout_ms: AtomicU64,
     /// For its buffers, which grow and never shrink.
     buffer_permits: Mutex<Vec<Permit>>,
     _counted: Counted,
@@ -97,6 +101,8 @@ impl ClientConnection {
             begun: AtomicU64::new(0),
             multiplexed: AtomicBool::new(false),
             permit,
+            interim: Interim::default(),
+            timeout_ms: AtomicU64::new(0),
             buffer_permits: Mutex::default(),
             has_input: AtomicBool::new(false),
             has_output: AtomicBool::new(false),
@@ -120,6 +126,17 @@ impl ClientConnection {
                 .table
                 .load_full(),
         )
+    }
+
+    /// Notes the timeout of a site that it has asked for.
+    pub(crate) fn allow_for(&self, timeout: Duration) {
+        if timeout > self.longest_timeout() {
+            self.timeout_ms.store(timeout.as_millis() as u64, Relaxed);
+        }
+    }
+
+    pub(super) fn longest_timeout(&self) -> Duration {
+        Duration::from_millis(self.timeout_ms.load(Relaxed))
     }
 
     /// What it is doing.

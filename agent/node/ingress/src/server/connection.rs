@@ -9,24 +9,26 @@ use std::time::Duration;
 
 use http::{Request, Response, Version};
 use hyper::body::{Body, Incoming};
-use hyper::rt::{Read, Write};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto::Builder;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
+use rustls::server::Acceptor;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::backlog::{Queued, paced};
 use super::client_connection::{ClientConnection, Counted, Visitor};
-use super::metered::Metered;
+use super::interim::WithInterim;
+use super::metered::{Metered, SILENT, set_timeout};
 use super::permits::Permit;
 use super::port::PortContext;
 use super::proxy_protocol;
-use crate::proxy::{self, Download, upstream};
+use super::streams::StreamExecutor;
+use crate::proxy::{self, Download, MOST_HEADERS};
 
 /// The timeout for the TLS handshake and the first request.
 const FIRST: Duration = Duration::from_secs(10);
@@ -34,14 +36,12 @@ const FIRST: Duration = Duration::from_secs(10);
 const NEXT: Duration = Duration::from_secs(60);
 /// The same while the port closes.
 const CLOSING: Duration = Duration::from_secs(5);
-/// Time to finish when the port closes.
+/// The time that requests get to finish when their port closes.
 pub(crate) const FINISH: Duration = Duration::from_secs(30);
 /// Time for a graceful close.
 const LEAVE: Duration = Duration::from_secs(1);
 /// After this idle time, HTTP/1 over TLS gives up its buffers.
 const REST: Duration = Duration::from_millis(250);
-/// A client that reads nothing for this long is gone.
-const SILENT: Duration = Duration::from_secs(60);
 /// The head of a request is no longer than this.
 const LONGEST_HEAD: usize = 64 << 10;
 /// Concurrent requests per connection.
@@ -67,7 +67,7 @@ pub(crate) async fn serve(thread: usize, accepted: Accepted, counted: Counted) {
         return;
     };
     // On failure the connection still works, but a dead peer goes unnoticed.
-    let _ = upstream::set_timeouts(&stream, SILENT);
+    let _ = set_timeout(&stream, SILENT);
     let mut announced = None;
     if port.proxy_protocol.load(Relaxed) {
         match Box::pin(timeout(FIRST, proxy_protocol::read(&mut stream))).await {
@@ -88,11 +88,11 @@ pub(crate) async fn serve(thread: usize, accepted: Accepted, counted: Counted) {
     // is started.
     if !secure {
         let stream = Metered::new(stream, connection.clone());
-        return Box::pin(requests(connection, &port, TokioIo::new(stream))).await;
+        return Box::pin(requests(connection, &port, stream)).await;
     }
     if let Some(stream) = Box::pin(shake_hands(stream, &connection, &port)).await {
         match stream.get_ref().1.alpn_protocol() {
-            Some(b"h2") => Box::pin(requests(connection, &port, TokioIo::new(stream))).await,
+            Some(b"h2") => Box::pin(requests(connection, &port, stream)).await,
             _ => Box::pin(requests_with_rests(&connection, &port, stream)).await,
         }
     }
@@ -103,7 +103,7 @@ async fn shake_hands(
     connection: &Arc<ClientConnection>,
     port: &PortContext,
 ) -> Option<Box<TlsStream<Metered>>> {
-    let config = port.tls.load_full()?;
+    let server = port.tls.load_full()?;
     let shaken = timeout(FIRST, async {
         let mut first = [0];
         match stream.peek(&mut first).await {
@@ -113,8 +113,19 @@ async fn shake_hands(
             }
             Ok(1) => {
                 let stream = Metered::new(stream, connection.clone());
-                let accepted = TlsAcceptor::from(config).accept(stream).await;
-                accepted.ok().map(Box::new)
+                let acceptor = LazyConfigAcceptor::new(Acceptor::default(), stream);
+                let start = acceptor.await.ok()?;
+                let name = start
+                    .client_hello()
+                    .server_name()
+                    .map(str::to_ascii_lowercase);
+                let config = if proxy::refuses_http2(&port.table.load(), &name.unwrap_or_default())
+                {
+                    &server.only_http1
+                } else {
+                    &server.usual
+                };
+                start.into_stream(config.clone()).await.ok().map(Box::new)
             }
             _ => None,
         }
@@ -126,25 +137,28 @@ async fn shake_hands(
 const CLEAR_TEXT: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\n\
     content-length: 28\r\nconnection: close\r\n\r\nthis port serves https only\n";
 
-/// The request parser for HTTP/1 and HTTP/2.
-pub(crate) fn reader() -> Builder<TokioExecutor> {
-    let mut builder = Builder::new(TokioExecutor::new());
-    builder.http1().max_buf_size(LONGEST_HEAD);
+/// The request parser for HTTP/1 and HTTP/2. It sends no pings, which a busy client would miss: TCP
+/// finds those that are gone.
+pub(crate) fn reader<E>(executor: E) -> Builder<E> {
+    let mut builder = Builder::new(executor);
+    builder
+        .http1()
+        .max_buf_size(LONGEST_HEAD)
+        .max_headers(MOST_HEADERS)
+        .title_case_headers(true);
     builder
         .http2()
-        .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS)
-        .max_header_list_size(u32::try_from(LONGEST_HEAD).unwrap_or(u32::MAX))
-        .keep_alive_interval(Duration::from_secs(30))
-        .keep_alive_timeout(Duration::from_secs(20));
+        .max_header_list_size(u32::try_from(LONGEST_HEAD).unwrap_or(u32::MAX));
     builder
 }
 
-async fn requests<I>(client: Arc<ClientConnection>, port: &PortContext, io: I)
+async fn requests<S>(client: Arc<ClientConnection>, port: &PortContext, stream: S)
 where
-    I: Read + Write + Unpin + Send + 'static,
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let builder = reader();
+    let builder = reader(StreamExecutor(client.clone()));
+    let io = TokioIo::new(WithInterim::new(stream, client.clone()));
     let service = service_fn(|request| answer(&client, request));
     let connection = pin!(builder.serve_connection_with_upgrades(io, service));
     drive(
@@ -168,7 +182,12 @@ async fn requests_with_rests(
             let service = service_fn(|request| answer(client, request));
             let mut connection = http1::Builder::new()
                 .max_buf_size(LONGEST_HEAD)
-                .serve_connection(TokioIo::new(stream), service)
+                .max_headers(MOST_HEADERS)
+                .title_case_headers(true)
+                .serve_connection(
+                    TokioIo::new(WithInterim::new(stream, client.clone())),
+                    service,
+                )
                 .with_upgrades();
             let rests = drive(
                 Pin::new(&mut connection),
@@ -182,7 +201,7 @@ async fn requests_with_rests(
             connection
                 .into_parts()
                 .filter(|it| rests && it.read_buf.is_empty())
-                .map(|it| it.io.into_inner())
+                .map(|parts| parts.io.into_inner().stream)
         };
         let Some(resting) = Box::pin(active).await else {
             return;
@@ -239,8 +258,10 @@ async fn drive<C: Future>(
         tokio::select! {
             biased;
             _ = paced(connection.as_mut()) => return false,
+            // The next poll of the connection writes them.
+            () = client.interim.added.notified() => {}
             _ = closing.wait_for(|closing| *closing), if end.is_none() => {
-                end = Some(tokio::time::Instant::now() + FINISH);
+                end = Some(tokio::time::Instant::now() + port.finish());
                 wait = CLOSING;
                 if client.is_multiplexed() {
                     shut_down(connection.as_mut());

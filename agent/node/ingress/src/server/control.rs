@@ -1,32 +1,38 @@
 //! The control socket. Any client of it can configure the ingress.
 
-use std::fs::Permissions;
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::net::TcpListener;
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use rustix::fs::{Mode, OFlags};
 use sys::lock::Lock;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::protocol::{Reply, Request, receive, send};
+use crate::control_socket;
+use crate::protocol::{Reply, Request, receive, receive_sockets, send};
 
 /// The socket, held by one process at a time.
 pub(crate) struct Control {
     path: PathBuf,
-    inode: u64,
+    /// The socket's file, to see whether it still has a name.
+    file: OwnedFd,
+    lock_file: File,
     lock: Option<Lock>,
     accepting: JoinHandle<()>,
     events: mpsc::Receiver<Event>,
-    sender: mpsc::Sender<Event>,
 }
 
 /// A control request.
 pub(crate) enum Event {
     /// A request that needs a reply.
     Ask(Request, oneshot::Sender<Reply>),
+    /// A listening socket for a port.
+    Listen(u16, TcpListener, oneshot::Sender<Reply>),
     /// A new process takes over. The handover continues on this stream.
     TakeOver(UnixStream),
 }
@@ -37,7 +43,10 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 impl Control {
     /// Opens the socket if no other process has it.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        let Some(lock) = lock(path)? else {
+        if let Some(directory) = path.parent() {
+            std::fs::create_dir_all(directory)?;
+        }
+        let Some(lock) = Lock::attempt(lock_file(path)?)? else {
             return Err(io::Error::other(format!(
                 "another process is already running at {}: stop it, or replace it with --take-over",
                 path.display()
@@ -50,25 +59,26 @@ impl Control {
 
     /// Takes the socket from the running process, which still holds the lock.
     pub(crate) fn replace(path: &Path) -> io::Result<Self> {
+        let lock_file = lock_file(path)?;
+        let (listener, own_name) = control_socket::listen(path)?;
         let (sender, events) = mpsc::channel(16);
-        let (inode, accepting) = bind(path, &sender)?;
         Ok(Self {
             path: path.to_owned(),
-            inode,
+            file: rustix::fs::open(own_name, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?,
+            lock_file,
             lock: None,
-            accepting,
+            accepting: tokio::spawn(accept(listener, sender)),
             events,
-            sender,
         })
     }
 
     /// Waits for the lock.
-    pub(crate) async fn locked(mut self) -> io::Result<Self> {
+    pub(crate) async fn lock(&mut self) -> io::Result<()> {
         let deadline = tokio::time::Instant::now() + LOCK_TIMEOUT;
         loop {
-            self.lock = lock(&self.path)?;
+            self.lock = Lock::attempt(self.lock_file.try_clone()?)?;
             if self.lock.is_some() {
-                return Ok(self);
+                return Ok(());
             }
             if tokio::time::Instant::now() >= deadline {
                 return Err(io::Error::other(format!(
@@ -84,67 +94,35 @@ impl Control {
     pub(crate) async fn next(&mut self) -> Event {
         match self.events.recv().await {
             Some(event) => event,
-            // A sender is kept here.
+            // The task that accepts keeps a sender.
             None => std::future::pending().await,
         }
     }
 
-    /// Recreates the socket if it was removed. Call it every second.
-    pub(crate) fn repair(&mut self) {
-        if inode(&self.path) != Some(self.inode)
-            && let Ok((inode, accepting)) = bind(&self.path, &self.sender)
-        {
-            self.accepting.abort();
-            self.inode = inode;
-            self.accepting = accepting;
-        }
+    /// Returns whether nobody can configure this process any more: it has no client, and its
+    /// directory was removed. It must then free its ports for a new one.
+    pub(crate) fn is_orphaned(&self) -> bool {
+        self.events.sender_strong_count() == 1
+            && rustix::fs::fstat(&self.file).is_ok_and(|status| status.st_nlink == 0)
     }
 
-    /// Closes the socket, and removes it unless another process owns it now.
+    /// Closes the socket, and releases the lock.
     pub(crate) fn close(self) {
         self.accepting.abort();
-        if inode(&self.path) == Some(self.inode) {
-            let _ = std::fs::remove_file(&self.path);
-        }
     }
 }
 
-/// The lock beside a socket; `None` while another process has it.
-fn lock(socket: &Path) -> io::Result<Option<Lock>> {
-    let mut path = socket.as_os_str().to_owned();
-    path.push(".lock");
-    Lock::attempt(sys::lock::open(Path::new(&path))?)
+fn lock_file(socket: &Path) -> io::Result<File> {
+    sys::lock::open(&control_socket::with_suffix(socket, "lock"))
 }
 
-fn inode(path: &Path) -> Option<u64> {
-    Some(std::fs::symlink_metadata(path).ok()?.ino())
-}
-
-/// Listens at a path. The socket is renamed into place when ready, so only root can ever open it.
-fn bind(path: &Path, events: &mpsc::Sender<Event>) -> io::Result<(u64, JoinHandle<()>)> {
-    if let Some(directory) = path.parent() {
-        std::fs::create_dir_all(directory)?;
-    }
-    let mut nameless = path.as_os_str().to_owned();
-    nameless.push(format!(".{}", std::process::id()));
-    let nameless = PathBuf::from(nameless);
-    let _ = std::fs::remove_file(&nameless);
-    let listener = UnixListener::bind(&nameless)?;
-    std::fs::set_permissions(&nameless, Permissions::from_mode(0o600))?;
-    let inode = inode(&nameless).unwrap_or_default();
-    std::fs::rename(&nameless, path)?;
-    let events = events.clone();
-    let accepting = tokio::spawn(async move {
-        loop {
-            match listener.accept().await {
-                Ok((stream, _)) => {
-                    tokio::spawn(serve_client(stream, events.clone()));
-                }
-                Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
-            }
+async fn accept(listener: UnixListener, events: mpsc::Sender<Event>) {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => drop(tokio::spawn(serve_client(stream, events.clone()))),
+            Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
-    });
-    Ok((inode, accepting))
+    }
 }
 
 /// Serves one client until it disconnects or sends an invalid message.
@@ -157,7 +135,18 @@ async fn serve_client(mut stream: UnixStream, events: mpsc::Sender<Event>) {
             }
             Ok(Some(request)) => {
                 let (answer, answered) = oneshot::channel();
-                if events.send(Event::Ask(request, answer)).await.is_err() {
+                let event = match request {
+                    Request::Listen(port) => {
+                        let Ok(Some(socket)) =
+                            receive_sockets(&stream).await.map(|mut all| all.pop())
+                        else {
+                            return;
+                        };
+                        Event::Listen(port, socket.into(), answer)
+                    }
+                    other => Event::Ask(other, answer),
+                };
+                if events.send(event).await.is_err() {
                     return;
                 }
                 match answered.await {

@@ -1,7 +1,7 @@
 //! The listening socket of a port.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,34 +18,12 @@ pub(crate) struct OpenPort {
     stop: Arc<Notify>,
 }
 
-/// How many connections may wait to be accepted.
-const BACKLOG: i32 = 4096;
 /// How many connections are accepted before yielding.
 const BATCH: usize = 64;
 /// How long to wait when there are no more descriptors.
 const FULL: Duration = Duration::from_millis(20);
 /// How long to wait before each connection while the threads are behind.
 const BEHIND: Duration = Duration::from_millis(1);
-
-/// A listening socket for every address of the host.
-pub(crate) fn bind(port: u16) -> io::Result<TcpListener> {
-    let socket = match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)) {
-        // No IPv6 on this host.
-        Err(error)
-            if matches!(
-                error
-                    .raw_os_error()
-                    .map(rustix::io::Errno::from_raw_os_error),
-                Some(rustix::io::Errno::AFNOSUPPORT | rustix::io::Errno::ADDRNOTAVAIL)
-            ) =>
-        {
-            TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))
-        }
-        bound => bound,
-    }?;
-    rustix::net::listen(&socket, BACKLOG)?;
-    Ok(socket)
-}
 
 impl OpenPort {
     /// Begins to accept.

@@ -6,7 +6,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
+use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -14,6 +16,18 @@ use super::client_connection::ClientConnection;
 
 /// Up to this size, a copy and send(2) are faster than writev(2).
 const SMALL_WRITE: usize = 1024;
+
+/// A client that reads nothing for this long is gone, unless its site has a longer timeout.
+pub(super) const SILENT: Duration = Duration::from_secs(60);
+
+/// Lets the kernel close the connection when the client has taken nothing for so long.
+pub(super) fn set_timeout(stream: &TcpStream, timeout: Duration) -> io::Result<()> {
+    let milliseconds = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+    sockopt::set_tcp_user_timeout(stream, milliseconds)?;
+    sockopt::set_tcp_keepidle(stream, SILENT / 3)?;
+    sockopt::set_tcp_keepintvl(stream, SILENT / 12)?;
+    Ok(sockopt::set_socket_keepalive(stream, true)?)
+}
 
 /// A socket that counts the bytes that arrive between requests.
 pub(crate) struct Metered {
@@ -23,6 +37,8 @@ pub(crate) struct Metered {
     received: usize,
     /// The number of requests that had begun at the last read.
     requests: u64,
+    /// The timeout that the socket has.
+    timeout: Duration,
 }
 
 impl Metered {
@@ -32,7 +48,18 @@ impl Metered {
             client,
             received: 0,
             requests: 0,
+            timeout: SILENT,
         }
+    }
+
+    /// Gives the socket the longest timeout of the sites that it has asked for.
+    fn follow_timeout(&mut self) -> io::Result<()> {
+        let wanted = self.client.longest_timeout();
+        if wanted > self.timeout {
+            set_timeout(&self.stream, wanted)?;
+            self.timeout = wanted;
+        }
+        Ok(())
     }
 
     /// Reserves memory for what was received, if it is all part of a head: no request has begun
@@ -72,6 +99,7 @@ impl AsyncWrite for Metered {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.follow_timeout()?;
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
         self.client.has_output.store(written.is_pending(), Relaxed);
         written
@@ -87,6 +115,7 @@ impl AsyncWrite for Metered {
             let length = (&mut joined[..]).write_vectored(slices)?;
             return self.poll_write(context, &joined[..length]);
         }
+        self.follow_timeout()?;
         let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
         self.client.has_output.store(written.is_pending(), Relaxed);
         written

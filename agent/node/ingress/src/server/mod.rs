@@ -4,34 +4,46 @@ mod backlog;
 pub(crate) mod client_connection;
 pub(crate) mod connection;
 mod control;
+pub(crate) mod interim;
 mod listener;
 mod metered;
 pub(crate) mod permits;
 mod port;
 mod proxy_protocol;
 mod state;
+pub(crate) mod streams;
 mod takeover;
 pub(crate) mod uploads;
 mod worker;
 
 use std::io;
+use std::ops::RangeInclusive;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use runtime::sandbox::{self, Role, Sandbox};
 use sys::background;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::log;
+use crate::log::{self, LogFile};
 use crate::protocol::{Identity, Reply, Request};
+use connection::FINISH;
 use control::{Control, Event};
 use state::State;
 use worker::Workers;
 
 /// Every thread flushes its access log lines within this time.
 const LAST_LINES: Duration = Duration::from_millis(300);
+
+/// The user and the group of the process. No distribution gives this ID to an account, and it is in
+/// the range of a user namespace with 65,536 IDs.
+const USER: u32 = 65529;
+
+/// The memory limit is half of the host's memory, within this range of bytes.
+const MEMORY: RangeInclusive<u64> = (512 << 20)..=(2 << 30);
 
 /// How a process is started.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,56 +91,64 @@ pub(crate) fn run(options: &Options, detached: bool) -> io::Result<()> {
 }
 
 async fn serve(options: &Options, detached: bool) -> io::Result<()> {
-    let workers = Arc::new(Workers::start(options.threads, options.connections)?);
-    let mut state = State::new(workers.clone());
-    let mut control = if options.take_over {
-        let inheritance = takeover::ask(&options.socket).await?;
-        log::start(options.log.as_deref())?;
-        state.inherit(inheritance.sockets);
-        state.apply(inheritance.config);
-        let control = Control::replace(&options.socket)?;
-        inheritance.old.confirm().await?;
-        control.locked().await?
-    } else {
-        let control = Control::open(&options.socket)?;
-        log::start(options.log.as_deref())?;
-        control
-    };
+    let identity = identity()?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
+    let nowhere = background::nowhere()?;
+    let (inheritance, mut control) = if options.take_over {
+        let inheritance = takeover::ask(&options.socket).await?;
+        (Some(inheritance), Control::replace(&options.socket)?)
+    } else {
+        (None, Control::open(&options.socket)?)
+    };
+    let log_file = options.log.as_deref().map(LogFile::open).transpose()?;
+    confine(log_file.is_some()).map_err(|error| io::Error::other(sys::error::chain(&error)))?;
+
+    let workers = Arc::new(Workers::start(options.threads, options.connections)?);
+    let mut state = State::new(workers.clone());
+    if let Some(inheritance) = inheritance {
+        state.apply(inheritance.config);
+        for (port, socket) in inheritance.sockets {
+            state.listen(port, socket);
+        }
+        inheritance.old.confirm().await?;
+        control.lock().await?;
+    }
+    log::start(log_file)?;
     if detached {
         match options.log {
             // Errors go there already.
             Some(_) => background::ready(io::stderr())?,
-            None => background::ready(background::nowhere()?)?,
+            None => background::ready(nowhere)?,
         }
     }
-    let identity = identity()?;
     let mut tick = interval(Duration::from_secs(1));
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
+    let finish = loop {
         tokio::select! {
-            event = control.next() => if answer(event, &mut state, identity).await {
-                break;
+            event = control.next() => if let Some(finish) = answer(event, &mut state, identity).await {
+                break finish;
             },
             _ = tick.tick() => {
                 state.tick();
                 log::flush();
-                control.repair();
+                if control.is_orphaned() {
+                    break FINISH;
+                }
             }
-            _ = terminate.recv() => break,
-            _ = interrupt.recv() => break,
+            _ = terminate.recv() => break FINISH,
+            _ = interrupt.recv() => break FINISH,
         }
-    }
+    };
     control.close();
-    state.close();
+    state.close(finish);
     let finished = async {
         while workers.connections() > 0 {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
     tokio::select! {
-        _ = timeout(connection::FINISH, finished) => {}
+        _ = timeout(finish, finished) => {}
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
     }
@@ -138,23 +158,49 @@ async fn serve(options: &Options, detached: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Handles an event. Returns whether the process should exit.
-async fn answer(event: Event, state: &mut State, identity: Identity) -> bool {
-    let (request, answer) = match event {
-        Event::TakeOver(stream) => return takeover::hand(stream, state).await.is_ok(),
-        Event::Ask(request, answer) => (request, answer),
+/// Gives up all rights. No thread has been started yet.
+fn confine(has_log_file: bool) -> runtime::Result<()> {
+    let sandbox = Sandbox {
+        role: Role::Proxy { id: USER },
+        memory: (sandbox::host_memory()? / 2).clamp(*MEMORY.start(), *MEMORY.end()),
+        file_size: has_log_file.then_some(2 * log::FULL),
     };
-    let reply = match request {
-        Request::Hello => Reply::Hello(identity),
-        Request::Configure(config) => Reply::Applied(state.apply(*config)),
-        Request::Stats => Reply::Stats(Box::new(state.stats())),
-        Request::Stop => Reply::Stopping,
-        Request::TakeOver | Request::Serving => Reply::Refused("not now".to_owned()),
+    sandbox.enter()
+}
+
+/// Handles an event. If the process should exit, returns the time that open requests still get.
+async fn answer(event: Event, state: &mut State, identity: Identity) -> Option<Duration> {
+    let (reply, answer) = match event {
+        Event::TakeOver(stream) => {
+            takeover::hand(stream, state).await.ok()?;
+            return Some(state.longest_timeout().max(FINISH));
+        }
+        Event::Listen(port, socket, answer) => {
+            state.listen(port, socket);
+            (Reply::Noted, answer)
+        }
+        Event::Ask(request, answer) => (reply(request, state, identity), answer),
     };
     let ends = matches!(reply, Reply::Stopping);
     // The caller may be gone.
     let _ = answer.send(reply);
-    ends
+    ends.then_some(FINISH)
+}
+
+fn reply(request: Request, state: &mut State, identity: Identity) -> Reply {
+    match request {
+        Request::Hello => Reply::Hello(identity),
+        Request::Configure(config) => Reply::Applied(state.apply(*config)),
+        Request::CannotListen(port, reason) => {
+            state.cannot_listen(port, reason);
+            Reply::Noted
+        }
+        Request::Stats => Reply::Stats(Box::new(state.stats())),
+        Request::Stop => Reply::Stopping,
+        Request::Listen(_) | Request::TakeOver | Request::Serving => {
+            Reply::Refused("not now".to_owned())
+        }
+    }
 }
 
 fn identity() -> io::Result<Identity> {

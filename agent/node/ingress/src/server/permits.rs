@@ -1,7 +1,8 @@
 //! The limit on connections of clients. When it is reached, the client that has the most loses one:
 //! no client can keep others out.
 //!
-//! A client is an IP address. Many users may share one (a proxy, an office), so it may use all
+//! A client is an IP address: behind a trusted proxy, that of the visitor.
+//! Many users may share one (another proxy, an office), so it may use all
 //! spare permits, but not for idle connections: each takes about 25 KB. Every additional request on
 //! an HTTP/2 connection needs a permit too, because it costs as much as a connection.
 
@@ -58,9 +59,15 @@ struct Service {
 #[derive(Debug)]
 pub(crate) struct Permit {
     permits: Arc<Permits>,
+    seat: Mutex<Seat>,
+    pub(crate) activity: Arc<Activity>,
+}
+
+/// Whom a permit counts against, and its number among all.
+#[derive(Clone, Copy, Debug)]
+struct Seat {
     client: Client,
     number: u64,
-    pub(crate) activity: Arc<Activity>,
 }
 
 impl Permits {
@@ -119,8 +126,7 @@ impl Permits {
         }
         Some(Permit {
             permits: self.clone(),
-            client,
-            number,
+            seat: Mutex::new(Seat { client, number }),
             activity,
         })
     }
@@ -210,30 +216,50 @@ impl Activity {
 }
 
 impl Permit {
-    /// Acquires a permit for an additional request on this connection. Evicting it closes the
-    /// connection.
-    pub(crate) fn for_stream(&self) -> Option<Permit> {
+    /// Counts the connection against a visitor, because a trusted proxy uses it for that one.
+    pub(crate) fn pass_to(&self, visitor: IpAddr) {
+        let client = visitor.into();
+        let mut seat = lock(&self.seat);
+        if seat.client != client {
+            let connections = &mut lock(&self.permits.open).connections;
+            if let Some(activity) = connections.remove(seat.number) {
+                let number = connections.add(client, activity);
+                *seat = Seat { client, number };
+            }
+        }
+    }
+
+    /// Acquires a permit for an additional request of a visitor on this connection. Evicting it
+    /// closes the connection.
+    pub(crate) fn for_stream(&self, visitor: IpAddr) -> Option<Permit> {
         self.permits
-            .acquire_for(self.client, self.activity.clone(), usize::MAX)
+            .acquire_for(visitor.into(), self.activity.clone(), usize::MAX)
     }
 
     /// Acquires a permit for larger buffers of this connection. It counts against the client's
     /// share like an idle connection.
     pub(crate) fn for_buffer(&self) -> Option<Permit> {
+        let client = lock(&self.seat).client;
         self.permits
-            .acquire_for(self.client, self.activity.clone(), self.permits.share)
+            .acquire_for(client, self.activity.clone(), self.permits.share)
     }
 
-    /// Queues an upload on this connection, which holds `held` bytes. Returns `None` if the client
-    /// has too many.
-    pub(crate) fn for_upload(&self, progress: Arc<Progress>, held: usize) -> Option<Ticket<'_>> {
-        self.permits.uploads.add(self.client, progress, held)
+    /// Queues an upload of a visitor, which holds `held` bytes. Returns `None` if the visitor has
+    /// too many.
+    pub(crate) fn for_upload(
+        &self,
+        visitor: IpAddr,
+        progress: Arc<Progress>,
+        held: usize,
+    ) -> Option<Ticket<'_>> {
+        self.permits.uploads.add(visitor.into(), progress, held)
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        lock(&self.permits.open).connections.remove(self.number);
+        let number = lock(&self.seat).number;
+        lock(&self.permits.open).connections.remove(number);
     }
 }
 

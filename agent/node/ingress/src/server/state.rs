@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use model::http::{check_host, check_path};
 
-use super::listener::{OpenPort, bind};
+use super::connection::FINISH;
+use super::listener::OpenPort;
 use super::port::{PortContext, Ports};
 use super::worker::Workers;
 use crate::backend::{Backend, Target};
@@ -19,12 +20,15 @@ use crate::log;
 use crate::protocol::Applied;
 use crate::proxy::upstream;
 use crate::site::Site;
-use crate::stats::{Counters, Stats};
+use crate::stats::{BackendStats, Counters, Stats};
 use crate::table::{CHALLENGES, Table};
 use crate::tls;
 
 /// Identifies a backend by service, task, address and protocol.
-type Key = (String, String, SocketAddr, bool);
+type Key = (String, String, SocketAddr, Protocol);
+
+/// Identifies a site by service, host names and path.
+type SiteKey = (String, Vec<String>, String);
 
 /// The running configuration.
 pub(crate) struct State {
@@ -34,10 +38,7 @@ pub(crate) struct State {
     contexts: Ports,
     backends: HashMap<Key, Arc<Backend>>,
     counters: BTreeMap<String, Arc<Counters>>,
-    /// By service.
-    sites: BTreeMap<String, Arc<Site>>,
-    /// Sockets inherited from the previous process.
-    inherited: BTreeMap<u16, TcpListener>,
+    sites: BTreeMap<SiteKey, Arc<Site>>,
     /// Errors in the configuration itself.
     mistakes: Vec<Problem>,
 }
@@ -61,13 +62,41 @@ impl State {
             backends: HashMap::new(),
             counters: BTreeMap::new(),
             sites: BTreeMap::new(),
-            inherited: BTreeMap::new(),
             mistakes: Vec::new(),
         }
     }
 
-    pub(crate) fn inherit(&mut self, sockets: BTreeMap<u16, TcpListener>) {
-        self.inherited = sockets;
+    /// Accepts the connections of a port on this socket, unless it has one or is not configured.
+    pub(crate) fn listen(&mut self, number: u16, socket: TcpListener) {
+        if let Some(port) = self.ports.get_mut(&number)
+            && port.open.is_err()
+        {
+            port.open = OpenPort::new(socket, port.context.clone(), self.workers.clone()).map_err(
+                |error| Problem::of_port(number, format!("listen on port {number}: {error}")),
+            );
+        }
+    }
+
+    /// Notes why a port has no socket.
+    pub(crate) fn cannot_listen(&mut self, number: u16, reason: String) {
+        if let Some(Err(problem)) = self.ports.get_mut(&number).map(|port| &mut port.open) {
+            problem.text = reason;
+        }
+    }
+
+    fn unbound(&self) -> Vec<u16> {
+        let closed = self.ports.iter().filter(|(_, port)| port.open.is_err());
+        closed.map(|(number, _)| *number).collect()
+    }
+
+    /// Returns the longest time that a site lets a request wait.
+    pub(crate) fn longest_timeout(&self) -> Duration {
+        let routes = self
+            .config
+            .listeners
+            .iter()
+            .flat_map(|listener| &listener.routes);
+        Duration::from_millis(routes.map(|route| route.timeout_ms).max().unwrap_or(0))
     }
 
     pub(crate) fn config(&self) -> &Config {
@@ -83,8 +112,14 @@ impl State {
     }
 
     /// Applies a configuration as far as possible, and returns the problems.
-    pub(crate) fn apply(&mut self, config: Config) -> Applied {
+    pub(crate) fn apply(&mut self, mut config: Config) -> Applied {
         self.mistakes.clear();
+        for listener in &mut config.listeners {
+            let mut earlier = self.config.listeners.iter();
+            if let Some(earlier) = earlier.find(|earlier| earlier.port == listener.port) {
+                listener.keep_certificates(earlier);
+            }
+        }
         // Update tasks first, so that no table sees stale state.
         let mut backends = HashMap::new();
         for route in config
@@ -130,13 +165,12 @@ impl State {
             .collect();
         for port in lost {
             if let Some(state) = self.ports.remove(&port) {
-                state.context.close();
+                state.context.close(FINISH);
             }
         }
         for (port, listener) in wanted {
             self.set(port, listener);
         }
-        self.inherited.clear();
         let contexts = self
             .ports
             .iter()
@@ -149,18 +183,21 @@ impl State {
                 backend.remove();
             }
         }
-        let services: HashSet<&String> = config
-            .listeners
-            .iter()
-            .flat_map(|listener| &listener.routes)
-            .map(|route| &route.service)
-            .collect();
+        let routes = || {
+            config
+                .listeners
+                .iter()
+                .flat_map(|listener| &listener.routes)
+        };
+        let services: HashSet<&String> = routes().map(|route| &route.service).collect();
         self.counters.retain(|name, _| services.contains(&name));
-        self.sites.retain(|name, _| services.contains(&name));
+        let sites: HashSet<SiteKey> = routes().map(site_key).collect();
+        self.sites.retain(|key, _| sites.contains(key));
         self.config = config;
         Applied {
             version: self.config.version,
             problems: self.problems(),
+            unbound: self.unbound(),
         }
     }
 
@@ -176,19 +213,18 @@ impl State {
                 }
                 known.context.proxy_protocol.store(has_proxies, Relaxed);
                 known.context.table.store(table);
-                if known.open.is_err() {
-                    self.retry(port);
-                }
             }
             None => {
                 let context = Arc::new(PortContext::new(self.contexts.clone()));
                 let problems = show(&context, listener);
                 context.table.store(table);
                 context.proxy_protocol.store(has_proxies, Relaxed);
-                let open = self.open(port, &context);
                 let state = Port {
                     context,
-                    open,
+                    open: Err(Problem::of_port(
+                        port,
+                        format!("port {port} is not bound yet"),
+                    )),
                     certificates: listener.certificates.clone(),
                     problems,
                 };
@@ -250,40 +286,12 @@ impl State {
         let new = Arc::new(Site::new(route));
         let known = self
             .sites
-            .entry(route.service.clone())
+            .entry(site_key(route))
             .or_insert_with(|| new.clone());
         if !known.is_same(&new) {
             *known = new;
         }
         known.clone()
-    }
-
-    fn open(&mut self, port: u16, context: &Arc<PortContext>) -> Result<OpenPort, Problem> {
-        let socket = match self.inherited.remove(&port) {
-            Some(socket) => Ok(socket),
-            None => bind(port),
-        };
-        socket
-            .and_then(|socket| OpenPort::new(socket, context.clone(), self.workers.clone()))
-            .map_err(|error| {
-                let text = match error.kind() {
-                    std::io::ErrorKind::AddrInUse => format!(
-                        "port {port} is already in use: stop the program that uses it, or publish another port"
-                    ),
-                    _ => format!("listen on port {port}: {error}"),
-                };
-                Problem::of_port(port, text)
-            })
-    }
-
-    fn retry(&mut self, port: u16) {
-        let Some(context) = self.ports.get(&port).map(|port| port.context.clone()) else {
-            return;
-        };
-        let open = self.open(port, &context);
-        if let Some(state) = self.ports.get_mut(&port) {
-            state.open = open;
-        }
     }
 
     fn problems(&self) -> Vec<Problem> {
@@ -316,42 +324,38 @@ impl State {
             let backend = backend.clone();
             tokio::spawn(async move { upstream::connect(&backend).await });
         }
-        for limiter in self.sites.values().flat_map(|site| &site.limiter) {
-            limiter.forget_rested(clock::now());
+        for site in self.sites.values() {
+            site.passwords.tick();
+            if let Some(limiter) = &site.limiter {
+                limiter.forget_rested(clock::now());
+            }
         }
-        let closed: Vec<u16> = self
-            .ports
-            .iter()
-            .filter(|(_, state)| state.open.is_err())
-            .map(|(port, _)| *port)
-            .collect();
-        closed.into_iter().for_each(|port| self.retry(port));
     }
 
     pub(crate) fn stats(&self) -> Stats {
         let services = self.counters.iter().map(|(service, counters)| {
-            let mut backends: Vec<_> = self
-                .backends
-                .iter()
-                .filter(|((of, ..), _)| of == service)
-                .map(|(_, backend)| backend.stats())
-                .collect();
-            backends.sort_by(|a, b| a.id.cmp(&b.id));
-            counters.stats(service, backends)
+            // A task has a backend for each of its ports.
+            let mut tasks: BTreeMap<&String, BackendStats> = BTreeMap::new();
+            for ((_, id, ..), backend) in self.backends.iter().filter(|(key, _)| key.0 == *service)
+            {
+                tasks.entry(id).or_default().add(backend.stats());
+            }
+            counters.stats(service, tasks.into_values().collect())
         });
         Stats {
             version: self.config.version,
             connections: self.workers.connections() as u64,
             problems: self.problems(),
+            unbound: self.unbound(),
             lost_log_lines: log::lost(),
             services: services.collect(),
         }
     }
 
-    /// Stops accepting connections, and drains the open ones.
-    pub(crate) fn close(&mut self) {
+    /// Stops accepting connections, and gives the open ones the time `finish`.
+    pub(crate) fn close(&mut self, finish: Duration) {
         for (_, port) in std::mem::take(&mut self.ports) {
-            port.context.close();
+            port.context.close(finish);
         }
     }
 }
@@ -380,6 +384,11 @@ fn key(route: &Route, backend: &crate::config::Backend) -> Key {
         route.service.clone(),
         backend.id.clone(),
         backend.address,
-        route.protocol == Protocol::H2c,
+        route.protocol,
     )
+}
+
+fn site_key(route: &Route) -> SiteKey {
+    let path = route.path_prefix.clone();
+    (route.service.clone(), route.hosts.clone(), path)
 }

@@ -2,24 +2,21 @@
 //! refused.
 
 use std::collections::BTreeMap;
-use std::io::{self, IoSlice, IoSliceMut};
-use std::mem::MaybeUninit;
+use std::io;
 use std::net::TcpListener;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::path::Path;
 use std::time::Duration;
 
-use rustix::net::{
-    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
-    SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
-};
-use tokio::io::Interest;
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
 use super::state::State;
 use crate::config::Config;
-use crate::protocol::{HandoverState, Reply, Request, SOCKETS_PER_MESSAGE, receive, send};
+use crate::protocol::{
+    HandoverState, Reply, Request, SOCKETS_PER_MESSAGE, receive, receive_sockets, send,
+    send_sockets,
+};
 
 /// How long either side waits for the other.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -111,46 +108,4 @@ pub(crate) async fn hand(mut stream: UnixStream, state: &State) -> io::Result<()
     timeout(PATIENCE, handed)
         .await
         .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
-}
-
-const SPACE: usize = rustix::cmsg_space!(ScmRights(SOCKETS_PER_MESSAGE));
-
-async fn send_sockets(stream: &UnixStream, sockets: &[BorrowedFd<'_>]) -> io::Result<()> {
-    stream
-        .async_io(Interest::WRITABLE, || {
-            let mut space = [MaybeUninit::uninit(); SPACE];
-            let mut control = SendAncillaryBuffer::new(&mut space);
-            control.push(SendAncillaryMessage::ScmRights(sockets));
-            sendmsg(
-                stream,
-                &[IoSlice::new(b"s")],
-                &mut control,
-                SendFlags::NOSIGNAL,
-            )?;
-            Ok(())
-        })
-        .await
-}
-
-async fn receive_sockets(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
-    stream
-        .async_io(Interest::READABLE, || {
-            let mut space = [MaybeUninit::uninit(); SPACE];
-            let mut control = RecvAncillaryBuffer::new(&mut space);
-            let mut byte = [0];
-            recvmsg(
-                stream,
-                &mut [IoSliceMut::new(&mut byte)],
-                &mut control,
-                RecvFlags::CMSG_CLOEXEC,
-            )?;
-            let mut sockets = Vec::new();
-            for message in control.drain() {
-                if let RecvAncillaryMessage::ScmRights(descriptors) = message {
-                    sockets.extend(descriptors);
-                }
-            }
-            Ok(sockets)
-        })
-        .await
 }

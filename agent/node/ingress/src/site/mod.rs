@@ -12,6 +12,7 @@ use model::http::{RouteOptions, path};
 
 use crate::config::Route;
 use passwords::Passwords;
+pub(crate) use passwords::Refusal;
 use rate::RateLimiter;
 
 #[derive(Debug)]
@@ -86,6 +87,11 @@ impl Site {
 
     pub(crate) fn allows(&self, client: IpAddr) -> bool {
         self.options.allow.is_empty() || self.options.allow.iter().any(|it| it.contains(&client))
+    }
+
+    /// Returns whether the path decides if a request is for this site, or needs credentials.
+    pub(crate) fn has_path_rules(&self) -> bool {
+        !self.prefix.is_empty() || !self.options.protect.is_empty()
     }
 
     /// Whether `allow` and authentication apply to a decoded path.

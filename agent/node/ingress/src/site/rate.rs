@@ -12,6 +12,18 @@ use crate::backend::lock;
 
 /// Further clients share one limit.
 const MAX_CLIENTS: usize = 100_000;
+/// An IPv6 network of size /48 may send as much as so many clients. One person can have all of it.
+const CLIENTS_PER_NETWORK: u32 = 16;
+
+/// Who has an allowance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Sender {
+    Client(Client),
+    /// The first 48 bits of IPv6 addresses.
+    Network(u128),
+    /// All for whom the table has no room.
+    Others,
+}
 
 #[derive(Debug)]
 pub(crate) struct RateLimiter {
@@ -19,7 +31,7 @@ pub(crate) struct RateLimiter {
     /// The time that one request takes from the allowance.
     interval: Duration,
     /// When each client will have its whole allowance again.
-    rested: Mutex<HashMap<Option<Client>, Duration>>,
+    rested: Mutex<HashMap<Sender, Duration>>,
 }
 
 impl RateLimiter {
@@ -34,15 +46,26 @@ impl RateLimiter {
 
     /// Counts a request, or says how long its client has to wait.
     pub(crate) fn admit(&self, address: IpAddr, now_ms: u64) -> Result<(), Duration> {
-        let (now, mut all) = (Duration::from_millis(now_ms), lock(&self.rested));
-        let client = Some(address.into())
-            .filter(|it| all.len() < MAX_CLIENTS || all.contains_key(&Some(*it)));
-        let rested = all.entry(client).or_default();
-        let next = now.max(*rested) + self.interval;
-        if next > now + self.period {
-            return Err(next - now - self.period);
-        }
-        *rested = next;
+        let now = Duration::from_millis(now_ms);
+        let mut all = lock(&self.rested);
+        let charge = |sender: Sender, cost: Duration| {
+            let has_room = all.len() < MAX_CLIENTS || all.contains_key(&sender);
+            let sender = if has_room { sender } else { Sender::Others };
+            let next = now.max(all.get(&sender).copied().unwrap_or_default()) + cost;
+            match next.checked_sub(now + self.period) {
+                Some(wait) if !wait.is_zero() => Err(wait),
+                _ => Ok((sender, next)),
+            }
+        };
+        let client = charge(Sender::Client(address.into()), self.interval)?;
+        let network = match address.to_canonical() {
+            IpAddr::V4(_) => None,
+            IpAddr::V6(address) => {
+                let network = Sender::Network(address.to_bits() >> 80);
+                Some(charge(network, self.interval / CLIENTS_PER_NETWORK)?)
+            }
+        };
+        all.extend(network.into_iter().chain([client]));
         Ok(())
     }
 
@@ -75,5 +98,18 @@ mod tests {
             ["2001:db8::2", "192.0.2.1"].map(|it| admitted(it, 9000)),
             [0, 4]
         );
+    }
+
+    #[test]
+    fn one_network_fills_neither_the_site_nor_the_table() {
+        let limiter = RateLimiter::new(RateLimit {
+            requests: 3,
+            period_ms: 60_000,
+        });
+        let subnets = (0..1000).map(|subnet| IpAddr::from([0x2001, 0xdb8, 1, subnet, 0, 0, 0, 1]));
+        let admitted = subnets.filter(|address| limiter.admit(*address, 0).is_ok());
+        assert_eq!(admitted.count(), 48);
+        assert_eq!(lock(&limiter.rested).len(), 49);
+        assert!(limiter.admit("2001:db8:2::1".parse().unwrap(), 0).is_ok());
     }
 }
