@@ -13,6 +13,68 @@ fn services_are_reached_by_port_and_by_name() {
     a_plain_container_can_join_an_attachable_network(&cluster);
 }
 
+#[test]
+fn neighbours_and_other_nodes_reach_only_what_is_published() {
+    let cluster = tests::cluster_with_client!(1, 1);
+    let on_node1 = "--constraint node.hostname==node1";
+    let address_of = |service: &str| {
+        let line = format!("service exec {service} hostname -i");
+        cluster.on("node1", line).ok().text()
+    };
+    let status_at =
+        |node: &str, address: &str| cluster.sh(node, &format!("curl -s -m 2 {address}")).code;
+
+    cluster.on("node1", "network create -d overlay bank").ok();
+    cluster.serve(
+        "web",
+        "graceful",
+        &format!("{on_node1} --network bank -p 3001:80"),
+    );
+    cluster.serve("db", "graceful", &format!("{on_node1} --network bank"));
+    cluster.eventually("node2 forwards the published port", || {
+        (status_at("node2", "127.0.0.1:3001") == 0).then_some(())
+    });
+    assert_eq!(status_at("node1", &address_of("db")), 0);
+    assert_eq!(status_at("node2", &address_of("web")), 0);
+    assert_eq!(status_at("node2", &address_of("db")), 28);
+
+    // Both have no network of their own, so they are on `ingress`.
+    cluster.serve(
+        "victim",
+        "graceful",
+        &format!("{on_node1} -p published=3002,target=80,mode=http"),
+    );
+    cluster.serve(
+        "other",
+        "graceful",
+        &format!("{on_node1} -p 3003:80 --cap-add NET_ADMIN"),
+    );
+    let victim = address_of("victim");
+    let in_other =
+        |script: &str| cluster.on("node1", ["service", "exec", "other", "sh", "-ec", script]);
+    let published = format!("timeout 20 fetch {} 3002 /", cluster.address("node1"));
+    cluster.eventually("a task reaches a published port", || {
+        in_other(&published).stdout.find("victim")
+    });
+    let direct = format!("timeout 2 fetch {victim} 80 /");
+    assert_eq!(in_other(&direct).stdout, "");
+    assert_eq!(
+        in_other(&format!("ip route add {victim} dev eth0; {direct}")).stdout,
+        ""
+    );
+    // It takes the address of the victim, and announces that.
+    in_other(&format!(
+        "ip address add {victim}/32 dev eth0; arping -U -c 2 -I eth0 -s {victim} {victim}"
+    ))
+    .ok();
+    cluster
+        .sh("node1", &format!("curl -s -m 20 {victim}"))
+        .has("victim");
+    cluster
+        .sh("node2", "curl -s -m 20 127.0.0.1:3002")
+        .has("victim");
+}
+
 fn a_published_port_answers_on_every_node_and_the_client_is_seen(cluster: &ClusterWithClient) {
     cluster.serve(
         "web",

@@ -10,6 +10,7 @@ use crate::conntrack::{self, FlowFilter};
 use crate::direct;
 use crate::error::{Error, Result};
 use crate::ipam;
+use crate::isolation;
 use crate::linger;
 use crate::model::{Attachment, Driver, Endpoint, EndpointSpec, Network, PortMapping, embed_ipv4};
 use crate::names;
@@ -499,7 +500,11 @@ fn plug(
         // the same port.
         route.set_port(&endpoint.host_ifname, InfoBridgePort::HairpinMode(true))?;
     }
-    if network.settings.isolated {
+    let is_shared = network.settings.isolated && network.driver == Driver::Overlay;
+    if is_shared {
+        let port = route.existing_link(&endpoint.host_ifname)?;
+        isolation::pin_on_host(route, bridge, &port, endpoint)?;
+    } else if network.settings.isolated {
         route.set_port(&endpoint.host_ifname, InfoBridgePort::Isolated(true))?;
     }
     configure(spec, network, endpoint, &mut inside)?;
@@ -508,7 +513,12 @@ fn plug(
     route.notice_carrier(&network.bridge)?;
     // Set again, now that the link works, to announce it: neighbours may remember another one for
     // this IP address.
-    inside.set_mac(spec.ifname, mac_of(spec, endpoint.ip))
+    inside.set_mac(spec.ifname, mac_of(spec, endpoint.ip))?;
+    // This comes last, because setting the address clears the neighbours.
+    if is_shared {
+        isolation::pin_gateway(&mut inside, bridge, endpoint)?;
+    }
+    Ok(())
 }
 
 /// Brings an endpoint's link up, with its addresses, routes and sysctls.

@@ -34,6 +34,7 @@ mod firewall;
 mod handover;
 mod heal;
 mod ipam;
+mod isolation;
 mod linger;
 mod model;
 mod names;

@@ -184,6 +184,8 @@ pub struct OverlaySpec {
     pub attachable: bool,
     /// Whether what crosses hosts is encrypted.
     pub encrypted: bool,
+    /// Whether its endpoints belong to parties that don't trust each other.
+    pub isolated: bool,
     /// The MTU in bytes; `None` uses the largest that fits into a packet between hosts.
     pub mtu: Option<u32>,
     /// The user's labels.

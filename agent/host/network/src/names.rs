@@ -200,6 +200,7 @@ mod tests {
         assert_ne!(overlay_bridge("ingress"), overlay_bridge("ingres"));
         assert_eq!(random_id().unwrap().len(), 64);
         let link = |name: &str, kind: &str| Link {
+            mac: None,
             index: 1,
             name: name.into(),
             kind: kind.into(),

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::{IpNet, Ipv4Net};
+use spec::network_driver::DriverOptions;
 
 use crate::error::{Error, Result};
 use crate::ipam;
@@ -186,6 +187,12 @@ impl Networks {
             route.set_master(&link.name, &bridge)?;
             route.notice_carrier(&link.name)?;
             route.notice_carrier(&bridge.name)?;
+        }
+        for endpoint in endpoints.iter().filter(|_| network.settings.isolated) {
+            if let Some(port) = links.iter().find(|link| link.name == endpoint.host_ifname) {
+                // Its container may end at any moment, and the next check tries again.
+                let _ = crate::isolation::pin_on_host(route, &bridge, port, endpoint);
+            }
         }
         Ok(())
     }
@@ -443,7 +450,10 @@ fn of(spec: &OverlaySpec) -> Network {
         labels: spec.labels.clone(),
         options: Default::default(),
         subnets: Vec::new(),
-        settings: Default::default(),
+        settings: DriverOptions {
+            isolated: spec.isolated,
+            ..DriverOptions::default()
+        },
         created: jiff::Timestamp::now(),
         default: false,
     }

@@ -68,6 +68,13 @@ pub struct Overlay {
     /// Whether packets between hosts are encrypted.
     #[serde(default)]
     pub encrypted: bool,
+    /// Whether its endpoints can't reach each other.
+    #[serde(default)]
+    pub isolated: bool,
+    /// Whether hosts without a slice reach only its published ports. That is not so in a snapshot
+    /// of an earlier version, which lacks [`Service::proxied_ports`].
+    #[serde(default)]
+    pub members_only: bool,
     /// The first 96 bits of its IPv6 addresses, which end in the IPv4 addresses; none if it has no
     /// IPv6.
     #[serde(default)]
@@ -85,6 +92,9 @@ pub struct Service {
     pub vips: BTreeMap<String, Ipv4Addr>,
     /// Ports that this host answers on for it.
     pub ports: BTreeSet<PublishedPort>,
+    /// The TCP ports of its backends to which the HTTP ingress of any host connects.
+    #[serde(default)]
+    pub proxied_ports: BTreeSet<u16>,
     /// The network by which published ports reach its backends.
     pub published_by: String,
     /// Its backends, by a unique name (a task's ID).

@@ -33,11 +33,27 @@ pub struct Link {
     pub master: Option<u32>,
     /// A text that names its owner.
     pub alias: Option<String>,
+    /// Its Ethernet address, if it has one.
+    pub mac: Option<MacAddr>,
 }
 
 /// An Ethernet address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MacAddr(pub [u8; 6]);
+
+impl MacAddr {
+    /// Reads the form in which it is displayed.
+    pub(crate) fn parse(text: &str) -> Option<MacAddr> {
+        let bytes = text
+            .split(':')
+            .map(|byte| u8::from_str_radix(byte, 16).ok());
+        bytes
+            .collect::<Option<Vec<u8>>>()?
+            .try_into()
+            .ok()
+            .map(MacAddr)
+    }
+}
 
 impl fmt::Display for MacAddr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -320,6 +336,7 @@ fn read_link(message: RouteNetlinkMessage) -> Option<Link> {
         up: message.header.flags.contains(LinkFlags::Up),
         master: None,
         alias: None,
+        mac: None,
     };
     for attribute in message.attributes {
         match attribute {
@@ -327,6 +344,7 @@ fn read_link(message: RouteNetlinkMessage) -> Option<Link> {
             LinkAttribute::Mtu(mtu) => link.mtu = mtu,
             LinkAttribute::Controller(index) => link.master = Some(index),
             LinkAttribute::IfAlias(alias) => link.alias = Some(alias),
+            LinkAttribute::Address(bytes) => link.mac = bytes.try_into().ok().map(MacAddr),
             LinkAttribute::LinkInfo(infos) => {
                 for info in infos {
                     if let LinkInfo::Kind(kind) = info {

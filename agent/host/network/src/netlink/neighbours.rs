@@ -76,6 +76,25 @@ impl Neighbour {
     }
 }
 
+impl MacAddr {
+    /// Makes a bridge send the frames for this address to its port with this index.
+    pub(crate) fn put_on_port(self, port: u32) -> Request {
+        let mut message = NeighbourMessage::default();
+        message.header.family = AddressFamily::Bridge;
+        message.header.ifindex = port;
+        message.header.state = NeighbourState::Noarp;
+        message.header.flags = NeighbourFlags::Controller;
+        message.attributes = vec![NeighbourAttribute::LinkLayerAddress(self.0.to_vec())];
+        Request {
+            message: RouteNetlinkMessage::NewNeighbour(message),
+            flags: NLM_F_CREATE | NLM_F_REPLACE,
+            ignored: &[],
+            operation: "put forwarding entry",
+            object: self.to_string(),
+        }
+    }
+}
+
 impl std::fmt::Display for Neighbour {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -86,10 +105,10 @@ impl std::fmt::Display for Neighbour {
 }
 
 impl Route {
-    /// The neighbours that the kernel has resolved itself: link and address.
+    /// The neighbours whose Ethernet addresses the kernel knows: link and address.
     pub(crate) fn found_neighbours(&mut self) -> Result<Vec<(u32, IpAddr)>> {
         let found = |answer| match answer {
-            RouteNetlinkMessage::NewNeighbour(message) => by_asking(&message),
+            RouteNetlinkMessage::NewNeighbour(message) => resolved(&message),
             _ => None,
         };
         let mut neighbours = Vec::new();
@@ -137,9 +156,12 @@ impl Route {
     }
 }
 
-fn by_asking(message: &NeighbourMessage) -> Option<(u32, IpAddr)> {
-    use NeighbourState::{Delay, Probe, Reachable, Stale};
-    if !matches!(message.header.state, Delay | Probe | Reachable | Stale) {
+fn resolved(message: &NeighbourMessage) -> Option<(u32, IpAddr)> {
+    use NeighbourState::{Delay, Permanent, Probe, Reachable, Stale};
+    if !matches!(
+        message.header.state,
+        Delay | Permanent | Probe | Reachable | Stale
+    ) {
         return None;
     }
     let address = message

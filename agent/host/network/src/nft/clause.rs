@@ -24,6 +24,12 @@ pub enum Clause {
     OutLinkNotIn(&'static str),
     /// The pair of both links is in a set.
     LinksIn(&'static str),
+    /// The pair of the output link and the connection's mark is not in a set.
+    OutLinkAndFlowMarkNotIn(&'static str),
+    /// The output link, the protocol and the destination port are in a set.
+    OutLinkAndPortIn(&'static str),
+    /// The destination address, the protocol and the destination port are in a set.
+    DestinationAndPortIn(&'static str),
     /// Looks up the input link in a verdict map.
     FollowInLink(&'static str),
     /// The frame carries an IPv4 packet.
@@ -152,6 +158,13 @@ impl fmt::Display for Clause {
             Clause::OutLinkIn(set) => write!(f, "oifname @{set}"),
             Clause::OutLinkNotIn(set) => write!(f, "oifname != @{set}"),
             Clause::LinksIn(set) => write!(f, "iifname . oifname @{set}"),
+            Clause::OutLinkAndFlowMarkNotIn(set) => write!(f, "oifname . ct mark != @{set}"),
+            Clause::OutLinkAndPortIn(set) => {
+                write!(f, "oifname . meta l4proto . th dport @{set}")
+            }
+            Clause::DestinationAndPortIn(set) => {
+                write!(f, "ip daddr . meta l4proto . th dport @{set}")
+            }
             Clause::FollowInLink(map) => write!(f, "iifname vmap @{map}"),
             Clause::Ipv4 => f.write_str("meta protocol ip"),
             Clause::Source(net) => write!(f, "ip saddr {}", Range(net)),
@@ -256,6 +269,20 @@ impl Clause {
             Clause::LinksIn(set) => rule
                 .meta(META_IIFNAME, 0)
                 .meta(META_OIFNAME, 4)
+                .lookup(set, None),
+            Clause::OutLinkAndFlowMarkNotIn(set) => rule
+                .meta(META_OIFNAME, 0)
+                .ct_into(CT_MARK, 4)
+                .lookup_none(set),
+            Clause::OutLinkAndPortIn(set) => rule
+                .meta(META_OIFNAME, 0)
+                .meta(META_L4PROTO, 4)
+                .destination_port(5)
+                .lookup(set, None),
+            Clause::DestinationAndPortIn(set) => rule
+                .destination(0)
+                .meta(META_L4PROTO, next)
+                .destination_port(next + 1)
                 .lookup(set, None),
             Clause::FollowInLink(map) => rule.meta(META_IIFNAME, 0).follow(map),
             Clause::Ipv4 => rule

@@ -102,8 +102,12 @@ impl Expressions {
     }
 
     pub(super) fn ct(&mut self, key: u32) -> &mut Self {
+        self.ct_into(key, 0)
+    }
+
+    pub(super) fn ct_into(&mut self, key: u32, register: u32) -> &mut Self {
         self.add("ct", |a| {
-            a.put_u32(2, key).put_u32(1, REGISTERS);
+            a.put_u32(2, key).put_u32(1, REGISTERS + register);
         })
     }
 

@@ -17,6 +17,8 @@ fn fabric(slices: &[(&str, u32)], peers: &[u32]) -> Fabric {
         tunnelled: false,
     };
     let front = Overlay {
+        isolated: false,
+        members_only: false,
         subnet: "10.20.0.0/16".parse().unwrap(),
         ipv6: None,
         internal: false,

@@ -44,6 +44,9 @@ pub(super) fn of(fabric: &Fabric, balance: &Balance) -> Vec<Chain> {
         leave(fabric),
         postrouting(),
     ]);
+    if visitors::are_checked(fabric) {
+        chains.push(visitors::chain());
+    }
     for (bridge, network) in local_networks(fabric) {
         chains.push(sources(bridge, network, fabric.own.number));
         chains.push(destinations(bridge, network));
@@ -89,7 +92,7 @@ fn base_chain(
     }
 }
 
-fn regular_chain(name: impl Into<Cow<'static, str>>, rules: Vec<Vec<Clause>>) -> Chain {
+pub(super) fn regular_chain(name: impl Into<Cow<'static, str>>, rules: Vec<Vec<Clause>>) -> Chain {
     Chain {
         name: name.into(),
         hook: None,
@@ -101,7 +104,7 @@ fn not_by_loopback() -> Clause {
     Clause::InLink(Is::Other, "lo".to_owned())
 }
 
-fn from_hosts(transport: Transport) -> Clause {
+pub(super) fn from_hosts(transport: Transport) -> Clause {
     Clause::InLink(Is::Same, transport.link().to_owned())
 }
 
@@ -360,6 +363,9 @@ fn forward(fabric: &Fabric) -> Chain {
             ],
         ]);
     }
+    if visitors::are_checked(fabric) {
+        rules.extend(visitors::jumps(fabric));
+    }
     rules.extend([
         vec![Clause::LinksIn(INSIDE), Clause::Accept],
         vec![
@@ -484,6 +490,10 @@ fn destinations(bridge: &str, network: &Overlay) -> Chain {
     } else {
         vec![Clause::DestinationIn(SUBNETS), Clause::Drop]
     };
-    let own = vec![Clause::Destination(network.subnet.into()), Clause::Return];
+    let mut own = vec![Clause::Destination(network.subnet.into()), Clause::Return];
+    if network.isolated {
+        // Only the gateway, which answers DNS.
+        own.insert(1, Clause::DestinationLocal);
+    }
     regular_chain(to(bridge), vec![own, others])
 }

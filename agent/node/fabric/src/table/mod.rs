@@ -9,13 +9,14 @@
 //! | an endpoint sends with an address of its own slice only | `arrive` -> `from-BRIDGE` |
 //! | packets of encrypted networks come and go by their own link, and that link's by the tunnel, or not at all | `guard`, `input`, `leave` |
 //! | replies return through the host that forwarded the request: the flow is marked by the frame's sender, and its replies inherit the mark | `arrive` -> `from-BRIDGE` |
-//! | a network's endpoints reach no other network's | `arrive` -> `to-BRIDGE` |
+//! | a network's endpoints reach no other network's, and on an isolated one not each other | `arrive` -> `to-BRIDGE` |
 //! | a service has had no backend for a while ([`outages`](crate::outages)): refused at once | `arrive`, `send`, `balance`, `balance-local` -> `refuse` |
 //! | a port that is published on 127.0.0.1 is refused to everybody but the host itself | `arrive` -> `refuse` |
 //! | a connection gets its backend, by virtual address or by published port | `balance`, `balance-local` -> `vip-N`, `port-N`, N being the number of backends |
 //! | a backend that has just died refuses nothing: the client asks again and gets another | `forward`, `input` -> `shield` |
 //! | its address is not resolved either: hosts that have not heard of its death yet still send there | `arrive`, `leave` |
 //! | outsiders reach endpoints only through published ports; `internal` | `forward` |
+//! | so do hosts that have no slice of a network | `forward` -> `visitors` |
 //! | a reply loses its mark when it leaves | `leave` |
 //! | an endpoint that reaches itself, 127.0.0.1, the way out | `postrouting` |
 //!
@@ -33,6 +34,7 @@ mod chains;
 pub(crate) mod samples;
 #[cfg(test)]
 mod tests;
+mod visitors;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -137,6 +139,9 @@ fn of_one_family(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Table {
             &[Type::Protocol, Type::Port],
             private_ports(fabric),
         ));
+    }
+    if visitors::are_checked(fabric) {
+        sets.extend(visitors::sets(fabric));
     }
     sets.extend(peers(fabric));
     sets.extend(balance.sets(fabric, departed));

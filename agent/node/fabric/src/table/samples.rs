@@ -20,6 +20,8 @@ pub(crate) fn host(number: u32) -> Host {
 pub(crate) fn overlay(number: u32, hosts: &[u32], bridge: Option<&str>) -> Overlay {
     let slice = |host: &u32| (format!("10.{number}.{host}.0/24").parse().unwrap(), *host);
     Overlay {
+        isolated: false,
+        members_only: true,
         subnet: format!("10.{number}.0.0/16").parse().unwrap(),
         ipv6: None,
         internal: false,
@@ -60,6 +62,7 @@ pub(crate) fn service(
     let vips = vips.iter();
     let backends = backends.iter();
     Service {
+        proxied_ports: Default::default(),
         vips: vips
             .map(|(network, vip)| ((*network).to_owned(), vip.parse().unwrap()))
             .collect(),
@@ -154,6 +157,7 @@ pub(crate) fn large(services: u16, backends: u8) -> Fabric {
             })
             .collect();
         let service = Service {
+            proxied_ports: Default::default(),
             vips: BTreeMap::from([("front".to_owned(), vip.parse().unwrap())]),
             ports: BTreeSet::from([tcp(10_000 + number, 80)]),
             published_by: "front".to_owned(),

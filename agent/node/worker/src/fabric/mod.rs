@@ -259,6 +259,8 @@ impl AssignedState {
                 ipv6: network.ipv6_prefix(),
                 internal: network.spec.internal,
                 encrypted: network.spec.encrypted,
+                isolated: network.spec.name == model::network::INGRESS,
+                members_only: true,
                 slices: slices.collect(),
                 bridge: is_here.then(|| overlay_bridge(id)),
             };
@@ -311,6 +313,10 @@ fn balanced(
         };
         Some((endpoint.task_id.clone(), backend))
     });
+    let proxied = service
+        .ports
+        .iter()
+        .filter(|port| port.mode() == PublishMode::Http);
     let is_reached = networks.contains_key(&service.published_by);
     Service {
         vips: vips.collect(),
@@ -318,6 +324,9 @@ fn balanced(
             true => ports(service),
             false => BTreeSet::new(),
         },
+        proxied_ports: proxied
+            .filter_map(|port| port.target.try_into().ok())
+            .collect(),
         published_by: service.published_by.clone(),
         backends: backends.collect(),
     }

@@ -30,10 +30,10 @@ impl AssignedState {
                 continue;
             };
             let reason = match http::rules(&service.options) {
-                Ok(rules) => config.add(
+                Ok(sites) => config.add(
                     Service {
                         name,
-                        rules,
+                        sites,
                         ports,
                         tasks: self.tasks(service, own_id),
                         keys: service.site_keys.clone().unwrap_or_default(),

@@ -177,6 +177,7 @@ fn overlay(network: &Network, node_id: &str) -> Result<OverlaySpec, Failure> {
         internal: network.spec.internal,
         attachable: network.spec.attachable,
         encrypted: network.spec.encrypted,
+        isolated: *name == model::network::INGRESS,
         mtu: mtu.map(number).transpose()?,
         labels,
     })

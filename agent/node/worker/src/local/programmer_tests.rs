@@ -68,6 +68,8 @@ fn network_state() -> Arc<DesiredNetworkState> {
         key: None,
     };
     let overlay = Overlay {
+        isolated: false,
+        members_only: false,
         subnet: "10.9.0.0/16".parse().unwrap(),
         ipv6: None,
         internal: false,
@@ -85,6 +87,7 @@ fn network_state() -> Arc<DesiredNetworkState> {
         ready: true,
     };
     let service = Service {
+        proxied_ports: Default::default(),
         vips: [(NETWORK.to_owned(), vip)].into(),
         ports: [PublishedPort {
             protocol: Protocol::Tcp,
@@ -209,6 +212,7 @@ fn a_port_of_somebody_else_is_left_to_it_and_taken_when_it_is_free() {
 fn a_network_that_a_task_is_about_to_join_stays_while_nothing_is_programmed() {
     on_a_host(|programmer, engine, _| {
         let spec = network::OverlaySpec {
+            isolated: false,
             id: NETWORK.to_owned(),
             name: "front".to_owned(),
             subnet: "10.9.0.0/16".parse().unwrap(),

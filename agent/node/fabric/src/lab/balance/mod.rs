@@ -143,6 +143,7 @@ impl Cluster {
         let known = &self.fabric.networks[network];
         let slices = known.slices.iter().filter(|(_, of)| **of == number);
         let overlay = OverlaySpec {
+            isolated: false,
             id: network.to_owned(),
             name: network.to_owned(),
             subnet: known.subnet,

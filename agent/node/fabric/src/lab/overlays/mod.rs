@@ -102,6 +102,7 @@ impl Hosts {
         let network = &self.fabric.networks["front"];
         let slices = network.slices.iter().filter(|(_, of)| **of == number);
         let mut spec = OverlaySpec {
+            isolated: false,
             id: "front".into(),
             name: "front".into(),
             subnet: network.subnet,
@@ -226,6 +227,8 @@ fn fabric_of(count: u32, networks: &[(&str, &str)]) -> Fabric {
             )
         };
         Overlay {
+            isolated: false,
+            members_only: true,
             subnet,
             ipv6: None,
             internal: false,

@@ -166,6 +166,7 @@ fn the_table_of_three_hosts() {
         iifname @links ct state invalid drop
         iifname "mini-b" ip daddr != 10.21.0.0/16 drop
         oifname "mini-b" ip saddr != 10.21.0.0/16 drop
+        iifname "mini-vx" oifname @bridges oifname . ct mark != @members jump visitors
         iifname . oifname @inside accept
         oifname @links ct status ! dnat drop
         iifname "mini-vx" ct status ! dnat drop
@@ -376,6 +377,7 @@ fn fabrics() -> impl Strategy<Value = Fabric> {
         proptest::collection::btree_map("[a-h]", backend, 0..6),
     );
     let service = service.prop_map(|(vip, ports, backends)| Service {
+        proxied_ports: Default::default(),
         vips: vip
             .into_iter()
             .map(|last| ("front".to_owned(), [10, 20, 0, last].into()))
