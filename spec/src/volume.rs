@@ -280,6 +280,16 @@ fn cifs_server(device: &str) -> Option<&str> {
     (!host.is_empty()).then_some(host)
 }
 
+/// Returns what a caller who may only read is shown of a volume's option. Those of file servers
+/// contain passwords.
+pub fn option_for_readers<'a>(name: &str, value: &'a str) -> &'a str {
+    if matches!(name, "type" | "device") {
+        value
+    } else {
+        "(hidden)"
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

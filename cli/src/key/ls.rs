@@ -3,6 +3,7 @@
 use api::v1::ListKeysRequest;
 use jiff::Timestamp;
 use model::DeployKey;
+use model::key::Resource;
 use serde_json::{Value, json};
 
 use crate::context::Context;
@@ -18,9 +19,18 @@ const COLUMNS: Columns = Columns {
         ("Access", "ACCESS"),
         ("Expires", "EXPIRES"),
         ("CreatedBy", "CREATED BY"),
+        ("Quotas", "QUOTAS"),
         ("Allows", "ALLOWS"),
     ],
-    shown: &["Name", "Stack", "Access", "Expires", "CreatedBy", "Allows"],
+    shown: &[
+        "Name",
+        "Stack",
+        "Access",
+        "Expires",
+        "CreatedBy",
+        "Quotas",
+        "Allows",
+    ],
 };
 
 /// List deploy keys
@@ -47,12 +57,17 @@ fn row(key: &DeployKey) -> Value {
         true => "read-only",
         false => "deploy",
     };
+    let quota = |(name, amount): (&String, &u64)| {
+        Some(format!("{name}={}", Resource::named(name)?.show(*amount)))
+    };
+    let quotas: Vec<String> = key.quotas.iter().filter_map(quota).collect();
     json!({
         "Name": key.name,
         "Stack": key.stack,
         "Access": access,
         "Expires": moment_of(key.expires_ms / 1000 * 1000),
         "CreatedBy": key.creator,
+        "Quotas": quotas.join(","),
         "Allows": key.allowances.join(","),
     })
 }

@@ -4,6 +4,7 @@
 pub mod chunks;
 pub mod codec;
 pub mod connect;
+pub mod cost;
 pub mod metadata;
 pub mod overview;
 pub mod paths;

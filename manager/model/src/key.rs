@@ -1,7 +1,12 @@
 //! Deploy keys: credentials that are limited to one stack.
 
+use std::collections::BTreeMap;
+
 /// The feature level that deploy keys need. Older managers would forget them.
 pub const KEYS_LEVEL: u32 = 11;
+
+/// The feature level from which a deploy key can have quotas other than the defaults.
+pub const QUOTAS_LEVEL: u32 = 13;
 
 /// The record of a deploy key. It has nothing secret: the holder has a certificate with this ID.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
@@ -27,4 +32,90 @@ pub struct DeployKey {
     /// Who created it.
     #[prost(string, tag = "7")]
     pub creator: String,
+    /// The quotas that differ from the defaults, by the [name](Resource::name) of their resource.
+    #[prost(btree_map = "string, uint64", tag = "8")]
+    pub quotas: BTreeMap<String, u64>,
+}
+
+/// Something of which a stack with a deploy key may only have so much.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Resource {
+    /// Services.
+    Services,
+    /// Tasks, when all services are scaled as far as they can be.
+    Tasks,
+    /// Networks.
+    Networks,
+    /// Published ports.
+    Ports,
+    /// Volumes.
+    Volumes,
+    /// The bytes of secrets and configs, including those of earlier deployments.
+    Files,
+    /// The bytes of memory of all tasks.
+    Memory,
+    /// The processors of all tasks, in billionths.
+    Cpus,
+}
+
+impl Resource {
+    /// All of them.
+    pub const ALL: [Resource; 8] = [
+        Resource::Services,
+        Resource::Tasks,
+        Resource::Networks,
+        Resource::Ports,
+        Resource::Volumes,
+        Resource::Files,
+        Resource::Memory,
+        Resource::Cpus,
+    ];
+
+    /// Returns its name in `--quota NAME=AMOUNT`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Resource::Services => "services",
+            Resource::Tasks => "tasks",
+            Resource::Networks => "networks",
+            Resource::Ports => "ports",
+            Resource::Volumes => "volumes",
+            Resource::Files => "files",
+            Resource::Memory => "memory",
+            Resource::Cpus => "cpus",
+        }
+    }
+
+    /// Returns the resource with this name.
+    pub fn named(name: &str) -> Option<Resource> {
+        Resource::ALL.into_iter().find(|known| known.name() == name)
+    }
+
+    /// Reads an amount of it, such as `20`, `4g` or `1.5`.
+    pub fn parse(self, amount: &str) -> Option<u64> {
+        match self {
+            Resource::Files | Resource::Memory => {
+                amount.parse().ok().map(|spec::size::ByteSize(bytes)| bytes)
+            }
+            Resource::Cpus => {
+                let cpus = amount
+                    .parse::<f64>()
+                    .ok()
+                    .filter(|cpus| (0.0..1e9).contains(cpus))?;
+                Some((cpus * 1e9).round() as u64)
+            }
+            _ => amount.parse().ok(),
+        }
+    }
+
+    /// Writes an amount in the form that [`Resource::parse`] reads. Bytes are rounded up.
+    pub fn show(self, amount: u64) -> String {
+        match self {
+            Resource::Files | Resource::Memory if amount.is_multiple_of(1 << 20) => {
+                format!("{}m", amount >> 20)
+            }
+            Resource::Files | Resource::Memory => format!("{}k", amount.div_ceil(1 << 10)),
+            Resource::Cpus => (amount as f64 / 1e9).to_string(),
+            _ => amount.to_string(),
+        }
+    }
 }

@@ -137,7 +137,7 @@ pub struct StackSpec {
     /// Its networks.
     #[prost(message, repeated, tag = "3")]
     pub networks: Vec<NetworkSpec>,
-    /// Its secrets. Their names end with a digest of the content, so that changed content makes a
+    /// Its secrets. Their names end with a version, so that changed content makes a
     /// new secret. In stored deployments, the content is empty.
     #[prost(message, repeated, tag = "4")]
     pub secrets: Vec<SecretSpec>,

@@ -20,6 +20,7 @@ use tower::{Service, ServiceExt};
 use tracing::Instrument;
 
 use crate::actor;
+use crate::budget::Budgets;
 use crate::clock::now_ms;
 use crate::complete_body::CompleteBody;
 use crate::gate::MAX_ID_LENGTH;
@@ -49,6 +50,7 @@ pub(crate) struct Gateway {
     pub(crate) manager: Manager,
     pub(crate) routes: Routes,
     pub(crate) origin: Origin,
+    pub(crate) budgets: Budgets,
 }
 
 impl Service<Request<Body>> for Gateway {
@@ -142,8 +144,13 @@ impl Gateway {
             }
         };
         if let Some(key) = &caller.key {
+            let budget = self.budgets.of(key);
+            let request = request.map(|body| budget.clone().meter(body));
             // Boxed, so that the requests of nodes don't need its memory.
-            return Box::pin(for_keys::answer(&self.manager, key, request)).await;
+            return Box::pin(for_keys::answer(&self.manager, key, budget, request)).await;
+        }
+        if let Some((id, identity::Role::Worker)) = &caller.node {
+            request = request.map(|body| self.budgets.of(id).meter(body));
         }
         let actor = caller.actor.clone();
         request.extensions_mut().insert(caller);

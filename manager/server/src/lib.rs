@@ -107,6 +107,7 @@
 mod actor;
 mod background;
 pub mod backup;
+mod budget;
 mod clock;
 mod complete_body;
 mod counters;

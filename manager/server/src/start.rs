@@ -12,6 +12,7 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tower::ServiceExt;
 
+use crate::budget::Budgets;
 use crate::forward::{Gateway, Origin};
 use crate::listener::{Incoming, Listening};
 use crate::manager::{Manager, ManagerError, ManagerSetup};
@@ -64,6 +65,7 @@ impl Manager {
             manager: self.clone(),
             routes: services::routes(self),
             origin: Origin::Socket,
+            budgets: Budgets::default(),
         };
         gateway
             .oneshot(request)
@@ -99,10 +101,12 @@ async fn serve(
     mut closed: watch::Receiver<()>,
 ) {
     let routes = services::routes(&manager);
+    let budgets = Budgets::default();
     let gateway = tower::layer::layer_fn(move |routes: Routes| Gateway {
         manager: manager.clone(),
         routes,
         origin: Origin::Network,
+        budgets: budgets.clone(),
     });
     let serving = server
         .layer(gateway)

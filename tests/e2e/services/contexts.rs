@@ -53,7 +53,9 @@ fn commands_for_another_host_see_its_cluster_and_nothing_of_this_host() {
     client("images --cluster").ok().has("mac-web");
     client("service create -d --name far --replicas 0 -e V 127.0.0.1:1/web").ok();
     client("service inspect far").ok().has("V=mine");
-    let key = client("key create ci --stack mac").ok().text();
+    let key = client("key create ci --stack mac --allow registry=127.0.0.1:1")
+        .ok()
+        .text();
     let with_key = |line: &str| {
         cluster.sh(
             "node1",

@@ -18,6 +18,7 @@ services:
     secrets: [password]
     ports: [{target: 80, published: 443, mode: http}]
     deploy:
+      replicas: ${REPLICAS:-1}
       labels: {mini.http.host: shop.test, mini.http.tls: internal}
       update_config: {monitor: 100ms}
 volumes: {data: {}}
@@ -75,11 +76,15 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
     });
     events.kill9();
     ci("minictl stack plan").ok();
+    ci("minictl service inspect shop_web")
+        .ok()
+        .has("shop_password-v1");
     ci("minictl service logs shop_web").ok().has("version 1");
     ci("minictl service ls --format {{.Name}}").prints("shop_web");
     let task = cluster.on("node1", "service ps -q other").ok().text();
     for (line, reason) in [
         ("PRIVILEGED=true minictl stack up", "option=privileged"),
+        ("REPLICAS=201 minictl stack up", "--quota tasks=201"),
         ("minictl stack rollback --to 2 shop", "option=privileged"),
         ("minictl stack up blog", "push=cluster.local/blog-web"),
         ("minictl stack ps blog", "only for stack `shop`"),
@@ -113,6 +118,22 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
     )
     .ok()
     .has("shop_web.1");
+    // Its plan is the same for the right password as for a wrong one.
+    let guess = format!(
+        "services: {{web: {{image: nginx, secrets: [password]}}}}\n{}",
+        SHOP.lines().last().unwrap()
+    );
+    host.write_file("shop/guess.yaml", guess);
+    let plan = |password: &str| {
+        with(
+            &reader,
+            &format!("V={password} minictl stack plan -c guess.yaml shop"),
+        )
+        .code(2)
+        .stdout
+    };
+    assert_eq!(plan("1"), plan("wrong"));
+    assert!(!plan("1").contains("secrets:"));
     with(&reader, "minictl stack rollback shop").refused(1, &["read-only"]);
     with(&reader, "minictl push cluster.local/shop-web").refused(1, &["read-only"]);
     cluster.eventually("a key expires", || {

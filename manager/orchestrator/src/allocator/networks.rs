@@ -178,13 +178,17 @@ pub fn new_ingress_network() -> Network {
 struct UsedRanges<'a> {
     hosts: &'a HostRanges<'a>,
     /// Whose each range is, by name.
-    ranges: Vec<(Ipv4Net, String)>,
+    ranges: BTreeMap<Ipv4Net, String>,
+    /// For each search of a pool, the address below which nothing is free. Without it, the work for
+    /// many new networks would grow with the square of their number.
+    searched: BTreeMap<(Ipv4Net, bool), u64>,
 }
 
 impl<'a> UsedRanges<'a> {
     fn new(networks: &Networks, hosts: &'a HostRanges<'a>) -> Self {
         UsedRanges {
             hosts,
+            searched: BTreeMap::new(),
             ranges: networks
                 .values()
                 .filter_map(|network| {
@@ -209,7 +213,7 @@ impl<'a> UsedRanges<'a> {
             }
         };
         if network.subnet.is_empty() {
-            self.ranges.push((subnet, network.spec.name.clone()));
+            self.ranges.insert(subnet, network.spec.name.clone());
         }
         Ok(subnet)
     }
@@ -243,14 +247,14 @@ impl<'a> UsedRanges<'a> {
     }
 
     /// The lowest free range of the cluster's pools, preferably not near the hosts.
-    fn free_range(&self, settings: &ClusterSpec) -> Result<Ipv4Net, RangeError> {
+    fn free_range(&mut self, settings: &ClusterSpec) -> Result<Ipv4Net, RangeError> {
         let length = u8::try_from(settings.subnet_length)
             .ok()
             .filter(|length| (1..=MAX_PREFIX).contains(length))
             .unwrap_or(20);
         let pools = settings.address_pools.iter();
         let pools: Vec<Ipv4Net> = pools.filter_map(|pool| pool.parse().ok()).collect();
-        let find = |is_near: bool| {
+        let mut find = |is_near: bool| {
             let mut pools = pools.iter();
             pools.find_map(|pool| self.free_range_in(*pool, length, is_near))
         };
@@ -262,12 +266,16 @@ impl<'a> UsedRanges<'a> {
     }
 
     /// The lowest free range of a pool. `is_near` says whether it may be near the hosts.
-    fn free_range_in(&self, pool: Ipv4Net, length: u8, is_near: bool) -> Option<Ipv4Net> {
+    fn free_range_in(&mut self, pool: Ipv4Net, length: u8, is_near: bool) -> Option<Ipv4Net> {
         if pool.prefix_len() > length {
             return None;
         }
         let last = u64::from(u32::from(pool.broadcast()));
-        let mut next = u64::from(u32::from(pool.network()));
+        let start = u64::from(u32::from(pool.network()));
+        let mut next = self
+            .searched
+            .get(&(pool, is_near))
+            .map_or(start, |next| *next);
         while next <= last {
             let first = u32::try_from(next).ok()?;
             let range = Ipv4Net::new(Ipv4Addr::from(first), length).ok()?;
@@ -281,13 +289,16 @@ impl<'a> UsedRanges<'a> {
             };
             // Past both: the other may be the larger one.
             next = u64::from(u32::from(range.broadcast()).max(u32::from(other.broadcast()))) + 1;
+            self.searched.insert((pool, is_near), next);
         }
         None
     }
 
-    fn overlapping(&self, range: Ipv4Net) -> Option<&(Ipv4Net, String)> {
-        self.ranges
-            .iter()
-            .find(|(other, _)| overlaps(*other, range))
+    /// Returns a range that contains this one or lies inside it, with its network.
+    fn overlapping(&self, range: Ipv4Net) -> Option<(&Ipv4Net, &String)> {
+        let mut larger = std::iter::successors(Some(range), Ipv4Net::supernet);
+        let around = larger.find_map(|larger| self.ranges.get_key_value(&larger));
+        let next = self.ranges.range(range..).next();
+        around.or(next.filter(|(other, _)| overlaps(**other, range)))
     }
 }

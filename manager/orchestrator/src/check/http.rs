@@ -1,7 +1,7 @@
 //! HTTP routing rules, which are labels of the service.
 
-use model::http::{Conflict, FIRST_LABELS, PREFIX, Site};
-use model::site::HTTPS_LEVEL;
+use model::http::{self, Conflict, FIRST_LABELS, NEWEST_LABELS, PREFIX, Site};
+use model::site::{HTTPS_LEVEL, SEVERAL_SITES_LEVEL};
 use model::{STACK_LABEL, ServiceSpec};
 use store::View;
 
@@ -11,8 +11,8 @@ pub(super) fn check(
     spec: &ServiceSpec,
     warnings: &mut Vec<String>,
 ) -> Result<(), String> {
-    let site = Site::of(spec)?;
-    if site.ports.is_empty() && spec.labels.keys().any(|name| name.starts_with(PREFIX)) {
+    let sites = Site::of(spec)?;
+    if !Site::is_served(spec) && spec.labels.keys().any(|name| name.starts_with(PREFIX)) {
         warnings.push(format!(
             "labels that begin with {PREFIX} have no effect without a port of mode http"
         ));
@@ -23,7 +23,7 @@ pub(super) fn check(
         view.secrets().named(name).is_some()
             || whole.is_some_and(|whole| view.secrets().named(&whole).is_some())
     };
-    for secret in site.rules.secrets() {
+    for secret in http::secrets(&spec.labels) {
         if !is_there(secret) {
             warnings.push(format!(
                 "its port does not answer until secret `{secret}` exists; create it"
@@ -34,33 +34,33 @@ pub(super) fn check(
     if view
         .services()
         .named(&spec.name)
-        .is_some_and(|it| Site::of(&it.spec).as_ref() == Ok(&site))
+        .is_some_and(|known| Site::of(&known.spec).as_ref() == Ok(&sites))
     {
         return Ok(());
     }
-    if let Some(why) = site.missing_port() {
-        return Err(why.to_owned());
+    if let Some(why) = Site::obstacle(&sites) {
+        return Err(why);
     }
     require_new_nodes(view, spec)?;
-    conflicts(view, spec, &site, warnings)
+    conflicts(view, spec, &sites, warnings)
 }
 
 fn require_new_nodes(view: &View, spec: &ServiceSpec) -> Result<(), String> {
-    let is_later = |label: &&String| {
-        label
-            .strip_prefix(PREFIX)
-            .is_some_and(|it| !FIRST_LABELS.contains(&it))
-    };
-    if let Some(label) = spec.labels.keys().find(is_later)
-        && let Some(old) = view
-            .nodes()
-            .iter()
-            .find(|it| it.description.feature_level < HTTPS_LEVEL)
-    {
-        return Err(format!(
-            "node {} runs a version without {label}; upgrade or remove it",
-            old.description.hostname
-        ));
+    for (label, value) in &spec.labels {
+        let level = match http::split_label(label) {
+            Some((0, "protocol")) if matches!(value.trim(), "https" | "h2") => SEVERAL_SITES_LEVEL,
+            Some((0, key)) if FIRST_LABELS.contains(&key) => continue,
+            Some((0, key)) if !NEWEST_LABELS.contains(&key) => HTTPS_LEVEL,
+            Some(_) => SEVERAL_SITES_LEVEL,
+            None => continue,
+        };
+        let mut nodes = view.nodes().iter();
+        if let Some(old) = nodes.find(|node| node.description.feature_level < level) {
+            return Err(format!(
+                "node {} runs a version without {label}; upgrade or remove it",
+                old.description.hostname
+            ));
+        }
     }
     Ok(())
 }
@@ -69,15 +69,14 @@ fn require_new_nodes(view: &View, spec: &ServiceSpec) -> Result<(), String> {
 fn conflicts(
     view: &View,
     spec: &ServiceSpec,
-    site: &Site,
+    sites: &[Site],
     warnings: &mut Vec<String>,
 ) -> Result<(), String> {
-    let others = view
-        .services()
-        .iter()
-        .filter(|it| !site.ports.is_empty() && !it.removing && it.spec.name != spec.name);
+    let others = view.services().iter().filter(|other| {
+        !sites[0].ports.is_empty() && !other.removing && other.spec.name != spec.name
+    });
     for other in others.map(|it| &it.spec) {
-        let Some(conflict) = Site::served(other).and_then(|it| site.conflict(&it)) else {
+        let Some(conflict) = Site::conflict(sites, &Site::served(other)) else {
             continue;
         };
         let (text, stack) = (

@@ -44,12 +44,13 @@ pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
     };
     let labels = service.spec.labels.iter();
     let options = labels.filter(|(name, _)| name.starts_with(OPTION_PREFIX));
-    let options = options.map(
-        |(name, value)| match http::SECRETS.contains(&name.as_str()) {
-            true => (name.clone(), secret(view, service, value)),
-            false => (name.clone(), value.clone()),
-        },
-    );
+    let options = options.map(|(name, value)| {
+        if http::names_secret(name) {
+            (name.clone(), secret(view, service, value))
+        } else {
+            (name.clone(), value.clone())
+        }
+    });
     Some(ServiceEndpoints {
         service_id: service.id.clone(),
         name: service.spec.name.clone(),
@@ -67,9 +68,12 @@ pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
 }
 
 fn site_keys(view: &View, service: &Service) -> Option<SiteKeys> {
-    let rules = http::Site::served(&service.spec)
-        .filter(|it| !it.rules.automatic.is_empty())?
-        .rules;
+    let sites = http::Site::served(&service.spec).into_iter();
+    let mut rules: Vec<_> = sites.map(|site| site.rules).collect();
+    rules.retain(|rules| !rules.automatic.is_empty());
+    if rules.is_empty() {
+        return None;
+    }
     Some(SiteKeys::of(
         &rules,
         view.cluster()?.issuer.as_ref()?,

@@ -1,16 +1,18 @@
 //! Decides what a deploy key may deploy.
 //!
 //! A stack may use its own objects, and settings that stay inside its containers. Everything else
-//! needs an *allowance*, such as `bind=/srv/shop`. [`missing`] lists those that a key lacks.
+//! needs an *allowance*, such as `bind=/srv/shop`. [`missing`] lists those that a key lacks. Of its
+//! own objects, it may have as many as its *quotas* say.
 
 mod needs;
 mod ownership;
+mod quotas;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
-use model::key::KEYS_LEVEL;
+use model::key::{KEYS_LEVEL, QUOTAS_LEVEL, Resource};
 use model::{DeployKey, StackSpec};
 use store::View;
 
@@ -18,16 +20,18 @@ use crate::stack::{self, StackError};
 use ownership::{Owner, repository};
 
 /// The kinds of allowances. `docs/guides/deploy-keys.md` explains them.
-const KINDS: [&str; 17] = [
+const KINDS: [&str; 18] = [
     "backup", "bind", "bind-ro", "cap", "config", "device", "host", "image", "label", "network",
-    "option", "port", "push", "secret", "service", "subnet", "volume",
+    "option", "port", "push", "registry", "secret", "service", "subnet", "volume",
 ];
 
 /// Why a deploy key can't be created, or may not do something.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// A manager would forget the key.
-    #[error("a manager runs a version without deploy keys; upgrade all managers first")]
+    #[error(
+        "a manager runs a version without deploy keys or their quotas; upgrade all managers first"
+    )]
     OldManagers,
     /// The name is in use.
     #[error("deploy key `{0}` already exists; choose another name, or remove it first")]
@@ -53,6 +57,35 @@ pub enum KeyError {
     /// The allowances that the key lacks, each with an object that needs it.
     #[error("this needs a deploy key that was created with:{}", lines(.0))]
     Missing(BTreeMap<String, String>),
+    /// A new key has a quota with this name, which no resource has.
+    #[error("`{0}` is not a quota: use one of {names}", names = Resource::ALL.map(Resource::name).join(", "))]
+    UnknownQuota(String),
+    /// The resources of which the stack would have too much, each with its amount and its quota;
+    /// and the allowances that the key lacks too.
+    #[error("this needs a deploy key that was created with:{}{}", quota_lines(.0), lines(.1))]
+    Quotas(BTreeMap<Resource, (u64, u64)>, BTreeMap<String, String>),
+    /// This service has no limit for a resource for which the key has a quota.
+    #[error("this deploy key has a quota of {name}, so service {0} needs `deploy.resources.limits.{name}`", name = .1.name())]
+    Unlimited(String, Resource),
+    /// This service has too many settings.
+    #[error(
+        "service {0} is too large for a deploy key: it may have {kib} KiB of settings, and {entries} mounts, secrets or other entries of one kind",
+        kib = quotas::MAX_SERVICE_BYTES >> 10,
+        entries = quotas::MAX_ENTRIES
+    )]
+    LargeService(String),
+}
+
+fn quota_lines(exceeded: &BTreeMap<Resource, (u64, u64)>) -> String {
+    let line = |(resource, (amount, quota)): (&Resource, &(u64, u64))| {
+        let name = resource.name();
+        format!(
+            "\n  --quota {name}={} (it has {})",
+            resource.show(*amount),
+            resource.show(*quota)
+        )
+    };
+    exceeded.iter().map(line).collect()
 }
 
 fn lines(missing: &BTreeMap<String, String>) -> String {
@@ -60,13 +93,26 @@ fn lines(missing: &BTreeMap<String, String>) -> String {
     missing.iter().map(line).collect()
 }
 
-/// Checks a new key, and allows it the ports and host names that only its stack serves now.
+/// Checks a new key, and allows it the ports and host names that only its stack serves now, and the
+/// registries that it uses.
 pub fn create(view: &View, mut key: DeployKey) -> Result<DeployKey, KeyError> {
+    let level = if key.quotas.is_empty() {
+        KEYS_LEVEL
+    } else {
+        QUOTAS_LEVEL
+    };
     if view
         .cluster()
-        .is_none_or(|it| it.feature_level < KEYS_LEVEL)
+        .is_none_or(|cluster| cluster.feature_level < level)
     {
         return Err(KeyError::OldManagers);
+    }
+    if let Some(name) = key
+        .quotas
+        .keys()
+        .find(|name| Resource::named(name).is_none())
+    {
+        return Err(KeyError::UnknownQuota(name.clone()));
     }
     if view.deploy_keys().iter().any(|it| it.name == key.name) {
         return Err(KeyError::Exists(key.name));
@@ -82,7 +128,7 @@ pub fn create(view: &View, mut key: DeployKey) -> Result<DeployKey, KeyError> {
     let mut served = missing_now(view, &key);
     served.retain(|allowance| match allowance.strip_prefix("host=") {
         Some(host) => !Owner::new(view, &key.stack).shares_host(host),
-        None => allowance.starts_with("port="),
+        None => allowance.starts_with("port=") || allowance.starts_with("registry="),
     });
     key.allowances.extend(served);
     key.allowances.sort();
@@ -113,10 +159,28 @@ pub fn check_stack(key: &DeployKey, stack: &str, changes: bool) -> Result<(), Ke
 /// Checks whether a specification stays within what a key allows.
 pub fn check_spec(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), KeyError> {
     check_stack(key, &spec.name, false)?;
+    check_quotas(view, key, spec)?;
     match missing(view, key, spec) {
         missing if missing.is_empty() => Ok(()),
         missing => Err(KeyError::Missing(missing)),
     }
+}
+
+/// This comes before all other checks, because it bounds their work.
+fn check_quotas(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), KeyError> {
+    /// A refusal also lists the missing allowances of a stack with up to so many objects.
+    const MAX_EXAMINED: usize = 200;
+    for service in &spec.services {
+        quotas::check_service(key, service)?;
+    }
+    let exceeded = quotas::exceeded(view, key, spec);
+    if exceeded.is_empty() {
+        return Ok(());
+    }
+    let objects =
+        spec.services.len() + spec.networks.len() + spec.secrets.len() + spec.configs.len();
+    let missing = (objects <= MAX_EXAMINED).then(|| missing(view, key, spec));
+    Err(KeyError::Quotas(exceeded, missing.unwrap_or_default()))
 }
 
 /// Checks whether a key may push an image with this name to the cluster.

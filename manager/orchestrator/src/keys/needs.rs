@@ -4,6 +4,7 @@
 //! can reach beyond its stack. Text values are compared with lists of what is known to be harmless.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use model::http::{self, PLAIN_PORT, RouteOptions, TLS_PORT};
 use model::volume::BackupPolicy;
@@ -15,7 +16,7 @@ use model::{
 use store::View;
 
 use super::ownership::{Labels, Owner, repository};
-use crate::allocator::INGRESS;
+use crate::allocator::{self, INGRESS};
 
 /// Default capabilities that are commonly added again after `cap_drop: [ALL]`.
 const CAPABILITIES: &str =
@@ -41,7 +42,10 @@ pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
         object: String::new(),
         found: BTreeMap::new(),
     };
-    services.iter().for_each(|it| needs.service(it));
+    for service in services {
+        needs.service(service);
+        needs.shared_network(service, networks);
+    }
     networks.iter().for_each(|it| needs.network(it));
     for SecretSpec {
         name,
@@ -200,9 +204,33 @@ impl Needs<'_> {
             }
         }
         // A service with invalid labels is refused for every caller, with a better message.
-        if let Ok(rules) = http::rules(labels) {
+        for rules in http::rules(labels).unwrap_or_default() {
             self.site(&rules);
             self.ports(endpoint, &rules);
+        }
+    }
+
+    /// On `ingress`, a task with raw sockets could send packets in the name of another stack's.
+    fn shared_network(&mut self, service: &ServiceSpec, new_networks: &[NetworkSpec]) {
+        let is_internal = |name: &str| {
+            let new = new_networks.iter().find(|network| network.name == name);
+            let known = allocator::find_network(self.stack.view, name).map(|known| &known.spec);
+            name == INGRESS || known.or(new).is_some_and(|network| network.internal)
+        };
+        let networks = &service.task.networks;
+        let is_on_ingress = allocator::publishes(service)
+            && networks
+                .iter()
+                .all(|attached| is_internal(&attached.network));
+        let mut dropped = service
+            .task
+            .container
+            .cap_drop
+            .iter()
+            .map(|name| name.to_uppercase());
+        if is_on_ingress && !dropped.any(|name| is_in("ALL NET_RAW CAP_NET_RAW", &name)) {
+            self.object += ", which is on the network ingress without `cap_drop: [NET_RAW]`";
+            self.add("cap", "NET_RAW");
         }
     }
 
@@ -221,6 +249,7 @@ impl Needs<'_> {
             hosts,
             options,
             path_prefix: _,
+            port: _,
             retries: _,
             timeout_ms: _,
             protocol: _,
@@ -247,6 +276,7 @@ impl Needs<'_> {
             maintenance: _,
             trusted_proxies: _,
             wait: _,
+            only_http1: _,
         } = options;
         for host in hosts.iter().chain(redirect_from) {
             self.add("host", host);
@@ -343,6 +373,9 @@ impl Needs<'_> {
             sysctls: _,
         } = spec;
         let image = repository(image);
+        if let Some(registry) = registry_on_node(&image) {
+            self.add("registry", registry);
+        }
         self.add_unless(self.stack.may_run(&image), "image", &image);
         self.labels(labels, Some("mini.snapshot."));
         mounts.iter().for_each(|it| self.mount(it));
@@ -422,6 +455,28 @@ impl Needs<'_> {
         );
         self.add_unless(sets_only(TMPFS_OPTIONS, tmpfs_options), "option", "tmpfs");
     }
+}
+
+/// Returns the registry of an image if that is an address of the node itself or of its link. Nodes
+/// speak plain HTTP to those, so the name of an image would be a request to any of their services.
+fn registry_on_node(image: &str) -> Option<&str> {
+    let (registry, _) = image.split_once('/')?;
+    let host = match registry.strip_prefix('[') {
+        Some(rest) => rest.split(']').next()?,
+        None => registry.split(':').next()?.trim_end_matches('.'),
+    };
+    let is_local = match host.parse().map(|address: IpAddr| address.to_canonical()) {
+        Ok(IpAddr::V4(address)) => address.is_loopback() || address.is_link_local(),
+        Ok(IpAddr::V6(address)) => address.is_loopback() || address.is_unicast_link_local(),
+        // URLs have more ways to write an address, and all of these end in a number.
+        Err(_) => {
+            let last = host.rsplit('.').next()?;
+            let is_host = registry.contains(['.', ':']);
+            last == "localhost"
+                || (is_host && last.starts_with(|first: char| first.is_ascii_digit()))
+        }
+    };
+    is_local.then_some(registry)
 }
 
 fn source(file: &FileReference) -> &str {

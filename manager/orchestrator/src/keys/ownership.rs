@@ -104,6 +104,12 @@ impl<'a> Owner<'a> {
         if name.starts_with(CLUSTER_PREFIX) {
             return self.has_image(name);
         }
+        // The manager that an image was pushed to also has it under its short name.
+        let pushed = format!("{CLUSTER_PREFIX}{name}");
+        let mut images = self.view.images().iter();
+        if images.any(|image| repository(&image.id) == pushed) && !self.has_image(&pushed) {
+            return false;
+        }
         let is_id = name == "sha256" || name.bytes().all(|it| it.is_ascii_hexdigit());
         let mut others = self.others().map(|it| &it.task.container);
         !is_id && !others.any(|it| it.registry_auth.is_some() && repository(&it.image) == name)
@@ -112,7 +118,7 @@ impl<'a> Owner<'a> {
     /// Whether a service outside the stack serves this host name too; `*` is for any name.
     pub(super) fn shares_host(&self, host: &str) -> bool {
         self.others()
-            .filter_map(Site::served)
+            .flat_map(Site::served)
             .any(|site| host.starts_with('*') || site.rules.names().any(|name| name == host))
     }
 

@@ -54,6 +54,7 @@ fn set(stack: &mut StackSpec, service: &mut ServiceSpec, name: &str, value: Stri
         "label" => container.labels = [(value, "x".into())].into(),
         "privileged" => container.privileged = true,
         "cap" => container.cap_add.push(value),
+        "drop" => container.cap_drop.push(value),
         "device" => container.devices.push(value),
         "security" => container.security_opt.push(value),
         "ulimit" => container.ulimits.push(value),
@@ -110,6 +111,7 @@ fn cluster() -> View {
     for name in ["shop_api", "shop_eu_db"].map(|service| anonymous_volume(service, 1, "/data")) {
         changes.push(Change::create(Volume { id: name.clone(), name, ..Default::default() }));
     }
+    changes.push(Change::create(ClusterImage { id: "cluster.local/bank-web:1@sha256:00".into(), ..Default::default() }));
     let mut view = View::default();
     assert_eq!(view.apply(Transaction { changes, ..Default::default() }).reply.refusal, None);
     view
@@ -146,6 +148,16 @@ name=shop_eu_db -> volume=shop_eu_db.1.data-49f653fe
     image=cluster.local/shop-shared:2 -> image=cluster.local/shop-shared
     image=index.docker.io/acme/private@sha256:00 auth -> image=acme/private
     image=3f -> image=3f
+    image=bank-web:1 -> image=bank-web
+    image=127.0.0.1:5000/a -> registry=127.0.0.1:5000
+    image=localhost/a -> registry=localhost
+    image=[::1]:80/a -> registry=[::1]:80
+    image=169.254.169.254/a -> registry=169.254.169.254
+    image=127.1:80/a -> registry=127.1:80
+    image=192.0.2.1:5000/a ->
+    image=1password/a ->
+    network=ingress port=0 -> cap=NET_RAW
+    network=ingress port=0 drop=net_raw ->
     image=sha256:3f -> image=sha256
     name=shop_api image=example.org/api:2 ->
     name=shop_api image=evil.org:5000/api auth ->

@@ -6,7 +6,7 @@ mod dirty;
 mod pack;
 mod timers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use store::change::Action;
@@ -20,7 +20,8 @@ use pack::{altered_tasks, pack, service_of, squash};
 pub use timers::Key;
 use timers::Timers;
 
-/// After this number of changes, the rest waits for the next round, so that commits can begin.
+/// After this number of changes, the rest waits for the next round, so that commits can begin. Each
+/// stack still gets one service planned.
 const MAX_CHANGES: usize = 10_000;
 /// The minimum delay before something is planned again, in milliseconds.
 pub const MIN_PAUSE_MS: i64 = 10;
@@ -152,9 +153,11 @@ impl Planner {
         self.scale(leader, &work, &mut of_services, now_ms);
         let mut count = 0;
         let mut later = Vec::new();
-        while count < MAX_CHANGES
-            && let Some(id) = self.dirty.services.pop_first()
-        {
+        for (turn, id) in in_turns(&work, std::mem::take(&mut self.dirty.services)) {
+            if turn > 0 && count >= MAX_CHANGES {
+                later.push(id);
+                continue;
+            }
             match self.plan_service(leader, view, &work, &id, acks, now_ms) {
                 Some(changes) => {
                     count += changes.len();
@@ -322,6 +325,20 @@ impl Planner {
             of_services.entry(id).or_default().push(scaled);
         }
     }
+}
+
+/// Orders services so that stacks take turns, and numbers the turns from 0. Services without a
+/// stack count as one stack.
+fn in_turns(view: &View, services: BTreeSet<String>) -> BTreeSet<(usize, String)> {
+    let mut turns: BTreeMap<Option<&String>, usize> = BTreeMap::new();
+    let mut ordered = BTreeSet::new();
+    for id in services {
+        let stack = view.services().get(&id).map(|service| &service.stack_id);
+        let turn = turns.entry(stack).or_default();
+        ordered.insert((*turn, id));
+        *turn += 1;
+    }
+    ordered
 }
 
 /// Changes that several services share.

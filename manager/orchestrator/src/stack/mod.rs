@@ -23,6 +23,7 @@ mod plan;
 mod points;
 mod records;
 mod removal;
+mod secrets;
 #[cfg(test)]
 mod tests;
 mod traffic;
@@ -32,9 +33,11 @@ pub(crate) use deploy::{check_name, check_overlap};
 pub use error::StackError;
 pub use history::{changes, running};
 pub use implicit::join;
+pub(crate) use objects::files_of;
 pub use outcome::{Decisions, Judge, Observations, pending};
 pub use plan::{ChangeKind, DeploymentPlan, PlannedChange};
 pub use records::{fallback, rollback_target};
+pub use secrets::{Contents, name_secrets};
 pub use traffic::SiteCount;
 
 /// The changes that a deployment needs. Empty, and without a new deployment, if the stack already

@@ -54,7 +54,7 @@ pub(super) fn networks(draft: &mut Draft<'_, '_>, spec: &StackSpec) -> Result<()
 type Labels = BTreeMap<String, String>;
 
 /// What secrets and configs have in common.
-pub(super) trait File: Stored + Into<Kind> {
+pub(crate) trait File: Stored + Into<Kind> {
     /// Most bytes that one may hold.
     const MAX_BYTES: usize;
     type Spec: Clone;
@@ -158,7 +158,7 @@ pub(super) fn files<T: File>(
 }
 
 /// The secrets or configs of a stack.
-pub(super) fn files_of<'a, T: File>(view: &'a View, stack: &str) -> impl Iterator<Item = &'a T> {
+pub(crate) fn files_of<'a, T: File>(view: &'a View, stack: &str) -> impl Iterator<Item = &'a T> {
     let all = T::table(view).iter().map(|file| &**file);
     all.filter(move |file| is_labelled(T::parts(file.spec()).1, stack))
 }
@@ -242,9 +242,8 @@ impl UsedObjects {
                 .iter()
                 .filter_map(|it| Some(it.backup.as_ref()?.secret.clone())),
         );
-        let rules = model::http::rules(&service.labels);
         self.secrets
-            .extend(rules.iter().flat_map(|it| it.secrets()).cloned());
+            .extend(model::http::secrets(&service.labels).map(str::to_owned));
     }
 
     fn add(&mut self, task: &model::TaskSpec) {

@@ -305,6 +305,6 @@ fn works(status: &ServiceStatus) -> bool {
 fn sites<'a>(view: &'a View, deployment: &'a Deployment) -> impl Iterator<Item = &'a Service> {
     let services = deployment.spec.services.iter();
     services
-        .filter(|requested| Site::served(requested).is_some())
+        .filter(|requested| Site::is_served(requested))
         .filter_map(|requested| history::find_service(view, deployment, requested))
 }

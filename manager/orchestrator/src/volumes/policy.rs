@@ -6,7 +6,7 @@ use model::volume::{BackupAccess, BackupPolicy, ReplicationPolicy};
 use model::{Service, Volume, VolumePolicy};
 use store::View;
 
-use super::group::{Group, named};
+use super::group::{Group, is_claimed, named};
 use crate::data;
 
 /// Why a volume is in [`Policies::left_out`].
@@ -29,8 +29,13 @@ impl<'a> Policies<'a> {
             replicated: Vec::new(),
             left_out: BTreeSet::new(),
         };
-        for (name, policy) in view.services().iter().flat_map(|it| of_service(it)) {
+        let all = view.services().iter().flat_map(|service| {
+            let policies = of_service(service).into_iter();
+            policies.map(move |(name, policy)| (service, name, policy))
+        });
+        for (service, name, policy) in all {
             let mut found = named(view, &name);
+            found.retain(|volume| may_hold(view, service, volume));
             found.sort_by_key(|it| it.created_ns);
             if let [volume, ref later @ ..] = found[..]
                 && !volume.is_stored_elsewhere()
@@ -86,6 +91,15 @@ impl<'a> Policies<'a> {
             .iter()
             .find(|(group, _)| group.volumes.iter().any(|it| it.id == volume.id))
     }
+}
+
+/// Returns whether a volume can be that of a service. Any node can report a volume with any name,
+/// and a policy would give it the secret of the backups. So the leader must have placed a task with
+/// it, or the service must be allowed on its node.
+fn may_hold(view: &View, service: &Service, volume: &Volume) -> bool {
+    let node = view.nodes().get(&volume.node_id);
+    is_claimed(view, &volume.name, &volume.node_id)
+        || node.is_none_or(|node| data::suits(&service.spec.task, node))
 }
 
 /// The policies of a service, by the name of the volume. Each slot may have a volume of its own.

@@ -132,3 +132,17 @@ fn only_data_that_was_given_up_loses_its_claim_when_all_nodes_are_lost() {
         assert_eq!(begun(joined), [(OperationKind::Restore, "new".to_owned())]);
     }
 }
+
+#[test]
+fn a_reported_volume_gets_no_backups_on_a_node_that_may_not_run_its_service() {
+    let backups_with = |constraint: &str| {
+        let view = shop(NOW_MS - HOUR_MS);
+        let mut service = Service::clone(view.services().get("db").unwrap());
+        service.spec.task.placement.constraints = vec![constraint.to_owned()];
+        let claims = view.claims_of("db").map(|claim| Change::remove(&**claim));
+        let changes: Vec<Change> = claims.chain([Change::update(service)]).collect();
+        super::Policies::of(&after(&view, &changes)).backups.len()
+    };
+    assert_eq!(backups_with("node.hostname==old"), 1);
+    assert_eq!(backups_with("node.role==manager"), 0);
+}

@@ -162,7 +162,8 @@ pub(crate) const MAX_ID_LENGTH: usize = 64;
 /// The refusal of a request that no deploy key may send.
 pub(crate) fn not_for_keys(path: &str) -> Status {
     Status::permission_denied(format!(
-        "a deploy key may not call {path}; it can only deploy, inspect and roll back its stack"
+        "a deploy key may not call {}: this needs a login on a manager",
+        path.rsplit('/').next().unwrap_or(path)
     ))
 }
 

@@ -36,7 +36,7 @@ pub(crate) fn state(view: &View) -> acme::State {
         ..acme::State::default()
     };
     for service in view.services().iter().filter(|it| !it.removing) {
-        if let Some(site) = Site::served(&service.spec) {
+        for site in Site::served(&service.spec) {
             state.want(&service.spec.name, &site.rules);
         }
     }

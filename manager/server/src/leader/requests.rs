@@ -54,7 +54,10 @@ fn watched(view: &View) -> impl Iterator<Item = (&Service, u32)> {
             .rollout
             .as_ref()
             .filter(|it| it.state() == RolloutState::Updating && it.regression.is_empty())?;
-        Some((&**service, Site::served(&service.spec)?.rules.error_margin))
+        Some((
+            &**service,
+            Site::served(&service.spec).first()?.rules.error_margin,
+        ))
     })
 }
 
@@ -66,7 +69,7 @@ pub(crate) async fn count(manager: &Manager, stack: &str) -> Result<CountRequest
         .named(stack)
         .into_iter()
         .flat_map(|it| view.services_of(&it.id));
-    let sites = Vec::from_iter(services.filter(|it| Site::served(&it.spec).is_some()));
+    let sites = Vec::from_iter(services.filter(|service| Site::is_served(&service.spec)));
     let silent_nodes = if sites.is_empty() {
         Vec::new()
     } else {

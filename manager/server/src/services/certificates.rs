@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use api::v1::{CertificatesReply, CertificatesRequest};
-use model::{CertificateSummary, STACK_LABEL, SecretSpec, ServiceSpec, http};
+use model::{CertificateSummary, HttpRules, STACK_LABEL, SecretSpec, ServiceSpec, http};
 use store::{Change, View};
 use tonic::Status;
 
@@ -55,7 +55,7 @@ pub(crate) fn summaries(view: &View) -> Vec<CertificateSummary> {
     all.extend(
         view.services()
             .iter()
-            .filter_map(|it| of_secret(view, &it.spec, &[], now_ms())),
+            .flat_map(|service| of_secrets(view, &service.spec, &[], now_ms())),
     );
     all
 }
@@ -68,31 +68,36 @@ pub(super) fn check(
     new: &[SecretSpec],
     now_ms: i64,
 ) -> Result<Option<String>, Status> {
-    let (name, rules) = (&spec.name, http::rules(&spec.labels).unwrap_or_default());
-    let known = view
-        .services()
-        .named(name)
-        .and_then(|it| http::rules(&it.spec.labels).ok());
-    if known.is_none_or(|it| it.secrets().ne(rules.secrets()) || it.names().ne(rules.names())) {
-        acme::check_secrets(&rules, |secret| content(view, spec, new, secret), now_ms)
-            .map_err(|error| Status::invalid_argument(format!("service `{name}` {error}")))?;
+    let name = &spec.name;
+    let known = view.services().named(name);
+    let known = known.and_then(|service| http::rules(&service.spec.labels).ok());
+    for site in http::rules(&spec.labels).unwrap_or_default() {
+        let is_same =
+            |old: &HttpRules| old.secrets().eq(site.secrets()) && old.names().eq(site.names());
+        if !known.iter().flatten().any(is_same) {
+            acme::check_secrets(&site, |secret| content(view, spec, new, secret), now_ms)
+                .map_err(|error| Status::invalid_argument(format!("service `{name}` {error}")))?;
+        }
     }
-    let found = of_secret(view, spec, new, now_ms).filter(|it| !it.problem.is_empty());
-    Ok(found.map(|it| format!("service `{name}`: {}", it.problem)))
+    let mut summaries = of_secrets(view, spec, new, now_ms).into_iter();
+    let found = summaries.find(|summary| !summary.problem.is_empty());
+    Ok(found.map(|summary| format!("service `{name}`: {}", summary.problem)))
 }
 
-fn of_secret(
+/// Describes the certificates that a service has from secrets.
+fn of_secrets(
     view: &View,
     spec: &ServiceSpec,
     new: &[SecretSpec],
     now_ms: i64,
-) -> Option<CertificateSummary> {
-    let secret = http::rules(&spec.labels).ok()?.tls?.certificate;
-    Some(acme::of_secret(
-        &spec.name,
-        content(view, spec, new, &secret)?,
-        now_ms,
-    ))
+) -> Vec<CertificateSummary> {
+    let sites = http::rules(&spec.labels).unwrap_or_default();
+    let describe = |(index, secret)| {
+        let certificate = content(view, spec, new, secret)?;
+        Some(acme::of_secret(&spec.name, index, certificate, now_ms))
+    };
+    let secrets = acme::certificate_secrets(&sites).into_iter();
+    secrets.filter_map(describe).collect()
 }
 
 /// The content of a secret, whose name may lack the prefix of the service's stack.

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use api::codec::SmallCodec;
+use api::cost::Incoming;
 use api::metadata::PushCheck;
 use api::v1::*;
 use futures_util::{Stream, StreamExt, TryFutureExt};
@@ -23,23 +24,38 @@ use super::find::find;
 use super::keys::{status, valid};
 use super::request::request_id;
 use super::while_leading::while_leading;
-use super::{certificates, diagnose, images, services, stacks, tasks};
+use super::{certificates, diagnose, images, services, stacks, strip, tasks};
 use crate::actor;
+use crate::budget::{Budget, Work};
 use crate::errands::logs;
 use crate::gate::not_for_keys;
 use crate::leader::requests;
 use crate::manager::Manager;
 
+/// The size of the largest request other than a deployment, in bytes.
+const MAX_QUESTION_BYTES: usize = 64 << 10;
+
 /// Answers a request of the deploy key with this ID.
 pub(crate) async fn answer(
     manager: &Manager,
     key_id: &str,
+    budget: Arc<Budget>,
     request: http::Request<Body>,
 ) -> Result<http::Response<Body>, Status> {
     let view = manager.replica().view();
     let key = valid(&view, key_id)?.clone();
     let (actor, manager) = (format!("key {}", key.name), manager.clone());
-    actor::scope(actor, KeyApi { manager, view, key }.route(request)).await
+    actor::scope(
+        actor,
+        KeyApi {
+            manager,
+            view,
+            key,
+            budget,
+        }
+        .route(request),
+    )
+    .await
 }
 
 #[derive(Clone)]
@@ -47,6 +63,7 @@ struct KeyApi {
     manager: Manager,
     view: View,
     key: DeployKey,
+    budget: Arc<Budget>,
 }
 
 impl KeyApi {
@@ -67,6 +84,7 @@ impl KeyApi {
             "Control/Logs" => {
                 let logs = service_fn(move |it| self.clone().logs(it).map_ok(Response::new));
                 Grpc::new(SmallCodec::default())
+                    .max_decoding_message_size(MAX_QUESTION_BYTES)
                     .server_streaming(logs, request)
                     .await
             }
@@ -81,20 +99,28 @@ impl KeyApi {
         handler: fn(Self, Request<Q>) -> F,
     ) -> http::Response<Body>
     where
-        Q: Message + Default + 'static,
+        Q: Message + Incoming + Default + 'static,
         A: Message + 'static,
         F: Future<Output = Result<A, Status>>,
     {
+        let (work, limit) = if request.uri().path().ends_with("/DeployStack") {
+            (Work::Deployment, api::MAX_MESSAGE_BYTES)
+        } else if request.uri().path().ends_with("/RollbackStack") {
+            (Work::Deployment, MAX_QUESTION_BYTES)
+        } else {
+            (Work::Question, MAX_QUESTION_BYTES)
+        };
+        let _turn = self.budget.clone().turn(work).await;
         let service = service_fn(move |message| {
-            let api = self.clone();
+            let mut api = self.clone();
             async move {
-                // The caller may have held the message back until after a revocation.
-                valid(&api.manager.replica().view(), &api.key.id)?;
+                // The message may have waited until after a revocation.
+                api.view = api.manager.replica().view();
+                valid(&api.view, &api.key.id)?;
                 handler(api, message).await.map(Response::new)
             }
         });
-        let mut grpc =
-            Grpc::new(SmallCodec::default()).max_decoding_message_size(api::MAX_MESSAGE_BYTES);
+        let mut grpc = Grpc::new(SmallCodec::default()).max_decoding_message_size(limit);
         grpc.unary(service, request).await
     }
 
@@ -106,7 +132,12 @@ impl KeyApi {
         let DeployStackRequest { spec, plan } = &request;
         let name = spec.as_ref().map_or("", |spec| &spec.name);
         keys::check_stack(&self.key, name, !plan).map_err(status)?;
-        stacks::deploy(&self.manager, &id, Some(&self.key.id), request).await
+        let is_plan = *plan;
+        self.paced(
+            is_plan,
+            stacks::deploy(&self.manager, &id, Some(&self.key.id), request),
+        )
+        .await
     }
 
     async fn roll_back(
@@ -118,29 +149,55 @@ impl KeyApi {
         keys::check_stack(&self.key, &stack, !plan).map_err(status)?;
         let stack = self.stack_id(&stack)?;
         let request = RollbackStackRequest { stack, to, plan };
-        stacks::roll_back(&self.manager, &id, Some(&self.key.id), request).await
+        self.paced(
+            plan,
+            stacks::roll_back(&self.manager, &id, Some(&self.key.id), request),
+        )
+        .await
+    }
+
+    /// Makes a plan at once, and a deployment at the rate that the key's budget allows.
+    async fn paced(
+        &self,
+        is_plan: bool,
+        work: impl Future<Output = Result<DeployStackReply, Status>>,
+    ) -> Result<DeployStackReply, Status> {
+        if is_plan {
+            work.await
+        } else {
+            self.budget.pace(work).await
+        }
     }
 
     async fn stack(self, request: Request<GetStackRequest>) -> Result<StackView, Status> {
-        stacks::get(&self.manager, &self.stack_id(&request.get_ref().stack)?).await
+        let id = self.stack_id(&request.get_ref().stack)?;
+        let mut stack = stacks::get(&self.manager, &id).await?;
+        strip::stack_for_key(&mut stack);
+        Ok(stack)
     }
 
     async fn stacks(self, _: Request<ListStacksRequest>) -> Result<ListStacksReply, Status> {
         let ListStacksReply { mut stacks } = stacks::list(&self.manager).await?;
         stacks.retain(|it| it.stack.iter().any(|it| it.name == self.key.stack));
+        stacks.iter_mut().for_each(strip::stack_for_key);
         Ok(ListStacksReply { stacks })
     }
 
     async fn service(self, request: Request<GetServiceRequest>) -> Result<ServiceReply, Status> {
         let id = self.service_id(&request.get_ref().service)?;
-        services::get(&self.manager, &id).await
+        let mut reply = services::get(&self.manager, &id).await?;
+        reply.service.iter_mut().for_each(strip::service_for_key);
+        Ok(reply)
     }
 
     async fn services(
         self,
         request: Request<ListServicesRequest>,
     ) -> Result<ListServicesReply, Status> {
-        services::list(&self.manager, &self.stack_id(&request.get_ref().stack)?).await
+        let id = self.stack_id(&request.get_ref().stack)?;
+        let mut reply = services::list(&self.manager, &id).await?;
+        reply.services.iter_mut().for_each(strip::service_for_key);
+        Ok(reply)
     }
 
     async fn tasks(self, request: Request<ListTasksRequest>) -> Result<ListTasksReply, Status> {

@@ -99,11 +99,16 @@ pub(super) fn status(error: KeyError) -> Status {
     let code = match error {
         KeyError::OldManagers => Code::FailedPrecondition,
         KeyError::Exists(_) => Code::AlreadyExists,
-        KeyError::Stack(_) | KeyError::Allowance(_) => Code::InvalidArgument,
-        KeyError::Revoked | KeyError::Expired(_) => Code::Unauthenticated,
-        KeyError::ReadOnly(_) | KeyError::OtherStack(_) | KeyError::Missing(_) => {
-            Code::PermissionDenied
+        KeyError::Stack(_) | KeyError::Allowance(_) | KeyError::UnknownQuota(_) => {
+            Code::InvalidArgument
         }
+        KeyError::Revoked | KeyError::Expired(_) => Code::Unauthenticated,
+        KeyError::ReadOnly(_)
+        | KeyError::OtherStack(_)
+        | KeyError::Missing(_)
+        | KeyError::Quotas(..)
+        | KeyError::Unlimited(..)
+        | KeyError::LargeService(_) => Code::PermissionDenied,
     };
     Status::new(code, error.to_string())
 }

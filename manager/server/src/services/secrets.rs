@@ -105,8 +105,7 @@ fn is_used(task: &TaskSpec, secret: &Secret) -> bool {
 
 /// Whether a service uses the secret for its ingress, or for backups.
 fn is_shown(service: &ServiceSpec, secret: &Secret) -> bool {
-    http::rules(&service.labels)
-        .is_ok_and(|rules| rules.secrets().any(|it| *it == secret.spec.name))
+    http::secrets(&service.labels).any(|name| name == secret.spec.name)
         || service
             .volumes
             .iter()

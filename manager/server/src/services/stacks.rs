@@ -8,7 +8,7 @@ use api::v1::{
     RollbackStackRequest, StackView,
 };
 use model::{Config, Deployment, Secret, Stack, StackSpec};
-use orchestrator::stack::{self, DeploymentPlan};
+use orchestrator::stack::{self, Contents, DeploymentPlan};
 use prost::Message;
 use store::change::Action;
 use store::{Change, Kind, Object, View};
@@ -36,12 +36,32 @@ pub(crate) async fn deploy(
         .spec
         .ok_or_else(|| Status::invalid_argument("no stack given"))?;
     check_name("stack", &spec.name)?;
+    let checked = |view: &View| -> Result<(StackSpec, Contents), Status> {
+        let key = key_id.map(|id| keys::valid(view, id)).transpose()?;
+        let is_reader = key.is_some_and(|key| key.read_only);
+        let contents = if is_reader {
+            Contents::Ignored
+        } else {
+            Contents::Compared
+        };
+        let mut spec = spec.clone();
+        stack::name_secrets(view, &mut spec, contents);
+        keys::check_spec(view, key_id, &spec)?;
+        Ok((with_auth(view, spec), contents))
+    };
+    if key_id.is_some() {
+        // A request that is refused anyway must not make the nodes work.
+        checked(&manager.read().await?)?;
+    }
     super::storage::refresh_for(manager, &spec.services).await?;
     carry_out(manager, request_id, request.plan, &spec.name, |view| {
-        keys::check_spec(view, key_id, &spec)?;
-        let spec = with_auth(view, spec.clone());
+        let (spec, contents) = checked(view)?;
         let mut plan = stack::deploy(view, &spec, "stack up", now_ms(), &mut identity::new_id)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        if contents == Contents::Ignored && !spec.secrets.is_empty() {
+            let warning = "a read-only key can't tell whether secrets have changed";
+            plan.warnings.push(warning.to_owned());
+        }
         for service in &spec.services {
             plan.warnings.extend(super::certificates::check(
                 view,
@@ -205,7 +225,7 @@ fn reply(decided: DeploymentPlan, version: u64) -> DeployStackReply {
 }
 
 /// Creates the secrets and configs of a deployment before it if they are too large for one
-/// transaction. Their names contain a digest of the content, so this has no visible effect. Returns
+/// transaction. Each content has a name of its own, so this has no visible effect. Returns
 /// whether it did.
 async fn send_files(manager: &Manager, changes: &[Change]) -> Result<bool, Status> {
     let files: Vec<&Change> = changes

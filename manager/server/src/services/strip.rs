@@ -1,6 +1,7 @@
 //! Removes what must not be shown: contents of secrets, registry credentials, and, in lists,
 //! contents of configs.
 
+use api::v1::{ServiceView, StackView};
 use bytes::Bytes;
 use model::{Config, Deployment, Revision, Secret, Service, ServiceSpec};
 
@@ -54,6 +55,33 @@ pub(super) fn deployment(deployment: &Deployment) -> Deployment {
         spec(service);
     }
     deployment
+}
+
+/// Hides the options of a stack's volumes from a deploy key. They may contain a password.
+pub(super) fn stack_for_key(stack: &mut StackView) {
+    stack.services.iter_mut().for_each(service_for_key);
+    for deployment in &mut stack.deployments {
+        let services = &mut deployment.spec.services;
+        services.iter_mut().for_each(hide_volume_options);
+    }
+}
+
+/// Hides the options of a service's volumes from a deploy key.
+pub(super) fn service_for_key(shown: &mut ServiceView) {
+    if let Some(service) = &mut shown.service {
+        hide_volume_options(&mut service.spec);
+        if let Some(previous) = &mut service.previous {
+            hide_volume_options(previous);
+        }
+    }
+}
+
+fn hide_volume_options(service: &mut ServiceSpec) {
+    for mount in &mut service.task.container.mounts {
+        for (name, value) in &mut mount.driver_options {
+            *value = spec::volume::option_for_readers(name, value).to_owned();
+        }
+    }
 }
 
 #[cfg(test)]

@@ -26,13 +26,20 @@ fn the_read_only_socket_changes_nothing_and_gives_no_files() {
             "bin",
         ],
     );
-    socket.docker("volume create data").ok();
+    socket.docker("volume create -o type=cifs -o device=//files/data -o o=username=u,password=s3cr3t data").ok();
     for (path, group) in [(socket.path(), 1), (path.as_ref(), 2)] {
         let file = fs::metadata(path).unwrap();
         assert_eq!((file.mode() & 0o777, file.gid()), (0o660, group));
     }
     let look = |line: &str| socket.docker(format!("-H unix://{path} {line}"));
     look("volume ls -q").ok().prints("data");
+    socket.docker("volume inspect data").ok().has("s3cr3t");
+    for route in ["volumes", "volumes/data", "system/df"] {
+        let shown = host.sh(&format!(
+            "curl -sSf --unix-socket {path} http://mini/{route}"
+        ));
+        assert!(!shown.ok().has("cifs").stdout.contains("s3cr3t"), "{route}");
+    }
     for line in [
         "volume rm data",
         "cp web:/etc/shadow -",

@@ -6,6 +6,7 @@ mod call;
 pub(crate) mod frame;
 pub(crate) mod hijack;
 mod query;
+mod redact;
 pub(crate) mod response;
 mod router;
 

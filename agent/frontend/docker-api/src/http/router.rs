@@ -147,10 +147,14 @@ impl Router {
             body,
             read_only: caller.read_only,
         };
-        match (self.interceptor)(&mut call, route, query).await? {
-            Some(response) => Ok(response),
-            None => (route.handler)(call).await,
+        let answer = match (self.interceptor)(&mut call, route, query).await? {
+            Some(answer) => answer,
+            None => (route.handler)(call).await?,
+        };
+        if caller.read_only {
+            return super::redact::for_readers(route.path, answer).await;
         }
+        Ok(answer)
     }
 }
 

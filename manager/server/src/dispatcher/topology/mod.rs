@@ -293,7 +293,7 @@ impl Topology {
 fn secrets_of(service: &ServiceEndpoints) -> impl Iterator<Item = String> {
     let options = service.options.iter();
     options
-        .filter(|(name, _)| model::http::SECRETS.contains(&name.as_str()))
+        .filter(|(name, _)| model::http::names_secret(name))
         .map(|(_, secret)| secret.clone())
 }
 

@@ -1,5 +1,7 @@
 //! Compiles the proto files, without protoc.
 
+mod shapes;
+
 use std::path::Path;
 
 /// The messages that the dashboard sends to its page.
@@ -31,6 +33,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = names.map(|name| Path::new("proto").join(name));
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;
+    let generated = Path::new(&std::env::var("OUT_DIR")?).join("shapes.rs");
+    std::fs::write(generated, shapes::generate(descriptors.clone())?)?;
     let mut builder = tonic_prost_build::configure();
     for name in AS_JSON {
         builder =
