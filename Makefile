@@ -77,7 +77,8 @@ build-packages:
 	@command -v cc >/dev/null || tests/setup/packages 'building' $(BUILD_PACKAGES)
 
 test-packages:
-	@$(if $(ROOT),tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick)
+	@$(if $(ROOT),tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick gunicorn python3-grpcio)
+	@$(if $(ROOT),command -v node >/dev/null || tests/setup/packages 'the tests' nodejs)
 
 build: build-packages
 	$(CARGO) build --profile quick --package cli --package mini --package runtime --package load
@@ -267,6 +268,11 @@ scenarios-lab: dev test-packages
 	    $(TARGET_DIR)/debug/lab-scenarios --seeds $(or $(LABS),0..12) --jobs $$((2 * $$(nproc))) $(OPTIONS)
 
 # Each seed in SCRIPTS gives one script. SHRINK=no prints failing scripts whole, which saves minutes.
+ifdef PROXIES
+differential: build-packages
+	@program=$$($(CARGO) test --workspace --test ingress --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
+	    $(SUDO) env MINI_CACHE='$(MINI_CACHE)' MINI_PROXY_CASES=$(or $(SCRIPTS),0..2000) $$program --ignored --nocapture differential
+else
 differential: dev
 	@tests/setup/packages 'the comparison with Docker' $(TEST_PACKAGES)
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
@@ -274,6 +280,7 @@ differential: dev
 	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" \
 	    MINI_COMPOSE="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest docker-compose)" \
 	    $(TARGET_DIR)/debug/differential $(or $(SCRIPTS),0..300) $(if $(API),--api,$(if $(filter no,$(SHRINK)),--no-shrink))
+endif
 
 # Prints a line for each failed simulation, with its seed. The same seed always gives the same run. The random tests of services, of
 # which `make test` tries about 50 cases each, get CASES.

@@ -5,6 +5,7 @@ mod circles;
 mod dependencies;
 mod problems;
 mod scenarios;
+mod strangers;
 mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("sys", &[]),
     ("spec", &[]),
     ("proxy", &[]),
+    ("trust", &[]),
     ("diagnosis", &[]),
     ("checkup", &["api", "diagnosis", "engine", "model", "spec"]),
     ("runtime", &["proxy", "spec"]),
@@ -26,7 +28,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("registries", &[]),
     ("images", &["registries"]),
     ("mirror", &[]),
-    ("backup", &["mirror", "spec"]),
+    ("backup", &["mirror", "runtime", "spec"]),
     ("connections", &[]),
     ("network", &["proxy", "spec"]),
     ("fabric", &["network"]),
@@ -50,7 +52,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &["builder", "dockerfile", "engine", "images", "spec"],
     ),
     ("gossip", &["connections", "identity"]),
-    ("ingress", &["connections", "model"]),
+    ("ingress", &["connections", "model", "runtime"]),
     (
         "worker",
         &[
@@ -218,6 +220,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "api",
             "consensus",
             "identity",
+            "ingress",
             "model",
             "orchestrator",
             "store",
@@ -307,7 +310,8 @@ fn crates_depend_only_downwards() {
         };
         for dependency in package["dependencies"].as_array().expect("dependencies") {
             let used = name(dependency);
-            let is_for_all = used == "sys" || (used == "testkit" && dependency["kind"] == "dev");
+            let is_for_all = ["sys", "trust"].contains(&used)
+                || (used == "testkit" && dependency["kind"] == "dev");
             assert!(
                 !rooms.contains(used) || is_for_all || allowed.contains(&used),
                 "{} may not use {used}: see \"Crates\" in ARCHITECTURE.md",

@@ -149,9 +149,17 @@ fn the_last_of_several_simultaneous_deployments_wins() {
     let first = stack.spawn_up_on("node1", &pears, &["-q"]);
     let second = stack.spawn_up_on("node2", &plums, &["-q"]);
     let third = stack.spawn_up_on("node3", &plums, &["-q"]);
-    for running in [first, second, third] {
-        running.wait().ok();
-    }
+    // One that is overtaken before its result is known exits with 4.
+    let ended = [first, second, third].map(|running| running.wait());
+    let mut codes = ended.each_ref().map(|output| output.code);
+    codes.sort_unstable();
+    assert!(
+        matches!(codes, [0, 0 | 4, 0 | 4]),
+        "{}\n{}\n{}",
+        ended[0],
+        ended[1],
+        ended[2]
+    );
     let args = stack.service("web")["Spec"]["TaskTemplate"]["ContainerSpec"]["Args"].to_string();
     let (word, text) = match args.contains("web1") {
         true => ("web1", &pears),

@@ -59,10 +59,11 @@ async fn what_cant_be_served_is_told_and_the_rest_is_served() {
     // Without its certificate, the port doesn't use clear text.
     assert!(Browser::new(tls_port).get("/").await.is_err());
 
-    // A port that becomes free is bound automatically.
+    // A port that becomes free is bound when the daemon next asks for the statistics.
     drop(taken);
     let mut wait = testkit::Wait::start();
     while Browser::new(taken_port).get("/").await.is_err() {
+        ingress.client.stats().await.expect("stats");
         assert!(wait.pause_async().await);
     }
     let stats = ingress.client.stats().await.expect("stats");

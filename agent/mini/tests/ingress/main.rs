@@ -3,11 +3,15 @@
 mod applications;
 mod attacks;
 mod configs;
+mod confinement;
+mod differential;
 mod floods;
+mod patience;
 #[path = "../common/ports.rs"]
 mod ports;
 mod protocols;
 mod rig;
+mod servers;
 mod sites;
 mod takeover;
 mod updates;

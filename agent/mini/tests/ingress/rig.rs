@@ -146,6 +146,14 @@ pub(crate) fn route(backends: Vec<Backend>) -> Route {
     route
 }
 
+/// A route with labels such as `host=a path=/b`.
+pub(crate) fn route_to(labels: &str, backends: Vec<Backend>) -> Route {
+    let pairs = labels.split(' ').filter_map(|label| label.split_once('='));
+    let pairs = pairs.map(|(key, value)| (format!("mini.http.{key}"), value.to_owned()));
+    let sites = model::http::rules(&pairs.collect()).expect("valid labels");
+    Route::of(&sites[0], labels, backends)
+}
+
 /// A task: it answers with its name, or as the path says.
 pub(crate) struct App {
     pub(crate) name: String,
@@ -261,7 +269,7 @@ async fn answer_all(stream: TcpStream, name: &str, seen: &Seen) -> Option<()> {
     stream.set_zero_linger().ok()?;
     let mut wire = Wire::new(stream);
     loop {
-        let head = wire.head().await?;
+        let head = with_lower_case_names(&wire.head().await?);
         let mut words = head.lines().next()?.split(' ');
         let (method, path) = (words.next()?.to_owned(), words.next()?.to_owned());
         seen.requests.fetch_add(1, SeqCst);
@@ -339,6 +347,14 @@ async fn answer_all(stream: TcpStream, name: &str, seen: &Seen) -> Option<()> {
             return Some(());
         }
     }
+}
+
+fn with_lower_case_names(head: &str) -> String {
+    let line = |line: &str| match line.split_once(": ") {
+        Some((name, value)) => format!("{}: {value}", name.to_ascii_lowercase()),
+        None => line.to_owned(),
+    };
+    head.split_inclusive('\n').map(line).collect()
 }
 
 /// One end of a connection that speaks HTTP/1.

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use ingress::{Config, Route};
 
 use crate::ports::free_port;
-use crate::rig::{App, Browser, Ingress, Page, connect, listener};
+use crate::rig::{App, Browser, Ingress, Page, connect, listener, route_to};
 
 struct Sites {
     ingress: Ingress,
@@ -15,17 +15,7 @@ struct Sites {
 
 /// A route with labels such as `host=a path=/b`.
 fn route(labels: &str, apps: &[&App]) -> Route {
-    let pairs = labels.split(' ').filter_map(|it| it.split_once('='));
-    let rules = model::http::rules(
-        &pairs
-            .map(|(key, value)| (format!("mini.http.{key}"), value.to_owned()))
-            .collect(),
-    );
-    Route::of(
-        &rules.expect("valid labels"),
-        labels,
-        apps.iter().map(|it| it.backend(true)).collect(),
-    )
+    route_to(labels, apps.iter().map(|app| app.backend(true)).collect())
 }
 
 impl Sites {
@@ -396,4 +386,50 @@ async fn a_waiting_request_does_not_get_past_new_rules() {
     }
     sites.serve(&[closed]).await;
     assert!(wire.head().await.unwrap().contains(" 503 ") && one.requests() == 0);
+}
+
+#[tokio::test]
+async fn a_task_gets_the_path_that_was_judged_and_without_rules_any_path() {
+    let (mut sites, one, _) = Sites::start().await;
+    sites
+        .serve(&[
+            Route {
+                thumbprint: "print".into(),
+                ..route("host=open", &[&one])
+            },
+            route("host=guarded allow=192.0.2.1 protect=/admin", &[&one]),
+            route("host=below path=/api strip-prefix=true", &[&one]),
+        ])
+        .await;
+    for (url, received) in [
+        ("guarded//head", "/head"),
+        ("guarded/\\head", "/head"),
+        ("guarded/x/..//head", "/head"),
+        ("below/api//head", "/head"),
+    ] {
+        sites
+            .get(url, "")
+            .await
+            .has(200, &format!("GET {received} "));
+    }
+    sites.get("guarded/%2Fx/admin", "").await.has(400, "path");
+    let challenge = "open/.well-known/acme-challenge/0123456789012345678901";
+    sites.get(challenge, "").await.has(200, "901.print");
+    sites.get("guarded//admin", "").await.has(403, "");
+    for path in [
+        "home;returnUrl=%2Fdashboard",
+        "files/.%2Fsrc%2Fmain.rs",
+        "a%00b",
+        "/head",
+    ] {
+        sites
+            .get(&format!("open/{path}"), "")
+            .await
+            .has(200, "one")
+            .lacks("GET /head");
+    }
+    sites
+        .send("GET /body HTTP/1.1\nhost: open\ntransfer-encoding: chunked\n\n5\nquery\n0\n\n")
+        .await
+        .has(200, "query");
 }
