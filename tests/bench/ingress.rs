@@ -1,9 +1,6 @@
 //! The ingress beside HAProxy, nginx and Caddy. Each has the first processor, an ECDSA certificate
 //! and an access log. The backend and the client have the second.
 
-use std::io::{Read, Write};
-use std::os::unix::net::UnixStream;
-
 use serde_json::json;
 use tests::databases::set_up;
 use tests::{Host, Running, eventually};
@@ -89,14 +86,67 @@ fn configure(host: &Host, proxy: u16, count: usize) {
         names.map(|it| json!({"hosts": [it], "certificate_pem": certificate, "key_pem": key})),
     );
     let listeners = json!([{"port": 8080 + proxy, "routes": routes}, {"port": 8440 + proxy, "routes": routes, "certificates": certificates}]);
-    let request = json!({"configure": {"version": 1, "listeners": listeners}}).to_string();
-    let mut socket = eventually("it runs", || {
-        UnixStream::connect(host.path(format!("{proxy}.sock"))).ok()
-    });
-    socket
-        .write_all(&[&(request.len() as u32).to_be_bytes(), request.as_bytes()].concat())
-        .and_then(|()| socket.read_exact(&mut [0]))
-        .expect("it is configured");
+    let config = json!({"version": 1, "listeners": listeners});
+    let config = serde_json::from_value(config).expect("a configuration");
+    let socket = host.path(format!("{proxy}.sock"));
+    eventually("it runs", || socket.exists().then_some(()));
+    let apply = async {
+        let mut client = ::ingress::Client::connect(&socket)
+            .await
+            .expect("it answers");
+        client.apply(&config).await.expect("it is configured");
+    };
+    // The client opens the ports.
+    host.namespaces().enter(|| crate::cluster::block_on(apply));
+}
+
+/// Compares the ingress with an earlier build of it, whose directory is in `MINI_BENCH_BEFORE`.
+pub(crate) fn beside_earlier_build() -> Vec<Row> {
+    let Ok(before) = std::env::var("MINI_BENCH_BEFORE") else {
+        eprintln!("bench: set MINI_BENCH_BEFORE to a directory with an earlier mini-ingress");
+        return Vec::new();
+    };
+    let mut host = Host::start().expect("root");
+    host.allow_leaks();
+    let _running = start(&host);
+    let _earlier = host.spawn_script(&format!(
+        "exec taskset -c 0 {before}/mini-ingress --socket 5.sock --log 5.log"
+    ));
+    configure(&host, 5, 1);
+    let rate = "awk '/Non-2xx/ {exit 1} /^Requests.sec/ {print $2}'";
+    let fresh = format!("h2load --h1 -c4 -n{HANDSHAKES} -H connection:close");
+    let finished = "awk '/^finished/ {print $4}'";
+    let works = [
+        (
+            "requests, plain",
+            format!("wrk -t1 -c64 -d{SECONDS} http://localhost:808$((N * 5)) | {rate}"),
+        ),
+        (
+            "requests, TLS",
+            format!("wrk -t1 -c64 -d{SECONDS} https://localhost:844$((N * 5)) | {rate}"),
+        ),
+        (
+            "requests, HTTP/2",
+            format!("h2load -c8 -m8 -D{SECONDS} https://localhost:844$((N * 5)) | {finished}"),
+        ),
+        (
+            "new TLS connections",
+            format!("{fresh} https://localhost:844$((N * 5)) | {finished}"),
+        ),
+    ];
+    let row = |(work, client): (&str, String)| {
+        let rates = medians(&host, 2, &client);
+        Row {
+            work: work.to_owned(),
+            rounds: format!("median of {ROUNDS}"),
+            ours: rates[0],
+            peer: Some(("earlier build", rates[1])),
+            unit: "/s",
+            // Interleaved rounds of one build differ by this much.
+            bar: Bar::AtLeast(0.9),
+        }
+    };
+    works.map(row).into()
 }
 
 /// For each of the first `count` proxies, the median of what a client prints. `$N` is the proxy.

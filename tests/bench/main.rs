@@ -8,6 +8,7 @@ mod backups;
 mod cluster;
 mod distance;
 mod host;
+mod hostile_key;
 mod ingress;
 mod measure;
 mod network;
@@ -33,7 +34,13 @@ fn main() -> ExitCode {
         &volumes::ROWS.map(|row| row.0),
         &backups::ROWS.map(|row| row.0),
         &distance::ROWS.map(|row| row.0),
-        &["adopt", "ingress", "ingress-memory"],
+        &[
+            "adopt",
+            "hostile-key",
+            "ingress",
+            "ingress-before",
+            "ingress-memory",
+        ],
     ]
     .concat();
     if let Some(unknown) = selected.iter().find(|name| !known.contains(&name.as_str())) {
@@ -57,6 +64,12 @@ fn main() -> ExitCode {
         report.add(name, || row::table(name, measure()));
     }
     report.add("adopt", || row::table("adopt", adopt::rows()));
+    report.add("hostile-key", || {
+        row::table("hostile-key", hostile_key::rows())
+    });
+    report.add("ingress-before", || {
+        row::table("ingress-before", ingress::beside_earlier_build())
+    });
     report.add("ingress", || row::table("ingress", ingress::speed()));
     report.add("ingress-memory", || {
         row::table("ingress-memory", ingress::memory())
