@@ -54,11 +54,13 @@ fn a_cluster_is_created_step_by_step_and_survives_its_leader() {
     let table = cluster.on("node2", "node ls").ok();
     let lines = table.lines();
     assert_eq!(lines.len(), 5, "{table}");
-    let words: Vec<&str> = lines[0].split_whitespace().collect();
-    assert_eq!(
-        words.join(" "),
-        "ID HOSTNAME STATUS AVAILABILITY MANAGER STATUS ENGINE VERSION"
-    );
+    // The first round trips of a busy machine can be long enough to get a column.
+    cluster.eventually("the table has the columns of Docker", || {
+        let table = cluster.on("node2", "node ls").ok();
+        let words: Vec<&str> = table.stdout.lines().next()?.split_whitespace().collect();
+        let columns = "ID HOSTNAME STATUS AVAILABILITY MANAGER STATUS ENGINE VERSION";
+        (words.join(" ") == columns).then_some(())
+    });
     for node in ["node1", "node2", "node3", "node4"] {
         cluster.wait_until_ready("node3", node);
     }

@@ -52,7 +52,11 @@ fn neighbours_and_other_nodes_reach_only_what_is_published() {
     let victim = address_of("victim");
     let in_other =
         |script: &str| cluster.on("node1", ["service", "exec", "other", "sh", "-ec", script]);
-    let published = format!("timeout 20 fetch {} 3002 /", cluster.address("node1"));
+    // `fetch` closes its half of the connection, which a proxy takes for a client that has left.
+    let published = format!(
+        r"(printf 'GET / HTTP/1.0\r\n\r\n'; sleep 1) | timeout 20 nc {} 3002",
+        cluster.address("node1")
+    );
     cluster.eventually("a task reaches a published port", || {
         in_other(&published).stdout.find("victim")
     });
