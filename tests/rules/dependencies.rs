@@ -22,8 +22,6 @@ const DOUBLED: &[&str] = &[
     "hashbrown",
     "indexmap",
     "inout",
-    "jiff",
-    "jiff-core",
     "poly1305",
     "prettyplease",
     "rand_core",
@@ -36,8 +34,6 @@ const DOUBLED: &[&str] = &[
     "thiserror-impl",
     "unicode-width",
     "universal-hash",
-    "zstd",
-    "zstd-safe",
 ];
 
 #[test]

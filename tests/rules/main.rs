@@ -92,8 +92,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &["acme", "diagnosis", "engine", "ingress", "model"],
     ),
     ("identity", &[]),
-    ("base2histogram", &[]),
-    ("chrono-tz", &[]),
     ("consensus", &["wal"]),
     ("store", &["model"]),
     ("orchestrator", &["model", "spec", "store"]),
@@ -458,7 +456,8 @@ fn log_messages_in_the_operations_page_exist() {
         })
         .collect::<Vec<&str>>()
     };
-    let (lines, metrics) = (first_cells("What the log says"), first_cells("Metrics"));
+    let lines = first_cells("What the log says");
+    let metrics = first_cells("Metrics");
     assert!(
         lines.len() > 20 && metrics.len() > 40,
         "{lines:?} {metrics:?}"
