@@ -123,7 +123,7 @@ fn whereabouts(client: &Client, operation: &VolumeOperation) -> String {
         .into_iter()
         .flatten()
         .filter(|_| operation.kind().relocates());
-    let Some(volume) = volumes.find(|it| operation.volume_ids.contains(&it.id)) else {
+    let Some(volume) = volumes.find(|volume| operation.volume_ids.contains(&volume.id)) else {
         return String::new();
     };
     let is_replaced = operation.taken_ms > 0 && volume.rewound_to_ms == operation.taken_ms;

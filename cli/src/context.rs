@@ -202,9 +202,10 @@ impl Context {
 
     /// Ends the first run of a verb for another host: see [`caller`].
     pub(crate) fn forward_if_remote(&self) -> Result<(), Failure> {
-        match caller::is_recording() && !self.is_local() {
-            true => Err(Failure::forward()),
-            false => Ok(()),
+        if caller::is_recording() && !self.is_local() {
+            Err(Failure::forward())
+        } else {
+            Ok(())
         }
     }
 

@@ -203,9 +203,10 @@ pub(crate) fn print_id(id: &str, made: &str) -> Result<(), Failure> {
 /// Text on standard output; when it is `live` and that is a terminal, in place of what the screen
 /// shows.
 pub(crate) fn refresh(text: &str, live: bool) -> Result<(), Failure> {
-    match live && io::stdout().is_terminal() {
-        true => print(&format!("\x1b[H\x1b[2J{text}")),
-        false => print(text),
+    if live && io::stdout().is_terminal() {
+        print(&format!("\x1b[H\x1b[2J{text}"))
+    } else {
+        print(text)
     }
 }
 

@@ -67,7 +67,8 @@ pub(crate) fn login(args: &Args, context: &Context) -> Outcome {
         return Err(Failure::new("a user name and a password are required"));
     }
     if let Some(host) = context.this_host {
-        let (username, password) = (username.clone(), password.clone());
+        let username = username.clone();
+        let password = password.clone();
         host.check_login(
             &registry,
             &Credentials::Basic { username, password },
@@ -117,11 +118,12 @@ fn without_line_end(text: &str) -> &str {
 }
 
 fn require_terminal() -> Result<(), Failure> {
-    match stdin().is_terminal() {
-        true => Ok(()),
-        false => Err(Failure::new(
+    if stdin().is_terminal() {
+        Ok(())
+    } else {
+        Err(Failure::new(
             "can't ask for a user name and a password without a terminal; use --username and --password-stdin",
-        )),
+        ))
     }
 }
 

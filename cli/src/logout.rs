@@ -17,9 +17,10 @@ pub(crate) struct Args {
 pub(crate) fn logout(args: &Args) -> Outcome {
     let registry = config_file::registry_of(&args.server)?;
     let known = config_file::log_out(&registry, &CredentialSource::DockerConfig)?;
-    print(&match known {
-        true => format!("Removed the login credentials for {registry}\n"),
-        false => format!("Not logged in to {registry}\n"),
+    print(&if known {
+        format!("Removed the login credentials for {registry}\n")
+    } else {
+        format!("Not logged in to {registry}\n")
     })?;
     Ok(0)
 }

@@ -29,7 +29,8 @@ pub(crate) fn context_for(
     host_access: Option<&'static dyn ThisHost>,
 ) -> Result<Context, Failure> {
     let reach = reach(verb);
-    let (host, name) = (global.host.as_deref(), global.context.as_deref());
+    let host = global.host.as_deref();
+    let name = global.context.as_deref();
     let target = match reach {
         Reach::ThisHost | Reach::Daemon => Target::find(host, name),
         Reach::ThisMachine => Target::of_options(host, name),

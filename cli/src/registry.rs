@@ -154,9 +154,10 @@ fn names(spec: &ServiceSpec) -> &str {
 
 /// An image's name with its tag: `redis` is `redis:latest`.
 fn tagged(image: &str) -> String {
-    match image.rsplit('/').next().unwrap_or_default().contains(':') {
-        true => image.to_owned(),
-        false => format!("{image}:latest"),
+    if image.rsplit('/').next().unwrap_or_default().contains(':') {
+        image.to_owned()
+    } else {
+        format!("{image}:latest")
     }
 }
 
@@ -248,9 +249,9 @@ mod tests {
         fn check(image: &str, expected: &str) {
             let mut spec = spec(image);
             let digest = format!("sha256:{}", "a".repeat(64));
-            let found = ["arm64", "arm64", "amd64"].map(|it| Platform {
+            let found = ["arm64", "arm64", "amd64"].map(|architecture| Platform {
                 os: "linux".to_owned(),
-                architecture: it.to_owned(),
+                architecture: architecture.to_owned(),
             });
             pin(&mut spec, image, &digest.parse().unwrap(), &found);
             assert_eq!(spec.task.container.image, format!("{expected}@{digest}"));

@@ -34,7 +34,7 @@ pub(crate) fn list<T: Into<StoredFile>>(
 ) -> Outcome {
     let filters = parse_all(filter, FILTERS)?;
     let mut files: Vec<StoredFile> = fetch()?.into_iter().map(Into::into).collect();
-    files.sort_by_cached_key(|it| natural(&it.name));
+    files.sort_by_cached_key(|file| natural(&file.name));
     files.retain(|file| passes(&filters, |key, value| file.matches(key, value)));
     if quiet {
         for file in files {

@@ -72,10 +72,16 @@ impl Artifact {
         lease: &Lease,
     ) -> StoreResult<Artifact> {
         let annotated = |mut document: Value, level, platform: Option<&Platform>| {
-            let own = annotations.iter().filter(|it| {
-                it.level == level && it.platform.as_ref().is_none_or(|it| Some(it) == platform)
+            let own = annotations.iter().filter(|annotation| {
+                annotation.level == level
+                    && annotation
+                        .platform
+                        .as_ref()
+                        .is_none_or(|only| Some(only) == platform)
             });
-            let own = BTreeMap::from_iter(own.map(|it| (&it.key, &it.value)));
+            let own: BTreeMap<_, _> = own
+                .map(|annotation| (&annotation.key, &annotation.value))
+                .collect();
             if !own.is_empty() {
                 document["annotations"] = json!(own);
             }
@@ -87,7 +93,8 @@ impl Artifact {
             lease.add([&blob.digest])?;
             lease.store().put_blob(&blob.digest, &bytes).map(|()| blob)
         };
-        let (mut images, mut entries) = (Vec::new(), Vec::new());
+        let mut images = Vec::new();
+        let mut entries = Vec::new();
         for ImageDraft {
             platform,
             config,
@@ -96,7 +103,7 @@ impl Artifact {
         {
             lease.keep(&layers)?;
             let config = put(OCI_CONFIG, &with_rootfs(config, &layers)?)?;
-            let layers = Vec::from_iter(layers.iter().map(Layer::descriptor));
+            let layers: Vec<_> = layers.iter().map(Layer::descriptor).collect();
             let manifest = annotated(
                 oci_manifest(&config, &layers),
                 AnnotationLevel::Manifest,
@@ -123,7 +130,7 @@ impl Artifact {
             [only]
                 if annotations
                     .iter()
-                    .all(|it| it.level == AnnotationLevel::Manifest) =>
+                    .all(|annotation| annotation.level == AnnotationLevel::Manifest) =>
             {
                 only.descriptor()
             }
@@ -170,11 +177,12 @@ impl Artifact {
 
     /// All its blobs, each after those that it refers to.
     pub(crate) fn blobs(&self) -> Vec<Blob> {
-        let of_images = self.images.iter().flat_map(|it| {
-            it.layers
+        let of_images = self.images.iter().flat_map(|image| {
+            image
+                .layers
                 .iter()
                 .cloned()
-                .chain([it.config.clone(), it.descriptor()])
+                .chain([image.config.clone(), image.descriptor()])
         });
         let mut blobs = Vec::new();
         for blob in of_images.chain([self.root.clone()]) {
@@ -193,7 +201,7 @@ fn with_rootfs(mut config: Value, layers: &[Layer]) -> StoreResult<Value> {
             "not an object",
         ));
     }
-    let diff_ids = Vec::from_iter(layers.iter().map(|layer| &layer.diff_id));
+    let diff_ids: Vec<_> = layers.iter().map(|layer| &layer.diff_id).collect();
     config["rootfs"] = json!({"type": "layers", "diff_ids": diff_ids});
     Ok(config)
 }
@@ -217,16 +225,15 @@ impl Layer {
             return Ok(self.clone());
         }
         let store = lease.store();
-        let (staging, source) = (
-            store.staging()?,
-            BufReader::new(store.existing_blob(&self.blob)?),
-        );
+        let staging = store.staging()?;
+        let source = BufReader::new(store.existing_blob(&self.blob)?);
         let path = staging.path().join("blob");
         let compress = || -> io::Result<u64> {
             let file = File::create_new(&path)?;
-            match self.media_type.ends_with("gzip") {
-                true => zstd::stream::copy_encode(MultiGzDecoder::new(source), &file, level)?,
-                false => zstd::stream::copy_encode(source, &file, level)?,
+            if self.media_type.ends_with("gzip") {
+                zstd::stream::copy_encode(MultiGzDecoder::new(source), &file, level)?
+            } else {
+                zstd::stream::copy_encode(source, &file, level)?
             }
             Ok(file.metadata()?.len())
         };

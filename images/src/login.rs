@@ -60,7 +60,8 @@ mod tests {
                 ..PullOptions::default()
             };
             let check = |password: &str| {
-                let (username, password) = ("me".to_owned(), password.to_owned());
+                let username = "me".to_owned();
+                let password = password.to_owned();
                 check_credentials(
                     &registry.address,
                     &Credentials::Basic { username, password },

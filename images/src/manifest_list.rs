@@ -199,9 +199,10 @@ pub fn remote_manifest(
         let fetched = client.manifest_of(reference).await?;
         let document = serde_json::from_slice(&fetched.bytes)
             .map_err(|error| not_valid(&client, error.to_string()))?;
-        let entries = match with_entries {
-            true => fetch_entries(&client, reference, &fetched).await?,
-            false => Vec::new(),
+        let entries = if with_entries {
+            fetch_entries(&client, reference, &fetched).await?
+        } else {
+            Vec::new()
         };
         Ok(RemoteManifest {
             digest: fetched.digest,

@@ -78,8 +78,8 @@ impl Origin {
                 let images = root.and_then(|root| {
                     self.below(
                         root.bytes,
-                        |it| runtime.block_on(manifest(it)),
-                        |it| runtime.block_on(config(it)),
+                        |digest| runtime.block_on(manifest(digest)),
+                        |digest| runtime.block_on(config(digest)),
                     )
                 });
                 runtime.shutdown_background();
@@ -90,7 +90,7 @@ impl Origin {
                     let mut bytes = Vec::new();
                     let read = layout
                         .open(digest)
-                        .and_then(|it| it.take(CONFIG_LIMIT).read_to_end(&mut bytes));
+                        .and_then(|file| file.take(CONFIG_LIMIT).read_to_end(&mut bytes));
                     read.map_err(|error| self.unreadable(error))?;
                     self.verify(digest, &Digest::of(&bytes)).map(|()| bytes)
                 };
@@ -106,7 +106,9 @@ impl Origin {
         manifest: impl Fn(&Digest) -> Result<Vec<u8>>,
         config: impl Fn(&Blob) -> Result<Vec<u8>>,
     ) -> Result<Vec<OfferedImage>> {
-        let (mut documents, mut count, mut images) = (vec![root], 1, Vec::new());
+        let mut documents = vec![root];
+        let mut count = 1;
+        let mut images = Vec::new();
         while let Some(bytes) = documents.pop() {
             match manifest::parse(&bytes, None).map_err(|why| self.invalid(why))? {
                 Document::Index(entries) => {
@@ -154,7 +156,8 @@ impl Origin {
         lease: &Lease,
         progress: &dyn Progress,
     ) -> Result<Layer> {
-        let (store, OfferedLayer { diff_id, blob }) = (lease.store(), offered);
+        let store = lease.store();
+        let OfferedLayer { diff_id, blob } = offered;
         let parent = parents.last().map(|layer| &layer.chain_id);
         let id = chain_id(parent, diff_id);
         lease.add([&id, &blob.digest])?;
@@ -179,7 +182,8 @@ impl Origin {
                 staged?.pop().flatten()
             }
             Origin::Layout(layout) => {
-                let (download, staging) = (store.staging()?, store.staging()?);
+                let download = store.staging()?;
+                let staging = store.staging()?;
                 let path = download.path().join("blob");
                 let content = layout
                     .open(&blob.digest)
@@ -222,11 +226,12 @@ impl Origin {
     }
 
     fn verify(&self, expected: &Digest, actual: &Digest) -> Result<()> {
-        match expected == actual {
-            true => Ok(()),
-            false => Err(self.invalid(format!(
+        if expected == actual {
+            Ok(())
+        } else {
+            Err(self.invalid(format!(
                 "{expected} is damaged: its content has the digest {actual}"
-            ))),
+            )))
         }
     }
 

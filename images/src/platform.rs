@@ -28,7 +28,8 @@ impl Platform {
     /// Creates a platform with normalized names: `x86_64` becomes `amd64`, `arm64/v8` becomes
     /// `arm64`.
     pub fn new(os: &str, architecture: &str, variant: Option<&str>) -> Platform {
-        let (os, architecture) = (os.to_lowercase(), architecture.to_lowercase());
+        let os = os.to_lowercase();
+        let architecture = architecture.to_lowercase();
         let variant = variant.unwrap_or_default().to_lowercase();
         let os = match os.as_str() {
             "macos" => "darwin",
@@ -80,7 +81,8 @@ impl Platform {
         if self.variant == offered.variant {
             return Some(u32::MAX);
         }
-        let (wanted, offered) = (self.level()?, offered.level()?);
+        let wanted = self.level()?;
+        let offered = offered.level()?;
         (offered <= wanted).then_some(offered)
     }
 

@@ -215,9 +215,10 @@ impl Snapshot {
     /// # Errors
     /// I/O errors. Needs CAP_SYS_ADMIN.
     pub fn mount_detached(&self, read_only: bool) -> StoreResult<OwnedFd> {
-        self.mount_for(match read_only {
-            true => Access::Read,
-            false => Access::Write,
+        self.mount_for(if read_only {
+            Access::Read
+        } else {
+            Access::Write
         })
     }
 

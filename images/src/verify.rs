@@ -292,7 +292,8 @@ impl Store {
 fn difference(expected: &Path, actual: &Path) -> StoreResult<Option<String>> {
     let mut rest: Vec<PathBuf> = vec![PathBuf::new()];
     while let Some(path) = rest.pop() {
-        let (left, right) = (expected.join(&path), actual.join(&path));
+        let left = expected.join(&path);
+        let right = actual.join(&path);
         let shown = format!("/{}", path.display());
         let metadata = fs::symlink_metadata(&left).map_err(StoreError::io("stat", &left))?;
         let Ok(other) = fs::symlink_metadata(&right) else {
@@ -317,7 +318,8 @@ fn difference(expected: &Path, actual: &Path) -> StoreResult<Option<String>> {
                 return Ok(Some(format!("{shown} differs in its content")));
             }
         } else if metadata.is_dir() {
-            let (names, others) = (children(&left)?, children(&right)?);
+            let names = children(&left)?;
+            let others = children(&right)?;
             if let Some(extra) = others.difference(&names).next() {
                 return Ok(Some(format!(
                     "{shown} has an unknown entry {}",
@@ -370,7 +372,8 @@ fn children(path: &Path) -> StoreResult<BTreeSet<PathBuf>> {
 
 fn same_content(left: &Path, right: &Path) -> StoreResult<bool> {
     let open = |path: &Path| File::open(path).map_err(StoreError::io("open", path));
-    let (mut one, mut other) = (open(left)?, open(right)?);
+    let mut one = open(left)?;
+    let mut other = open(right)?;
     let mut buffers = (vec![0u8; 128 * 1024], vec![0u8; 128 * 1024]);
     loop {
         let length = fill(&mut one, &mut buffers.0).map_err(StoreError::io("read", left))?;

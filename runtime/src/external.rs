@@ -131,9 +131,10 @@ impl External {
     fn run(&self, arguments: &[&str]) -> Result<()> {
         let output = self.command().args(arguments).output();
         let output = output.map_err(Error::sys("execute", self.program.display()))?;
-        match output.status.success() {
-            true => Ok(()),
-            false => Err(self.failure(&String::from_utf8_lossy(&output.stderr), output.status)),
+        if output.status.success() {
+            Ok(())
+        } else {
+            Err(self.failure(&String::from_utf8_lossy(&output.stderr), output.status))
         }
     }
 
@@ -199,7 +200,8 @@ impl Call<'_> {
     fn listen(&self, command: &mut Command) -> Result<(UnixListener, File)> {
         let failed = || Error::sys("create a socket in", self.directory.display());
         let directory = File::open(&self.directory).map_err(failed())?;
-        let (pid, fd) = (std::process::id(), directory.as_raw_fd());
+        let pid = std::process::id();
+        let fd = directory.as_raw_fd();
         let path = format!("/proc/{pid}/fd/{fd}/console");
         let socket = UnixListener::bind(&path).map_err(failed())?;
         socket.set_nonblocking(true).map_err(failed())?;

@@ -196,7 +196,8 @@ fn run_one(hook: &Hook, mut command: Command, state: &Value) -> Result<()> {
 /// pipes they never block, and our own streams belong to the container.
 fn spawn(command: &mut Command, state: &[u8]) -> std::io::Result<(Child, File)> {
     let file = || memfd_create(c"hook", MFdFlags::MFD_CLOEXEC).map(File::from);
-    let (mut input, output) = (file()?, file()?);
+    let mut input = file()?;
+    let output = file()?;
     input.write_all(state)?;
     input.rewind()?;
     command.stdin(input);

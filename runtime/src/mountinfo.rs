@@ -55,9 +55,11 @@ impl Mount<'_> {
     pub(crate) fn parse(line: &str) -> Option<Mount<'_>> {
         let (left, right) = line.split_once(" - ")?;
         let mut left = left.split(' ').skip(3);
-        let (root, target) = (left.next()?, left.next()?);
+        let root = left.next()?;
+        let target = left.next()?;
         let mut right = right.split(' ');
-        let (kind, options) = (right.next()?, right.nth(1)?);
+        let kind = right.next()?;
+        let options = right.nth(1)?;
         Some(Mount {
             root,
             target: unescape(target),

@@ -136,9 +136,10 @@ pub(crate) fn while_attached<T>(plan: &RootPlan, work: impl FnOnce() -> Result<T
     let own = std::fs::File::open(OWN).map_err(Error::sys("open", OWN))?;
     clone::unshare(libc::CLONE_NEWNS).map_err(Error::sys("make the namespace", "mnt"))?;
     // For shared volumes, the other runtime needs mounts that are still peers of the host's.
-    let separated = match plan.propagates(MsFlags::MS_SHARED) {
-        true => make_parent_private(&plan.path),
-        false => separate_from_host(plan),
+    let separated = if plan.propagates(MsFlags::MS_SHARED) {
+        make_parent_private(&plan.path)
+    } else {
+        separate_from_host(plan)
     };
     let done = separated
         .and_then(|()| mounts::open_path(&plan.path))
@@ -151,9 +152,10 @@ pub(crate) fn while_attached<T>(plan: &RootPlan, work: impl FnOnce() -> Result<T
 
 /// Keeps mounts and unmounts in this mount namespace from propagating to the host.
 fn separate_from_host(plan: &RootPlan) -> Result<()> {
-    let kind = match plan.propagates(MsFlags::MS_PRIVATE) {
-        true => MsFlags::MS_PRIVATE,
-        false => MsFlags::MS_SLAVE,
+    let kind = if plan.propagates(MsFlags::MS_PRIVATE) {
+        MsFlags::MS_PRIVATE
+    } else {
+        MsFlags::MS_SLAVE
     };
     propagate(Path::new("/"), kind | MsFlags::MS_REC).map_err(Error::sys(
         "set the propagation of",

@@ -187,10 +187,9 @@ impl Runtime {
             && signal != libc::SIGKILL
             && !cgroups.is_frozen()
         {
-            return runtime.kill(signal).map_err(|error| match init.alive() {
-                true => error,
-                false => stopped(id),
-            });
+            return runtime
+                .kill(signal)
+                .map_err(|error| if init.alive() { error } else { stopped(id) });
         }
         let failed = || Error::sys("signal", format!("container {id}"));
         let process = pidfd::open(init.pid).map_err(failed())?;
@@ -295,9 +294,10 @@ impl Runtime {
         Plan::new(&bundle)
             .and_then(|plan| checkpoint::save(&plan, &record, init.pid, options))
             .map_err(|error| error.within(format!("checkpoint container {id}")))?;
-        match options.leave_running || options.pre_dump {
-            true => Ok(()),
-            false => self.delete(id, true),
+        if options.leave_running || options.pre_dump {
+            Ok(())
+        } else {
+            self.delete(id, true)
         }
     }
 
@@ -351,12 +351,15 @@ impl Runtime {
 
     pub(crate) fn record(&self, id: &ContainerId) -> Result<Record> {
         let directory = self.directory(id);
-        read_record(&directory)?.ok_or_else(|| match directory.is_dir() {
-            true => Error::new(
-                ErrorKind::WrongStatus,
-                format!("container {id} is incomplete"),
-            ),
-            false => not_found(id),
+        read_record(&directory)?.ok_or_else(|| {
+            if directory.is_dir() {
+                Error::new(
+                    ErrorKind::WrongStatus,
+                    format!("container {id} is incomplete"),
+                )
+            } else {
+                not_found(id)
+            }
         })
     }
 

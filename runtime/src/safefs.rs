@@ -152,9 +152,10 @@ fn enter_or_create(parent: &OwnedFd, name: &OsStr, kind: Create) -> Result<Owned
         let how = OpenHow::new()
             .flags(flags | OFlag::O_CLOEXEC)
             .resolve(ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_SYMLINKS);
-        match flags.contains(OFlag::O_CREAT) {
-            true => openat2(parent, name, how.mode(Mode::from_bits_truncate(0o644))),
-            false => openat2(parent, name, how),
+        if flags.contains(OFlag::O_CREAT) {
+            openat2(parent, name, how.mode(Mode::from_bits_truncate(0o644)))
+        } else {
+            openat2(parent, name, how)
         }
     };
     match open(OFlag::O_PATH) {

@@ -259,10 +259,8 @@ impl StateDir {
         let text = serde_json::to_vec(record)
             .map_err(|error| Error::caused(ErrorKind::Io, "write state.json", error))?;
         self.write("state.json.new", &text)?;
-        let (old, new) = (
-            self.path.join("state.json.new"),
-            self.path.join("state.json"),
-        );
+        let old = self.path.join("state.json.new");
+        let new = self.path.join("state.json");
         std::fs::rename(old, &new).map_err(Error::sys("replace", new.display()))
     }
 
@@ -349,11 +347,13 @@ pub(crate) fn fd_path(directory: impl AsFd, name: &str) -> PathBuf {
 
 /// Formats the time since 1970 as RFC 3339 in UTC.
 pub(crate) fn timestamp(since: std::time::Duration) -> String {
-    let (days, second) = ((since.as_secs() / 86400) as i64, since.as_secs() % 86400);
+    let days = (since.as_secs() / 86400) as i64;
+    let second = since.as_secs() % 86400;
     // Converts days to a date, with eras of 400 years that start in March, so that the leap day is
     // the last.
     let shifted = days + 719_468;
-    let (era, day_of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
+    let era = shifted.div_euclid(146_097);
+    let day_of_era = shifted.rem_euclid(146_097);
     let year_of_era =
         (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
@@ -365,7 +365,9 @@ pub(crate) fn timestamp(since: std::time::Duration) -> String {
         march_based - 9
     };
     let year = year_of_era + era * 400 + i64::from(month <= 2);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
+    let hour = second / 3600;
+    let minute = second / 60 % 60;
+    let second = second % 60;
     format!(
         "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:09}Z",
         since.subsec_nanos()

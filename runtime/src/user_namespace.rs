@@ -24,7 +24,8 @@ impl Mappings {
     /// The mappings of a specification; `None` if both lists are empty.
     pub(crate) fn new(uid: &[LinuxIdMapping], gid: &[LinuxIdMapping]) -> Option<Mappings> {
         let line = |mapping: &LinuxIdMapping| {
-            let (inside, outside) = (mapping.container_id(), mapping.host_id());
+            let inside = mapping.container_id();
+            let outside = mapping.host_id();
             format!("{inside} {outside} {}\n", mapping.size())
         };
         (!uid.is_empty() || !gid.is_empty()).then(|| Mappings {

@@ -196,9 +196,10 @@ pub fn check_oom_score(score: i32) -> Result<(), ConfigError> {
 fn check_hostname(hostname: &str) -> Result<(), ConfigError> {
     let plain = without_placeholders(hostname);
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    match !plain.is_empty() && plain.len() <= 63 && plain.bytes().all(fits) {
-        true => Ok(()),
-        false => Err(ConfigError::Hostname(hostname.to_owned())),
+    if !plain.is_empty() && plain.len() <= 63 && plain.bytes().all(fits) {
+        Ok(())
+    } else {
+        Err(ConfigError::Hostname(hostname.to_owned()))
     }
 }
 

@@ -80,7 +80,10 @@ mod tests {
     fn values_are_the_rest_of_their_line() {
         fn check(text: &str, expected: &[(&str, Option<&str>)]) {
             let read = variables(text).unwrap_or_else(|error| panic!("{text:?}: {error:?}"));
-            let read: Vec<_> = read.iter().map(|it| (it.name, it.value)).collect();
+            let read: Vec<_> = read
+                .iter()
+                .map(|variable| (variable.name, variable.value))
+                .collect();
             assert_eq!(read, expected, "{text:?}");
         }
         check("", &[]);

@@ -13,12 +13,11 @@ pub fn resolve(
     let mut result = Vec::new();
     for entry in given {
         check(entry)?;
-        match entry.contains('=') {
-            true => set(&mut result, entry.clone()),
-            false => {
-                if let Some(value) = ours(entry) {
-                    set(&mut result, format!("{entry}={value}"));
-                }
+        if entry.contains('=') {
+            set(&mut result, entry.clone())
+        } else {
+            if let Some(value) = ours(entry) {
+                set(&mut result, format!("{entry}={value}"));
             }
         }
     }

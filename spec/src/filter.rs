@@ -60,7 +60,9 @@ pub fn parse_all(texts: &[String], known: &[&str]) -> Result<Vec<Filter>, Filter
 
 /// The value of a filter that can have only one. `keys` are its names.
 pub fn only<'a>(filters: &'a [Filter], keys: &[&str]) -> Result<Option<&'a str>, FilterError> {
-    let mut found = filters.iter().filter(|it| keys.contains(&it.key.as_str()));
+    let mut found = filters
+        .iter()
+        .filter(|filter| keys.contains(&filter.key.as_str()));
     let first = found.next().map(|filter| filter.value.as_str());
     match found.find(|other| Some(other.value.as_str()) != first) {
         Some(Filter { key, .. }) => Err(FilterError::SeveralValues(key.clone())),
@@ -80,7 +82,8 @@ pub fn switch(filters: &[Filter], key: &str) -> Result<Option<bool>, FilterError
 
 /// Fails if a filter with this key has a value that is not `known`.
 pub fn check_values(filters: &[Filter], key: &str, known: &[&str]) -> Result<(), FilterError> {
-    let is_unknown = |it: &&Filter| it.key == key && !known.contains(&it.value.as_str());
+    let is_unknown =
+        |filter: &&Filter| filter.key == key && !known.contains(&filter.value.as_str());
     match filters.iter().find(is_unknown).cloned() {
         Some(Filter { key, value }) => Err(FilterError::UnknownValue(key, value, known.join(", "))),
         None => Ok(()),

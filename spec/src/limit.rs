@@ -97,14 +97,15 @@ impl FromStr for CpuList {
                 _ => false,
             },
         });
-        match valid {
-            true => Ok(CpuList(text.to_owned())),
-            false => Err(ParseError::new(
+        if valid {
+            Ok(CpuList(text.to_owned()))
+        } else {
+            Err(ParseError::new(
                 "list of numbers",
                 text,
                 "it is not a list of numbers and ranges",
                 "0-3 or 0,2",
-            )),
+            ))
         }
     }
 }

@@ -120,9 +120,10 @@ impl FromStr for NetworkAttach {
                 }
             }
         }
-        match endpoint.network.is_empty() {
-            true => Err(fail("name= is missing".to_owned())),
-            false => Ok(NetworkAttach::Network(endpoint)),
+        if endpoint.network.is_empty() {
+            Err(fail("name= is missing".to_owned()))
+        } else {
+            Ok(NetworkAttach::Network(endpoint))
         }
     }
 }

@@ -181,9 +181,10 @@ impl FromStr for PublishedPorts {
 }
 
 fn read(text: &str) -> Result<PublishedPorts, ParseError> {
-    let read = match text.contains('=') {
-        true => long(text),
-        false => short(text),
+    let read = if text.contains('=') {
+        long(text)
+    } else {
+        short(text)
     };
     read.and_then(check_lengths)
         .map_err(|why| ParseError::new("port", text, why, EXAMPLE))
@@ -304,9 +305,10 @@ impl FromStr for ExposedPort {
 
 impl fmt::Display for ExposedPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.first == self.last {
-            true => write!(f, "{}/{}", self.first, self.protocol),
-            false => write!(f, "{}-{}/{}", self.first, self.last, self.protocol),
+        if self.first == self.last {
+            write!(f, "{}/{}", self.first, self.protocol)
+        } else {
+            write!(f, "{}-{}/{}", self.first, self.last, self.protocol)
         }
     }
 }
@@ -350,10 +352,12 @@ pub fn range(text: &str) -> Result<(u16, u16), PortError> {
     match text.split_once('-') {
         None => port(text).map(|port| (port, port)),
         Some((first, last)) => {
-            let (first, last) = (port(first)?, port(last)?);
-            match first <= last {
-                true => Ok((first, last)),
-                false => Err(PortError::Backwards(text.to_owned())),
+            let first = port(first)?;
+            let last = port(last)?;
+            if first <= last {
+                Ok((first, last))
+            } else {
+                Err(PortError::Backwards(text.to_owned()))
             }
         }
     }

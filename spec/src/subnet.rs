@@ -82,14 +82,14 @@ impl SubnetKeys {
         }
         for text in &self.gateways {
             let gateway = address(text)?;
-            match all.iter_mut().find(|it| it.has_host(gateway)) {
+            match all.iter_mut().find(|subnet| subnet.has_host(gateway)) {
                 Some(subnet) if subnet.gateway.is_none() => subnet.gateway = Some(gateway),
                 _ => return Err(ParseError::new("gateway", text, NO_PLACE, "10.20.0.1")),
             }
         }
         for text in &self.ip_ranges {
             let range = cidr("IP range", text)?;
-            match all.iter_mut().find(|it| it.cidr.contains(&range)) {
+            match all.iter_mut().find(|subnet| subnet.cidr.contains(&range)) {
                 Some(subnet) if subnet.ip_range.is_none() => subnet.ip_range = Some(range),
                 _ => return Err(ParseError::new("IP range", text, NO_PLACE, "10.20.0.0/25")),
             }
@@ -97,7 +97,7 @@ impl SubnetKeys {
         for (name, text) in &self.aux_addresses {
             let fail = |why| ParseError::new("auxiliary address", text, why, "nas=10.20.0.5");
             let aux = address(text)?;
-            let subnet = all.iter_mut().find(|it| it.cidr.contains(&aux));
+            let subnet = all.iter_mut().find(|subnet| subnet.cidr.contains(&aux));
             let subnet = subnet.ok_or_else(|| fail("it is in none of the subnets"))?;
             if subnet.aux_addresses.insert(name.clone(), aux).is_some() {
                 return Err(fail("its name is given twice"));

@@ -22,7 +22,8 @@ fn distance(a: &str, b: &str) -> usize {
     if plain(a) == plain(b) {
         return usize::from(a != b);
     }
-    let (first, second) = (a.chars().count(), b.chars().count());
+    let first = a.chars().count();
+    let second = b.chars().count();
     if first.abs_diff(second) > 3 {
         return usize::MAX;
     }

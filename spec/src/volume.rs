@@ -223,7 +223,8 @@ impl VolumeOptions {
         if self.is_empty() {
             return Ok(None);
         }
-        let (kind, device) = (self.text("type"), self.text("device"));
+        let kind = self.text("type");
+        let device = self.text("device");
         let mut options: Vec<String> = self.words().map(str::to_owned).collect();
         let server = match kind {
             _ if self.is_directory() => None,

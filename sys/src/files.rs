@@ -126,9 +126,10 @@ fn remove_abandoned(path: &Path) -> io::Result<()> {
 /// Deletes a draft that this process has locked, unless it was published: then its name may already
 /// belong to the next one.
 fn remove_locked(file: &File, path: &Path) -> io::Result<()> {
-    match is_at(file, path)? {
-        true => fs::remove_file(path),
-        false => Ok(()),
+    if is_at(file, path)? {
+        fs::remove_file(path)
+    } else {
+        Ok(())
     }
 }
 
@@ -183,7 +184,9 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
 }
 
 fn parent(path: &Path) -> &Path {
-    let parent = path.parent().filter(|it| !it.as_os_str().is_empty());
+    let parent = path
+        .parent()
+        .filter(|parent| !parent.as_os_str().is_empty());
     parent.unwrap_or(Path::new("."))
 }
 

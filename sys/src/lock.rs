@@ -30,9 +30,10 @@ impl Lock {
 
     /// Takes the lock; `None` if it is already held.
     pub fn attempt(file: File) -> io::Result<Option<Lock>> {
-        match take(&file, FlockOperation::NonBlockingLockExclusive)? {
-            true => Ok(Some(Lock(file))),
-            false => Ok(None),
+        if take(&file, FlockOperation::NonBlockingLockExclusive)? {
+            Ok(Some(Lock(file)))
+        } else {
+            Ok(None)
         }
     }
 }

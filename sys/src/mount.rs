@@ -35,9 +35,10 @@ impl MountContext {
     /// the descriptor is closed.
     pub fn mount(self, read_only: bool) -> io::Result<OwnedFd> {
         self.explained(fsconfig_create(&self.0))?;
-        let attributes = match read_only {
-            true => MountAttrFlags::MOUNT_ATTR_RDONLY,
-            false => MountAttrFlags::empty(),
+        let attributes = if read_only {
+            MountAttrFlags::MOUNT_ATTR_RDONLY
+        } else {
+            MountAttrFlags::empty()
         };
         Ok(fsmount(&self.0, FsMountFlags::FSMOUNT_CLOEXEC, attributes)?)
     }

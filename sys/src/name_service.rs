@@ -52,9 +52,9 @@ pub fn user(uid: u32) -> io::Result<Option<User>> {
                 home: home.into(),
             },
         )),
-        found => Ok(found.map(|it| User {
-            name: it.name,
-            home: it.dir,
+        found => Ok(found.map(|user| User {
+            name: user.name,
+            home: user.dir,
         })),
     }
 }
@@ -65,7 +65,7 @@ pub fn group(name: &str) -> io::Result<Option<Gid>> {
         None if IS_STATIC => getent("group", name)?
             .map(|[_, _, id, _]| id.parse().map(Gid::from_raw).map_err(io::Error::other))
             .transpose(),
-        found => Ok(found.map(|it| it.gid)),
+        found => Ok(found.map(|group| group.gid)),
     }
 }
 
@@ -81,7 +81,7 @@ fn getent<const FIELDS: usize>(database: &str, key: &str) -> io::Result<Option<[
         output => output?,
     };
     let text = String::from_utf8_lossy(&output.stdout);
-    let fields = Vec::from_iter(text.trim_end().split(':').map(str::to_owned));
+    let fields: Vec<_> = text.trim_end().split(':').map(str::to_owned).collect();
     match (output.status.code(), fields.try_into()) {
         (Some(0), Ok(fields)) => Ok(Some(fields)),
         (Some(NO_SUCH_KEY), _) => Ok(None),

@@ -96,14 +96,16 @@ pub fn spawn_detached(
         let strings = strings.iter().map(|string| string.as_ptr().cast_mut());
         strings.chain([std::ptr::null_mut()]).collect()
     };
-    let (words, variables) = ((pointers(&words), words), (pointers(&variables), variables));
+    let words = (pointers(&words), words);
+    let variables = (pointers(&variables), variables);
     // SAFETY: the three objects are initialised by the first calls and destroyed by the last ones,
     // whatever comes in between. All strings end in NUL and live until the end of the block, as do
     // the two lists, which end in a null pointer and which posix_spawn(3) doesn't write to.
     let errno = unsafe {
         libc::posix_spawn_file_actions_init(actions.as_mut_ptr());
         libc::posix_spawnattr_init(attributes.as_mut_ptr());
-        let (actions, attributes) = (actions.as_mut_ptr(), attributes.as_mut_ptr());
+        let actions = actions.as_mut_ptr();
+        let attributes = attributes.as_mut_ptr();
         let mut done = libc::posix_spawn_file_actions_addchdir_np(actions, c"/".as_ptr());
         for stream in 0..3 {
             let null = c"/dev/null".as_ptr();

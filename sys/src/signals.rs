@@ -31,7 +31,8 @@ impl Signals {
     pub fn catch(numbers: impl IntoIterator<Item = c_int>) -> io::Result<Signals> {
         let alone = CATCHING.lock().unwrap_or_else(PoisonError::into_inner);
         let (reader, writer) = io::pipe()?;
-        let (reader, writer) = (OwnedFd::from(reader), OwnedFd::from(writer));
+        let reader = OwnedFd::from(reader);
+        let writer = OwnedFd::from(writer);
         ioctl_fionbio(&reader, true)?;
         ioctl_fionbio(&writer, true)?;
         WRITER.store(writer.as_raw_fd(), Ordering::Relaxed);

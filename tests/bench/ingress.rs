@@ -57,9 +57,9 @@ fn start(host: &Host) -> Vec<Running> {
         &ours(4),
         "1 nginx -p . -e stderr -c app.conf",
     ];
-    let running = commands.map(|it| {
+    let running = commands.map(|command| {
         host.spawn_script(&format!(
-            "ulimit -n $(ulimit -Hn); HOME=$PWD exec taskset -c {it}"
+            "ulimit -n $(ulimit -Hn); HOME=$PWD exec taskset -c {command}"
         ))
     });
     configure(host, 0, 1);
@@ -76,15 +76,15 @@ fn start(host: &Host) -> Vec<Running> {
 
 fn configure(host: &Host, proxy: u16, count: usize) {
     let [certificate, key] = ["site.pem", "site.pem.key"]
-        .map(|it| std::fs::read_to_string(host.path(it)).expect("a file"));
+        .map(|file| std::fs::read_to_string(host.path(file)).expect("a file"));
     let names = (1..count)
-        .map(|it| format!("site{it}.test"))
+        .map(|number| format!("site{number}.test"))
         .chain(["localhost".to_owned()]);
     let backends = json!([{"id": "app", "address": "127.0.0.1:9000", "ready": true}]);
-    let routes = Vec::from_iter(names.clone().map(|it| json!({"hosts": [it], "path_prefix": "/", "service": it, "backends": backends, "retries": 3, "timeout_ms": 60_000})));
-    let certificates = Vec::from_iter(
-        names.map(|it| json!({"hosts": [it], "certificate_pem": certificate, "key_pem": key})),
-    );
+    let routes: Vec<_> = names.clone().map(|name| json!({"hosts": [name], "path_prefix": "/", "service": name, "backends": backends, "retries": 3, "timeout_ms": 60_000})).collect();
+    let certificates: Vec<_> = names
+        .map(|name| json!({"hosts": [name], "certificate_pem": certificate, "key_pem": key}))
+        .collect();
     let listeners = json!([{"port": 8080 + proxy, "routes": routes}, {"port": 8440 + proxy, "routes": routes, "certificates": certificates}]);
     let config = json!({"version": 1, "listeners": listeners});
     let config = serde_json::from_value(config).expect("a configuration");
@@ -158,7 +158,10 @@ fn medians(host: &Host, count: usize, client: &str) -> Vec<f64> {
             &format!("N={proxy}; rm -f times; taskset -c 1 {client}"),
         ));
     }
-    values.iter_mut().map(|it| percentile(it, 0.5)).collect()
+    values
+        .iter_mut()
+        .map(|value| percentile(value, 0.5))
+        .collect()
 }
 
 fn number(host: &Host, script: &str) -> f64 {
@@ -178,10 +181,8 @@ pub(crate) fn speed() -> Vec<Row> {
             ),
         )
     };
-    let (plain, tls) = (
-        wrk(4, "http://localhost:808$N"),
-        wrk(5, "https://localhost:844$N"),
-    );
+    let plain = wrk(4, "http://localhost:808$N");
+    let tls = wrk(5, "https://localhost:844$N");
     // Unlike wrk, h2load resumes no sessions.
     let fresh = medians(
         &host,
@@ -269,12 +270,12 @@ pub(crate) fn memory() -> Vec<Row> {
     let mut host = Host::start().expect("root");
     host.allow_leaks();
     let running = start(&host);
-    let [ours, theirs] = [0, 2].map(|it| {
+    let [ours, theirs] = [0, 2].map(|index| {
         number(
             &host,
             &format!(
-                "ulimit -n $(ulimit -Hn); python3 hold.py 844{it} {IDLE} {}",
-                running[it].pid()
+                "ulimit -n $(ulimit -Hn); python3 hold.py 844{index} {IDLE} {}",
+                running[index].pid()
             ),
         )
     });

@@ -11,7 +11,7 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn wants(&self, name: &str) -> bool {
-        self.selected.is_empty() || self.selected.iter().any(|it| it == name)
+        self.selected.is_empty() || self.selected.iter().any(|selected| selected == name)
     }
 
     /// Measures and prints a row, if it is selected.

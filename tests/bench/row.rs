@@ -54,12 +54,14 @@ impl Row {
             shown(peer.map(|(name, peer)| format!("{peer:.digits$} {unit} ({name})"))),
             shown(ratio.map(|ratio| format!("{ratio:.3}"))),
             match bar {
-                Bar::AtMost(most) => {
-                    Cell::judged(format!("≤ {most:.3}"), ratio.is_some_and(|it| it <= most))
-                }
-                Bar::AtLeast(least) => {
-                    Cell::judged(format!("≥ {least:.3}"), ratio.is_some_and(|it| it >= least))
-                }
+                Bar::AtMost(most) => Cell::judged(
+                    format!("≤ {most:.3}"),
+                    ratio.is_some_and(|ratio| ratio <= most),
+                ),
+                Bar::AtLeast(least) => Cell::judged(
+                    format!("≥ {least:.3}"),
+                    ratio.is_some_and(|ratio| ratio >= least),
+                ),
                 Bar::Below(most) => Cell::judged(format!("< {most} {unit}"), ours < most),
                 Bar::Above(least) => Cell::judged(format!("≥ {least} {unit}"), ours >= least),
                 Bar::None => shown(None),

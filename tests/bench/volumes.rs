@@ -50,7 +50,7 @@ pub(crate) fn number(done: Output) -> f64 {
     done.ok()
         .lines()
         .last()
-        .and_then(|it| it.trim().parse().ok())
+        .and_then(|line| line.trim().parse().ok())
         .expect("a number")
 }
 
@@ -99,7 +99,8 @@ fn load(host: &Host) {
 }
 
 fn snapshots() -> Vec<Row> {
-    let (host, mut rows) = (host(), Vec::new());
+    let host = host();
+    let mut rows = Vec::new();
     for (file_system, bar, count) in [
         ("ext4", 0.6, MOVES),
         ("xfs", 0.25, SNAPSHOTS),
@@ -115,9 +116,10 @@ fn snapshots() -> Vec<Row> {
         };
         let peer = Some((
             "frozen cp -a",
-            percentile(&mut Vec::from_iter((0..MOVES.get()).map(copy)), 0.5),
+            percentile(&mut (0..MOVES.get()).map(copy).collect::<Vec<_>>(), 0.5),
         ));
-        let (mut pauses, mut peak) = (Vec::new(), 0.0_f64);
+        let mut pauses = Vec::new();
+        let mut peak = 0.0_f64;
         for round in 0..count.get() {
             let taken = host
                 .script(&format!(
@@ -129,7 +131,7 @@ fn snapshots() -> Vec<Row> {
                     .stderr
                     .split(' ')
                     .nth_back(1)
-                    .and_then(|it| it.parse().ok())
+                    .and_then(|word| word.parse().ok())
                     .expect("a pause"),
             );
             peak = peak.max(number(taken));
@@ -238,7 +240,7 @@ fn in_cluster() -> Vec<Row> {
         )))
     };
     let idle = peak(&lab.home());
-    let mut gaps = Vec::from_iter((0..MOVES.get()).map(|_| downtime(&lab)));
+    let mut gaps: Vec<_> = (0..MOVES.get()).map(|_| downtime(&lab)).collect();
     let mut rows = vec![row(
         "longest gap between commits during a move",
         MOVES,
@@ -299,7 +301,8 @@ fn downtime(lab: &LedgerCluster) -> f64 {
 
 /// Counts both directions on the wire.
 fn traffic(lab: &LedgerCluster) -> [Row; 2] {
-    let (peer, host) = (lab.others().remove(0), lab.cluster.host());
+    let peer = lab.others().remove(0);
+    let host = lab.cluster.host();
     let chain = |hook, port| {
         format!(
             "chain {hook} {{ type filter hook {hook} priority 0; tcp {port} 7949 counter name all; }};"

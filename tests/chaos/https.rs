@@ -19,7 +19,7 @@ use tests::random::Random;
 const BATCH: u64 = 20;
 
 fn main() {
-    let numbers: Result<Vec<u64>, _> = std::env::args().skip(1).map(|it| it.parse()).collect();
+    let numbers: Result<Vec<u64>, _> = std::env::args().skip(1).map(|arg| arg.parse()).collect();
     let Ok(&[seed, minutes]) = numbers.as_deref() else {
         eprintln!("usage: https-chaos SEED MINUTES");
         std::process::exit(2)
@@ -85,13 +85,12 @@ fn visit(lab: &SiteCluster, epochs: &[AtomicU64], end: Instant) -> [u64; 2] {
 
 /// Returns how many leaders were killed, and how many nodes with their ingress.
 fn disturb(lab: &SiteCluster, epochs: &[AtomicU64], end: Instant, mut random: Random) -> [u64; 2] {
-    let (cluster, mut faults) = (&lab.cluster, [0; 2]);
+    let cluster = &lab.cluster;
+    let mut faults = [0; 2];
     while Instant::now() < end {
-        let (leader, orders, at) = (
-            cluster.leader("node1"),
-            lab.acme.orders().0,
-            random.below(3),
-        );
+        let leader = cluster.leader("node1");
+        let orders = lab.acme.orders().0;
+        let at = random.below(3);
         // Whenever an order is placed, its leader dies soon after.
         let is_ordering = (0..400).any(|_| {
             sleep(Duration::from_millis(50));

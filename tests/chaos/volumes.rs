@@ -36,12 +36,13 @@ const FAULTS: [(&str, &str); 3] = [
 ];
 
 fn main() {
-    let numbers: Result<Vec<usize>, _> = std::env::args().skip(1).map(|it| it.parse()).collect();
+    let numbers: Result<Vec<usize>, _> = std::env::args().skip(1).map(|arg| arg.parse()).collect();
     let Ok(&[seed, faults]) = numbers.as_deref() else {
         eprintln!("usage: volume-chaos SEED FAULTS");
         std::process::exit(2);
     };
-    let (mut random, kind) = (Random::new(seed as u64), DATABASES[seed % DATABASES.len()]);
+    let mut random = Random::new(seed as u64);
+    let kind = DATABASES[seed % DATABASES.len()];
     let mut lab = LedgerCluster::start(3, 3).expect("root");
     lab.deploy(
         kind,
@@ -86,9 +87,9 @@ fn lose_node(lab: &mut LedgerCluster, (cause, end): (&str, &str)) -> &'static st
         lab.wait_for_copies(std::slice::from_ref(&home));
         let kept = lab.minictl(&list).ok().lines();
         assert!(volume != "s_data" || kept.len() == 1, "{kept:?}");
-        kept.iter().for_each(|it| {
+        kept.iter().for_each(|snapshot| {
             drop(
-                lab.minictl(&format!("volume rm-snapshot {volume} {it}"))
+                lab.minictl(&format!("volume rm-snapshot {volume} {snapshot}"))
                     .ok(),
             )
         });
@@ -102,7 +103,8 @@ fn disturb_move(
     (cause, end): (&str, &str),
     random: &mut Random,
 ) -> &'static str {
-    let (source, target) = (lab.home(), random.one_of(&lab.others()).clone());
+    let source = lab.home();
+    let target = random.one_of(&lab.others()).clone();
     let leader = lab.cluster.leader(&lab.manager);
     lab.manager = if leader == "node1" { "node2" } else { "node1" }.to_owned();
     let (role, victim) = *random.one_of(&[

@@ -44,7 +44,9 @@ fn main() {
     }
     let code = run(&mut test);
     // The namespace ends when all its processes have, and frozen ones can't.
-    cgroup_mounts().iter().for_each(|it| sweep::thaw(&it.root));
+    cgroup_mounts()
+        .iter()
+        .for_each(|mount| sweep::thaw(&mount.root));
     process::exit(code);
 }
 
@@ -83,18 +85,18 @@ fn run(command: &mut Command) -> i32 {
 fn unshare_cgroups() {
     let directory = env::temp_dir();
     let mounts = cgroup_mounts();
-    for it in &mounts {
-        enable_controllers(&it.root);
-        enter_new(&it.root, directory.file_name().expect("a name"));
+    for mount in &mounts {
+        enable_controllers(&mount.root);
+        enter_new(&mount.root, directory.file_name().expect("a name"));
     }
     unshare(CloneFlags::CLONE_NEWCGROUP).expect("a cgroup namespace");
-    for it in &mounts {
-        umount2(&it.root, MntFlags::MNT_DETACH).expect("unmount the machine's cgroups");
-        mount_new(&it.kind, &it.root, &it.options);
+    for mount in &mounts {
+        umount2(&mount.root, MntFlags::MNT_DETACH).expect("unmount the machine's cgroups");
+        mount_new(&mount.kind, &mount.root, &mount.options);
         // Only the real root of cgroup v2 may have both processes and controllers for its children.
-        if it.kind == "cgroup2" {
-            enter_new(&it.root, "init");
-            enable_controllers(&it.root);
+        if mount.kind == "cgroup2" {
+            enter_new(&mount.root, "init");
+            enable_controllers(&mount.root);
         }
     }
 }

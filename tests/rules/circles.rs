@@ -79,7 +79,8 @@ impl Files {
                 ["pub", "(", _, ")", after @ ..] => after,
                 ["use", after @ ..] => imports(after, &[], &mut paths),
                 _ => {
-                    let (mut path, mut after) = ((*first).to_owned(), after);
+                    let mut path = (*first).to_owned();
+                    let mut after = after;
                     while let [":", ":", next, more @ ..] = after {
                         path = join(&path, next);
                         after = more;
@@ -165,7 +166,8 @@ fn reachable<'a>(
     uses: &'a BTreeMap<&'a str, BTreeSet<String>>,
     from: &'a str,
 ) -> BTreeSet<&'a str> {
-    let (mut reached, mut next) = (BTreeSet::new(), vec![from]);
+    let mut reached = BTreeSet::new();
+    let mut next = vec![from];
     while let Some(file) = next.pop() {
         let files = uses.get(file).into_iter().flatten();
         let files = files.map(String::as_str);
@@ -207,7 +209,8 @@ fn flatten(tokens: TokenStream, words: &mut Vec<String>) {
 
 /// Skips an item, a field or a match arm.
 fn after_item<'a>(mut rest: &'a [&'a str]) -> &'a [&'a str] {
-    let (mut depth, mut is_item) = (0, false);
+    let mut depth = 0;
+    let mut is_item = false;
     while let [word, after @ ..] = rest {
         match *word {
             ")" | "]" | "}" if depth == 0 => return rest,

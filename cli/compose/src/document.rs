@@ -71,7 +71,8 @@ impl Document {
 
     /// The variables that were left unresolved, by name.
     pub fn variables(&self) -> Result<BTreeMap<String, Variable>, Error> {
-        let (mut open, mut found) = (vec![&self.root], BTreeMap::new());
+        let mut open = vec![&self.root];
+        let mut found = BTreeMap::new();
         while let Some(node) = open.pop() {
             match &node.value {
                 Value::Null => {}

@@ -42,16 +42,15 @@ pub(crate) fn parse(
             continue;
         }
         let (value, template) = reader.value()?;
-        let value = match template {
-            false => value,
-            true => {
-                let known = |name: &str| lookup(name).or_else(|| variables.get(name).cloned());
-                let filled = substitute(&value, &known).map_err(|error| LineError {
-                    line,
-                    message: format!("value of {name}: {}", error.message),
-                })?;
-                filled.text
-            }
+        let value = if template {
+            let known = |name: &str| lookup(name).or_else(|| variables.get(name).cloned());
+            let filled = substitute(&value, &known).map_err(|error| LineError {
+                line,
+                message: format!("value of {name}: {}", error.message),
+            })?;
+            filled.text
+        } else {
+            value
         };
         variables.insert(name, value);
     }

@@ -65,7 +65,8 @@ pub fn read_env_files(
     paths: &[PathBuf],
     request: &Request,
 ) -> Result<BTreeMap<String, String>, Error> {
-    let (notes, mut read) = (Notes::new(request), Variables::new());
+    let notes = Notes::new(request);
+    let mut read = Variables::new();
     let result = paths.iter().try_for_each(|path| {
         let text = notes
             .file_system

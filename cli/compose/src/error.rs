@@ -80,9 +80,10 @@ impl std::error::Error for Error {
 impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}:{}", self.file, self.line, self.column)?;
-        match self.path.is_empty() {
-            true => Ok(()),
-            false => write!(f, ": {}", self.path),
+        if self.path.is_empty() {
+            Ok(())
+        } else {
+            write!(f, ": {}", self.path)
         }
     }
 }

@@ -100,9 +100,10 @@ impl Include {
             path,
             named: Some((*at, &self.path)),
         });
-        let inner = match self.env_files.is_empty() {
-            true => environment.with_files(notes, &[default], false)?,
-            false => environment.with_files(notes, &named.collect::<Vec<_>>(), true)?,
+        let inner = if self.env_files.is_empty() {
+            environment.with_files(notes, &[default], false)?
+        } else {
+            environment.with_files(notes, &named.collect::<Vec<_>>(), true)?
         };
         let mut total: Option<Node> = None;
         for (file, at) in &self.files {

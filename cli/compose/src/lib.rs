@@ -177,15 +177,16 @@ fn resolved(request: &Request, notes: &Notes) -> Outcome<Resolved> {
         environment,
         at,
     } = project::load_all(request, notes)?;
-    let stack = match request.stack.is_empty() {
-        false => Some(name(&request.stack, "stack").map_err(Fault::bare)?),
-        true => match root.given("name") {
+    let stack = if request.stack.is_empty() {
+        match root.given("name") {
             Some(node) => {
                 let fault = |why| Fault::new(node.at, &Path::of("name"), why);
                 Some(name(node.as_text().unwrap_or_default(), "stack").map_err(fault)?)
             }
             None => None,
-        },
+        }
+    } else {
+        Some(name(&request.stack, "stack").map_err(Fault::bare)?)
     };
     let disabled = profiles::select(&mut root, request, &environment, notes)?;
     resolve::resolve(&mut root, &environment, notes)?;
@@ -202,10 +203,11 @@ fn resolved(request: &Request, notes: &Notes) -> Outcome<Resolved> {
 fn name(text: &str, what: &str) -> Result<String, String> {
     let fits = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
     let begins = text.starts_with(|c: char| c.is_ascii_alphanumeric());
-    match begins && text.chars().all(fits) && text.len() <= 63 {
-        true => Ok(text.to_owned()),
-        false => Err(format!(
+    if begins && text.chars().all(fits) && text.len() <= 63 {
+        Ok(text.to_owned())
+    } else {
+        Err(format!(
             "`{text}` is not a valid {what} name: use at most 63 letters, digits, `_` and `-`, and begin with a letter or a digit"
-        )),
+        ))
     }
 }

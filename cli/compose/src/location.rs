@@ -185,9 +185,10 @@ impl Path {
     }
 
     pub(crate) fn key(&self, key: &str) -> Path {
-        match self.0.is_empty() {
-            true => Path(key.to_owned()),
-            false => Path(format!("{}.{key}", self.0)),
+        if self.0.is_empty() {
+            Path(key.to_owned())
+        } else {
+            Path(format!("{}.{key}", self.0))
         }
     }
 

@@ -52,7 +52,8 @@ fn by_rule(base: Node, over: Node, path: &[&str], notes: &Notes) -> Result<Node>
         Rule::Logging if drivers_differ(&base, &over) => return Ok(over),
         _ => {}
     }
-    let (base_at, over_at) = (base.at, over.at);
+    let base_at = base.at;
+    let over_at = over.at;
     let kinds = (base.kind(), over.kind());
     let value = match (base.value, over.value) {
         (value, Value::Null) => return Ok(Node::new(value, base_at)),
@@ -170,9 +171,10 @@ fn before_colon(text: &str) -> Option<String> {
 
 fn file(node: &Node, directory: &str) -> Option<String> {
     let target = text_of(node, "target").or_else(|| text_of(node, "source"))?;
-    match target.starts_with('/') {
-        true => Some(target),
-        false => Some(format!("{directory}{target}")),
+    if target.starts_with('/') {
+        Some(target)
+    } else {
+        Some(format!("{directory}{target}"))
     }
 }
 

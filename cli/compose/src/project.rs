@@ -117,15 +117,17 @@ pub(crate) fn environment(
     let environment = Environment::new(request.env.clone());
     let given = request.env_files.iter().map(|path| working.join(path));
     let (paths, must) =
-        match request.env_files.is_empty() && !request.is_on("COMPOSE_DISABLE_ENV_FILE") {
-            true => (vec![base(request, working).join(".env")], false),
-            false => (given.collect(), true),
+        if request.env_files.is_empty() && !request.is_on("COMPOSE_DISABLE_ENV_FILE") {
+            (vec![base(request, working).join(".env")], false)
+        } else {
+            (given.collect(), true)
         };
     let files = paths.iter().map(|path| NamedFile { path, named: None });
     let environment = environment.with_files(notes, &files.collect::<Vec<_>>(), must)?;
-    Ok(match request.stack.is_empty() {
-        true => environment,
-        false => environment.with("COMPOSE_PROJECT_NAME", &request.stack),
+    Ok(if request.stack.is_empty() {
+        environment
+    } else {
+        environment.with("COMPOSE_PROJECT_NAME", &request.stack)
     })
 }
 

@@ -146,7 +146,8 @@ impl<'text> Reader<'text> {
             let why = "an anchor can't be used within itself";
             return Err(Fault::new(at, &Path::default(), why));
         };
-        let (size, height) = (built.size, built.height);
+        let size = built.size;
+        let height = built.height;
         if depth + height > MAX_DEPTH {
             return Err(too_deep(at));
         }
@@ -156,8 +157,8 @@ impl<'text> Reader<'text> {
 
     fn count(&mut self, size: Size, at: TextRange) -> Result<()> {
         self.copied.add(size);
-        match self.copied.exceeds(MAX_COPIES) {
-            true => Err(Fault::new(
+        if self.copied.exceeds(MAX_COPIES) {
+            Err(Fault::new(
                 at,
                 &Path::default(),
                 format!(
@@ -165,8 +166,9 @@ impl<'text> Reader<'text> {
                     MAX_COPIES.nodes,
                     MAX_COPIES.bytes >> 20
                 ),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 
@@ -290,9 +292,10 @@ fn scalar(text: String, plain: bool, tag: Option<&Tag>, at: TextRange) -> Result
         bytes: text.len(),
     };
     let null = plain && matches!(text.as_str(), "" | "~" | "null" | "Null" | "NULL");
-    let value = match null {
-        true => Value::Null,
-        false => Value::Scalar(Scalar { text, plain }),
+    let value = if null {
+        Value::Null
+    } else {
+        Value::Scalar(Scalar { text, plain })
     };
     let built = Built {
         node: Node::new(value, at),

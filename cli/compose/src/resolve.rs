@@ -97,9 +97,10 @@ fn variables(
     environment: &Environment,
     notes: &Notes,
 ) -> Result<()> {
-    let files = match notes.unresolved.env_files {
-        true => None,
-        false => service.remove("env_file"),
+    let files = if notes.unresolved.env_files {
+        None
+    } else {
+        service.remove("env_file")
     };
     let written = service.remove("environment");
     let Some(at) = files.as_ref().or(written.as_ref()).map(|node| node.at) else {

@@ -193,9 +193,10 @@ impl<'a> View<'a> {
     /// `NAME: value`; a name without a value has an empty one.
     pub(crate) fn pairs(&self) -> Result<BTreeMap<String, String>> {
         let pair = |(key, value): (&Key, View<'_>)| {
-            let text = match value.node.is_null() {
-                true => String::new(),
-                false => value.string()?,
+            let text = if value.node.is_null() {
+                String::new()
+            } else {
+                value.string()?
             };
             Ok((key.text.clone(), text))
         };

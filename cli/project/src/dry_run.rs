@@ -22,7 +22,8 @@ impl Runner<'_> {
     ) -> Result<()> {
         self.check(project, services, options)?;
         self.outdated_writers(project, services, options)?;
-        let (networks, volumes) = (self.engine.networks()?, self.engine.volumes()?);
+        let networks = self.engine.networks()?;
+        let volumes = self.engine.volumes()?;
         let networks = project
             .networks_of(services)
             .filter(|new| networks.iter().all(|old| old.name != new.name))
@@ -50,7 +51,8 @@ impl Runner<'_> {
     }
 
     fn dry_service(&self, project: &Project, service: &Service, options: &UpOptions) -> Result<()> {
-        let (all, directory) = (self.replicas(&[])?, self.directory());
+        let all = self.replicas(&[])?;
+        let directory = self.directory();
         let template =
             match self.template(project, service, &directory, |name| of_service(&all, name)) {
                 // Its image, or a container that it shares with, would be new.
@@ -58,7 +60,8 @@ impl Runner<'_> {
                 Err(Error::Engine(error)) if error.kind() == ErrorKind::NotFound => None,
                 other => Some(other?.0),
             };
-        let (existing, mut outdated) = (of_service(&all, &service.name), BTreeMap::new());
+        let existing = of_service(&all, &service.name);
+        let mut outdated = BTreeMap::new();
         for container in &existing {
             let number = labels::number(container);
             let is_current = match (&options.recreate, &template) {

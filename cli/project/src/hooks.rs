@@ -105,11 +105,12 @@ impl Runner<'_> {
 
     /// Fails if a `pre_stop` hook has failed since this runner was made.
     pub fn check_stop_hooks(&self) -> Result<()> {
-        match self.has_failed_hook.load(Ordering::Relaxed) {
-            true => Err(Error::Hook(
+        if self.has_failed_hook.load(Ordering::Relaxed) {
+            Err(Error::Hook(
                 "pre_stop failed; the container was stopped anyway".to_owned(),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

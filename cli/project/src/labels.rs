@@ -106,7 +106,8 @@ fn parse_dependencies(all: &str, optional: &str) -> Vec<Dependency> {
     ];
     let parse = |entry: &str| {
         let mut parts = entry.split(':');
-        let (service, name) = (parts.next()?, parts.next()?);
+        let service = parts.next()?;
+        let name = parts.next()?;
         let is_named = |condition: &DependencyCondition| notation::word(*condition) == name;
         Some(Dependency {
             service: service.to_owned(),

@@ -76,9 +76,10 @@ impl Runner<'_> {
         if selection.names.is_empty() {
             for left in self.containers()? {
                 let is_extra = labels::is_one_off(&left) || Member::of(&left).is_orphan(files);
-                let text = match is_extra && !selection.orphans {
-                    true => "Kept; use --remove-orphans to remove it",
-                    false => "Kept, its service is not enabled",
+                let text = if is_extra && !selection.orphans {
+                    "Kept; use --remove-orphans to remove it"
+                } else {
+                    "Kept, its service is not enabled"
                 };
                 self.tell("Container", left.name(), text);
             }

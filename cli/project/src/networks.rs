@@ -25,9 +25,11 @@ impl Runner<'_> {
         services: &[&Service],
         options: &UpOptions,
     ) -> Result<Vec<Change>> {
-        let (existing, mut changed) = (self.engine.networks()?, Vec::new());
+        let existing = self.engine.networks()?;
+        let mut changed = Vec::new();
         for network in project.networks_of(services).filter(|one| !one.external) {
-            let (name, spec) = (&network.name, self.network_spec(network));
+            let name = &network.name;
+            let spec = self.network_spec(network);
             let is_changed = |old: &&Network| {
                 let hash = old.labels.get(labels::HASH);
                 old.name == *name
@@ -50,7 +52,9 @@ impl Runner<'_> {
             }
             let mut own = self.replicas(&[])?;
             own.retain(|one| {
-                services.iter().any(|it| it.name == labels::service(one))
+                services
+                    .iter()
+                    .any(|service| service.name == labels::service(one))
                     || (options.remove_orphans && Member::of(one).is_orphan(Some(project)))
             });
             for other in self.engine.containers(true)? {
@@ -126,10 +130,18 @@ fn check_addresses(service: &Service, network: &NetworkSpec) -> Result<()> {
         .endpoint
         .addresses
         .get(name)
-        .and_then(|it| it.parse().ok());
-    let ip6 = service.host.endpoints.get(name).and_then(|it| it.ip6);
+        .and_then(|text| text.parse().ok());
+    let ip6 = service
+        .host
+        .endpoints
+        .get(name)
+        .and_then(|endpoint| endpoint.ip6);
     for address in ip4.into_iter().chain(ip6.map(IpAddr::V6)) {
-        if !network.subnets.iter().any(|it| it.cidr.contains(&address)) {
+        if !network
+            .subnets
+            .iter()
+            .any(|subnet| subnet.cidr.contains(&address))
+        {
             return Err(Error::Invalid(format!(
                 "the address {address} of service {} is in no subnet of network {name}; change one of the two",
                 service.name

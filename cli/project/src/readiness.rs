@@ -62,7 +62,9 @@ pub(crate) fn of_result(state: &State, age: Duration) -> Verdict {
 /// Combines the verdicts of named containers, of which `required` must be ready. The text begins
 /// with the name.
 pub(crate) fn of_service(verdicts: &[(&str, Verdict)], required: u64) -> Verdict {
-    let (mut ready, mut waiting, mut failed) = (0, Vec::new(), Vec::new());
+    let mut ready = 0;
+    let mut waiting = Vec::new();
+    let mut failed = Vec::new();
     for (name, verdict) in verdicts {
         match verdict {
             Verdict::Ready => ready += 1,
@@ -121,9 +123,10 @@ pub(crate) fn of_successor(
         ));
     }
     let listens = missing.is_empty() && !ports.is_empty() && expected.published.is_subset(ports);
-    match listens || age >= expected.monitor {
-        true => Verdict::Ready,
-        false => Verdict::Waiting("has only just started".to_owned()),
+    if listens || age >= expected.monitor {
+        Verdict::Ready
+    } else {
+        Verdict::Waiting("has only just started".to_owned())
     }
 }
 

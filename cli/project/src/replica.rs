@@ -285,7 +285,8 @@ impl<'a> Replica<'a> {
             let mut successors = new.record.mounts.iter();
             let successor = successors.find(|other| other.target == mount.target);
             if let MountKind::Bind { source, .. } = &mount.kind
-                && let Some(MountKind::Bind { source: next, .. }) = successor.map(|it| &it.kind)
+                && let Some(MountKind::Bind { source: next, .. }) =
+                    successor.map(|successor| &successor.kind)
                 && has_files(source)
                 && !has_files(next)
             {
@@ -337,7 +338,8 @@ impl<'a> Replica<'a> {
     /// Starts the new container and waits until it has shown that it works. If its site has
     /// visitors, it gets their requests on trial.
     fn try_beside_old(&self) -> Result<Option<sites::Trial>> {
-        let (old, new) = (&self.containers[0], &self.containers[1]);
+        let old = &self.containers[0];
+        let new = &self.containers[1];
         let watch = self.watch_requests()?;
         self.start(new)?;
         self.wait_for_successor(old.listeners().ports)?;
@@ -405,7 +407,7 @@ impl<'a> Replica<'a> {
                     self.spec
                         .http
                         .iter()
-                        .flat_map(|it| &it.ports)
+                        .flat_map(|site| &site.ports)
                         .map(|(_, own)| *own),
                 )
                 .collect(),
@@ -432,7 +434,8 @@ impl<'a> Replica<'a> {
     }
 
     fn swap(&mut self) -> Result<()> {
-        let (old, new) = (self.containers[0].clone(), self.containers[1].clone());
+        let old = self.containers[0].clone();
+        let new = self.containers[1].clone();
         let old_ports = old.listeners().ports;
         let watch = self.watch_requests()?;
         if is_active(&old) {
@@ -454,7 +457,8 @@ impl<'a> Replica<'a> {
 
     /// An `up` that was killed after a swap may have left a new container that fails its requests.
     fn judge_interrupted_swap(&mut self) -> Result<()> {
-        let (old, new) = (&self.containers[0], &self.containers[1]);
+        let old = &self.containers[0];
+        let new = &self.containers[1];
         let service = &self.rules.template.service.spec;
         let was_swapped = !is_active(old) && labels::get(new, labels::REPLACES_ACTIVE) == "true";
         if self.is_started || !was_swapped || !self.rules.start {
@@ -472,7 +476,8 @@ impl<'a> Replica<'a> {
 
     /// Undoes a swap that has failed with `error`.
     fn return_to_old(&mut self, error: Error) -> Result<()> {
-        let (old, new) = (self.containers[0].clone(), self.containers[1].clone());
+        let old = self.containers[0].clone();
+        let new = self.containers[1].clone();
         // The old one matters more than what is left of the new one: the next `up` removes that.
         if let Err(error) = self.discard() {
             self.runner.warn(&error.to_string());
@@ -514,9 +519,10 @@ impl<'a> Replica<'a> {
         let timeout = self.rules.template.service.spec.endpoint.drain_timeout();
         let begun = Instant::now();
         // Other containers may have looked up its address just before the switch.
-        let at_least = match self.has_neighbours(old)? {
-            true => Duration::from_secs(NAME_TTL_SECONDS.into()),
-            false => IN_FLIGHT,
+        let at_least = if self.has_neighbours(old)? {
+            Duration::from_secs(NAME_TTL_SECONDS.into())
+        } else {
+            IN_FLIGHT
         };
         let mut names = old.record.labels.keys();
         let is_routed = names.any(|name| {
@@ -530,13 +536,13 @@ impl<'a> Replica<'a> {
             at_least
         };
         self.runner.wait("Container", &self.name, None, |_| {
-            let (open, waited) = (old.listeners().connections, begun.elapsed());
-            Ok(
-                match waited >= timeout || (open == 0 && waited >= at_least) {
-                    true => Verdict::Ready,
-                    false => Verdict::Waiting("the old container is draining".to_owned()),
-                },
-            )
+            let open = old.listeners().connections;
+            let waited = begun.elapsed();
+            Ok(if waited >= timeout || (open == 0 && waited >= at_least) {
+                Verdict::Ready
+            } else {
+                Verdict::Waiting("the old container is draining".to_owned())
+            })
         })
     }
 

@@ -47,7 +47,7 @@ impl Runner<'_> {
         for service in services {
             for (name, path) in site::of(project, service, &directory, &salt)
                 .into_iter()
-                .flat_map(|it| it.secrets)
+                .flat_map(|site| site.secrets)
             {
                 let mounted = MountedFile {
                     target: path.clone(),
@@ -303,8 +303,8 @@ impl Runner<'_> {
             })
             .chain(
                 sites
-                    .flat_map(|it| it.secrets.values())
-                    .map(|it| it.as_path()),
+                    .flat_map(|site| site.secrets.values())
+                    .map(|path| path.as_path()),
             )
             .collect();
         for name in sys::files::names(&directory).map_err(Error::io("list", &directory))? {
@@ -330,10 +330,13 @@ type Labels = BTreeMap<String, String>;
 
 /// A bridge with at most one plain subnet has the hash that earlier versions gave it.
 fn network_hash(network: &compose::Network, options: &BTreeMap<String, String>) -> String {
-    let (subnets, first) = (&network.subnets, network.subnets.first());
-    let (cidr, gateway) = (first.map(|it| it.cidr), first.and_then(|it| it.gateway));
+    let subnets = &network.subnets;
+    let first = network.subnets.first();
+    let cidr = first.map(|subnet| subnet.cidr);
+    let gateway = first.and_then(|subnet| subnet.gateway);
     let mut settings = serde_json::json!((network.internal, cidr, gateway, options));
-    let is_divided = first.is_some_and(|it| it.ip_range.is_some() || !it.aux_addresses.is_empty());
+    let is_divided =
+        first.is_some_and(|subnet| subnet.ip_range.is_some() || !subnet.aux_addresses.is_empty());
     if network.driver != Driver::Bridge || network.ipv6 || subnets.len() > 1 || is_divided {
         settings = serde_json::json!((settings, network.driver, network.ipv6, subnets));
     }

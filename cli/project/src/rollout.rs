@@ -46,7 +46,8 @@ impl Runner<'_> {
         let mut waiting: Vec<_> = outdated.into_iter().map(Some).collect();
         let begun = Instant::now();
         thread::scope(|scope| {
-            let (mut threads, mut results) = (Vec::new(), Vec::new());
+            let mut threads = Vec::new();
+            let mut results = Vec::new();
             loop {
                 let now_ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
                 let batch = self.check_cancelled().ok().and_then(|()| pace.next(now_ms));
@@ -159,15 +160,15 @@ mod tests {
     #[test]
     fn an_update_follows_its_config() {
         assert_eq!(begun(|_| {}, &[]), [0, 10, 20, 30]);
-        assert_eq!(begun(|it| it.parallelism = 0, &[]), [0, 0, 0, 0]);
-        assert_eq!(begun(|it| it.parallelism = 3, &[]), [0, 0, 0, 10]);
-        assert_eq!(begun(|it| it.delay_ms = 5, &[]), [0, 15, 30, 45]);
+        assert_eq!(begun(|config| config.parallelism = 0, &[]), [0, 0, 0, 0]);
+        assert_eq!(begun(|config| config.parallelism = 3, &[]), [0, 0, 0, 10]);
+        assert_eq!(begun(|config| config.delay_ms = 5, &[]), [0, 15, 30, 45]);
         assert_eq!(begun(|_| {}, &[1]), [0, 10]);
         assert_eq!(
-            begun(|it| it.max_failure_ratio = 0.25, &[0, 2]),
+            begun(|config| config.max_failure_ratio = 0.25, &[0, 2]),
             [0, 10, 20]
         );
-        let go_on = |it: &mut UpdateConfig| it.set_failure_action(FailureAction::Continue);
+        let go_on = |config: &mut UpdateConfig| config.set_failure_action(FailureAction::Continue);
         assert_eq!(begun(go_on, &[0, 1]), [0, 10, 20, 30]);
     }
 }

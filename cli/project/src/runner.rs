@@ -166,9 +166,10 @@ impl<'a> Runner<'a> {
     }
 
     pub(crate) fn check_cancelled(&self) -> Result<()> {
-        match self.is_cancelled.load(Ordering::Relaxed) {
-            true => Err(Error::Cancelled),
-            false => Ok(()),
+        if self.is_cancelled.load(Ordering::Relaxed) {
+            Err(Error::Cancelled)
+        } else {
+            Ok(())
         }
     }
 
@@ -272,9 +273,10 @@ impl<'a> Runner<'a> {
             return error;
         };
         let lines = indented(&self.end_of_log(container));
-        Error::NotReady(match lines.is_empty() {
-            true => why,
-            false => format!("{why}\nthe end of its log:{lines}"),
+        Error::NotReady(if lines.is_empty() {
+            why
+        } else {
+            format!("{why}\nthe end of its log:{lines}")
         })
     }
 

@@ -21,11 +21,12 @@ pub(crate) fn of(
     if !Site::is_served(spec) {
         return None;
     }
-    let ports = spec
-        .endpoint
-        .ports
-        .iter()
-        .filter_map(|it| it.published.try_into().ok().zip(it.target.try_into().ok()));
+    let ports = spec.endpoint.ports.iter().filter_map(|port| {
+        port.published
+            .try_into()
+            .ok()
+            .zip(port.target.try_into().ok())
+    });
     let mut labels = spec.labels.clone();
     labels.retain(|name, _| name.starts_with(PREFIX));
     let secrets = http::secrets(&spec.labels).map(|name| {
@@ -44,9 +45,9 @@ pub(crate) fn of(
 }
 
 pub(crate) fn secret<'a>(project: &'a Project, name: &str) -> Result<&'a [u8]> {
-    let found = project.secrets.iter().find(|it| it.name == name);
+    let found = project.secrets.iter().find(|secret| secret.name == name);
     found
-        .map(|it| &*it.data)
+        .map(|secret| &*secret.data)
         .ok_or_else(|| Error::Invalid(format!("secret {name} has no content")))
 }
 

@@ -203,7 +203,8 @@ impl Runner<'_> {
     ) -> Result<Container> {
         let _lock = self.lock()?;
         self.prepare(project, &[service])?;
-        let (directory, existing) = (self.directory(), self.replicas(&[])?);
+        let directory = self.directory();
+        let existing = self.replicas(&[])?;
         let containers_of = |name: &str| of_service(&existing, name);
         let (template, _) = self.template(project, service, &directory, containers_of)?;
         let mut spec = template.replica(1)?;
@@ -336,7 +337,8 @@ impl Run<'_> {
     }
 
     fn converge(&self, service: &Service) -> Result<Vec<Container>> {
-        let (runner, options) = (self.runner, self.options);
+        let runner = self.runner;
+        let options = self.options;
         let existing = of_service(&self.existing, &service.name);
         let containers_of = |name: &str| self.containers_of(name);
         let (template, image_volumes) =
@@ -379,9 +381,10 @@ impl Run<'_> {
                 rules.pre_start.skip();
             }
         }
-        let count = match keeps_scale && !present.is_empty() {
-            true => present.len() as u64,
-            false => options.replicas(service),
+        let count = if keeps_scale && !present.is_empty() {
+            present.len() as u64
+        } else {
+            options.replicas(service)
         };
         let numbers = scope::replica_numbers(&present, count);
         let replicas: Vec<Replica<'_>> = numbers.iter().map(replica).collect::<Result<_>>()?;

@@ -44,7 +44,11 @@ fn check_with(store: Store, context: &Context) -> Result<(), Failure> {
     list.retain(Problem::needs_action);
     let explain = |subject: &Subject| Report::of(subject.clone(), &list).to_string();
     let now_ms = Timestamp::now().as_millisecond();
-    let document = store.record(|it| it.tracker.observe(&list, it.after_ms, now_ms, explain))?;
+    let document = store.record(|document| {
+        document
+            .tracker
+            .observe(&list, document.after_ms, now_ms, explain)
+    })?;
     deliver(&store, &document)
 }
 
@@ -71,6 +75,6 @@ pub(super) fn deliver(store: &Store, document: &Document) -> Result<(), Failure>
     let error = error.map(|(what, reason)| {
         format!("{what} not delivered: {reason}; repair the receiver, or change its URL with `minictl alert set`")
     });
-    store.record(|it| it.error.clone_from(&error))?;
-    error.map_or(Ok(()), |it| Err(Failure::new(it)))
+    store.record(|document| document.error.clone_from(&error))?;
+    error.map_or(Ok(()), |error| Err(Failure::new(error)))
 }

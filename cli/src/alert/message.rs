@@ -50,10 +50,12 @@ impl Message {
                 (as_json, json!({ "text": text }).to_string())
             }
             Format::Ntfy => {
-                let is_bad = |it: &Notice| matches!(it.status, Status::Firing | Status::Flapping);
-                match notices.iter().any(is_bad) {
-                    true => (vec![("x-priority", "high"), ("x-tags", "warning")], text),
-                    false => (vec![("x-tags", "white_check_mark")], text),
+                let is_bad =
+                    |notice: &Notice| matches!(notice.status, Status::Firing | Status::Flapping);
+                if notices.iter().any(is_bad) {
+                    (vec![("x-priority", "high"), ("x-tags", "warning")], text)
+                } else {
+                    (vec![("x-tags", "white_check_mark")], text)
                 }
             }
         };

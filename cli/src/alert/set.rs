@@ -43,11 +43,11 @@ pub(crate) struct Args {
 
 pub(crate) fn set(args: &Args, context: &Context) -> Outcome {
     let read =
-        |option, value: Option<&str>| value.map(|it| SecretUrl::read(option, it)).transpose();
+        |option, value: Option<&str>| value.map(|url| SecretUrl::read(option, url)).transpose();
     let webhook = read("--webhook", args.webhook.as_deref())?;
     let heartbeat = read(
         "--heartbeat",
-        args.heartbeat.as_deref().filter(|it| !it.is_empty()),
+        args.heartbeat.as_deref().filter(|url| !url.is_empty()),
     )?;
     let store = args.scope.open(context)?;
     let (subject, name) = match store {
@@ -93,9 +93,7 @@ fn has_timer(context: &Context) -> Result<bool, Failure> {
     let answer = Command::new("systemctl")
         .args(["is-active", "mini-jobs.timer"])
         .output();
-    Ok(
-        is_default
-            && !engine::rootless::is_rootless()
-            && answer.is_ok_and(|it| it.status.success()),
-    )
+    Ok(is_default
+        && !engine::rootless::is_rootless()
+        && answer.is_ok_and(|answer| answer.status.success()))
 }

@@ -33,7 +33,7 @@ pub(crate) fn status(args: &Args, context: &Context) -> Outcome {
             "Heartbeat:",
             stored
                 .heartbeat
-                .map_or("none".to_owned(), |it| it.to_string()),
+                .map_or("none".to_owned(), |heartbeat| heartbeat.to_string()),
         ),
         (
             "Undelivered:",
@@ -45,12 +45,12 @@ pub(crate) fn status(args: &Args, context: &Context) -> Outcome {
             lines.extend(
                 problem
                     .state()
-                    .map(|it| ("Problem:", format!("{subject} ({kind}): {it}"))),
+                    .map(|state| ("Problem:", format!("{subject} ({kind}): {state}"))),
             );
         }
     }
     for (name, value) in lines {
         print(&format!("{name:<13}{value}\n"))?;
     }
-    stored.error.map_or(Ok(0), |it| Err(Failure::new(it)))
+    stored.error.map_or(Ok(0), |error| Err(Failure::new(error)))
 }

@@ -45,9 +45,10 @@ pub(super) struct ScopeArgs {
 impl ScopeArgs {
     pub(super) fn open(&self, context: &Context) -> Result<Store, Failure> {
         context.forward_if_remote()?;
-        match self.local || (context.is_local() && !context.is_member()) {
-            true => Store::of_host(context),
-            false => Client::of(context).map(|it| Store::Cluster(Box::new(it))),
+        if self.local || (context.is_local() && !context.is_member()) {
+            Store::of_host(context)
+        } else {
+            Client::of(context).map(|client| Store::Cluster(Box::new(client)))
         }
     }
 }
@@ -80,9 +81,11 @@ impl Store {
     /// `None` if alerts are off.
     pub(super) fn load(&self) -> Result<Option<Document>, Failure> {
         match self {
-            Store::Cluster(client) => {
-                parse(&get(client).map_err(|it| client.failure(&it))?.document)
-            }
+            Store::Cluster(client) => parse(
+                &get(client)
+                    .map_err(|error| client.failure(&error))?
+                    .document,
+            ),
             Store::Host { files, .. } => files.load(),
         }
     }
@@ -202,10 +205,13 @@ fn update(
     let prepare = || {
         let stored = get(client).map_err(|status| client.failure(&status))?;
         let new = change(&stored.document)?;
-        let interval = |it: &Document| (it.after_ms.unsigned_abs() / 4).clamp(1000, 30_000);
+        let interval =
+            |document: &Document| (document.after_ms.unsigned_abs() / 4).clamp(1000, 30_000);
         Ok(Alerting {
             interval_ms: new.as_ref().map_or(0, interval),
-            failing: new.as_ref().is_some_and(|it| it.error.is_some()),
+            failing: new
+                .as_ref()
+                .is_some_and(|document| document.error.is_some()),
             error: new
                 .as_ref()
                 .and_then(|new| new.error.clone())

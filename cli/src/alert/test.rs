@@ -22,12 +22,13 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn test(args: &Args, context: &Context) -> Outcome {
-    let (store, mut id) = (args.scope.open(context)?, 0);
-    let document = store.record(|it| {
-        id = it
+    let store = args.scope.open(context)?;
+    let mut id = 0;
+    let document = store.record(|document| {
+        id = document
             .tracker
             .push(Notice::default(), Timestamp::now().as_millisecond());
-        it.error = None;
+        document.error = None;
     })?;
     match store {
         Store::Cluster(_) => wait_for_leader(&store, id)?,
@@ -49,7 +50,7 @@ fn wait_for_leader(store: &Store, id: i64) -> Result<(), Failure> {
         if let Some(error) = document.error {
             return Err(Failure::new(error));
         }
-        if document.tracker.queue.iter().all(|it| it.id != id) {
+        if document.tracker.queue.iter().all(|notice| notice.id != id) {
             return Ok(());
         }
     }

@@ -120,7 +120,7 @@ impl Tracker {
             !known.is_empty()
         });
 
-        let cut = |text: String| String::from_iter(text.chars().take(MAX_CHARS));
+        let cut = |text: String| text.chars().take(MAX_CHARS).collect::<String>();
         for (number, ((status, subject), problems)) in due.into_iter().enumerate() {
             let mut notice = Notice {
                 status,
@@ -188,9 +188,10 @@ impl Course {
             (self.is_present, self.changed_ms) = (is_present, now_ms);
         }
         let unchanged_ms = now_ms - self.changed_ms;
-        let (begin, quiet_ms) = match self.was_resolved {
-            false => (Status::Firing, after_ms.min(MEMORY_MS)),
-            true => (Status::Flapping, MEMORY_MS),
+        let (begin, quiet_ms) = if self.was_resolved {
+            (Status::Flapping, MEMORY_MS)
+        } else {
+            (Status::Firing, after_ms.min(MEMORY_MS))
         };
         if is_present && !self.is_firing && self.earlier_ms + unchanged_ms >= after_ms {
             self.is_firing = true;
@@ -226,12 +227,12 @@ mod tests {
             tracker.observe(&found, 120_000, minute * 60_000, Subject::to_string);
         }
         assert!(tracker.problems.is_empty());
-        let show = |it: &Notice| {
+        let show = |notice: &Notice| {
             format!(
                 "{} {:?} {}",
-                it.time_ms / 60_000,
-                it.status,
-                it.problems.join("+")
+                notice.time_ms / 60_000,
+                notice.status,
+                notice.problems.join("+")
             )
         };
         tracker.queue.iter().map(show).collect()
@@ -286,6 +287,13 @@ mod tests {
             given_up: Vec::new(),
             omitted: sent.omitted,
         });
-        assert_eq!(Vec::from_iter(tracker.queue.iter().map(|it| it.id)), [id]);
+        assert_eq!(
+            tracker
+                .queue
+                .iter()
+                .map(|notice| notice.id)
+                .collect::<Vec<_>>(),
+            [id]
+        );
     }
 }

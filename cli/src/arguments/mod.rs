@@ -91,8 +91,10 @@ fn without_global_options(help: &str) -> String {
         return help.to_owned();
     };
     sections.remove(global);
-    let (before, after) = (sections[..last].concat(), sections[last..].concat());
-    let (before, gap) = (before.trim_end(), if after.is_empty() { "" } else { "\n" });
+    let before = sections[..last].concat();
+    let after = sections[last..].concat();
+    let before = before.trim_end();
+    let gap = if after.is_empty() { "" } else { "\n" };
     format!("{before}\n\nGlobal options: see minictl --help\n{gap}{after}")
 }
 

@@ -39,9 +39,10 @@ pub(crate) fn prune(args: Args, context: &Context) -> Outcome {
         let until = age::parse_moment(until, Timestamp::now())?;
         spec.until = Some(until.try_into().map_err(|error| Failure::of(&error))?);
     }
-    let warning = match args.all {
-        true => "This will remove all build cache.",
-        false => "This will remove the build cache that no image uses.",
+    let warning = if args.all {
+        "This will remove all build cache."
+    } else {
+        "This will remove the build cache that no image uses."
     };
     if !args.force && !confirmed(warning)? {
         return Ok(0);

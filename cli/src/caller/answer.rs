@@ -57,7 +57,8 @@ pub(super) fn serve(
     mut offers: Offers,
     mut send_input: impl FnMut(bool) -> io::Result<()>,
 ) {
-    let (mut input, mut output) = (BufReader::new(&stream), &stream);
+    let mut input = BufReader::new(&stream);
+    let mut output = &stream;
     let message = match complete(invocation) {
         Ok(message) => message,
         Err(error) => return print_error(&format!("send the command: {error}")),
@@ -69,8 +70,10 @@ pub(super) fn serve(
     {
         let answer: Result<Value, Failure> = match ask {
             Ask::Input { raw } => send_input(raw).map(|()| Value::Null).map_err(Failure::from),
-            Ask::Credentials(registry) => offers.credentials(&registry).map(|it| json!(Login(it))),
-            Ask::List { root, names } => offers.list(&root, &names).map(|it| json!(it)),
+            Ask::Credentials(registry) => offers
+                .credentials(&registry)
+                .map(|credentials| json!(Login(credentials))),
+            Ask::List { root, names } => offers.list(&root, &names).map(|listing| json!(listing)),
             Ask::Read { root, files } => offers.send(&root, &files, output).map(|()| Value::Null),
             Ask::Write(path) => {
                 let mut content = StreamReader::new(&mut input);
@@ -123,9 +126,10 @@ fn is_needed(name: &str, invocation: &Invocation) -> bool {
 
 impl Offers {
     fn credentials(&self, registry: &str) -> Result<Credentials, Failure> {
-        match self.share_logins {
-            true => super::link::stored_credentials(registry),
-            false => Ok(Credentials::Anonymous),
+        if self.share_logins {
+            super::link::stored_credentials(registry)
+        } else {
+            Ok(Credentials::Anonymous)
         }
     }
 
@@ -141,7 +145,7 @@ impl Offers {
                 !ignore.excludes(&path) || (metadata.is_dir() && ignore.has_exceptions_below(&path))
             })
         };
-        let follow = sources.iter().any(|it| !it.keep_link);
+        let follow = sources.iter().any(|source| !source.keep_link);
         let is_named =
             |path: &Path| names.is_empty() || names.iter().any(|name| path.starts_with(name));
         let listing = tree::list(root, follow, |path, metadata| {
@@ -151,7 +155,7 @@ impl Offers {
         if !names.is_empty()
             && listing
                 .values()
-                .any(|it| matches!(it.content, Content::Link(_)))
+                .any(|entry| matches!(entry.content, Content::Link(_)))
         {
             return self.list(&root.clone(), &[]);
         }
@@ -166,13 +170,11 @@ impl Offers {
     fn send(&self, root: &Path, files: &[PathBuf], mut output: &UnixStream) -> Result<(), Failure> {
         let mut result = self.refuse_after_write();
         for name in files {
-            let (path, entry) = (
-                tree::below(root, name),
-                self.listed.get(root).and_then(|it| it.get(name)),
-            );
+            let path = tree::below(root, name);
+            let entry = self.listed.get(root).and_then(|listing| listing.get(name));
             wire::send_stream(&mut output, |out| {
                 result = std::mem::replace(&mut result, Ok(())).and_then(|()| {
-                    match entry.map(|it| &it.content) {
+                    match entry.map(|entry| &entry.content) {
                         Some(Content::File(_)) => Ok(tree::open(root, name)
                             .and_then(|mut file| io::copy(&mut file, out))
                             .map(drop)
@@ -283,10 +285,8 @@ mod tests {
     #[test]
     fn the_other_host_gets_only_what_was_offered() {
         let directory = tempfile::tempdir().unwrap();
-        let (outside, root) = (
-            directory.path().join("key"),
-            directory.path().join("context"),
-        );
+        let outside = directory.path().join("key");
+        let root = directory.path().join("context");
         fs::create_dir(&root).unwrap();
         for path in [&outside, &root.join("ignored"), &root.join("source")] {
             fs::write(path, "x").unwrap();

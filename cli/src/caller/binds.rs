@@ -16,8 +16,8 @@ pub(crate) fn binds<'a>(
 ) -> impl Iterator<Item = &'a MountSpec> {
     services
         .into_iter()
-        .flat_map(|it| &it.spec.task.container.mounts)
-        .filter(|it| it.kind() == MountKind::Bind)
+        .flat_map(|service| &service.spec.task.container.mounts)
+        .filter(|mount| mount.kind() == MountKind::Bind)
 }
 
 /// Whether the files have written the source of a bind mount as a relative path.
@@ -25,7 +25,7 @@ pub(crate) fn is_relative(project: &Project, source: &str) -> bool {
     !project
         .bind_sources
         .get(source)
-        .is_some_and(|it| it.starts_with(['/', '~']))
+        .is_some_and(|written| written.starts_with(['/', '~']))
 }
 
 /// Whether two paths are the same, or one is below the other.
@@ -40,7 +40,7 @@ pub(crate) fn offer(project: &Project) -> Result<(), Failure> {
         return Ok(());
     }
     let mut earlier: Vec<(&MountSpec, PathBuf)> = Vec::new();
-    for mount in binds(&project.services).filter(|it| is_relative(project, &it.source)) {
+    for mount in binds(&project.services).filter(|mount| is_relative(project, &mount.source)) {
         let source = Path::new(&mount.source);
         caller::offer(source, caller::Source::default());
         let Some(real) = if_there(source.canonicalize()).map_err(at(source))? else {

@@ -56,9 +56,12 @@ pub(crate) fn with_outputs<T>(
     }
     let built = build(&request)?;
     for (path, staged) in written {
-        link.write(&path, |out| match staged.is_dir() {
-            true => Ok(engine::archive_directory(&staged, out)?),
-            false => Ok(io::copy(&mut File::open(&staged)?, out).map(drop)?),
+        link.write(&path, |out| {
+            if staged.is_dir() {
+                Ok(engine::archive_directory(&staged, out)?)
+            } else {
+                Ok(io::copy(&mut File::open(&staged)?, out).map(drop)?)
+            }
         })?;
     }
     Ok(built)
@@ -79,7 +82,7 @@ fn outputs(request: &mut Request) -> impl Iterator<Item = (&mut PathBuf, Destina
 
 fn refuse_unsupported(request: &Request) -> Result<(), Failure> {
     let mut caches = request.cache_from.iter().chain(&request.cache_to);
-    if caches.any(|it| matches!(it.place, CachePlace::Layout(_))) {
+    if caches.any(|cache| matches!(cache.place, CachePlace::Layout(_))) {
         require_same_machine(
             "a cache with type=local",
             "that host has its own cache, or use type=registry",
@@ -88,7 +91,7 @@ fn refuse_unsupported(request: &Request) -> Result<(), Failure> {
     if request
         .outputs
         .iter()
-        .any(|it| matches!(it.target, Target::Layout(_)))
+        .any(|output| matches!(output.target, Target::Layout(_)))
     {
         require_same_machine("an output with tar=false", "write an archive")?;
     }

@@ -14,7 +14,10 @@ use crate::failure::Failure;
 
 /// Lets another host read what the builds of a project need.
 pub(crate) fn offer_project(project: &Project) {
-    let builds = project.services.iter().flat_map(|it| &it.host.build);
+    let builds = project
+        .services
+        .iter()
+        .flat_map(|service| &service.host.build);
     for build in builds.filter(|_| caller::is_recording()) {
         let inputs = Inputs {
             context: project.directory.join(&build.context),
@@ -23,7 +26,7 @@ pub(crate) fn offer_project(project: &Project) {
             contexts: build
                 .contexts
                 .values()
-                .map(|it| project.directory.join(it))
+                .map(|path| project.directory.join(path))
                 .collect(),
             secrets: build.secrets.values().cloned().collect(),
         };
@@ -47,9 +50,10 @@ impl Inputs {
     pub(crate) fn offer(&self) -> Result<(), Failure> {
         let named = self.dockerfile.as_deref();
         let is_here = FILES.is_directory(&self.context) || named.is_some_and(Path::is_absolute);
-        let mut dockerfile = match is_here && !self.is_inline {
-            true => Some(find_dockerfile(&self.context, named)?.0),
-            false => None,
+        let mut dockerfile = if is_here && !self.is_inline {
+            Some(find_dockerfile(&self.context, named)?.0)
+        } else {
+            None
         };
         for context in [&self.context].into_iter().chain(&self.contexts) {
             // Its ignore file applies only to the main context.
@@ -83,7 +87,7 @@ pub(super) fn find_dockerfile(
 /// Offers a directory without what its ignore file, or that of the Dockerfile, excludes.
 pub(super) fn offer_context(root: &Path, dockerfile: Option<PathBuf>) -> Result<Ignore, Failure> {
     let candidates = dockerfile
-        .map(|it| it.with_added_extension("dockerignore"))
+        .map(|path| path.with_added_extension("dockerignore"))
         .into_iter()
         .chain(IGNORE_FILES.map(|name| root.join(name)));
     let (path, text) = read_first(root, candidates)?.unwrap_or_default();
@@ -115,7 +119,10 @@ pub(crate) fn secret(
     text: &str,
     is_set: impl Fn(&str) -> bool,
 ) -> Result<(String, BuildSecret), String> {
-    let (mut id, mut kind, mut source, mut env) = (None, None, None, None);
+    let mut id = None;
+    let mut kind = None;
+    let mut source = None;
+    let mut env = None;
     for (key, value) in fields(text)? {
         let field = match key.as_str() {
             "id" => &mut id,

@@ -56,17 +56,18 @@ impl Link {
             })?;
             let mut result = Ok(());
             for &name in names {
-                let (path, mut content) =
-                    (tree::below(copy, name), StreamReader::new(&mut *stream));
+                let path = tree::below(copy, name);
+                let mut content = StreamReader::new(&mut *stream);
                 result = result.and_then(|()| {
                     let received =
                         File::create_new(&path).and_then(|file| tree::copy(&mut content, file));
-                    match received.map_err(at(&path))? == wanted[name].content {
-                        true => Ok(()),
-                        false => Err(io::Error::other(format!(
+                    if received.map_err(at(&path))? == wanted[name].content {
+                        Ok(())
+                    } else {
+                        Err(io::Error::other(format!(
                             "{} has changed while it was sent; try again",
                             tree::below(root, name).display()
-                        ))),
+                        )))
                     }
                 });
                 content.finish()?;

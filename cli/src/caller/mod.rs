@@ -107,9 +107,10 @@ pub(crate) fn is_remote() -> bool {
 
 /// Refuses something that only works if both are the same machine.
 pub(crate) fn require_same_machine(what: &str, instead: &str) -> Result<(), Failure> {
-    match is_remote() {
-        true => Err(format!("{what} doesn't work on another host; {instead}").into()),
-        false => Ok(()),
+    if is_remote() {
+        Err(format!("{what} doesn't work on another host; {instead}").into())
+    } else {
+        Ok(())
     }
 }
 

@@ -69,11 +69,10 @@ pub(crate) fn list(
     } else {
         root.symlink_metadata()
     };
-    let mut pending = Vec::from_iter(
-        if_there(top)
-            .map_err(at(root))?
-            .map(|it| (PathBuf::new(), it)),
-    );
+    let mut pending: Vec<_> = if_there(top)
+        .map_err(at(root))?
+        .map(|metadata| (PathBuf::new(), metadata))
+        .collect();
     let mut listing = Listing::new();
     while let Some((name, metadata)) = pending.pop() {
         let path = below(root, &name);
@@ -89,10 +88,12 @@ pub(crate) fn list(
             } else if metadata.is_dir() {
                 for child in path.read_dir()? {
                     let child = child?;
-                    let (name, metadata) =
-                        (name.join(child.file_name()), if_there(child.metadata())?);
-                    let kept = metadata.filter(|it| !it.file_type().is_socket() && keep(&name, it));
-                    pending.extend(kept.map(|it| (name, it)));
+                    let name = name.join(child.file_name());
+                    let metadata = if_there(child.metadata())?;
+                    let kept = metadata.filter(|metadata| {
+                        !metadata.file_type().is_socket() && keep(&name, metadata)
+                    });
+                    pending.extend(kept.map(|metadata| (name, metadata)));
                 }
                 Ok(Content::Directory)
             } else {
@@ -132,7 +133,8 @@ pub(super) fn copy(from: impl Read, to: impl Write) -> io::Result<Content> {
 
 /// Copies bytes, and returns their SHA-256 in hexadecimal.
 pub(crate) fn checksum(mut from: impl Read, mut to: impl Write) -> io::Result<String> {
-    let (mut hash, mut buffer) = (Sha256::new(), [0; 32 << 10]);
+    let mut hash = Sha256::new();
+    let mut buffer = [0; 32 << 10];
     while let length @ 1.. = from.read(&mut buffer)? {
         hash.update(&buffer[..length]);
         to.write_all(&buffer[..length])?;
@@ -146,9 +148,10 @@ pub(crate) fn checksum(mut from: impl Read, mut to: impl Write) -> io::Result<St
 
 /// The path of an entry. Unlike `join`, it adds no slash to a root that is a file.
 pub(crate) fn below(root: &Path, name: &Path) -> PathBuf {
-    match name.as_os_str().is_empty() {
-        true => root.to_owned(),
-        false => root.join(name),
+    if name.as_os_str().is_empty() {
+        root.to_owned()
+    } else {
+        root.join(name)
     }
 }
 
@@ -164,7 +167,9 @@ pub(crate) fn update(
         Some(new) if old.content == Content::Directory => new.content != old.content,
         new => new != Some(old),
     };
-    for (name, _) in Vec::from_iter(found.extract_if(.., is_obsolete))
+    for (name, _) in found
+        .extract_if(.., is_obsolete)
+        .collect::<Vec<_>>()
         .iter()
         .rev()
     {

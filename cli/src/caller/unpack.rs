@@ -39,10 +39,10 @@ pub(super) fn unpack(
         .file_name()
         .filter(|_| Ending::of(source) != Ending::Dot);
     let name = Path::new(name.unwrap_or_default());
-    let mut resolved = PathBuf::from_iter(std::path::absolute(target)?.components());
+    let mut resolved: PathBuf = std::path::absolute(target)?.components().collect();
     // This fails for a circle of links, so the loop ends.
-    let existing = if_there(resolved.metadata())?.map_or(Existing::Nothing, |it| {
-        Existing::of(it.is_dir(), it.is_file())
+    let existing = if_there(resolved.metadata())?.map_or(Existing::Nothing, |metadata| {
+        Existing::of(metadata.is_dir(), metadata.is_file())
     });
     while resolved.is_symlink() {
         resolved = resolved.with_file_name(resolved.read_link()?);
@@ -50,7 +50,7 @@ pub(super) fn unpack(
     // Files can only be renamed within a file system.
     let near = resolved
         .ancestors()
-        .find(|it| it.is_dir())
+        .find(|ancestor| ancestor.is_dir())
         .unwrap_or(&resolved);
     let staging = tempfile::Builder::new()
         .permissions(Permissions::from_mode(0o700))
@@ -88,7 +88,8 @@ impl Staged {
         staging: &Path,
         keep_owners: bool,
     ) -> io::Result<Staged> {
-        let (mut archive, mut staged) = (Archive::new(archive), Staged::default());
+        let mut archive = Archive::new(archive);
+        let mut staged = Staged::default();
         let is_content = top.as_os_str().is_empty();
         let mut parents = BTreeSet::from_iter(is_content.then(PathBuf::new));
         let mut next_records = Records::default();
@@ -145,9 +146,10 @@ impl Staged {
                     .get(&relative(&link, top)?)
                     .ok_or_else(|| unexpected(&link))?;
                 // Some versions of link(2) follow a symbolic link.
-                match first.is_symlink() {
-                    true => symlink(first.read_link()?, path),
-                    false => return fs::hard_link(first, path),
+                if first.is_symlink() {
+                    symlink(first.read_link()?, path)
+                } else {
+                    return fs::hard_link(first, path);
                 }
             }
             EntryType::Fifo => Ok(nix::unistd::mkfifo(path, Mode::empty())?),
@@ -158,7 +160,10 @@ impl Staged {
     }
 
     fn publish(&self, root: &Path) -> io::Result<()> {
-        let inode = |path: &Path| path.symlink_metadata().map(|it| (it.dev(), it.ino()));
+        let inode = |path: &Path| {
+            path.symlink_metadata()
+                .map(|metadata| (metadata.dev(), metadata.ino()))
+        };
         let collision = |path: &Path| {
             io::Error::other(format!(
                 "this file system can't tell {} from another name in the source; copy to a tar archive instead",
@@ -180,7 +185,7 @@ impl Staged {
         }
         for (name, staged) in &self.files {
             let path = below(root, name);
-            if if_there(inode(&path))?.is_some_and(|it| placed.contains(&it)) {
+            if if_there(inode(&path))?.is_some_and(|identity| placed.contains(&identity)) {
                 return Err(collision(&path));
             }
             fs::rename(staged, &path).map_err(at(&path))?;
@@ -201,7 +206,7 @@ fn relative(path: &Path, top: &Path) -> io::Result<PathBuf> {
         Ok(rest)
             if rest
                 .components()
-                .all(|it| matches!(it, Component::Normal(_))) =>
+                .all(|component| matches!(component, Component::Normal(_))) =>
         {
             Ok(rest.components().collect())
         }
@@ -224,12 +229,12 @@ impl Records {
     fn parse(mut bytes: &[u8]) -> Option<Records> {
         let mut records = BTreeMap::new();
         while !bytes.is_empty() {
-            let digits = bytes.iter().position(|it| *it == b' ')?;
+            let digits = bytes.iter().position(|byte| *byte == b' ')?;
             let length = str::from_utf8(&bytes[..digits]).ok()?.parse().ok()?;
             let mut parts = bytes
                 .get(digits + 1..length)?
                 .strip_suffix(b"\n")?
-                .splitn(2, |it| *it == b'=');
+                .splitn(2, |byte| *byte == b'=');
             records.insert(parts.next()?.to_vec(), parts.next()?.to_vec());
             bytes = &bytes[length..];
         }
@@ -251,12 +256,16 @@ struct Attributes {
 impl Attributes {
     /// Without `keep_owners`, it leaves out what would give a file privileges.
     fn of(header: &Header, records: Records, keep_owners: bool) -> io::Result<Attributes> {
-        let extended = Vec::from_iter(records.0.into_iter().filter_map(|(key, value)| {
-            let name = key.strip_prefix(b"SCHILY.xattr.")?;
-            let is_kept =
-                name.starts_with(b"user.") || (keep_owners && !name.starts_with(b"trusted."));
-            is_kept.then(|| (name.to_vec(), value))
-        }));
+        let extended: Vec<_> = records
+            .0
+            .into_iter()
+            .filter_map(|(key, value)| {
+                let name = key.strip_prefix(b"SCHILY.xattr.")?;
+                let is_kept =
+                    name.starts_with(b"user.") || (keep_owners && !name.starts_with(b"trusted."));
+                is_kept.then(|| (name.to_vec(), value))
+            })
+            .collect();
         let id = |id: u64| u32::try_from(id).map_err(io::Error::other);
         Ok(Attributes {
             owner: keep_owners.then_some((id(header.uid()?)?, id(header.gid()?)?)),
@@ -283,9 +292,10 @@ impl Attributes {
             &self.modified,
             UtimensatFlags::NoFollowSymlink,
         )?;
-        match path.symlink_metadata()?.is_symlink() {
-            true => Ok(()),
-            false => fs::set_permissions(path, Permissions::from_mode(self.mode)),
+        if path.symlink_metadata()?.is_symlink() {
+            Ok(())
+        } else {
+            fs::set_permissions(path, Permissions::from_mode(self.mode))
         }
     }
 }
@@ -297,7 +307,8 @@ mod tests {
     #[test]
     fn an_archive_reaches_nothing_but_the_copy() {
         use EntryType::{Directory, Link, Regular, Symlink};
-        let (link, through) = ((Symlink, "site/up", ".."), (Regular, "site/up/key", ""));
+        let link = (Symlink, "site/up", "..");
+        let through = (Regular, "site/up/key", "");
         for (entries, is_accepted) in [
             (
                 vec![link, (Regular, "site/a", ""), (Link, "site/b", "site/a")],

@@ -37,26 +37,26 @@ pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
         .scope
         .with(context, |scope| scope.ask(Default::default()))?;
     print(&listing(
-        &Vec::from_iter(reply.certificates.iter().map(row)),
+        &reply.certificates.iter().map(row).collect::<Vec<_>>(),
         &COLUMNS,
         args.format.as_deref(),
     )?)?;
     Ok(0)
 }
 
-fn row(it: &CertificateSummary) -> Value {
-    let status = match &*it.problem {
-        "" if it.is_pending => "ordering",
+fn row(certificate: &CertificateSummary) -> Value {
+    let status = match &*certificate.problem {
+        "" if certificate.is_pending => "ordering",
         "" => "valid",
         problem => problem,
     };
     json!({
-        "Names": it.names.join(","),
-        "Services": it.services.join(","),
-        "Source": it.source,
-        "Issuer": it.issuer,
-        "Expires": time(it.end_ms),
-        "Renews": time(it.renew_ms),
+        "Names": certificate.names.join(","),
+        "Services": certificate.services.join(","),
+        "Source": certificate.source,
+        "Issuer": certificate.issuer,
+        "Expires": time(certificate.end_ms),
+        "Renews": time(certificate.renew_ms),
         "Status": status,
     })
 }

@@ -55,7 +55,7 @@ pub(crate) fn names<'a>(services: impl IntoIterator<Item = &'a ServiceSpec>) -> 
     services
         .into_iter()
         .flat_map(Site::served)
-        .flat_map(|it| it.rules.automatic.into_keys())
+        .flat_map(|site| site.rules.automatic.into_keys())
         .collect()
 }
 
@@ -77,15 +77,21 @@ impl Scope<'_> {
         must_be_new: bool,
         limit: Option<Duration>,
     ) -> Outcome {
-        let is_valid =
-            |it: &CertificateSummary| !must_be_new && it.end_ms > Timestamp::now().as_millisecond();
-        let (began, mut found, mut is_announced) = (Instant::now(), Vec::new(), false);
+        let is_valid = |certificate: &CertificateSummary| {
+            !must_be_new && certificate.end_ms > Timestamp::now().as_millisecond()
+        };
+        let began = Instant::now();
+        let mut found = Vec::new();
+        let mut is_announced = false;
         while !names.is_empty() {
             found = self.ask(CertificatesRequest::default())?.certificates;
-            found.retain(|it| {
-                it.source != "secret" && it.names.iter().any(|name| names.contains(name))
+            found.retain(|certificate| {
+                certificate.source != "secret"
+                    && certificate.names.iter().any(|name| names.contains(name))
             });
-            if found.iter().all(|it| !it.is_pending || is_valid(it))
+            if found
+                .iter()
+                .all(|certificate| !certificate.is_pending || is_valid(certificate))
                 || began.elapsed() > limit.unwrap_or(TIMEOUT)
             {
                 break;
@@ -96,13 +102,13 @@ impl Scope<'_> {
             std::thread::sleep(POLL_INTERVAL);
         }
         let mut code = 0;
-        for it in &found {
-            let name = it.names.concat();
-            match (&*it.problem, is_valid(it)) {
-                ("", valid) if valid || !it.is_pending => print_stderr(&format!(
+        for certificate in &found {
+            let name = certificate.names.concat();
+            match (&*certificate.problem, is_valid(certificate)) {
+                ("", valid) if valid || !certificate.is_pending => print_stderr(&format!(
                     "{name} has a certificate from {} until {}\n",
-                    it.issuer,
-                    time(it.end_ms)
+                    certificate.issuer,
+                    time(certificate.end_ms)
                 )),
                 (problem, true) => warn(problem),
                 (problem, false) => {
@@ -113,7 +119,7 @@ impl Scope<'_> {
                         }
                         _ => format!(
                             "{problem}\nThe next attempt is at {}, or now with `minictl certificate renew '{name}'`",
-                            time(it.renew_ms)
+                            time(certificate.renew_ms)
                         ),
                     });
                 }
@@ -128,5 +134,5 @@ pub(super) fn time(ms: i64) -> String {
     Timestamp::from_millisecond(ms)
         .ok()
         .filter(|_| ms > 0)
-        .map_or("-".to_owned(), |it| format!("{it:.0}"))
+        .map_or("-".to_owned(), |time| format!("{time:.0}"))
 }

@@ -55,7 +55,7 @@ pub(crate) struct Args {
 }
 
 fn content(path: Option<String>) -> Result<Option<String>, Failure> {
-    let Some(file) = path.as_ref().filter(|it| !it.is_empty()) else {
+    let Some(file) = path.as_ref().filter(|path| !path.is_empty()) else {
         return Ok(path);
     };
     match std::fs::read_to_string(file) {
@@ -79,7 +79,7 @@ pub(crate) fn settings(args: Args, context: &Context) -> Outcome {
         precheck: args.precheck,
     };
     let request = CertificatesRequest {
-        settings: Some(changes).filter(|it| *it != AcmeSettings::default()),
+        settings: Some(changes).filter(|settings| *settings != AcmeSettings::default()),
         renew: Vec::new(),
     };
     args.scope.with(context, |scope| {

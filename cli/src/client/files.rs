@@ -77,7 +77,7 @@ fn attach_filters(security_options: &[String]) {
 
 fn offer_build(words: &Words, context: &Path) -> Result<(), Failure> {
     let mut dockerfile = words.paths("--file").pop();
-    let is_inline = dockerfile.take_if(|it| it == "-").is_some();
+    let is_inline = dockerfile.take_if(|name| name == "-").is_some();
     if is_inline && context != "-" {
         caller::read_input()?;
     }
@@ -88,7 +88,11 @@ fn offer_build(words: &Words, context: &Path) -> Result<(), Failure> {
     }
     expect_file(words, "--iidfile");
     expect_file(words, "--metadata-file");
-    for (path, destination) in words.texts("--output").iter().filter_map(|it| output(it)) {
+    for (path, destination) in words
+        .texts("--output")
+        .iter()
+        .filter_map(|text| output(text))
+    {
         caller::expect(&path, destination);
     }
     let secret =
@@ -100,13 +104,13 @@ fn offer_build(words: &Words, context: &Path) -> Result<(), Failure> {
         contexts: words
             .texts("--build-context")
             .iter()
-            .filter_map(|it| Some(it.split_once('=')?.1.into()))
+            .filter_map(|text| Some(text.split_once('=')?.1.into()))
             .collect(),
         secrets: words
             .texts("--secret")
             .iter()
             .flat_map(secret)
-            .map(|(_, it)| it)
+            .map(|(_, path)| path)
             .collect(),
     };
     inputs.offer()
@@ -118,7 +122,7 @@ fn output(text: &str) -> Option<(PathBuf, Destination)> {
         return (text != "-").then(|| (text.into(), Destination::Directory));
     }
     let mut fields = BTreeMap::from_iter(spec::fields::fields(text).ok()?);
-    let path = fields.remove("dest")?.filter(|it| it != "-")?;
+    let path = fields.remove("dest")?.filter(|path| path != "-")?;
     Some(match fields.remove("type").flatten().as_deref() {
         Some("local") => (path.into(), Destination::Directory),
         _ => (path.into(), Destination::File),
@@ -141,7 +145,8 @@ fn offer_project(words: &Words, verb: &str) -> Result<(), Failure> {
         .operands
         .iter()
         .take(if verb == "run" { 1 } else { usize::MAX });
-    let services = services.filter_map(|it| Some(it.to_str()?.split('=').next()?.to_owned()));
+    let services =
+        services.filter_map(|service| Some(service.to_str()?.split('=').next()?.to_owned()));
     let request = Request {
         stack: words.texts("--project-name").pop().unwrap_or_default(),
         profiles: words.texts("--profile"),
@@ -174,13 +179,17 @@ fn offer_project(words: &Words, verb: &str) -> Result<(), Failure> {
 }
 
 fn attach_files(project: &Project) {
-    let secrets = project.secrets.iter().map(|it| &it.labels);
-    let labels = secrets.chain(project.configs.iter().map(|it| &it.labels));
-    for path in labels.filter_map(|it| it.get(Project::FILE_LABEL)) {
+    let secrets = project.secrets.iter().map(|secret| &secret.labels);
+    let labels = secrets.chain(project.configs.iter().map(|config| &config.labels));
+    for path in labels.filter_map(|labels| labels.get(Project::FILE_LABEL)) {
         // The answer is recorded, so that the server can refuse a directory.
         FILES.is_directory(Path::new(path));
     }
-    for container in project.services.iter().map(|it| &it.spec.task.container) {
+    for container in project
+        .services
+        .iter()
+        .map(|service| &service.spec.task.container)
+    {
         attach_filters(&container.security_opt);
     }
 }

@@ -177,7 +177,8 @@ fn on_server(words: &Words) -> Outcome {
 }
 
 fn server(words: &Words) -> Result<String, Failure> {
-    let (host, name) = (words.texts("--host").pop(), words.texts("--context").pop());
+    let host = words.texts("--host").pop();
+    let name = words.texts("--context").pop();
     let target = Target::find(host.as_deref(), name.as_deref())?;
     let context = Context::new(Global::default(), target, None);
     context.require_host()?;

@@ -21,10 +21,11 @@ pub(super) struct Words {
 
 impl Words {
     pub(super) fn read(typed: impl IntoIterator<Item = impl Into<OsString>>) -> Words {
-        let (mut words, mut typed) = (Words::default(), typed.into_iter().map(Into::into));
+        let mut words = Words::default();
+        let mut typed = typed.into_iter().map(Into::into);
         let global = GRAMMAR
             .lines()
-            .find_map(|it| it.strip_prefix(':'))
+            .find_map(|line| line.strip_prefix(':'))
             .unwrap_or_default();
         let mut own = "";
         while let Some(word) = typed.next() {
@@ -32,7 +33,10 @@ impl Words {
             match word.as_bytes() {
                 b"--" => break,
                 long @ [b'-', b'-', ..] => {
-                    let end = long.iter().position(|it| *it == b'=').unwrap_or(long.len());
+                    let end = long
+                        .iter()
+                        .position(|byte| *byte == b'=')
+                        .unwrap_or(long.len());
                     words.add_option(known, &long[..end], &long[end..], &mut typed);
                 }
                 [b'-', letters @ ..] if !letters.is_empty() => {
@@ -75,14 +79,15 @@ impl Words {
         let name = String::from_utf8_lossy(name);
         let mut known = known.into_iter().flat_map(str::split_whitespace);
         let option = known
-            .find(|it| it.split(['|', '=']).any(|it| it == name))
+            .find(|entry| entry.split(['|', '=']).any(|spelling| spelling == name))
             .unwrap_or(&name);
         let value = match (rest, option.ends_with('=')) {
             ([], true) => Some(typed.next().unwrap_or_default()),
             ([b'=', value @ ..], _) | (value, true) => Some(OsStr::from_bytes(value).to_owned()),
             (_, false) => None,
         };
-        let (long, has_value) = (option.split(['|', '=']).take(1).collect(), value.is_some());
+        let long = option.split(['|', '=']).take(1).collect();
+        let has_value = value.is_some();
         self.options.push((long, value.unwrap_or("true".into())));
         has_value
     }
@@ -93,13 +98,16 @@ impl Words {
     }
 
     pub(super) fn texts(&self, option: &str) -> Vec<String> {
-        Vec::from_iter(self.paths(option).iter().map(|it| it.display().to_string()))
+        self.paths(option)
+            .iter()
+            .map(|path| path.display().to_string())
+            .collect()
     }
 
     pub(super) fn is_on(&self, switch: &str) -> bool {
         self.texts(switch)
             .iter()
-            .any(|it| it == "1" || it.eq_ignore_ascii_case("true"))
+            .any(|text| text == "1" || text.eq_ignore_ascii_case("true"))
     }
 }
 
@@ -108,7 +116,7 @@ fn find_verb(noun: &str, word: &OsStr) -> Option<(&'static str, &'static str)> {
     GRAMMAR.lines().find_map(|line| {
         let (verb, options) = line.split_once(':')?;
         let (above, names) = verb.rsplit_once(' ').unwrap_or(("", verb));
-        (above == noun && names.split('|').any(|it| it == word))
+        (above == noun && names.split('|').any(|name| name == word))
             .then_some((verb.split('|').next()?, options))
     })
 }
@@ -121,14 +129,18 @@ mod tests {
     use crate::command::CommandLine;
 
     fn describe(command: &clap::Command, verb: &str, text: &mut String) {
-        *text +=
-            &(Vec::from_iter([verb].into_iter().chain(command.get_all_aliases())).join("|") + ":");
+        *text += &([verb]
+            .into_iter()
+            .chain(command.get_all_aliases())
+            .collect::<Vec<_>>()
+            .join("|")
+            + ":");
         let has_parser = verb.split_once(' ').is_some_and(|(noun, _)| {
             noun != "system" && crate::client::Command::has_subcommand(noun)
         });
         for option in command
             .get_arguments()
-            .filter(|it| !has_parser && (verb.is_empty() || !it.is_global_set()))
+            .filter(|argument| !has_parser && (verb.is_empty() || !argument.is_global_set()))
         {
             let longs = option
                 .get_long()
@@ -138,11 +150,10 @@ mod tests {
                 .get_short()
                 .into_iter()
                 .chain(option.get_all_short_aliases().unwrap_or_default());
-            let names = Vec::from_iter(
-                longs
-                    .map(|it| format!("--{it}"))
-                    .chain(shorts.map(|it| format!("-{it}"))),
-            );
+            let names: Vec<_> = longs
+                .map(|name| format!("--{name}"))
+                .chain(shorts.map(|letter| format!("-{letter}")))
+                .collect();
             if !option.is_positional()
                 && option.get_action().takes_values()
                 && !option.is_require_equals_set()
@@ -157,10 +168,9 @@ mod tests {
             .get_positionals()
             .any(clap::Arg::is_trailing_var_arg_set);
         *text += if is_trailing { " ...\n" } else { "\n" };
-        for below in command
-            .get_subcommands()
-            .filter(|it| it.get_name() != "help" && !matches!(verb, "internal" | "lab"))
-        {
+        for below in command.get_subcommands().filter(|subcommand| {
+            subcommand.get_name() != "help" && !matches!(verb, "internal" | "lab")
+        }) {
             describe(below, format!("{verb} {}", below.get_name()).trim(), text);
         }
     }
@@ -169,7 +179,7 @@ mod tests {
     fn the_grammar_has_the_wording_of_the_complete_program() {
         let mut text = String::new();
         describe(CommandLine::tree(), "", &mut text);
-        if std::env::var("INSTA_UPDATE").is_ok_and(|it| it == "always") {
+        if std::env::var("INSTA_UPDATE").is_ok_and(|value| value == "always") {
             return std::fs::write("src/client/grammar.txt", text).unwrap();
         }
         assert!(
@@ -203,13 +213,16 @@ mod tests {
             ("typo ps", "; ; typo ps"),
         ] {
             let words = Words::read(line.split(' '));
-            let options = Vec::from_iter(
-                words
-                    .options
-                    .iter()
-                    .map(|(name, value)| format!("{name}={}", value.display())),
-            );
-            let operands = Vec::from_iter(words.operands.iter().map(|it| it.display().to_string()));
+            let options: Vec<_> = words
+                .options
+                .iter()
+                .map(|(name, value)| format!("{name}={}", value.display()))
+                .collect();
+            let operands: Vec<_> = words
+                .operands
+                .iter()
+                .map(|operand| operand.display().to_string())
+                .collect();
             assert_eq!(
                 [words.verb, options.join(" "), operands.join(" ")].join("; "),
                 expected

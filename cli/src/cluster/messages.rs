@@ -12,7 +12,8 @@ pub(crate) fn even_managers_warning(managers: usize) -> Option<String> {
     if managers == 0 || managers % 2 == 1 {
         return None;
     }
-    let (quorum, tolerated) = (managers / 2 + 1, managers - managers / 2 - 1);
+    let quorum = managers / 2 + 1;
+    let tolerated = managers - managers / 2 - 1;
     let now = match tolerated {
         0 => "the cluster stops working when one of them fails".to_owned(),
         lost => format!(

@@ -108,12 +108,16 @@ impl Settings {
         }
         let old = spec.effective_retention();
         let new = DiskRetention {
-            log_age_s: self.log_retention.map_or(old.log_age_s, |it| it.as_secs()),
-            log_bytes: self.log_retention_size.map_or(old.log_bytes, |it| it.0),
+            log_age_s: self
+                .log_retention
+                .map_or(old.log_age_s, |age| age.as_secs()),
+            log_bytes: self.log_retention_size.map_or(old.log_bytes, |size| size.0),
             image_age_s: self
                 .image_retention
-                .map_or(old.image_age_s, |it| it.as_secs()),
-            min_free_bytes: self.min_free_space.map_or(old.min_free_bytes, |it| it.0),
+                .map_or(old.image_age_s, |age| age.as_secs()),
+            min_free_bytes: self
+                .min_free_space
+                .map_or(old.min_free_bytes, |size| size.0),
         };
         if new != old {
             spec.retention = Some(Box::new(new));

@@ -117,7 +117,8 @@ fn what_the_documents_name_can_be_typed() {
     let mut pages = pages_below(&repository.join("docs"));
     assert!(pages.len() > 20, "{pages:?}");
     pages.push(repository.join("README.md"));
-    let (mut seen, mut wrong) = (0, Vec::new());
+    let mut seen = 0;
+    let mut wrong = Vec::new();
     for page in pages {
         let text = fs::read_to_string(&page).unwrap();
         for line in lines(&text) {

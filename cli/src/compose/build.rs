@@ -92,8 +92,9 @@ pub(super) fn build(args: &Args, source: &ProjectArgs, context: &Context) -> Out
         quiet: args.quiet,
     };
     build_all(&context.engine()?, &project, &services, &options)?;
-    match args.push {
-        true => push_all(&services, args.quiet, context),
-        false => Ok(0),
+    if args.push {
+        push_all(&services, args.quiet, context)
+    } else {
+        Ok(0)
     }
 }

@@ -177,12 +177,13 @@ fn pinned(engine: &Engine, name: &str) -> Result<String, Failure> {
 /// A table, or else JSON, which is also YAML.
 fn variables(document: &Document, as_json: bool) -> Result<String, Failure> {
     let found = document.variables().map_err(|error| Failure::of(&error))?;
-    let rows = found.iter().map(|(name, it)| {
-        json!({"Name": name, "DefaultValue": it.default, "PresenceValue": it.other, "Required": it.required})
+    let rows = found.iter().map(|(name, variable)| {
+        json!({"Name": name, "DefaultValue": variable.default, "PresenceValue": variable.other, "Required": variable.required})
     });
-    Ok(match as_json {
-        true => pretty(&Value::from_iter(found.keys().zip(rows))) + "\n",
-        false => listing(&Vec::from_iter(rows), &VARIABLES, None)?,
+    Ok(if as_json {
+        pretty(&found.keys().zip(rows).collect::<Value>()) + "\n"
+    } else {
+        listing(&Vec::from_iter(rows), &VARIABLES, None)?
     })
 }
 

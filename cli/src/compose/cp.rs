@@ -33,7 +33,8 @@ pub(crate) struct Args {
 }
 
 pub(super) fn copy(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let (source, target) = (Place::of(&args.source), Place::of(&args.target));
+    let source = Place::of(&args.source);
+    let target = Place::of(&args.target);
     let ((Place::Container(service, path), _) | (_, Place::Container(service, path))) =
         (source, target)
     else {

@@ -48,7 +48,8 @@ fn which_images(text: &str) -> Result<RemoveImages, &'static str> {
 }
 
 pub(crate) fn down(args: Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let (opened, mut selection) = (project.open(context)?, project.selection(&args.services)?);
+    let opened = project.open(context)?;
+    let mut selection = project.selection(&args.services)?;
     selection.orphans |= args.remove_orphans;
     let external = match project.external_names() {
         Ok(names) => names,
@@ -68,9 +69,10 @@ pub(crate) fn down(args: Args, project: &ProjectArgs, context: &Context) -> Outc
         stop_timeout: args.timeout.seconds,
     };
     let runner = opened.runner();
-    match project.dry_run {
-        true => runner.dry_down(&selection, &options)?,
-        false => runner.down(&selection, &options)?,
+    if project.dry_run {
+        runner.dry_down(&selection, &options)?
+    } else {
+        runner.down(&selection, &options)?
     }
     runner.check_stop_hooks()?;
     Ok(0)

@@ -29,7 +29,8 @@ pub(crate) struct Args {
 
 pub(super) fn events(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
     let (opened, _) = project.replicas(&args.services, context)?;
-    let (since, until) = (args.since.as_deref(), args.until.as_deref());
+    let since = args.since.as_deref();
+    let until = args.until.as_deref();
     of_host(&opened.engine, since, until, |event| {
         let is_own = event.kind == EventKind::Container
             && event.attributes.get(labels::PROJECT) == Some(&opened.name);

@@ -100,7 +100,8 @@ impl<'a> Output<'a> {
 
     /// Prints the log of a container until it exits.
     fn follow(&self, container: &Container, since: Option<Timestamp>) {
-        let (id, name) = (container.id(), name_of(container));
+        let id = container.id();
+        let name = name_of(container);
         self.add(&name);
         let mut position = locked(&self.positions).get(id).copied().or(since);
         let options = LogOptions {
@@ -132,9 +133,10 @@ impl<'a> Output<'a> {
     }
 
     fn write(&self, stream: LogStream, bytes: &[u8]) -> bool {
-        let written = match stream == LogStream::Stderr && self.separate_stderr {
-            true => io::stderr().lock().write_all(bytes),
-            false => io::stdout().lock().write_all(bytes),
+        let written = if stream == LogStream::Stderr && self.separate_stderr {
+            io::stderr().lock().write_all(bytes)
+        } else {
+            io::stdout().lock().write_all(bytes)
         };
         if written.is_err() {
             self.is_closed.store(true, Ordering::Relaxed);
@@ -205,7 +207,8 @@ impl<'scope, 'env> Followers<'scope, 'env> {
         self.threads
             .retain(|_, has_ended| !has_ended.load(Ordering::Acquire));
         for container in containers {
-            let (id, started) = (container.id().to_owned(), container.state.started_at);
+            let id = container.id().to_owned();
+            let started = container.state.started_at;
             let is_new = started.is_some() && self.followed.get(&id) != Some(&started);
             if is_new && !self.threads.contains_key(&id) {
                 self.followed.insert(id.clone(), started);
@@ -215,7 +218,8 @@ impl<'scope, 'env> Followers<'scope, 'env> {
     }
 
     fn spawn(&self, container: Container) -> Arc<AtomicBool> {
-        let (output, since) = (self.output, self.since);
+        let output = self.output;
+        let since = self.since;
         let has_ended = Arc::new(AtomicBool::new(false));
         let ended = has_ended.clone();
         self.scope.spawn(move || {

@@ -60,7 +60,7 @@ impl ImageArgs {
         dry_run: bool,
     ) -> Result<(), Failure> {
         let hooks = hook_images(services);
-        let services = &Vec::from_iter(services.iter().copied().chain(&hooks));
+        let services = &services.iter().copied().chain(&hooks).collect::<Vec<_>>();
         let given = match self.pull.as_str() {
             "always" => Some(PullPolicy::Always),
             "never" => Some(PullPolicy::Never),
@@ -149,7 +149,11 @@ pub(super) fn hook_images(services: &[&Service]) -> Vec<Service> {
 
 /// Reports the same for the image of each service.
 pub(super) fn report_each(services: &[&Service], text: &str) {
-    for name in BTreeSet::from_iter(services.iter().map(|one| image_of(one))) {
+    for name in services
+        .iter()
+        .map(|one| image_of(one))
+        .collect::<BTreeSet<_>>()
+    {
         let kind = "Image";
         report(Event::Progress { kind, name, text });
     }
@@ -184,9 +188,10 @@ pub(crate) fn build_all(
     services: &[&Service],
     options: &BuildOptions,
 ) -> Result<(), Failure> {
-    let progress = match options.quiet {
-        true => ProgressMode::Quiet,
-        false => Settings::current().steps(),
+    let progress = if options.quiet {
+        ProgressMode::Quiet
+    } else {
+        Settings::current().steps()
     };
     for service in project::build_order(project, services)? {
         let Some(build) = &service.host.build else {
@@ -319,9 +324,10 @@ pub(super) fn pull_all<'a>(
             }
         };
         // The progress of several pulls would overwrite each other.
-        let progress = match count == 1 && !quiet && may_draw {
-            true => Reporter::on(Target::Stderr),
-            false => Reporter::silent(),
+        let progress = if count == 1 && !quiet && may_draw {
+            Reporter::on(Target::Stderr)
+        } else {
+            Reporter::silent()
         };
         tell("Pulling");
         let options = engine.pull_options(platform);

@@ -22,7 +22,8 @@ pub(crate) struct Args {
 }
 
 pub(super) fn kill(args: &Args, project: &ProjectArgs, context: &Context) -> Outcome {
-    let (opened, mut selection) = (project.open(context)?, project.selection(&args.services)?);
+    let opened = project.open(context)?;
+    let mut selection = project.selection(&args.services)?;
     selection.orphans |= args.remove_orphans;
     let mut containers = opened.runner().select(Verb::Kill, &selection)?;
     containers.retain(is_active);

@@ -53,9 +53,10 @@ pub(super) fn list(args: &Args, context: &Context) -> Outcome {
         })
     });
     let rows: Vec<Value> = projects.iter().map(|(name, own)| row(name, own)).collect();
-    let format = match args.quiet {
-        true => Some("{{.Name}}"),
-        false => args.format.as_deref(),
+    let format = if args.quiet {
+        Some("{{.Name}}")
+    } else {
+        args.format.as_deref()
     };
     print(&match format {
         // Docker Compose prints one list here, not one object for each line.

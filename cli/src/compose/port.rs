@@ -32,7 +32,9 @@ pub(super) fn port(args: &Args, project: &ProjectArgs, context: &Context) -> Out
         port.container_port == args.port && port.protocol.to_string() == args.protocol
     });
     let Some(found) = found else {
-        let (name, port, protocol) = (container.name(), args.port, &args.protocol);
+        let name = container.name();
+        let port = args.port;
+        let protocol = &args.protocol;
         return Err(format!("container {name} does not publish port {port}/{protocol}").into());
     };
     let address = found.host_ip.unwrap_or(Ipv4Addr::UNSPECIFIED.into());

@@ -91,7 +91,8 @@ const COLUMNS: Columns = Columns {
 pub(super) fn list(mut args: Args, project: &ProjectArgs, context: &Context) -> Outcome {
     let filters = filter::parse_all(&args.filters, &["status"])?;
     filter::check_values(&filters, "status", &STATES)?;
-    args.status.extend(filters.into_iter().map(|it| it.value));
+    args.status
+        .extend(filters.into_iter().map(|filter| filter.value));
     let mut containers = project.open(context)?.runner().containers()?;
     project.check(&args.services, &containers)?;
     containers.retain(|container| args.shows(container));
@@ -102,7 +103,7 @@ pub(super) fn list(mut args: Args, project: &ProjectArgs, context: &Context) -> 
             files
                 .services
                 .iter()
-                .any(|it| it.name == labels::service(one))
+                .any(|service| service.name == labels::service(one))
         });
     }
     let text = if args.only_services {
@@ -129,9 +130,10 @@ impl Args {
     fn shows(&self, container: &Container) -> bool {
         let service = labels::service(container);
         let is_named = self.services.is_empty() || self.services.iter().any(|one| one == service);
-        let has_state = match self.status.is_empty() {
-            true => self.all || is_active(container),
-            false => self.status.contains(&container.state.status.to_string()),
+        let has_state = if self.status.is_empty() {
+            self.all || is_active(container)
+        } else {
+            self.status.contains(&container.state.status.to_string())
         };
         is_named && has_state && (self.all || !labels::is_one_off(container))
     }

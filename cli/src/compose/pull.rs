@@ -38,7 +38,8 @@ pub(crate) struct Args {
 pub(super) fn pull(args: &Args, source: &ProjectArgs, context: &Context) -> Outcome {
     let project = source.load_for_images(&args.services)?;
     let services = project::select(&project, &args.services, args.include_deps)?;
-    let (engine, hooks) = (context.engine()?, hook_images(&services));
+    let engine = context.engine()?;
+    let hooks = hook_images(&services);
     let (services, skipped): (Vec<_>, Vec<_>) = services
         .into_iter()
         .chain(&hooks)
@@ -68,8 +69,9 @@ impl Args {
             return false;
         }
         let name = image_of(service);
-        let is_latest =
-            |it: Reference| it.digest().is_none() && it.tag().is_none_or(|tag| tag == "latest");
+        let is_latest = |reference: Reference| {
+            reference.digest().is_none() && reference.tag().is_none_or(|tag| tag == "latest")
+        };
         match self
             .policy
             .as_deref()

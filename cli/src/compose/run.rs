@@ -149,7 +149,8 @@ impl Args {
         let entrypoint = self.entrypoint.as_deref().map(spec::shell_words::split);
         let entrypoint = entrypoint.transpose().map_err(String::from)?;
         Ok(move |spec: &mut RunSpec| {
-            let (container, process) = (&mut spec.container, &self.process);
+            let container = &mut spec.container;
+            let process = &self.process;
             let command = &self.service_and_command[1..];
             if !command.is_empty() || entrypoint.is_some() {
                 container.command = command.to_vec();
@@ -160,8 +161,12 @@ impl Args {
             container.user = process.user.clone().or(container.user.take());
             container.workdir = process.workdir.clone().or(container.workdir.take());
             (container.stdin, container.tty) = (process.interactive, process.has_tty());
-            container.cap_add.retain(|it| !self.cap_drop.contains(it));
-            container.cap_drop.retain(|it| !self.cap_add.contains(it));
+            container
+                .cap_add
+                .retain(|capability| !self.cap_drop.contains(capability));
+            container
+                .cap_drop
+                .retain(|capability| !self.cap_add.contains(capability));
             container.cap_add.extend_from_slice(&self.cap_add);
             container.cap_drop.extend_from_slice(&self.cap_drop);
             spec.name = self.name.clone().or(spec.name.take());

@@ -150,7 +150,8 @@ impl ProjectArgs {
         services: &[String],
         context: &Context,
     ) -> Result<(Opened, Selection, Vec<Container>), Failure> {
-        let (opened, selection) = (self.open(context)?, self.selection(services)?);
+        let opened = self.open(context)?;
+        let selection = self.selection(services)?;
         let containers = opened.runner().select(Verb::Stop, &selection)?;
         Ok((opened, selection, containers))
     }
@@ -253,9 +254,10 @@ impl ProjectArgs {
         context: &Context,
     ) -> Result<(Opened, Container), Failure> {
         let (opened, container) = self.container(service, index, context)?;
-        match container.is_alive() {
-            true => Ok((opened, container)),
-            false => Err(not_running(service, index)),
+        if container.is_alive() {
+            Ok((opened, container))
+        } else {
+            Err(not_running(service, index))
         }
     }
 }
@@ -339,9 +341,10 @@ pub(super) fn report_all(errors: Vec<project::Error>) -> Failure {
 
 /// Makes the help of a command for a container ask for a service.
 pub(super) fn for_service(argument: clap::Arg) -> clap::Arg {
-    match argument.get_id() == "container" {
-        true => argument.value_name("SERVICE").help("Service"),
-        false => argument,
+    if argument.get_id() == "container" {
+        argument.value_name("SERVICE").help("Service")
+    } else {
+        argument
     }
 }
 

@@ -134,7 +134,8 @@ impl CreateArgs {
         services: &[&Service],
     ) -> Result<(), Failure> {
         for wanted in project.volumes_of(services).filter(|one| !one.external) {
-            let (name, spec) = (&wanted.name, &wanted.spec);
+            let name = &wanted.name;
+            let spec = &wanted.spec;
             let differs = |old: &Volume| {
                 let mut labels = spec.labels.iter();
                 old.options != spec.options
@@ -208,7 +209,9 @@ pub(super) fn scale(text: &str) -> Result<(String, u64), &'static str> {
 
 /// The limit that `--wait-timeout` sets; 0 is none.
 pub(super) fn time_limit(seconds: Option<u64>) -> Option<Duration> {
-    seconds.filter(|it| *it > 0).map(Duration::from_secs)
+    seconds
+        .filter(|seconds| *seconds > 0)
+        .map(Duration::from_secs)
 }
 
 pub(crate) fn up(mut args: Args, source: &ProjectArgs, context: &Context) -> Outcome {
@@ -249,7 +252,7 @@ pub(crate) fn up(mut args: Args, source: &ProjectArgs, context: &Context) -> Out
         let options = args.options(&services);
         return match detached(&engine, &project, &services, &options)? {
             0 if !args.no_start => certificates::Scope::Host(&engine).wait_for(
-                &certificates::names(services.iter().map(|it| &it.spec)),
+                &certificates::names(services.iter().map(|service| &service.spec)),
                 false,
                 options.wait_timeout,
             ),
@@ -317,13 +320,13 @@ impl Args {
     }
 
     fn options(&self, services: &[&Service]) -> UpOptions {
-        let forced = services
-            .iter()
-            .copied()
-            .filter(|one| match self.is_named(one) {
-                true => self.create.force_recreate || self.renew_anon_volumes,
-                false => self.always_recreate_deps,
-            });
+        let forced = services.iter().copied().filter(|one| {
+            if self.is_named(one) {
+                self.create.force_recreate || self.renew_anon_volumes
+            } else {
+                self.always_recreate_deps
+            }
+        });
         UpOptions {
             no_start: self.no_start,
             recreate_networks: !self.no_start && !self.create.no_recreate,

@@ -27,8 +27,9 @@ pub(super) fn list(args: &Args, project: &ProjectArgs, context: &Context) -> Out
     let mut volumes = opened.engine.volumes()?;
     volumes.retain(|volume| {
         let mut mounts = containers.iter().flat_map(|one| &one.record.mounts);
-        let is_mounted = mounts
-            .any(|it| matches!(&it.kind, MountKind::Volume { name, .. } if *name == volume.name));
+        let is_mounted = mounts.any(
+            |mount| matches!(&mount.kind, MountKind::Volume { name, .. } if *name == volume.name),
+        );
         volume.labels.get(labels::PROJECT) == Some(&opened.name)
             && (args.services.is_empty() || is_mounted)
     });

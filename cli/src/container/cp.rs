@@ -49,7 +49,8 @@ pub(crate) struct CopyArgs {
 }
 
 pub(crate) fn copy(args: Args, context: &Context) -> Outcome {
-    let (source, target) = (Place::of(&args.source), Place::of(&args.target));
+    let source = Place::of(&args.source);
+    let target = Place::of(&args.target);
     args.options.announce(source, target);
     args.options.copy(&context.engine()?, source, target)?;
     Ok(0)
@@ -80,7 +81,8 @@ impl CopyArgs {
             (Place::Host(source), Place::Container(name, target))
                 if let Some(link) = caller::link() =>
             {
-                let (files, workspace) = (engine.files(name)?, engine.build_workspace()?);
+                let files = engine.files(name)?;
+                let workspace = engine.build_workspace()?;
                 // The copy is named as the source was typed: `dir/.` means the content.
                 let typed = source
                     .as_os_str()

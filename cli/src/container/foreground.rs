@@ -94,7 +94,9 @@ fn relay(
         // are for us.
         proxy_signals: foreground.proxy_signals && raw.is_none(),
     };
-    let (input, output, errors) = (stdin(), stdout(), stderr());
+    let input = stdin();
+    let output = stdout();
+    let errors = stderr();
     let null = File::options().write(true).open("/dev/null")?;
     let shown = |is_shown, stream| if is_shown { stream } else { null.as_fd() };
     let streams = Streams {

@@ -61,9 +61,11 @@ impl LogArgs {
 
 /// Prints the log: standard output's lines on ours, standard error's on ours.
 pub(crate) fn logs(args: Args, context: &Context) -> Outcome {
-    let (options, log) = (args.log.options()?, &args.log);
+    let options = args.log.options()?;
+    let log = &args.log;
     let engine = context.engine()?;
-    let (mut out, mut err) = (BufWriter::new(io::stdout().lock()), io::stderr().lock());
+    let mut out = BufWriter::new(io::stdout().lock());
+    let mut err = io::stderr().lock();
     let mut written = Ok(());
     engine
         .logs(&args.container, &options, &mut |entry| {

@@ -79,9 +79,10 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
         }
         rows.push(row);
     }
-    let columns = match args.size {
-        true => &view::COLUMNS_WITH_SIZE,
-        false => &view::COLUMNS,
+    let columns = if args.size {
+        &view::COLUMNS_WITH_SIZE
+    } else {
+        &view::COLUMNS
     };
     print(&listing(&rows, columns, format)?)?;
     Ok(0)

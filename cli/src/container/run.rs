@@ -55,7 +55,8 @@ pub(crate) enum Stream {
 
 /// Runs the container; the exit code is its own when we have waited for it.
 pub(crate) fn run(args: Args, context: &Context) -> Outcome {
-    let (interactive, tty) = (args.options.interactive, args.options.tty);
+    let interactive = args.options.interactive;
+    let tty = args.options.tty;
     if !args.detach && interactive && tty {
         crate::terminal::require_terminal()?;
     }
@@ -74,7 +75,8 @@ pub(crate) fn run(args: Args, context: &Context) -> Outcome {
         return Ok(0);
     }
     let shows = |stream| args.attach.is_empty() || args.attach.contains(&stream);
-    let (stdout, stderr) = (shows(Stream::Stdout), shows(Stream::Stderr));
+    let stdout = shows(Stream::Stdout);
+    let stderr = shows(Stream::Stderr);
     if !stdout && !stderr {
         print_id(&container, &format!("container {container} was created"))?;
     }

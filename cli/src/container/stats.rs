@@ -71,9 +71,12 @@ pub(crate) fn stats(args: Args, context: &Context) -> Outcome {
             .container(name)
             .map_err(explain(context, "stats", name))
     };
-    let list = || match args.containers.is_empty() {
-        true => Ok(engine.containers(args.options.all)?),
-        false => args.containers.iter().map(named).collect(),
+    let list = || {
+        if args.containers.is_empty() {
+            Ok(engine.containers(args.options.all)?)
+        } else {
+            args.containers.iter().map(named).collect()
+        }
     };
     show(&engine, &args.options, list, !args.containers.is_empty())
 }

@@ -25,7 +25,8 @@ pub(super) async fn past(
         after_version: selection.version.unwrap_or(0),
         since_ms: selection.since.map_or(0, Timestamp::as_millisecond),
     };
-    let (mut names, mut has_gap) = (Names::default(), false);
+    let mut names = Names::default();
+    let mut has_gap = false;
     loop {
         let page = client.call_async(request, |channel, request| async move {
             api::control(channel).list_events(request).await
@@ -43,7 +44,7 @@ pub(super) async fn past(
             for event in record
                 .events
                 .iter()
-                .filter_map(|it| Event::of(it, &mut names, Timestamp::now()))
+                .filter_map(|event| Event::of(event, &mut names, Timestamp::now()))
             {
                 if std::mem::take(&mut has_gap) && event.time.as_millisecond() > request.since_ms {
                     warn(&format!("{GAP} before {:.0}", event.time));

@@ -222,9 +222,10 @@ fn service(of: &Service) -> String {
 }
 
 fn stack(of: &Stack) -> String {
-    match of.removing {
-        true => "removing".to_owned(),
-        false => format!("deployment {}", of.deployment),
+    if of.removing {
+        "removing".to_owned()
+    } else {
+        format!("deployment {}", of.deployment)
     }
 }
 

@@ -50,14 +50,16 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn events(args: &Args, context: &Context) -> Outcome {
-    let (since, until) = (args.since.as_deref(), args.until.as_deref());
+    let since = args.since.as_deref();
+    let until = args.until.as_deref();
     let output = Output {
         selection: Selection::parse(&args.filters, since, until, Timestamp::now())?,
         format: Format::parse(args.format.as_deref())?,
     };
     let sources = sources(context, &output.selection)?;
     let of_host = |event: &engine::Event| {
-        let (line, json) = (host_event::line(event), event::json(event));
+        let line = host_event::line(event);
+        let json = event::json(event);
         output.show(&line, &json, &event::fields(event))
     };
     let of_cluster = |event: &cluster_event::Event| {

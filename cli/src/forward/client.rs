@@ -25,19 +25,23 @@ const INPUT_WINDOW: usize = 32;
 /// Runs the command line of this process on `host`. `verb` is its name, such as `volume rm`.
 pub(crate) fn forward(host: &str, verb: &str) -> Outcome {
     let mut signals = Signals::watch()?;
-    let (from_ssh, to_ssh) = (io::pipe()?, io::pipe()?);
+    let from_ssh = io::pipe()?;
+    let to_ssh = io::pipe()?;
     let mut child = ssh::command(host, "minictl internal relay")
         .stdin(to_ssh.0)
         .stdout(from_ssh.1)
         .spawn()
         .map_err(ssh::not_installed)?;
-    let (sender, mut frames) = (Sender::new(to_ssh.1), BufReader::new(from_ssh.0));
+    let sender = Sender::new(to_ssh.1);
+    let mut frames = BufReader::new(from_ssh.0);
     sender.control(&Control::Start(start(verb)));
     send_size(&sender);
 
     let (requests, answerer) = UnixStream::pair()?;
     let (window, taken) = mpsc::sync_channel(INPUT_WINDOW);
-    let (answers, of_answers, of_input) = (requests.try_clone()?, sender.clone(), sender.clone());
+    let answers = requests.try_clone()?;
+    let of_answers = sender.clone();
+    let of_input = sender.clone();
     thread::spawn(move || of_answers.stream(REQUESTS, answers, || {}));
     let answering = thread::spawn(move || answer(answerer, &of_input, window));
 
@@ -83,11 +87,10 @@ pub(crate) fn forward(host: &str, verb: &str) -> Outcome {
 }
 
 fn start(verb: &str) -> Start {
-    let mut display = Vec::from_iter(
-        ["TERM", "NO_COLOR"]
-            .into_iter()
-            .filter_map(|name| Some((name.to_owned(), variable(name)?))),
-    );
+    let mut display: Vec<_> = ["TERM", "NO_COLOR"]
+        .into_iter()
+        .filter_map(|name| Some((name.to_owned(), variable(name)?)))
+        .collect();
     let zone =
         variable("TZ").or_else(|| Some(jiff::tz::TimeZone::system().iana_name()?.to_owned()));
     display.extend(zone.map(|zone| ("TZ".to_owned(), zone)));
@@ -127,7 +130,8 @@ _ => format!("minictl on {host} does not answer as expected; install the same ve
 /// Answers the command's requests. Standard input is only read if it asks for that, because it may
 /// belong to the script around this command.
 fn answer(stream: UnixStream, sender: &Sender, window: SyncSender<()>) {
-    let (mut window, mut raw_mode) = (Some(window), None);
+    let mut window = Some(window);
+    let mut raw_mode = None;
     caller::answer(stream, |raw| {
         if raw && raw_mode.is_none() {
             raw_mode = Some(RawMode::enter()?);

@@ -96,10 +96,8 @@ impl Sender {
     }
 
     fn send(&self, kind: u8, block: &[u8]) {
-        let (mut output, mut frame) = (
-            self.0.lock().unwrap_or_else(PoisonError::into_inner),
-            vec![kind],
-        );
+        let mut output = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut frame = vec![kind];
         let _ = write_block(&mut frame, block)
             .and_then(|()| output.write_all(&frame))
             .and_then(|()| output.flush());

@@ -42,14 +42,17 @@ pub(crate) fn relay() -> Outcome {
             return Ok((ours.try_clone()?.into(), theirs.try_clone()?));
         }
         let (reader, writer) = io::pipe()?;
-        let (reader, writer) = (OwnedFd::from(reader), OwnedFd::from(writer));
+        let reader = OwnedFd::from(reader);
+        let writer = OwnedFd::from(writer);
         Ok(if stream == INPUT {
             (writer.into(), reader)
         } else {
             (reader.into(), writer)
         })
     };
-    let (input, output, errors) = (connect(INPUT)?, connect(OUTPUT)?, connect(ERRORS)?);
+    let input = connect(INPUT)?;
+    let output = connect(OUTPUT)?;
+    let errors = connect(ERRORS)?;
     let (requests, theirs) = UnixStream::pair()?;
     let mut child = {
         let mut command = Command::new(std::env::current_exe()?);
@@ -75,7 +78,8 @@ pub(crate) fn relay() -> Outcome {
         Some(copy(OUTPUT, output.0)),
         (!(has_screen && shares_screen)).then(|| copy(ERRORS, errors.0)),
     ];
-    let ((queue, queued), of_input) = (mpsc::channel(), sender.clone());
+    let (queue, queued) = mpsc::channel();
+    let of_input = sender.clone();
     thread::spawn(move || write_input(input.0, is_typed, &queued, &of_input));
     let running = Running {
         process: sys::process::pidfd(child.id().cast_signed())?,
@@ -92,7 +96,7 @@ pub(crate) fn relay() -> Outcome {
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     }
     if let Some(signal @ (Signal::SIGBUS | Signal::SIGILL | Signal::SIGKILL | Signal::SIGSEGV)) =
-        status.signal().and_then(|it| it.try_into().ok())
+        status.signal().and_then(|number| number.try_into().ok())
     {
         // A shell would report this for a local command.
         crate::failure::print_error(&format!("the command was killed by {signal} on the server"));
@@ -125,9 +129,10 @@ fn write_input(
         input.write_all(&bytes)?;
         sender.control(&Control::InputTaken);
     }
-    match is_terminal {
-        true => input.write_all(END_OF_INPUT),
-        false => Ok(()),
+    if is_terminal {
+        input.write_all(END_OF_INPUT)
+    } else {
+        Ok(())
     }
 }
 

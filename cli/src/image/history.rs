@@ -67,7 +67,8 @@ pub(crate) fn history(args: &Args, context: &Context) -> Outcome {
 }
 
 fn row(id: &str, step: &HistoryEntry, args: &Args, now: Timestamp) -> Value {
-    let (created, size) = (step.created, step.size);
+    let created = step.created;
+    let size = step.size;
     let created_at = created.map_or_else(|| "N/A".to_owned(), |then| format!("{then:.0}"));
     json!({
         "ID": id,

@@ -43,9 +43,10 @@ pub(crate) fn import(args: Args, context: &Context) -> Outcome {
     };
     archive_file::will_open(Some(&args.file));
     let engine = context.engine()?;
-    let input = match source.starts_with("http://") || source.starts_with("https://") {
-        true => download(&engine, &source)?,
-        false => archive_file::open(Some(&args.file), &engine)?,
+    let input = if source.starts_with("http://") || source.starts_with("https://") {
+        download(&engine, &source)?
+    } else {
+        archive_file::open(Some(&args.file), &engine)?
     };
     let image = engine.import(input, &new, args.platform.as_deref())?;
     print(&format!("{}\n", image.id))?;

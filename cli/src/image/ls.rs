@@ -158,10 +158,9 @@ fn rows(image: &ImageSummary, full: bool, now: Timestamp) -> Vec<Value> {
     }
     // As in Docker, a name with a digest has a row only if its repository has no tag here.
     let is_tagged = |repository: String| {
-        image
-            .digests
-            .keys()
-            .any(|it| it.digest().is_none() && it.familiar_name() == repository)
+        image.digests.keys().any(|reference| {
+            reference.digest().is_none() && reference.familiar_name() == repository
+        })
     };
     let names = image.digests.iter();
     names

@@ -33,22 +33,28 @@ pub(crate) struct Args {
 
 /// Checks that all names exist, then pushes one after another.
 pub(crate) fn push(args: &Args, context: &Context) -> Outcome {
-    let is_in_cluster = |name: &String| name.parse().is_ok_and(|it: Reference| it.is_in_cluster());
-    let engine = match args.cluster || args.images.iter().all(is_in_cluster) {
-        true => context.engine_for_upload()?,
-        false => context.engine()?,
+    let is_in_cluster = |name: &String| {
+        name.parse()
+            .is_ok_and(|reference: Reference| reference.is_in_cluster())
+    };
+    let engine = if args.cluster || args.images.iter().all(is_in_cluster) {
+        context.engine_for_upload()?
+    } else {
+        context.engine()?
     };
     let mut references = Vec::new();
     for name in &args.images {
-        match args.all_tags {
-            true => references.extend(all_tags(&engine, name)?),
-            false => references.push(local_name(&engine, name)?),
+        if args.all_tags {
+            references.extend(all_tags(&engine, name)?)
+        } else {
+            references.push(local_name(&engine, name)?)
         }
     }
     for reference in &references {
-        match args.cluster {
-            true => upload::push(&engine, reference, args.quiet, context)?,
-            false => send(&engine, reference, args.quiet, context)?,
+        if args.cluster {
+            upload::push(&engine, reference, args.quiet, context)?
+        } else {
+            send(&engine, reference, args.quiet, context)?
         }
     }
     Ok(0)
@@ -61,9 +67,10 @@ pub(crate) fn send(
     quiet: bool,
     context: &Context,
 ) -> Result<(), Failure> {
-    match reference.is_in_cluster() {
-        true => upload::push(engine, reference, quiet, context),
-        false => upload(engine, reference, quiet),
+    if reference.is_in_cluster() {
+        upload::push(engine, reference, quiet, context)
+    } else {
+        upload(engine, reference, quiet)
     }
 }
 
@@ -95,9 +102,10 @@ pub(super) fn show(
     progress.finish();
     let pushed = pushed?;
     let tag = reference.tag().unwrap_or_default();
-    print(&match quiet {
-        true => format!("{}\n", reference.canonical()),
-        false => format!("{tag}: digest: {} size: {}\n", pushed.digest, pushed.size),
+    print(&if quiet {
+        format!("{}\n", reference.canonical())
+    } else {
+        format!("{tag}: digest: {} size: {}\n", pushed.digest, pushed.size)
     })?;
     Ok(pushed)
 }
@@ -115,9 +123,10 @@ pub(crate) fn local_name(engine: &Engine, name: &str) -> Result<Reference, Failu
         return Ok(reference);
     }
     let tags: Vec<&str> = tags.iter().filter_map(Reference::tag).collect();
-    let advice = match tags.is_empty() {
-        true => format!("give an image this name with `minictl tag IMAGE {reference}`"),
-        false => format!("its tags are: {}", tags.join(", ")),
+    let advice = if tags.is_empty() {
+        format!("give an image this name with `minictl tag IMAGE {reference}`")
+    } else {
+        format!("its tags are: {}", tags.join(", "))
     };
     Err(Failure::new(format!(
         "image {reference} not found on this host; {advice}"

@@ -46,7 +46,8 @@ const COLUMNS: Columns = Columns {
 const DESCRIPTION_WIDTH: usize = 45;
 
 pub(crate) fn search(args: &Args, context: &Context) -> Outcome {
-    let (mut stars, mut official) = (0, None);
+    let mut stars = 0;
+    let mut official = None;
     for filter in filter::parse_all(&args.filters, &["stars", "is-official"])? {
         let invalid = |hint| format!("invalid filter {}={}: use {hint}", filter.key, filter.value);
         match filter.key.as_str() {

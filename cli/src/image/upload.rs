@@ -28,7 +28,8 @@ pub(crate) fn push(
     context: &Context,
 ) -> Result<(), Failure> {
     let image = engine.image(&reference.canonical())?;
-    let (name, count) = (reference.in_cluster(), image.layers.len());
+    let name = reference.in_cluster();
+    let count = image.layers.len();
     let id = format!("{name}@{}", image.id);
     let uploaded = upload(engine, image, &name, context)?;
     if uploaded > 0 && !quiet {
@@ -38,9 +39,10 @@ pub(crate) fn push(
     for problem in &stored.problems {
         warn(&format!("a manager will get the image later: {problem}"));
     }
-    print(&match quiet {
-        true => format!("{name}\n"),
-        false => format!("Stored on {}\n{id}\n", stored.managers.join(", ")),
+    print(&if quiet {
+        format!("{name}\n")
+    } else {
+        format!("Stored on {}\n{id}\n", stored.managers.join(", "))
     })
 }
 

@@ -16,7 +16,7 @@ impl Args {
     pub(crate) fn receive(&self) -> io::Result<Vec<OsString>> {
         let socket = sys::process::inherited()?
             .into_iter()
-            .find(|it| it.as_raw_fd() == self.descriptor);
+            .find(|descriptor| descriptor.as_raw_fd() == self.descriptor);
         // The clone is closed when another program is executed.
         crate::caller::replay(
             socket

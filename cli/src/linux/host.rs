@@ -106,7 +106,12 @@ impl ThisHost for Linux {
                         }| Platform { os, architecture };
         let results = sys::parallel::in_parallel(images, |(image, reference)| {
             let found = engine::look_up(reference, &options)
-                .map(|it| (it.digest, it.platforms.into_iter().map(platform).collect()))
+                .map(|found| {
+                    (
+                        found.digest,
+                        found.platforms.into_iter().map(platform).collect(),
+                    )
+                })
                 .map_err(|error| sys::error::chain(&error));
             (image.clone(), found)
         });

@@ -54,13 +54,14 @@ pub(crate) fn absent(context: &Context, name: &str) -> Option<String> {
 }
 
 fn why_absent(name: &str, attachable: bool) -> String {
-    match attachable {
-        true => format!(
+    if attachable {
+        format!(
             "network {name} of the cluster is not available on this node yet: the managers have not assigned addresses to the node"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "network {name} accepts only services of the cluster; create it with --attachable to let other containers join"
-        ),
+        )
     }
 }
 

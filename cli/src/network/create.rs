@@ -66,17 +66,19 @@ pub(crate) fn create(args: Args, context: &Context) -> Outcome {
             args.name
         )));
     }
-    match args.is_of_cluster()? {
-        true => of_cluster(args, context),
-        false => of_host(args, context),
+    if args.is_of_cluster()? {
+        of_cluster(args, context)
+    } else {
+        of_host(args, context)
     }
 }
 
 impl Args {
     fn is_of_cluster(&self) -> Result<bool, Failure> {
-        let (driver, scope) = (self.driver, self.scope.as_deref());
+        let driver = self.driver;
+        let scope = self.scope.as_deref();
         let cluster = driver == Some(Driver::Overlay) || scope == Some("swarm") || self.attachable;
-        let host = driver.is_some_and(|it| it != Driver::Overlay) || scope == Some("local");
+        let host = driver.is_some_and(|driver| driver != Driver::Overlay) || scope == Some("local");
         match (cluster, host) {
             (true, true) => Err(Failure::new(
                 "a network belongs to this host (--driver bridge, --scope local) or to the cluster (--driver overlay, --scope \

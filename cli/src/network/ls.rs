@@ -69,8 +69,11 @@ pub(crate) fn list(args: Args, context: &Context) -> Outcome {
         replace_parts(&mut networks, of_cluster);
     }
     retain(&mut networks, &filters)?;
-    networks.sort_by_cached_key(|it| natural(text(it, "Name")));
-    let rows: Vec<Value> = networks.iter().map(|it| row(it, args.no_trunc)).collect();
+    networks.sort_by_cached_key(|network| natural(text(network, "Name")));
+    let rows: Vec<Value> = networks
+        .iter()
+        .map(|network| row(network, args.no_trunc))
+        .collect();
     if args.quiet && args.format.is_none() {
         print(
             &rows

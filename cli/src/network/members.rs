@@ -34,9 +34,10 @@ fn service_on(service: &ServiceEndpoints, network: &Network) -> Value {
     let network_id = network.id.as_str();
     let mut networks = service.networks.iter();
     let here = networks.find(|network| network.network_id == network_id);
-    let ports: Vec<String> = match service.published_by == network_id {
-        true => service.ports.iter().map(port::shown).collect(),
-        false => Vec::new(),
+    let ports: Vec<String> = if service.published_by == network_id {
+        service.ports.iter().map(port::shown).collect()
+    } else {
+        Vec::new()
     };
     let tasks = service.endpoints.iter().filter_map(|endpoint| {
         let addresses = endpoint.addresses.iter();

@@ -41,10 +41,12 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn add(args: &Args, context: &Context) -> Outcome {
-    let (client, server) = (Client::of(context)?, &args.server);
+    let client = Client::of(context)?;
+    let server = &args.server;
     let id = join(args, &client, context)?;
     let (node, _) = requests::get(&client, &id)?;
-    let (name, role) = (&node.description.hostname, Role::of(&node.spec));
+    let name = &node.description.hostname;
+    let role = Role::of(&node.spec);
     if role != args.role {
         return Err(format!(
             "{name} is a {role} already; use `minictl node update --role {} {name}`",
@@ -70,7 +72,7 @@ pub(crate) fn add(args: &Args, context: &Context) -> Outcome {
         server.reach(&manager.status.address)?;
         of_manager
             .iter()
-            .try_for_each(|it| it.reach(&node.status.address))?;
+            .try_for_each(|address| address.reach(&node.status.address))?;
         check_paths(&client, &view)?;
         Ok(node.description.hostname)
     })

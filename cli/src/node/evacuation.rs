@@ -51,12 +51,14 @@ pub(crate) fn slots(client: &Client, node: &Node) -> Result<BTreeSet<Slot>, Fail
 /// before this command: if it was drained already, moves that have failed are tried again.
 pub(crate) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> {
     let name = &node.description.hostname;
-    let (mut handled, began) = (BTreeSet::new(), Instant::now());
+    let mut handled = BTreeSet::new();
+    let began = Instant::now();
     let volumes = loop {
         let volumes = cluster_volumes::list(client)?;
         // A move that has reached its target may still come back.
-        let is_leaving =
-            |it: &&VolumeSummary| it.leaves_node_id == node.id && !handled.contains(&it.id);
+        let is_leaving = |volume: &&VolumeSummary| {
+            volume.leaves_node_id == node.id && !handled.contains(&volume.id)
+        };
         let Some(next) = volumes.iter().find(is_leaving) else {
             break volumes;
         };
@@ -74,10 +76,10 @@ pub(crate) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> 
         } else {
             Err(next.problems.join("; ").into())
         };
-        let group = volumes
-            .iter()
-            .filter(|it| it.id == next.id || (it.node_id == node.id && it.users == next.users));
-        handled.extend(group.map(|it| it.id.clone()));
+        let group = volumes.iter().filter(|volume| {
+            volume.id == next.id || (volume.node_id == node.id && volume.users == next.users)
+        });
+        handled.extend(group.map(|volume| volume.id.clone()));
         moved
             .map(drop)
             .unwrap_or_else(|failure| warn(&failure.into_message()));
@@ -91,20 +93,25 @@ pub(crate) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> 
                 "volume {} stays on {name}; `minictl volume move` takes it elsewhere",
                 volume.name
             ));
-        } else if volume.snapshots.iter().any(|it| it.node == *name) {
+        } else if volume
+            .snapshots
+            .iter()
+            .any(|snapshot| snapshot.node == *name)
+        {
             warn(&format!(
                 "snapshots of volume {} stay on {name}",
                 volume.name
             ));
         }
     }
-    match stuck.is_empty() {
-        true => Ok(()),
-        false => Err(format!(
+    if stuck.is_empty() {
+        Ok(())
+    } else {
+        Err(format!(
             "{name} is not empty: volume {} can't move",
             stuck.join(", ")
         )
-        .into()),
+        .into())
     }
 }
 
@@ -125,10 +132,7 @@ pub(crate) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait:
         let (now, _) = get(client, &node.id)?;
         if now.status.state().is_away() {
             let why = format!("{name} does not answer, so its tasks may still be running");
-            return match wait {
-                true => Err(Failure::new(why)),
-                false => Ok(0),
-            };
+            return if wait { Err(Failure::new(why)) } else { Ok(0) };
         }
         let states = fetch_states(client, node, slots)?;
         for (task, state) in &states {
@@ -162,7 +166,8 @@ pub(crate) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait:
 
 /// Why the drain isn't complete; `None` if all tasks have moved or are moving.
 fn problem(node: &str, states: &BTreeMap<String, SlotState>) -> Option<String> {
-    let (mut stuck, mut ended) = (Vec::new(), Vec::new());
+    let mut stuck = Vec::new();
+    let mut ended = Vec::new();
     for (task, state) in states {
         match state {
             SlotState::Stuck(_) => stuck.push(task.as_str()),

@@ -68,7 +68,11 @@ fn extra(node: &Node, view: &NodeView) -> Value {
         "Status": { "Detail": node.status.message },
         "Certificate": { "Serial": node.certificate.serial, "Role": node.certificate.role().to_string(), "NotAfter": time(node.certificate.not_after_ms) },
     });
-    let problems: Vec<&str> = view.problems.iter().map(|it| it.text.as_str()).collect();
+    let problems: Vec<&str> = view
+        .problems
+        .iter()
+        .map(|problem| problem.text.as_str())
+        .collect();
     object["Problems"] = json!(problems);
     let paths = view.paths.iter();
     let round_trips =

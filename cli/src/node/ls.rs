@@ -139,7 +139,11 @@ fn row(view: &NodeView, node: &Node, own: bool, plain: bool) -> Value {
         (_, _, true) => "Reachable",
         (_, _, false) => "Unreachable",
     };
-    let problems: Vec<&str> = view.problems.iter().map(|it| it.text.as_str()).collect();
+    let problems: Vec<&str> = view
+        .problems
+        .iter()
+        .map(|problem| problem.text.as_str())
+        .collect();
     let id = if own && plain {
         format!("{} *", node.id)
     } else {

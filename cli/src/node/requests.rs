@@ -76,10 +76,7 @@ pub(super) fn update(
 /// Whether a node has been let in, in Docker's words: `accepted`, or `pending` while it waits to be
 /// approved.
 pub(super) fn membership(node: &Node) -> &'static str {
-    match node.pending {
-        true => "pending",
-        false => "accepted",
-    }
+    if node.pending { "pending" } else { "accepted" }
 }
 
 pub(super) fn give_role(

@@ -65,9 +65,10 @@ pub(crate) fn update(args: &Args, context: &Context) -> Outcome {
     }
     let client = Client::of(context)?;
     let (node, _) = super::requests::get(&client, &args.node)?;
-    let mut slots = match drains {
-        true => evacuation::slots(&client, &node)?,
-        false => BTreeSet::new(),
+    let mut slots = if drains {
+        evacuation::slots(&client, &node)?
+    } else {
+        BTreeSet::new()
     };
     super::requests::change(&client, &node.id, |spec| {
         for key in &args.label_rm {

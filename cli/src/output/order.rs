@@ -6,15 +6,17 @@ pub(crate) fn natural(name: &str) -> impl Ord + use<> {
     let parts = name
         .as_bytes()
         .chunk_by(|one, next| one.is_ascii_digit() && next.is_ascii_digit());
-    Vec::from_iter(parts.map(|part| {
-        let zeros = part.iter().take_while(|byte| **byte == b'0').count();
-        (
-            !part[0].is_ascii_digit(),
-            part.len() - zeros,
-            part[zeros..].to_vec(),
-            zeros,
-        )
-    }))
+    parts
+        .map(|part| {
+            let zeros = part.iter().take_while(|byte| **byte == b'0').count();
+            (
+                !part[0].is_ascii_digit(),
+                part.len() - zeros,
+                part[zeros..].to_vec(),
+                zeros,
+            )
+        })
+        .collect::<Vec<_>>()
 }
 
 #[cfg(test)]

@@ -59,11 +59,10 @@ impl Facts {
     pub(super) fn choose_package<'a>(&self, names: &'a [String]) -> Result<&'a str, String> {
         let architecture = self.value("architecture");
         let ending = format!("_{architecture}.deb");
-        match Vec::from_iter(
-            names
-                .iter()
-                .filter(|it| it.starts_with("mini_") && it.ends_with(&ending)),
-        )[..]
+        match names
+            .iter()
+            .filter(|name| name.starts_with("mini_") && name.ends_with(&ending))
+            .collect::<Vec<_>>()[..]
         {
             _ if architecture.is_empty() => Err(
                 "the server has no dpkg; run install.sh there, and leave out --package".to_owned(),
@@ -85,7 +84,7 @@ impl Facts {
         let kernel = self.value("kernel");
         let version = kernel
             .split(|letter: char| !letter.is_ascii_digit())
-            .map_while(|it| it.parse::<u32>().ok());
+            .map_while(|number| number.parse::<u32>().ok());
         if version.lt(OLDEST_KERNEL) {
             let [major, minor] = OLDEST_KERNEL;
             problems.push(format!(

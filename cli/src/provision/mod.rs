@@ -65,9 +65,9 @@ impl FromStr for Server {
         match Endpoint::parse(text, None) {
             // A label comes from the cluster, and ssh may put the name into a ProxyCommand.
             Ok(Endpoint::Ssh(host))
-                if host
-                    .chars()
-                    .all(|it| it.is_alphanumeric() || "@.:_-[]".contains(it)) =>
+                if host.chars().all(|character| {
+                    character.is_alphanumeric() || "@.:_-[]".contains(character)
+                }) =>
             {
                 Ok(Server(host))
             }
@@ -211,7 +211,9 @@ impl Server {
         let words = ["sh", "-euc", script, "minictl"]
             .into_iter()
             .chain(arguments.iter().copied());
-        let line = Vec::from_iter(words.map(|word| format!("'{}'", word.replace('\'', r"'\''"))))
+        let line = words
+            .map(|word| format!("'{}'", word.replace('\'', r"'\''")))
+            .collect::<Vec<_>>()
             .join(" ");
         let child = ssh::command(&self.0, &line)
             .stdin(input)

@@ -20,11 +20,18 @@ pub(super) fn host() -> Result<String, Failure> {
 /// A channel to the first of these managers that answers and belongs to the key's cluster.
 pub(super) fn channel(addresses: &str) -> Result<Channel, Failure> {
     let config = client_config(&read()?.credential).map_err(|error| Failure::of(&error))?;
-    let with_port = |address: &str| match address.contains(':') {
-        true => address.to_owned(),
-        false => format!("{address}:{}", api::CLUSTER_PORT),
+    let with_port = |address: &str| {
+        if address.contains(':') {
+            address.to_owned()
+        } else {
+            format!("{address}:{}", api::CLUSTER_PORT)
+        }
     };
-    let addresses = Vec::from_iter(addresses.split(',').map(with_port)).join(",");
+    let addresses = addresses
+        .split(',')
+        .map(with_port)
+        .collect::<Vec<_>>()
+        .join(",");
     Ok(api::connect::tls(
         &addresses,
         move || config.clone(),

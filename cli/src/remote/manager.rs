@@ -21,9 +21,10 @@ const REMOTE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A client for this host's manager, if there is one. The daemon of another host is not optional:
 /// if it is no manager or can't be reached, requests fail and say so.
 pub(crate) fn manager(context: &Context) -> Result<Option<Client>, Failure> {
-    match context.is_local() {
-        true => Ok(own_manager(context)),
-        false => Client::of(context).map(Some),
+    if context.is_local() {
+        Ok(own_manager(context))
+    } else {
+        Client::of(context).map(Some)
     }
 }
 
@@ -71,9 +72,10 @@ pub(crate) fn hint<A>(
     context: &Context,
     ask: impl AsyncFnOnce(ControlClient<Channel>) -> Result<A, Status>,
 ) -> Option<A> {
-    match context.is_local() {
-        true => once(context, ask)?.ok(),
-        false => None,
+    if context.is_local() {
+        once(context, ask)?.ok()
+    } else {
+        None
     }
 }
 

@@ -67,7 +67,8 @@ pub(crate) fn create(args: &Args, context: &Context) -> Outcome {
         files.extend(read_env_file(path)?);
     }
     let ours = crate::caller::variable;
-    let (settings, lists) = (&args.settings, &args.lists);
+    let settings = &args.settings;
+    let lists = &args.lists;
     let mut spec = new(
         &name,
         &args.image_and_command,
@@ -78,9 +79,10 @@ pub(crate) fn create(args: &Args, context: &Context) -> Outcome {
     )
     .map_err(|why| Failure::new(why).with_code(125))?;
     spec.endpoint.mode = args.endpoint_mode.into();
-    let resolve = match args.no_resolve_image {
-        true => Resolve::Never,
-        false => Resolve::Always,
+    let resolve = if args.no_resolve_image {
+        Resolve::Never
+    } else {
+        Resolve::Always
     };
     args.registry.prepare([&mut spec], &[], resolve, context)?;
     let client = Client::of(context)?;

@@ -117,7 +117,8 @@ fn window() -> Option<TerminalSize> {
 
 /// Everything from the first message to the exit code.
 fn run_session(client: &Client, spec: ExecSpec, raw: bool) -> Outcome {
-    let (tty, typing) = (spec.tty, spec.stdin);
+    let tty = spec.tty;
+    let typing = spec.stdin;
     let (to, messages) = mpsc::channel::<ExecInput>(QUEUE);
     let signals = Signals::watch()?;
     let first = ExecInput {

@@ -34,7 +34,8 @@ pub(crate) struct Args {
 
 /// Moves the slot and waits until its task runs on the new node.
 pub(crate) fn move_slot(args: &Args, context: &Context) -> Outcome {
-    let (slot, node) = (&args.service, &args.node);
+    let slot = &args.service;
+    let node = &args.node;
     if !args.without_data {
         return Err(Failure::new(format!(
             "the data of {slot} is not copied to {node}; `minictl volume move` takes volumes along; to leave the data, repeat the command with --without-data"

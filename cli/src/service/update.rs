@@ -54,9 +54,10 @@ pub(crate) fn update(args: &Args, context: &Context) -> Outcome {
     let (service, _) = get(&client, name)?;
     let mut spec = service.spec;
     change(&mut spec, &args.settings, &args.changes, &ours).map_err(refused)?;
-    let resolve = match args.changes.image.is_some() && !args.no_resolve_image {
-        true => Resolve::Always,
-        false => Resolve::Never,
+    let resolve = if args.changes.image.is_some() && !args.no_resolve_image {
+        Resolve::Always
+    } else {
+        Resolve::Never
     };
     args.registry.prepare([&mut spec], &[], resolve, context)?;
     let prepared = spec.task;

@@ -119,9 +119,10 @@ pub(crate) fn replicas(view: &ServiceView, service: &Service) -> String {
         _ => Vec::new(),
     };
     notes.extend(stopped(view, service).map(str::to_owned));
-    match notes.is_empty() {
-        true => count,
-        false => format!("{count} ({})", notes.join(", ")),
+    if notes.is_empty() {
+        count
+    } else {
+        format!("{count} ({})", notes.join(", "))
     }
 }
 
@@ -141,9 +142,10 @@ fn stopped(view: &ServiceView, service: &Service) -> Option<&'static str> {
 /// The published ports, as assigned by the managers.
 fn ports(service: &Service) -> String {
     let chosen = &service.allocation.ports;
-    let ports = match chosen.is_empty() {
-        true => &service.spec.endpoint.ports,
-        false => chosen,
+    let ports = if chosen.is_empty() {
+        &service.spec.endpoint.ports
+    } else {
+        chosen
     };
     let mut ports: Vec<&PortSpec> = ports.iter().filter(|port| port.published != 0).collect();
     ports.sort_by_key(|port| (port.published, port.protocol));

@@ -88,9 +88,10 @@ fn status<'a>(deployment: &'a Deployment, view: &StackView) -> (&'a str, &'a str
 fn row(deployment: &Deployment, view: &StackView, plain: bool) -> Value {
     let current = deployment.number == view.running;
     let (status, error) = status(deployment, view);
-    let number = match current && plain {
-        true => format!("{} *", deployment.number),
-        false => deployment.number.to_string(),
+    let number = if current && plain {
+        format!("{} *", deployment.number)
+    } else {
+        deployment.number.to_string()
     };
     let created = Timestamp::from_millisecond(deployment.meta.created_ms).unwrap_or_default();
     let images = deployment.spec.services.iter().map(|service| {

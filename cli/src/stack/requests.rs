@@ -32,10 +32,14 @@ pub(super) fn report(
 /// All requests between two counts, those that have failed, and whether a new leader has begun
 /// again.
 fn difference(before: &CountRequestsReply, after: &CountRequestsReply) -> (u64, u64, bool) {
-    let (mut total, mut failed, mut is_reset) = (0, 0, false);
+    let mut total = 0;
+    let mut failed = 0;
+    let mut is_reset = false;
     for (id, now) in &after.services {
         let mut then = before.services.get(id).copied();
-        is_reset |= then.take_if(|it| it.since_ms != now.since_ms).is_some();
+        is_reset |= then
+            .take_if(|earlier| earlier.since_ms != now.since_ms)
+            .is_some();
         total += now.total.saturating_sub(then.unwrap_or_default().total);
         failed += now.failed.saturating_sub(then.unwrap_or_default().failed);
     }

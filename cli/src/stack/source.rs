@@ -101,7 +101,7 @@ impl DeployArgs {
             .sources
             .services
             .iter()
-            .find(|it| it.host.build.is_some())
+            .find(|service| service.host.build.is_some())
         {
             let host = context.this_host.ok_or_else(|| format!("service {}: this minictl builds only on a host with ssh://; use one, or set `image`", built.name))?;
             host.build(&loaded.sources, &mut spec, is_plan, context)?;

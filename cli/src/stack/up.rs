@@ -66,7 +66,8 @@ pub(crate) fn up(args: &Args, context: &Context) -> Outcome {
     let name = spec.name.clone();
     let is_watched =
         !args.dry_run && !args.wait.detach && spec.services.iter().any(Site::is_served);
-    let (hosts, began) = (scope::names(&spec.services), Instant::now());
+    let hosts = scope::names(&spec.services);
+    let began = Instant::now();
     let before = is_watched
         .then(|| requests::count(&client, &name))
         .flatten();

@@ -29,16 +29,16 @@ pub(crate) fn info(args: Args, context: &Context) -> Outcome {
             .filter(|container| container.state.status == status)
             .count()
     };
-    let (running, paused) = (count(Status::Running), count(Status::Paused));
+    let running = count(Status::Running);
+    let paused = count(Status::Paused);
     let stopped = containers.len() - running - paused;
-    let (images, networks, volumes) = (
-        engine.images()?.len(),
-        engine.networks()?.len(),
-        engine.volumes()?.len(),
-    );
+    let images = engine.images()?.len();
+    let networks = engine.networks()?.len();
+    let volumes = engine.volumes()?.len();
     let cluster = cluster::fetch(context);
     let config = engine.config();
-    let (rootless, has_cgroups) = (rootless::is_rootless(), rootless::has_cgroups(config));
+    let rootless = rootless::is_rootless();
+    let has_cgroups = rootless::has_cgroups(config);
     let object = json!({
         "Containers": containers.len(),
         "ContainersRunning": running,
@@ -87,9 +87,10 @@ pub(crate) fn info(args: Args, context: &Context) -> Outcome {
             table.row(["Data root:", &config.data_root.display().to_string()]);
             table.row(["Run root:", &config.run_root.display().to_string()]);
             table.row(["Rootless:", if rootless { "yes" } else { "no" }]);
-            let parent = match has_cgroups {
-                true => &config.cgroup_parent,
-                false => "none (limits, pause and stats don't work)",
+            let parent = if has_cgroups {
+                &config.cgroup_parent
+            } else {
+                "none (limits, pause and stats don't work)"
             };
             table.row(["Cgroup parent:", parent]);
             table.row(["Cgroup version:", system::cgroup_version()]);

@@ -31,7 +31,12 @@ pub(crate) struct Args {
 
 /// Asks for confirmation, removes the objects, and prints what was removed.
 pub(crate) fn prune(args: Args, context: &Context) -> Outcome {
-    if args.volumes && args.filters.iter().any(|it| it.starts_with("until=")) {
+    if args.volumes
+        && args
+            .filters
+            .iter()
+            .any(|filter| filter.starts_with("until="))
+    {
         return Err(Failure::new(
             "the filter until doesn't apply to volumes; leave out --volumes",
         ));
@@ -77,18 +82,20 @@ pub(crate) fn carry_out(
     warning: &str,
     context: &Context,
 ) -> Outcome {
-    let rest = match spec.conditions.is_empty() {
-        true => "",
-        false => "\nWhat doesn't match the filters stays.",
+    let rest = if spec.conditions.is_empty() {
+        ""
+    } else {
+        "\nWhat doesn't match the filters stays."
     };
     if !force && !confirmed(&format!("{warning}{rest}"))? {
         return Ok(0);
     }
     let engine = context.engine()?;
     let mut report = engine.prune(spec)?;
-    let of_cluster = match spec.networks {
-        true => cluster::prune(context, spec, &mut report.networks),
-        false => Ok(()),
+    let of_cluster = if spec.networks {
+        cluster::prune(context, spec, &mut report.networks)
+    } else {
+        Ok(())
     };
     // Only `system prune` removes both.
     if spec.containers && spec.images {

@@ -63,7 +63,9 @@ pub(crate) fn object_of(client: &Client, name: &str) -> Result<Value, Failure> {
         task,
         view: &view,
         service: &service.unwrap_or_default(),
-        revision: revisions.iter().find(|it| it.number == task.revision),
+        revision: revisions
+            .iter()
+            .find(|revision| revision.number == task.revision),
     };
     Ok(extended(entry.show(&names(client)), extra(task, &view)))
 }

@@ -90,7 +90,8 @@ pub(crate) fn show_all(
     args: &ListingArgs,
     find: impl Fn(&str) -> Result<Vec<TaskView>, Failure>,
 ) -> Outcome {
-    let (mut found, mut known) = (Vec::new(), false);
+    let mut found = Vec::new();
+    let mut known = false;
     let code = for_each(names, |name| {
         found.extend(find(name)?);
         known = true;
@@ -172,11 +173,12 @@ fn row(view: &TaskView, newest: bool, args: &ListingArgs, now: Timestamp) -> Val
         Some((name, _)) if !args.no_trunc => name,
         _ => &view.image,
     };
-    let error = match args.no_trunc {
-        true => error(&task),
-        false => ellipsis(&error(&task), ERROR_WIDTH),
+    let error = if args.no_trunc {
+        error(&task)
+    } else {
+        ellipsis(&error(&task), ERROR_WIDTH)
     };
-    let waiting = view.waiting.as_ref().map_or("", |it| &it.detail);
+    let waiting = view.waiting.as_ref().map_or("", |waiting| &waiting.detail);
     let ports: Vec<String> = task.ports.iter().map(port::shown).collect();
     json!({
         "ID": short_id(&task.id, args.no_trunc),
@@ -212,15 +214,17 @@ pub(crate) fn current(task: &Task, waiting: &str, node_is_down: bool, now: Times
         let state = if node_is_down { "Unknown" } else { &state };
         return format!("{state} (waiting: {waiting})");
     }
-    let (state, since_ms) = match task.is_live() && task.draining_ms != 0 {
-        true => ("Draining".to_owned(), task.draining_ms),
-        false => (state, task.status.at_ms),
+    let (state, since_ms) = if task.is_live() && task.draining_ms != 0 {
+        ("Draining".to_owned(), task.draining_ms)
+    } else {
+        (state, task.status.at_ms)
     };
     let since = Timestamp::from_millisecond(since_ms).unwrap_or_default();
     // Its state since then is unknown.
-    let unknown = match node_is_down && !task.status.state().is_final() {
-        true => " (node is down)",
-        false => "",
+    let unknown = if node_is_down && !task.status.state().is_final() {
+        " (node is down)"
+    } else {
+        ""
     };
     format!("{state} {}{unknown}", ago(since, now).to_lowercase())
 }

@@ -77,9 +77,10 @@ pub(crate) fn ui(args: Args, context: &Context) -> Outcome {
     };
     client.run(async {
         let dashboard = Dashboard::start(setup);
-        match args.web {
-            true => web::serve(dashboard, access, args.listen).await,
-            false => terminal::show(&dashboard, access).await,
+        if args.web {
+            web::serve(dashboard, access, args.listen).await
+        } else {
+            terminal::show(&dashboard, access).await
         }
     })
 }

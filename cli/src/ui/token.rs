@@ -32,9 +32,10 @@ pub(super) fn perform(verb: Verb, client: &Client) -> Outcome {
                     HostClient::new(channel).create_ui_token(request).await
                 },
             )?;
-            match quiet {
-                true => print(&format!("{}\n", reply.token))?,
-                false => print(&format!("{}#token={}\n", reply.url, reply.token))?,
+            if quiet {
+                print(&format!("{}\n", reply.token))?
+            } else {
+                print(&format!("{}#token={}\n", reply.url, reply.token))?
             }
         }
         Verb::Revoke => {

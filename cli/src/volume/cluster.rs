@@ -38,20 +38,31 @@ impl Scope {
             return Ok(Some(client));
         };
         let engine = context.engine()?;
-        let Some(volume) = engine.volumes()?.into_iter().find(|it| it.name == name) else {
+        let Some(volume) = engine
+            .volumes()?
+            .into_iter()
+            .find(|volume| volume.name == name)
+        else {
             return Ok(Some(client));
         };
         let mut found = list(&client)?;
-        found.retain(|it| {
-            it.name == name
-                && (!it.users.is_empty()
-                    || it.node != node
-                    || it.snapshots.iter().any(|it| it.node != node))
+        found.retain(|volume| {
+            volume.name == name
+                && (!volume.users.is_empty()
+                    || volume.node != node
+                    || volume
+                        .snapshots
+                        .iter()
+                        .any(|snapshot| snapshot.node != node))
         });
         let is_task =
             |user: &engine::Container| user.record.labels.contains_key(engine::TASK_LABEL);
         // The managers may not know a new volume yet.
-        let tasks = Vec::from_iter(engine.containers(false)?.into_iter().filter(is_task));
+        let tasks: Vec<_> = engine
+            .containers(false)?
+            .into_iter()
+            .filter(is_task)
+            .collect();
         let has_task = engine::docker::volume::users(&volume, &tasks) > 0;
         Ok((has_task || !found.is_empty()).then_some(client))
     }
@@ -67,8 +78,11 @@ pub(super) fn elsewhere(engine: &Engine, name: &str, context: &Context) -> Optio
     let client = remote::manager(context).ok()??;
     let own = own_node(&client, context).ok()??;
     let listed = list(&client).ok()?.into_iter();
-    let others = listed.filter(|it| it.name == name && it.node != own);
-    let nodes = Vec::from_iter(others.map(|it| it.node)).join(", ");
+    let others = listed.filter(|volume| volume.name == name && volume.node != own);
+    let nodes = others
+        .map(|volume| volume.node)
+        .collect::<Vec<_>>()
+        .join(", ");
     (!nodes.is_empty()).then(|| format!("volume {name} is not on this host, but on {nodes}"))
 }
 

@@ -162,14 +162,14 @@ fn show_cluster(mut volumes: Vec<VolumeSummary>, args: &Args, context: &Context)
         // The managers don't know anonymous volumes, nor the changes of the last seconds.
         let engine = context.engine()?;
         let own = engine.volumes()?;
-        let is_bare = |it: &VolumeSummary| {
-            it.users.is_empty() && it.copies.is_empty() && it.snapshots.is_empty()
+        let is_bare = |volume: &VolumeSummary| {
+            volume.users.is_empty() && volume.copies.is_empty() && volume.snapshots.is_empty()
         };
-        volumes.retain(|it| {
-            it.node != node || !is_bare(it) || own.iter().any(|own| own.id() == it.id)
+        volumes.retain(|volume| {
+            volume.node != node || !is_bare(volume) || own.iter().any(|own| own.id() == volume.id)
         });
         for volume in own {
-            if volumes.iter().all(|it| it.id != volume.id()) {
+            if volumes.iter().all(|listed| listed.id != volume.id()) {
                 volumes.push(VolumeSummary {
                     name: volume.name,
                     node: node.clone(),
@@ -179,15 +179,15 @@ fn show_cluster(mut volumes: Vec<VolumeSummary>, args: &Args, context: &Context)
         }
         report_problems(&engine)?;
     }
-    volumes.sort_by_cached_key(|it| (natural(&it.name), natural(&it.node)));
+    volumes.sort_by_cached_key(|volume| (natural(&volume.name), natural(&volume.node)));
     print(&listing(
-        &Vec::from_iter(volumes.iter().map(cluster_row)),
+        &volumes.iter().map(cluster_row).collect::<Vec<_>>(),
         &IN_CLUSTER,
         args.format.as_deref(),
     )?)?;
     volumes
         .iter()
-        .flat_map(|it| &it.problems)
+        .flat_map(|volume| &volume.problems)
         .for_each(|problem| warn(&one_line(problem)));
     Ok(0)
 }

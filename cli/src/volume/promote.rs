@@ -34,7 +34,8 @@ pub(crate) fn promote(args: Args, context: &Context) -> Outcome {
         ..cluster::request(OperationKind::Promote, &args.volume, args.node.as_ref())
     };
     let done = cluster::run(&Client::of(context)?, &request)?;
-    let (names, taken_ms) = (done.volumes.join(", "), done.operation.taken_ms);
+    let names = done.volumes.join(", ");
+    let taken_ms = done.operation.taken_ms;
     print(&format!(
         "Promoted the copy of {names} on {}. It is {} old: changes after {} are missing.\n",
         done.node,

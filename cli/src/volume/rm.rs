@@ -38,16 +38,17 @@ pub(crate) fn remove(args: Args, context: &Context) -> Outcome {
     for_each(&args.volumes, |name| {
         if let Some(place) = cluster::elsewhere(&engine, name, context) {
             let message = format!("{place}; to remove it there, add --node");
-            match args.force {
-                true => warn(&message),
-                false => return Err(Failure::new(message)),
+            if args.force {
+                warn(&message)
+            } else {
+                return Err(Failure::new(message));
             }
         }
         engine.remove_volume(name, args.force)?;
         if engine
             .volume_copies()?
             .iter()
-            .any(|it| it.volume.name == name)
+            .any(|copy| copy.volume.name == name)
         {
             warn(&format!(
                 "this host still has copies of {name}; see `minictl volume snapshots --local`"

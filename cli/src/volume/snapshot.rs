@@ -53,7 +53,7 @@ pub(crate) fn snapshot(args: Args, context: &Context) -> Outcome {
     } else {
         let engine = context.engine()?;
         let group = engine.volume_group(&args.volume)?;
-        let names = group.iter().map(|it| it.name.clone()).collect();
+        let names = group.iter().map(|volume| volume.name.clone()).collect();
         (
             names,
             engine

@@ -50,7 +50,8 @@ pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
     } else {
         remote::manager(context)?
     };
-    let (mut rows, mut known) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut known = Vec::new();
     let mut own = None;
     if let Some(client) = &managers {
         // What this host has is read from its disk, which is never behind.
@@ -59,17 +60,23 @@ pub(crate) fn list(args: &Args, context: &Context) -> Outcome {
             let elsewhere = volume
                 .snapshots
                 .iter()
-                .filter(|it| Some(&it.node) != own.as_ref());
-            rows.extend(elsewhere.map(|it| row(&volume.name, &it.name, it.taken_ms, &it.node, "")));
+                .filter(|snapshot| Some(&snapshot.node) != own.as_ref());
+            rows.extend(elsewhere.map(|snapshot| {
+                row(
+                    &volume.name,
+                    &snapshot.name,
+                    snapshot.taken_ms,
+                    &snapshot.node,
+                    "",
+                )
+            }));
             known.push(volume.name);
         }
     }
     if managers.is_none() || own.is_some() {
         for copy in context.engine()?.volume_copies()? {
-            let (node, path) = (
-                own.as_deref().unwrap_or_default(),
-                copy.volume.path.to_string_lossy(),
-            );
+            let node = own.as_deref().unwrap_or_default();
+            let path = copy.volume.path.to_string_lossy();
             let name = name_of(&copy).filter(|name| managers.is_none() || *name != REPLICA);
             rows.extend(
                 name.map(|name| row(&copy.volume.name, name, copy.info.taken_ms, node, &path)),
@@ -115,12 +122,13 @@ fn name_of(copy: &StoredCopy) -> Option<&str> {
 /// A snapshot on this host, and after it those of other volumes that show the same instant. If
 /// several volumes have had the same name, `NAME@TIME` chooses among their snapshots.
 pub(super) fn find(engine: &Engine, volume: &str, name: &str) -> Result<Vec<StoredCopy>, Failure> {
-    let exact = |it: &StoredCopy| Some(format!("{}@{}", name_of(it)?, time(it.info.taken_ms)));
+    let exact =
+        |copy: &StoredCopy| Some(format!("{}@{}", name_of(copy)?, time(copy.info.taken_ms)));
     let named = engine
         .volume_copies()?
         .into_iter()
-        .filter(|it| [name_of(it), exact(it).as_deref()].contains(&Some(name)));
-    let (mut found, others): (Vec<_>, Vec<_>) = named.partition(|it| it.volume.name == volume);
+        .filter(|copy| [name_of(copy), exact(copy).as_deref()].contains(&Some(name)));
+    let (mut found, others): (Vec<_>, Vec<_>) = named.partition(|copy| copy.volume.name == volume);
     let group = match &found[..] {
         [one] => one.info.group.clone(),
         [] => return Err(format!(
@@ -128,14 +136,18 @@ pub(super) fn find(engine: &Engine, volume: &str, name: &str) -> Result<Vec<Stor
         )
         .into()),
         several => {
-            let choices = Vec::from_iter(several.iter().filter_map(exact)).join(" or ");
+            let choices = several
+                .iter()
+                .filter_map(exact)
+                .collect::<Vec<_>>()
+                .join(" or ");
             return Err(format!("several volumes were named {volume}; choose {choices}").into());
         }
     };
     found.extend(
         others
             .into_iter()
-            .filter(|it| group.contains(&it.volume.id())),
+            .filter(|copy| group.contains(&copy.volume.id())),
     );
     Ok(found)
 }

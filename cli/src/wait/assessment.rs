@@ -34,9 +34,10 @@ pub(super) fn assess(progress: &Progress) -> Assessment {
     let broken: Vec<&ServiceProgress> = progress.services.iter().filter(failed).collect();
     let phase = match broken.as_slice() {
         [] if progress.converged || progress.services.iter().all(settled) => {
-            match progress.unproven().is_zero() {
-                true => Phase::Converged,
-                false => Phase::Unproven,
+            if progress.unproven().is_zero() {
+                Phase::Converged
+            } else {
+                Phase::Unproven
             }
         }
         [] if is_held(progress) => Phase::Held,

@@ -109,9 +109,10 @@ fn slots(service: &ServiceProgress, most: usize, reasons: &[String]) -> Vec<Stri
     let line = |slot: &&SlotProgress| {
         let state = slot.state.to_string();
         let known = |reason: &String| without_clocks(reason).contains(&without_clocks(&slot.text));
-        let text = match reasons.iter().any(known) {
-            true => "",
-            false => &slot.text,
+        let text = if reasons.iter().any(known) {
+            ""
+        } else {
+            &slot.text
         };
         let line = format!(
             "    {:<names$}  {state:<9}  {}  {text}",

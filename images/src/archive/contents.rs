@@ -150,7 +150,8 @@ impl<'a> Reader<'a> {
                 "its indexes are nested too deeply, or have too many entries".to_owned(),
             ));
         }
-        let (file, name) = (self.blob(&entry.digest)?, blob_file(&entry.digest));
+        let file = self.blob(&entry.digest)?;
+        let name = blob_file(&entry.digest);
         let entries = match manifest::parse(&read(file, &name)?, None) {
             Ok(Document::Index(entries)) => entries,
             Ok(Document::Manifest(manifest)) => {
@@ -175,11 +176,12 @@ impl<'a> Reader<'a> {
                 images.extend(self.below(&entry, names, depth + 1)?);
             }
         }
-        match images.is_empty() {
-            true => Err(invalid(format!(
+        if images.is_empty() {
+            Err(invalid(format!(
                 "it has none of the images that {name} lists"
-            ))),
-            false => Ok(images),
+            )))
+        } else {
+            Ok(images)
         }
     }
 

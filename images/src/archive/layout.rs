@@ -95,7 +95,7 @@ impl Layout for LayoutDirectory {
             [only] if self.entry.is_none() => Some(only),
             _ => entries
                 .iter()
-                .rfind(|it| it["annotations"][OCI_NAME] == self.tag()),
+                .rfind(|entry| entry["annotations"][OCI_NAME] == self.tag()),
         };
         let found =
             found.ok_or_else(|| io::Error::other(format!("it has no tag {}", self.tag())))?;
@@ -108,7 +108,7 @@ impl Layout for LayoutDirectory {
 
     fn put(&self, blob: &Blob, content: File) -> io::Result<()> {
         let name = blob_file(&blob.digest);
-        if hash_file(&self.path.join(&name)).is_ok_and(|it| it == blob.digest.to_string()) {
+        if hash_file(&self.path.join(&name)).is_ok_and(|digest| digest == blob.digest.to_string()) {
             return Ok(());
         }
         fs::create_dir_all(self.path.join("blobs/sha256"))?;
@@ -124,12 +124,12 @@ impl Layout for LayoutDirectory {
         let (mut index, mut entries) = if_there(self.index())?.unwrap_or(empty);
         let named = names
             .iter()
-            .map(|it| json!({OCI_NAME: it.tag(), CONTAINERD_NAME: it.canonical()}));
+            .map(|name| json!({OCI_NAME: name.tag(), CONTAINERD_NAME: name.canonical()}));
         for annotations in named.chain(names.is_empty().then(|| json!({OCI_NAME: self.tag()}))) {
-            entries.retain(|it| {
+            entries.retain(|entry| {
                 [OCI_NAME, CONTAINERD_NAME]
                     .iter()
-                    .any(|key| it["annotations"][key] != annotations[key])
+                    .any(|key| entry["annotations"][key] != annotations[key])
             });
             let mut entry = json!(root);
             entry["annotations"] = annotations;

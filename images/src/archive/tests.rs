@@ -86,12 +86,14 @@ fn find(store: &Store, name: &str) -> crate::Image {
 
 #[test]
 fn a_saved_image_is_loaded_with_its_names_and_its_digest() {
-    let ((_first, first), (_second, second)) = (new_store(), new_store());
+    let (_first, first) = new_store();
+    let (_second, second) = new_store();
     let sample = SampleImage::new(&[b"a", b"b"]);
     load_bytes(&first, &archive(&oci(&sample, "app:1")), None).unwrap();
     load_bytes(&first, &archive(&docker("../a/layer.tar")), None).unwrap();
     let images = ["app:1", "web:1", "web:2", "app:1"].map(|name| find(&first, name));
-    let (mut saved, mut again) = (Vec::new(), Vec::new());
+    let mut saved = Vec::new();
+    let mut again = Vec::new();
     save(&first, &images, &mut saved).unwrap();
     assert_eq!(load_bytes(&second, &saved, None).unwrap().len(), 3);
     assert_eq!(find(&second, "app:1").manifest, sample.digest());

@@ -294,9 +294,10 @@ pub(crate) fn is_opaque(directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<bo
 /// In a user namespace, overlays are mounted with `userxattr`, because `trusted.*` needs the host's
 /// root.
 fn opaque_attribute() -> &'static CStr {
-    match user_namespace::is_inside() {
-        true => c"user.overlay.opaque",
-        false => c"trusted.overlay.opaque",
+    if user_namespace::is_inside() {
+        c"user.overlay.opaque"
+    } else {
+        c"trusted.overlay.opaque"
     }
 }
 

@@ -175,9 +175,10 @@ impl Finaliser<'_> {
     fn copy_attributes_from_below(&mut self) -> StoreResult<()> {
         let implicit = std::mem::take(&mut self.tree.implicit);
         for path in implicit.iter().rev() {
-            let below = match self.hidden_by_this_layer(path) {
-                true => None,
-                false => self.lookup(path)?.filter(|entry| is_directory(&entry.stat)),
+            let below = if self.hidden_by_this_layer(path) {
+                None
+            } else {
+                self.lookup(path)?.filter(|entry| is_directory(&entry.stat))
             };
             let attributes = match below {
                 Some(entry) => entry

@@ -232,9 +232,10 @@ impl<W: Write> LayerWriter<'_, W> {
             self.remove(found, false)?;
             return Ok(Next::Skip);
         }
-        let entry = match is_whiteout(&found.stat) {
-            true => None,
-            false => found.entry(&mut self.links)?,
+        let entry = if is_whiteout(&found.stat) {
+            None
+        } else {
+            found.entry(&mut self.links)?
         };
         match entry {
             Some(entry) => self.add(found, entry)?,
@@ -334,9 +335,10 @@ impl<W: Write> LayerWriter<'_, W> {
             let time = TimeSpec::new(before.st_mtime, before.st_mtime_nsec);
             set_time(found.directory, b".", time)
         };
-        match self.in_place {
-            true => remove().map_err(failed("remove", found.path)),
-            false => Ok(()),
+        if self.in_place {
+            remove().map_err(failed("remove", found.path))
+        } else {
+            Ok(())
         }
     }
 }

@@ -107,10 +107,8 @@ impl<'a> Found<'a> {
     /// Describes it as an entry of an archive; `None` for a socket, which is of no use without the
     /// process that listens on it.
     pub(super) fn entry(&self, links: &mut HardLinks) -> StoreResult<Option<Entry>> {
-        let (major, minor) = (
-            major(self.stat.st_rdev) as u32,
-            minor(self.stat.st_rdev) as u32,
-        );
+        let major = major(self.stat.st_rdev) as u32;
+        let minor = minor(self.stat.st_rdev) as u32;
         let kind = match self.stat.st_mode & libc::S_IFMT {
             libc::S_IFDIR => Kind::Directory,
             libc::S_IFREG => Kind::File {

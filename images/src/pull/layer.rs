@@ -225,7 +225,8 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
         reader: impl Read + Send + 'env,
         progress: &'env LayerProgress<'env>,
     ) -> Result<PendingUnpack> {
-        let (store, options) = (self.store, self.options);
+        let store = self.store;
+        let options = self.options;
         self.spawn("unpack", move || {
             let staging = store.staging()?;
             let reader = ProgressReader {

@@ -217,9 +217,10 @@ pub(crate) fn layers(
             ))
         })
     };
-    let mut layers = match size >= WRITEBACK_FROM {
-        true => store.with_writeback(fetch)??,
-        false => fetch()?,
+    let mut layers = if size >= WRITEBACK_FROM {
+        store.with_writeback(fetch)??
+    } else {
+        fetch()?
     };
     layers.sort_by_key(|(index, _)| *index);
     Ok(layers.into_iter().map(|(_, ready)| ready).collect())

@@ -83,9 +83,10 @@ pub fn push_artifact(
     is_cancelled: &dyn Fn() -> bool,
 ) -> Result<Pushed> {
     let root = &artifact.root;
-    let target = match by_digest {
-        true => root.digest.to_string(),
-        false => tag_of(reference)?.to_owned(),
+    let target = if by_digest {
+        root.digest.to_string()
+    } else {
+        tag_of(reference)?.to_owned()
     };
     let push = Push::new(reference, options, progress)?;
     block_on(unless_cancelled(is_cancelled, async {

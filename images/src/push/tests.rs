@@ -201,9 +201,10 @@ fn with_tokens(request: &Request) -> Option<Response> {
     if url(request).path() == "/token" {
         let scopes = parameters(request, "scope").join(" ");
         return Some(
-            match scopes.contains("secret:pull") && !scopes.contains("secret:pull,push") {
-                true => respond(401, ""),
-                false => respond(200, format!(r#"{{"token":"{scopes} "}}"#)),
+            if scopes.contains("secret:pull") && !scopes.contains("secret:pull,push") {
+                respond(401, "")
+            } else {
+                respond(200, format!(r#"{{"token":"{scopes} "}}"#))
             },
         );
     }

@@ -178,7 +178,8 @@ fn domain(host: &str) -> Option<&str> {
     }
     let host = host.trim_end_matches('.');
     let mut labels = host.rsplit('.');
-    let (top, second) = (labels.next()?, labels.next()?);
+    let top = labels.next()?;
+    let second = labels.next()?;
     let mut length = top.len() + 1 + second.len();
     if top.len() == 2 && second.len() <= 3 {
         length += 1 + labels.next()?.len();

@@ -99,7 +99,8 @@ pub fn remote_tags(repository: &Reference, options: &PullOptions) -> Result<Vec<
     struct Page {
         tags: Option<Vec<String>>,
     }
-    let (registry, path) = (repository.registry(), repository.repository());
+    let registry = repository.registry();
+    let path = repository.repository();
     let object = format!("repository {}", repository.familiar_name());
     let search = Search {
         transport: Transport::new(options),
@@ -204,9 +205,12 @@ fn next_page(links: &str) -> Option<&str> {
 
 /// A word as the value of a query parameter.
 fn percent_encoded(word: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
+    let encode = |byte: u8| {
+        if byte.is_ascii_alphanumeric() {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
     };
     word.bytes().map(encode).collect()
 }

@@ -133,7 +133,8 @@ impl Session {
                 reason: format!("is not a host name: {error}"),
             })
         })?;
-        let (mut rounds, mut renewals) = (0, 0);
+        let mut rounds = 0;
+        let mut renewals = 0;
         loop {
             let (authorization, generation) =
                 self.authorization(transport, &url, request.context).await?;

@@ -89,7 +89,8 @@ impl FakeRegistry {
         };
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let (log, handler) = (Arc::clone(&log), Arc::clone(&handler));
+                let log = Arc::clone(&log);
+                let handler = Arc::clone(&handler);
                 thread::spawn(move || {
                     let _ = handle(&stream, &log, &*handler);
                 });

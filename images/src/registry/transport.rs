@@ -123,7 +123,8 @@ impl Transport {
     ) -> Result<Response, TransportError> {
         let Range { start, end } = part.range;
         let position = Arc::new(AtomicU64::new(start));
-        let (file, read) = (Arc::clone(&part.file), Arc::clone(&position));
+        let file = Arc::clone(&part.file);
+        let read = Arc::clone(&position);
         let chunks = (start..end).step_by(CHUNK as usize).map(move |offset| {
             let length = CHUNK.min(end - offset);
             let mut chunk = vec![0; length as usize];
@@ -139,7 +140,8 @@ impl Transport {
                 .send()
         );
         let timeout = self.connect_timeout + self.stall_timeout;
-        let (mut reported, mut moved_at) = (start, Instant::now());
+        let mut reported = start;
+        let mut moved_at = Instant::now();
         loop {
             let result = tokio::time::timeout(TICK, &mut response).await;
             let sent = position.load(Ordering::Relaxed);
@@ -163,10 +165,8 @@ impl Transport {
         response: &mut Response,
         pace: &mut Pace,
     ) -> Result<Option<Bytes>, TransportError> {
-        let (begun, left) = (
-            Instant::now(),
-            self.stall_timeout.saturating_sub(pace.waited),
-        );
+        let begun = Instant::now();
+        let left = self.stall_timeout.saturating_sub(pace.waited);
         let chunk = match tokio::time::timeout(left, response.chunk()).await {
             Ok(result) => result.map_err(TransportError::Broken)?,
             Err(_) => return Err(TransportError::Stalled(self.stall_timeout)),
@@ -221,8 +221,11 @@ impl Transport {
                     .to_owned(),
             });
         }
-        let mut directories = self.certificates.iter().map(|it| it.join(&host));
-        let key = (trust, directories.find(|it| it.is_dir()));
+        let mut directories = self
+            .certificates
+            .iter()
+            .map(|directory| directory.join(&host));
+        let key = (trust, directories.find(|directory| directory.is_dir()));
         if let Some(client) = self.clients.borrow().get(&key) {
             return Ok(client.clone());
         }

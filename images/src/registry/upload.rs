@@ -88,7 +88,8 @@ impl Uploader {
             progress(UploadState::Retrying { attempt, wait, why });
         };
         let mut position = Position::default();
-        let (mut attempts_made, mut furthest) = (0, 0);
+        let mut attempts_made = 0;
+        let mut furthest = 0;
         loop {
             let failure = match self
                 .attempt(upload, &mut position, &context, progress)

@@ -62,7 +62,8 @@ impl Store {
     /// # Errors
     /// I/O errors.
     pub fn cache_step(&self, key: &Digest, step: &CachedStep) -> StoreResult<()> {
-        let (path, content) = (self.step_path(key), to_json(step)?);
+        let path = self.step_path(key);
+        let content = to_json(step)?;
         let _locked = self.lock()?;
         fs::create_dir_all(self.root.join("steps"))
             .and_then(|()| replace(&path, &content, Durable::No))

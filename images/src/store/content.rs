@@ -68,9 +68,10 @@ impl Store {
             config: listed.config,
             layers,
         };
-        Ok(match content.layers == listed.layers {
-            true => content,
-            false => content.with_oci_manifest(),
+        Ok(if content.layers == listed.layers {
+            content
+        } else {
+            content.with_oci_manifest()
         })
     }
 

@@ -39,7 +39,8 @@ impl Store {
                 continue;
             }
             let file = self.existing_blob(&parse_digest("manifest", &blob.digest)?)?;
-            let (staging, limits) = (self.staging()?, Limits::default());
+            let staging = self.staging()?;
+            let limits = Limits::default();
             let unpacked = layer::unpack(file, &blob.media_type, &staging, &limits, &mut |_| {})?;
             layers.push(Some((staging, unpacked)));
         }

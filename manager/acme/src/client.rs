@@ -28,8 +28,9 @@ impl RetryAfter {
     }
 
     fn set(&self, header: &str) {
-        let date =
-            || jiff::fmt::rfc2822::parse(header).map_or(0, |it| it.timestamp().as_millisecond());
+        let date = || {
+            jiff::fmt::rfc2822::parse(header).map_or(0, |time| time.timestamp().as_millisecond())
+        };
         self.0.store(
             header
                 .parse::<u32>()
@@ -72,7 +73,7 @@ impl HttpClient for Client {
                 parts
                     .headers
                     .get(RETRY_AFTER)
-                    .and_then(|it| it.to_str().ok())
+                    .and_then(|value| value.to_str().ok())
                     .unwrap_or_default(),
             );
             let body = Limited::new(body, MAX_RESPONSE).collect().await?.to_bytes();

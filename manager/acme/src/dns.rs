@@ -113,7 +113,8 @@ async fn update(
     .await?;
     let reply = query(server, &name, RecordType::SOA).await?;
     let mut records = reply.answers.into_iter().chain(reply.authorities);
-    let apex = records.find(|it| it.record_type() == RecordType::SOA && it.name.zone_of(&name));
+    let apex = records
+        .find(|record| record.record_type() == RecordType::SOA && record.name.zone_of(&name));
     let zone = apex
         .ok_or_else(|| io::Error::other(format!("it has no zone for {name}")))?
         .name;
@@ -133,11 +134,12 @@ async fn update(
         )));
     }
     let stored = query(server, &name, RecordType::TXT).await?.answers;
-    match stored.iter().any(|it| it.data == text) == (action == Action::Present) {
-        true => Ok(()),
-        false => Err(io::Error::other(
+    if stored.iter().any(|record| record.data == text) == (action == Action::Present) {
+        Ok(())
+    } else {
+        Err(io::Error::other(
             "it has accepted the update, but not applied it",
-        )),
+        ))
     }
 }
 
@@ -153,7 +155,7 @@ async fn canonical(server: &str, mut name: Name) -> io::Result<Name> {
                 .await
                 .unwrap_or(reply);
         }
-        match reply.answers.into_iter().next().map(|it| it.data) {
+        match reply.answers.into_iter().next().map(|answer| answer.data) {
             Some(RData::CNAME(target)) => name = target.0,
             _ => return Ok(name),
         }

@@ -43,7 +43,7 @@ impl From<instant_acme::Error> for Error {
         let kind = problem
             .r#type
             .as_deref()
-            .and_then(|it| it.rsplit(':').next())
+            .and_then(|urn| urn.rsplit(':').next())
             .unwrap_or_default();
         let text = format!("{:.500} ({kind})", problem.detail.unwrap_or_default())
             .replace(char::is_control, " ");

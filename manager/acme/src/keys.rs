@@ -31,10 +31,8 @@ pub(crate) fn request(name: &str, key_pem: &str) -> Result<Vec<u8>> {
 
 pub(crate) fn new_root() -> Result<KeyPair> {
     let subject = format!("mini internal CA {:.8}", identity::new_id());
-    let (mut params, key) = (
-        params(Vec::new(), &subject, ROOT_LIFE)?,
-        rcgen::KeyPair::generate()?,
-    );
+    let mut params = params(Vec::new(), &subject, ROOT_LIFE)?;
+    let key = rcgen::KeyPair::generate()?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     Ok(KeyPair {
@@ -48,10 +46,8 @@ pub(crate) fn sign(root: &KeyPair, name: &str) -> Result<KeyPair> {
         &root.certificate_pem,
         rcgen::KeyPair::from_pem(&root.key_pem)?,
     )?;
-    let (mut params, key) = (
-        params(vec![name.to_owned()], &format!("{name:.64}"), LEAF_LIFE)?,
-        rcgen::KeyPair::generate()?,
-    );
+    let mut params = params(vec![name.to_owned()], &format!("{name:.64}"), LEAF_LIFE)?;
+    let key = rcgen::KeyPair::generate()?;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     params.use_authority_key_identifier_extension = true;
@@ -62,7 +58,8 @@ pub(crate) fn sign(root: &KeyPair, name: &str) -> Result<KeyPair> {
 }
 
 fn params(names: Vec<String>, subject: &str, life: Duration) -> Result<CertificateParams> {
-    let (mut params, now) = (CertificateParams::new(names)?, OffsetDateTime::now_utc());
+    let mut params = CertificateParams::new(names)?;
+    let now = OffsetDateTime::now_utc();
     params.distinguished_name.push(DnType::CommonName, subject);
     (params.not_before, params.not_after) = (now - BACKDATE, now + life);
     Ok(params)

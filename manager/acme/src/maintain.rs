@@ -28,12 +28,17 @@ const ADVICE_INTERVAL_MS: i64 = 6 * HOUR;
 
 /// Keeps all wanted certificates valid. It never returns, and may be dropped at any time.
 pub async fn maintain(store: &impl Store) {
-    let (creation, mut running, mut busy) =
-        (Mutex::new(()), FuturesUnordered::new(), BTreeSet::new());
+    let creation = Mutex::new(());
+    let mut running = FuturesUnordered::new();
+    let mut busy = BTreeSet::new();
     loop {
         // Whoever shows the certificates reports a store that can't be read.
         if let Ok(state) = store.state().map(Arc::new) {
-            let mut names = Vec::from_iter(state.wanted.keys().chain(state.certificates.keys()));
+            let mut names: Vec<_> = state
+                .wanted
+                .keys()
+                .chain(state.certificates.keys())
+                .collect();
             names.sort_by_cached_key(|name| state.certificate(name).retry_ms);
             for name in names {
                 if let Some(job) = state.job(name, now_ms())

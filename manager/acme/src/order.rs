@@ -74,7 +74,7 @@ impl<S: Store> Attempt<'_, S> {
         if let Some(stored) = known
             .order
             .clone()
-            .filter(|it| it.account == self.account.id())
+            .filter(|order| order.account == self.account.id())
         {
             let mut order = self.account.order(stored.url).await?;
             if order.state().status == OrderStatus::Pending {
@@ -126,7 +126,10 @@ impl<S: Store> Attempt<'_, S> {
         let settings = &self.state.issuer.settings;
         let (profile, offered) = (
             settings.profile(),
-            Vec::from_iter(self.account.profiles().map(|it| it.name)),
+            self.account
+                .profiles()
+                .map(|profile| profile.name)
+                .collect::<Vec<_>>(),
         );
         // Servers without profiles would ignore it.
         if !profile.is_empty() && !offered.contains(&profile) {
@@ -218,7 +221,7 @@ async fn check_challenges(order: &mut Order) -> Result<()> {
         if let Some(problem) = authorization
             .challenges
             .iter()
-            .find_map(|it| it.error.as_ref())
+            .find_map(|challenge| challenge.error.as_ref())
         {
             return Err(rejection(Some(problem)));
         }
@@ -228,7 +231,7 @@ async fn check_challenges(order: &mut Order) -> Result<()> {
 
 fn rejection(problem: Option<&instant_acme::Problem>) -> Error {
     let detail = problem
-        .and_then(|it| it.detail.as_deref())
+        .and_then(|problem| problem.detail.as_deref())
         .unwrap_or("the order has expired");
     Error::Rejected(format!("{detail:.500}").replace(char::is_control, " "))
 }

@@ -28,11 +28,12 @@ pub(crate) async fn leads_to_us(name: &str, thumbprint: &str, is_urgent: bool) -
             .map(|address| ask(name, *address, thumbprint)),
     )
     .await;
-    if is_urgent && answers.iter().any(|it| matches!(it, Ok(true))) {
+    if is_urgent && answers.iter().any(|answer| matches!(answer, Ok(true))) {
         return Ok(());
     }
     for (address, answer) in addresses.iter().zip(answers) {
-        let (record, ip) = (if address.is_ipv4() { "A" } else { "AAAA" }, address.ip());
+        let record = if address.is_ipv4() { "A" } else { "AAAA" };
+        let ip = address.ip();
         let what = match answer {
             Ok(true) => continue,
             Ok(false) => format!("leads to another server ({ip}); correct it"),
@@ -61,7 +62,8 @@ async fn ask(name: &str, address: SocketAddr, thumbprint: &str) -> reqwest::Resu
         .get(format!("http://{name}/.well-known/acme-challenge/{token}"))
         .send()
         .await?;
-    let (expected, mut body) = (format!("{token}.{thumbprint}"), Vec::new());
+    let expected = format!("{token}.{thumbprint}");
+    let mut body = Vec::new();
     while body.len() <= expected.len()
         && let Some(chunk) = response.chunk().await?
     {

@@ -54,7 +54,8 @@ impl State {
     }
 
     pub(crate) fn job(&self, name: &str, now_ms: i64) -> Option<Job> {
-        let (known, wanted) = (self.certificate(name), self.wanted.get(name).map(|it| it.0));
+        let known = self.certificate(name);
+        let wanted = self.wanted.get(name).map(|wanted| wanted.0);
         match wanted {
             _ if now_ms < self.retry_ms(&known, wanted.unwrap_or(Authority::Acme)) => None,
             Some(by) if self.due_ms(&known, by) <= now_ms => Some(Job::Obtain(by)),
@@ -94,7 +95,7 @@ impl State {
         let recent = self
             .certificates
             .values()
-            .flat_map(|it| recent_orders(it, now_ms));
+            .flat_map(|certificate| recent_orders(certificate, now_ms));
         settings::directory(&self.issuer.settings) != settings::LETS_ENCRYPT
             || recent.count() < MAX_ORDERS
     }
@@ -197,7 +198,8 @@ mod tests {
     #[test]
     fn a_name_that_always_fails_stays_within_the_limits_and_keeps_its_certificate() {
         for mut known in [SiteCertificate::default(), valid_for(160 * HOUR)] {
-            let (pair, mut times) = (known.pair.clone(), vec![0]);
+            let pair = known.pair.clone();
+            let mut times = vec![0];
             for at in 0..1152 {
                 failed(&mut known, &Error::Rejected(String::new()), 0, times[at]);
                 times.push(known.retry_ms);
@@ -211,7 +213,8 @@ mod tests {
     fn a_back_off_follows_the_server_and_ends_with_new_settings() {
         let mut known = SiteCertificate::default();
         failed(&mut known, &Error::RateLimited(String::new()), DAY, 0);
-        let (mut state, order) = (state(known), Some(Job::Obtain(Authority::Acme)));
+        let mut state = state(known);
+        let order = Some(Job::Obtain(Authority::Acme));
         assert_eq!(
             [state.job("a", DAY - 1), state.job("a", DAY)],
             [None, order]

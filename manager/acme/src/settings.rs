@@ -75,11 +75,9 @@ pub(crate) fn has_same_account(one: &AcmeSettings, other: &AcmeSettings) -> bool
 fn check(settings: &AcmeSettings) -> Result<()> {
     trusted(settings)?;
     binding(settings)?;
-    let (has_key, has_server, hook) = (
-        signer(settings)?.is_some(),
-        !settings.dns_server().is_empty(),
-        settings.dns_hook(),
-    );
+    let has_key = signer(settings)?.is_some();
+    let has_server = !settings.dns_server().is_empty();
+    let hook = settings.dns_hook();
     let why = if !Url::parse(directory(settings)).is_ok_and(|url| url.scheme() == "https") {
         "the directory must be a URL that begins with https://, or `staging`"
     } else if !settings.email().is_empty() && !settings.email().contains('@') {
@@ -138,7 +136,7 @@ pub(crate) fn binding(settings: &AcmeSettings) -> Result<Option<ExternalAccountK
 
 pub(crate) fn signer(settings: &AcmeSettings) -> Result<Option<TSigner>> {
     let parse = |text: &str| {
-        let [algorithm, name, secret] = Vec::from_iter(text.split(':')).try_into().ok()?;
+        let [algorithm, name, secret] = text.split(':').collect::<Vec<_>>().try_into().ok()?;
         TSigner::new(
             BASE64_STANDARD.decode(secret).ok()?,
             TsigAlgorithm::from_name(algorithm.parse().ok()?),

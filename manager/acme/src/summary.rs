@@ -19,7 +19,8 @@ impl State {
     pub fn summaries(&self, now_ms: i64) -> Vec<CertificateSummary> {
         let summary = |name: &String, by: Authority, services: &Vec<String>| {
             let known = self.certificate(name);
-            let (due_ms, retry_ms) = (self.due_ms(&known, by), self.retry_ms(&known, by));
+            let due_ms = self.due_ms(&known, by);
+            let retry_ms = self.retry_ms(&known, by);
             CertificateSummary {
                 id: format!("name:{name}"),
                 names: vec![name.clone()],
@@ -46,12 +47,12 @@ impl State {
 
     /// Why the certificate of a name needs a person.
     fn problem(&self, name: &str, now_ms: i64) -> Option<String> {
-        let (known, by) = (self.certificates.get(name)?, self.wanted.get(name)?.0);
-        let (error, end) = (&known.error, || time(known.end_ms));
-        let (has_failed, is_due) = (
-            self.retry_ms(known, by) > 0,
-            self.due_ms(known, by) <= now_ms,
-        );
+        let known = self.certificates.get(name)?;
+        let by = self.wanted.get(name)?.0;
+        let error = &known.error;
+        let end = || time(known.end_ms);
+        let has_failed = self.retry_ms(known, by) > 0;
+        let is_due = self.due_ms(known, by) <= now_ms;
         Some(match known.pair {
             Some(_) if known.end_ms <= now_ms => format!(
                 "the certificate of {name} expired at {}: {}",
@@ -97,8 +98,8 @@ pub fn of_secret(
     now_ms: i64,
 ) -> CertificateSummary {
     let leaf = site::leaf(certificate);
-    let problem = leaf.as_ref().map_or_else(ToString::to_string, |it| {
-        expiry(it.valid.start * 1000, it.valid.end * 1000, now_ms)
+    let problem = leaf.as_ref().map_or_else(ToString::to_string, |leaf| {
+        expiry(leaf.valid.start * 1000, leaf.valid.end * 1000, now_ms)
     });
     let leaf = leaf.unwrap_or_default();
     CertificateSummary {
@@ -184,7 +185,8 @@ mod tests {
 
     #[test]
     fn a_certificate_must_be_current_and_fit_its_key_and_hosts() {
-        let (root, now) = (crate::keys::new_root().unwrap(), crate::store::now_ms());
+        let root = crate::keys::new_root().unwrap();
+        let now = crate::store::now_ms();
         let pair = crate::keys::sign(&root, "*.a.org").unwrap();
         let check = |key: &str, host: &str, at| {
             site::check(
@@ -196,8 +198,12 @@ mod tests {
             .err()
         };
         assert_eq!(
-            ["x.a.org", "*.a.org", "a.org", "y.x.a.org"]
-                .map(|it| check(&pair.key_pem, it, now).is_none()),
+            ["x.a.org", "*.a.org", "a.org", "y.x.a.org"].map(|name| check(
+                &pair.key_pem,
+                name,
+                now
+            )
+            .is_none()),
             [true, true, false, false]
         );
         assert_eq!(

@@ -27,7 +27,8 @@ pub(crate) fn generate(files: FileDescriptorSet) -> Result<String, Box<dyn Error
                 Kind::String | Kind::Bytes => "Text".to_owned(),
                 _ => "Numbers".to_owned(),
             };
-            let (number, bytes) = (field.number(), element_bytes(&field));
+            let number = field.number();
+            let bytes = element_bytes(&field);
             write!(source, "Field::new({number}, {bytes}, Content::{content}),")?;
         }
         source += "],\n";

@@ -82,11 +82,9 @@ fn tls_with(
     // streaming. A node's session is in that state after each renewal of its certificate.
     let endpoint = endpoint.keep_alive_while_idle(true);
     endpoint.connect_with_connector_lazy(service_fn(move |_: Uri| {
-        let (address, connector, server) = (
-            address.clone(),
-            TlsConnector::from(config()),
-            server.clone(),
-        );
+        let address = address.clone();
+        let connector = TlsConnector::from(config());
+        let server = server.clone();
         async move {
             let mut result = Err(io::ErrorKind::InvalidInput.into());
             for address in address.split(',') {

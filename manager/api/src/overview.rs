@@ -156,19 +156,20 @@ impl History {
             let peaks = self
                 .recent
                 .drain(..count)
-                .fold(middle, |peak, it| UsageSample {
+                .fold(middle, |peak, sample| UsageSample {
                     at_ms: peak.at_ms,
-                    cpus: peak.cpus.max(it.cpus),
-                    memory_bytes: peak.memory_bytes.max(it.memory_bytes),
+                    cpus: peak.cpus.max(sample.cpus),
+                    memory_bytes: peak.memory_bytes.max(sample.memory_bytes),
                     network_bytes_per_second: peak
                         .network_bytes_per_second
-                        .max(it.network_bytes_per_second),
-                    requests_per_second: peak.requests_per_second.max(it.requests_per_second),
+                        .max(sample.network_bytes_per_second),
+                    requests_per_second: peak.requests_per_second.max(sample.requests_per_second),
                 });
             self.minutes.push_back(peaks);
         }
         let last_hour = now_ms - HOUR_MS..now_ms;
-        self.minutes.retain(|it| last_hour.contains(&it.at_ms));
+        self.minutes
+            .retain(|sample| last_hour.contains(&sample.at_ms));
     }
 }
 
@@ -185,7 +186,8 @@ mod tests {
 
     #[test]
     fn a_day_of_samples_leaves_the_last_hour() {
-        let (mut histories, web) = (Histories::default(), Subject::Service("web".to_owned()));
+        let mut histories = Histories::default();
+        let web = Subject::Service("web".to_owned());
         let day_ms = 24 * HOUR_MS;
         for step in 1..=day_ms / 5000 {
             let two_tasks = [1.0, (step % 2) as f32].map(|used| (web.clone(), cpus(used)));
@@ -199,7 +201,7 @@ mod tests {
             (day_ms - HOUR_MS + 30_000, 2.0)
         );
         assert_eq!(
-            samples.last().map(|it| (it.at_ms, it.cpus)),
+            samples.last().map(|sample| (sample.at_ms, sample.cpus)),
             Some((day_ms, 1.0))
         );
         histories.record(day_ms + 2 * HOUR_MS, [], |_| true);
@@ -212,9 +214,9 @@ mod tests {
         let task = |number: usize| Subject::Task(number.to_string());
         let web = Subject::Service("web".to_owned());
         let subjects = (0..3000).map(task).chain([web.clone()]);
-        histories.record(1, subjects.map(|it| (it, cpus(1.0))), |_| true);
+        histories.record(1, subjects.map(|subject| (subject, cpus(1.0))), |_| true);
         assert_eq!((histories.0.len(), histories.of(&web).len()), (1001, 1));
-        histories.record(2, [(task(2999), cpus(1.0))], |it| *it != task(0));
+        histories.record(2, [(task(2999), cpus(1.0))], |subject| *subject != task(0));
         assert_eq!(histories.of(&task(2999)).len(), 1);
     }
 }

@@ -110,6 +110,14 @@ impl openraft::Instant for ClockInstant {
         let now = CURRENT.try_with(Clock::now);
         now.unwrap_or_else(|_| ClockInstant(Instant::now()))
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(duration).map(ClockInstant)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_sub(duration).map(ClockInstant)
+    }
 }
 
 impl Add<Duration> for ClockInstant {

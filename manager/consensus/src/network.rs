@@ -11,7 +11,7 @@ use openraft::alias::VoteOf;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
@@ -168,7 +168,7 @@ impl<T: Transport, D: Disk> Link<T, D> {
         let message = BallotRequest {
             vote: Some(request.vote.into()),
             last: request.last_log_id.map(Into::into),
-            transfer: request.leadership_transfer,
+            transfer_from: request.leadership_transfer_from.map(Into::into),
         };
         let reply: BallotReply = self.ask(rpc, &message, self.deadline(&option)).await?;
         Ok(VoteResponse {
@@ -190,7 +190,7 @@ impl<T: Transport, D: Disk> RaftNetworkV2<Group> for Link<T, D> {
         &mut self,
         request: AppendEntriesRequest<Group>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Group>, RPCError<Group>> {
+    ) -> Result<AppendResult<Group>, RPCError<Group>> {
         let message = AppendRequest {
             vote: Some(request.vote.into()),
             previous: request.prev_log_id.map(Into::into),
@@ -204,14 +204,19 @@ impl<T: Transport, D: Disk> RaftNetworkV2<Group> for Link<T, D> {
         } else {
             self.send_entries(&message).await?
         };
-        match reply.outcome {
-            Some(Appended::All(_)) => Ok(AppendEntriesResponse::Success),
-            Some(Appended::UpTo(id)) => Ok(AppendEntriesResponse::PartialSuccess(Some(id.into()))),
-            Some(Appended::Conflict(_)) => Ok(AppendEntriesResponse::Conflict),
-            Some(Appended::HigherVote(vote)) => Ok(AppendEntriesResponse::HigherVote(vote.into())),
-            None => Err(RPCError::Network(NetworkError::from_string(
-                "the answer to an append is of a kind that this version does not know",
-            ))),
+        let last = request.entries.last().map(|entry| entry.log_id);
+        match (reply.outcome, request.prev_log_id) {
+            (Some(Appended::All(_)), previous) => Ok(Ok(last.or(previous))),
+            (Some(Appended::Conflict(_)), Some(log_id)) => {
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
+            }
+            (Some(Appended::HigherVote(vote)), _) => Ok(Err(AppendError::HigherVote(vote.into()))),
+            // Every log matches at its start, so nothing can conflict there.
+            (Some(Appended::Conflict(_)), None) | (None, _) => {
+                Err(RPCError::Network(NetworkError::from_string(
+                    "the answer to an append is of a kind that this version does not know",
+                )))
+            }
         }
     }
 

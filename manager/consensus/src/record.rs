@@ -55,7 +55,7 @@ pub(crate) type LogId = openraft::LogId<CommittedLeaderId<u64>>;
 pub(crate) type Vote = openraft::impls::Vote<LeaderId<u64, u64>>;
 pub(crate) type Entry = openraft::type_config::alias::EntryOf<Group>;
 pub(crate) type Membership = openraft::Membership<u64, Member>;
-pub(crate) type GroupMembership = StoredMembership<CommittedLeaderId<u64>, u64, Member>;
+pub(crate) type GroupMembership = StoredMembership<CommittedLeaderId<u64>, Membership>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Group>;
 
 /// Invalid bytes, or those of a later version.
@@ -257,7 +257,7 @@ pub struct PingReply {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct AppendReply {
     /// The outcome.
-    #[prost(oneof = "Appended", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "Appended", tags = "1, 3, 4")]
     pub outcome: Option<Appended>,
 }
 
@@ -267,9 +267,6 @@ pub enum Appended {
     /// All of it.
     #[prost(bool, tag = "1")]
     All(bool),
-    /// As far as this.
-    #[prost(message, tag = "2")]
-    UpTo(LogIdRecord),
     /// The previous entry is missing or different.
     #[prost(bool, tag = "3")]
     Conflict(bool),
@@ -287,9 +284,9 @@ pub struct BallotRequest {
     /// The end of its log.
     #[prost(message, optional, tag = "2")]
     pub last: Option<LogIdRecord>,
-    /// Whether the leader itself asked for this election.
-    #[prost(bool, tag = "3")]
-    pub transfer: bool,
+    /// The vote of the leader that has asked for this election, if one has.
+    #[prost(message, optional, tag = "4")]
+    pub transfer_from: Option<VoteRecord>,
 }
 
 /// The answer to a candidate.

@@ -398,7 +398,8 @@ impl<D: Disk> Reader<D> {
             let from = self.start + at;
             u32::from_le_bytes(self.buffer[from..from + 4].try_into().expect("four bytes"))
         };
-        let (length, crc) = (word(0) as usize, word(4));
+        let length = word(0) as usize;
+        let crc = word(4);
         if length > MAX_RECORD {
             return Err(self.damaged(&format!("a record of {length} bytes")));
         }

@@ -56,7 +56,7 @@ pub fn leaf(certificate: &[u8]) -> Result<Leaf, SiteError> {
         .map_err(|_| SiteError::Certificate)?;
     let names = names
         .iter()
-        .flat_map(|it| &it.value.general_names)
+        .flat_map(|name| &name.value.general_names)
         .filter_map(|name| match *name {
             GeneralName::DNSName(name) => Some(name.to_ascii_lowercase()),
             GeneralName::IPAddress(&[a, b, c, d]) => Some(format!("{a}.{b}.{c}.{d}")),
@@ -68,7 +68,10 @@ pub fn leaf(certificate: &[u8]) -> Result<Leaf, SiteError> {
         .chain(leaf.issuer().iter_common_name());
     Ok(Leaf {
         names: names.collect(),
-        issuer: Vec::from_iter(issuer.flat_map(|it| it.as_str())).join(" "),
+        issuer: issuer
+            .flat_map(|issuer| issuer.as_str())
+            .collect::<Vec<_>>()
+            .join(" "),
         valid: leaf.validity().not_before.timestamp()..leaf.validity().not_after.timestamp(),
     })
 }

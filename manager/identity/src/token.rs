@@ -54,10 +54,8 @@ impl JoinToken {
 
 impl fmt::Display for JoinToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (digest, secret) = (
-            base36::encode(&self.digest, DIGEST_DIGITS),
-            base36::encode(&self.secret, SECRET_DIGITS),
-        );
+        let digest = base36::encode(&self.digest, DIGEST_DIGITS);
+        let secret = base36::encode(&self.secret, SECRET_DIGITS);
         write!(f, "{PREFIX}{digest}-{secret}")
     }
 }

@@ -12,7 +12,9 @@ fn root() -> String {
 
 #[test]
 fn roots_have_no_duplicates() {
-    let (one, two, three) = (root(), root(), root());
+    let one = root();
+    let two = root();
+    let three = root();
     let bundle = |parts: &[&String]| {
         TrustBundle::from_pem(&parts.iter().map(|part| part.as_str()).collect::<String>())
             .expect("roots")

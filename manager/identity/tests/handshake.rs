@@ -114,7 +114,8 @@ fn managers_and_workers_reach_a_manager() {
 
 #[test]
 fn other_nodes_are_refused() {
-    let (ours, theirs) = (root(), root());
+    let ours = root();
+    let theirs = root();
     let server = good(&ours, Role::Manager);
     let table = [
         (
@@ -169,7 +170,8 @@ fn other_nodes_are_refused() {
 
 #[test]
 fn a_root_is_replaced_without_a_gap() {
-    let (old, new) = (root(), root());
+    let old = root();
+    let new = root();
     let both = bundle(&[&old]).with(new.certificate_pem()).expect("two");
     assert_eq!(both.certificates().len(), 2);
     assert_eq!(
@@ -186,7 +188,8 @@ fn a_root_is_replaced_without_a_gap() {
             bundle.clone(),
         )
     };
-    let (old_leaf, new_leaf) = (of(&old, &both), of(&new, &both));
+    let old_leaf = of(&old, &both);
+    let new_leaf = of(&new, &both);
     for (client, server) in [(&old_leaf, &new_leaf), (&new_leaf, &old_leaf)] {
         shake(client_config(client).expect("a client"), server).expect("both roots are trusted");
     }

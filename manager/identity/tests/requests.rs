@@ -75,7 +75,8 @@ fn only_p256_keys_are_signed() {
 
 #[test]
 fn a_root_needs_its_own_key() {
-    let (one, other) = (root(), root());
+    let one = root();
+    let other = root();
     let error = RootCa::from_pem(one.certificate_pem(), &other.key_pem())
         .err()
         .expect("not its key")

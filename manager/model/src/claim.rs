@@ -83,7 +83,13 @@ pub fn anonymous_volume(service_name: &str, slot: u64, target: &str) -> String {
     let readable: String = target
         .trim_start_matches('/')
         .chars()
-        .map(|it| if it.is_ascii_alphanumeric() { it } else { '-' })
+        .map(|character| {
+            if character.is_ascii_alphanumeric() {
+                character
+            } else {
+                '-'
+            }
+        })
         .take(MAX_READABLE)
         .collect();
     // FNV-1a, because the name must be the same in every version.

@@ -28,7 +28,7 @@ pub fn is_private_name(name: &str) -> bool {
             !name.contains('.')
                 || [".localhost", ".local", ".internal", ".home.arpa"]
                     .iter()
-                    .any(|it| name.ends_with(it))
+                    .any(|suffix| name.ends_with(suffix))
         }
     }
 }

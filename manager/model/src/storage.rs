@@ -56,17 +56,17 @@ impl Node {
 
     /// Whether it has reported a volume with this name, or content at this path.
     pub fn has_data(&self, source: &str) -> bool {
-        self.has_remote_volume(source) || self.reports(|it| &it.local, source)
+        self.has_remote_volume(source) || self.reports(|storage| &storage.local, source)
     }
 
     /// Whether it has reported a volume with this name whose files are not stored on the node.
     pub fn has_remote_volume(&self, name: &str) -> bool {
-        self.reports(|it| &it.remote, name)
+        self.reports(|storage| &storage.remote, name)
     }
 
     /// Whether it has reported an empty directory at this path.
     pub fn has_empty_directory(&self, path: &str) -> bool {
-        self.reports(|it| &it.empty, path)
+        self.reports(|storage| &storage.empty, path)
     }
 
     /// Whether it is known not to have a volume with this name.
@@ -76,6 +76,9 @@ impl Node {
 
     fn reports(&self, list: fn(&NodeStorage) -> &Vec<String>, source: &str) -> bool {
         let list = self.storage.as_ref().map(list);
-        list.is_some_and(|list| list.binary_search_by(|it| it.as_str().cmp(source)).is_ok())
+        list.is_some_and(|list| {
+            list.binary_search_by(|entry| entry.as_str().cmp(source))
+                .is_ok()
+        })
     }
 }

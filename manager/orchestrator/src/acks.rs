@@ -61,7 +61,7 @@ impl Acks {
     fn lowest<'v>(&self, nodes: impl Iterator<Item = &'v Node>) -> u64 {
         let version = |node: &Node| self.covered.as_ref()?.get(&node.id).copied();
         nodes
-            .map(|it| version(it).unwrap_or(0))
+            .map(|node| version(node).unwrap_or(0))
             .min()
             .unwrap_or(u64::MAX)
     }

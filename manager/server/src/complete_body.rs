@@ -96,7 +96,8 @@ mod tests {
     fn heard(answer: Answer) -> (Vec<Bytes>, Option<Status>) {
         let mut relayed = pin!(CompleteBody::wrap(Body::new(answer)));
         let mut context = Context::from_waker(Waker::noop());
-        let (mut said, mut end) = (Vec::new(), None);
+        let mut said = Vec::new();
+        let mut end = None;
         while let Poll::Ready(Some(frame)) = relayed.as_mut().poll_frame(&mut context) {
             match frame.expect("it ends in order").into_data() {
                 Ok(data) => said.push(data),

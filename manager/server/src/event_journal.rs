@@ -67,8 +67,9 @@ impl EventJournal {
     pub(crate) fn append(&self, records: &[EventRecord], now_ms: i64) -> io::Result<()> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         for record in records {
-            let has_room =
-                |it: &OpenSegment| it.bytes < SEGMENT_BYTES && now_ms - it.began_ms < DAY_MS;
+            let has_room = |segment: &OpenSegment| {
+                segment.bytes < SEGMENT_BYTES && now_ms - segment.began_ms < DAY_MS
+            };
             let mut segment = match open.take().filter(has_room) {
                 Some(segment) => segment,
                 None => self.begin_segment(record.version, now_ms)?,
@@ -87,14 +88,14 @@ impl EventJournal {
     /// begin some time before `since_ms`.
     pub(crate) fn read(&self, after_version: u64, since_ms: i64) -> io::Result<Vec<EventRecord>> {
         let segments = self.segments()?;
-        let earlier = segments.iter().take_while(|it| match after_version {
-            0 => it.written_ms < since_ms,
-            _ => it.first_version <= after_version,
+        let earlier = segments.iter().take_while(|segment| match after_version {
+            0 => segment.written_ms < since_ms,
+            _ => segment.first_version <= after_version,
         });
         for segment in segments.iter().skip(earlier.count().saturating_sub(1)) {
             let later = self
                 .records(segment)?
-                .filter(|it| it.version > after_version);
+                .filter(|record| record.version > after_version);
             let records = Vec::from_iter(later);
             if !records.is_empty() {
                 return Ok(records);
@@ -193,13 +194,15 @@ mod tests {
     #[test]
     fn a_journal_that_was_cut_anywhere_is_continued() {
         for length in 0.. {
-            let (directory, key) = (tempfile::tempdir().unwrap(), DataKey::generate());
+            let directory = tempfile::tempdir().unwrap();
+            let key = DataKey::generate();
             let journal = EventJournal::new(directory.path().join("events"), key.clone());
             (1..=2).for_each(|version| append(&journal, version, 0));
             let segment = journal.segments().unwrap().remove(0);
             resize(&segment, length);
             let journal = EventJournal::new(journal.directory, key);
-            (journal.last_version().unwrap() + 1..=3).for_each(|it| append(&journal, it, 0));
+            (journal.last_version().unwrap() + 1..=3)
+                .for_each(|version| append(&journal, version, 0));
             assert_eq!(versions(&journal, 0), [1, 2, 3], "{length}");
             if length > segment.bytes + 8 {
                 break;
@@ -212,7 +215,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let journal = EventJournal::new(directory.path().to_owned(), DataKey::generate());
         let day = |number: i64| now_ms() + number * (DAY_MS + 1000);
-        (1..=4).for_each(|it| append(&journal, it, day(it as i64)));
+        (1..=4).for_each(|version| append(&journal, version, day(version as i64)));
         assert_eq!(versions(&journal, day(-1)), [1, 2, 3, 4]);
         assert_eq!(versions(&journal, day(1)), [4]);
         resize(&journal.segments().unwrap()[1], MAX_BYTES);

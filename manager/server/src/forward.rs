@@ -90,9 +90,10 @@ fn span(request: &Request<Body>) -> tracing::Span {
     };
     let id = request.headers().get(metadata::REQUEST_ID);
     let id = id.and_then(|id| id.to_str().ok()).unwrap_or_default();
-    match id.len() <= MAX_ID_LENGTH {
-        true => tracing::info_span!("request", method, id),
-        false => tracing::info_span!("request", method, id = "too long"),
+    if id.len() <= MAX_ID_LENGTH {
+        tracing::info_span!("request", method, id)
+    } else {
+        tracing::info_span!("request", method, id = "too long")
     }
 }
 

@@ -90,7 +90,9 @@ impl Listening {
                     accepted = self.accept(&unknown) => accepted,
                     () = queue.closed() => return,
                 };
-                let (tls, nodes, queue) = (tls.clone(), nodes.clone(), queue.clone());
+                let tls = tls.clone();
+                let nodes = nodes.clone();
+                let queue = queue.clone();
                 tokio::spawn(async move {
                     let mut incoming = shake_hands(socket, address, &tls).await?;
                     let peer = incoming.connection.peer.as_ref()?;
@@ -118,9 +120,12 @@ impl Listening {
                     accepted = self.accept(&unknown) => accepted,
                     () = to_nodes.closed() => return,
                 };
-                let (tls, replica) = (tls.clone(), replica.clone());
-                let (to_strangers, to_nodes) = (to_strangers.clone(), to_nodes.clone());
-                let (to_managers, to_raft) = (to_managers.clone(), to_raft.clone());
+                let tls = tls.clone();
+                let replica = replica.clone();
+                let to_strangers = to_strangers.clone();
+                let to_nodes = to_nodes.clone();
+                let to_managers = to_managers.clone();
+                let to_raft = to_raft.clone();
                 let workers = workers.clone();
                 tokio::spawn(async move {
                     let Some(mut incoming) = shake_hands(socket, address, &tls).await else {

@@ -132,22 +132,22 @@ impl Manager {
                 float(count as u64),
             )
         }));
-        for it in certificates::summaries(&view) {
+        for certificate in certificates::summaries(&view) {
             let labels = vec![
-                ("service", it.services.join(",")),
-                ("names", it.names.join(",")),
-                ("issuer", it.issuer),
+                ("service", certificate.services.join(",")),
+                ("names", certificate.names.join(",")),
+                ("issuer", certificate.issuer),
             ];
             for (name, help, value) in [
                 (
                     "mini_certificate_end_seconds",
                     "When a certificate ends; 0 before it is issued.",
-                    it.end_ms.unsigned_abs() / 1000,
+                    certificate.end_ms.unsigned_abs() / 1000,
                 ),
                 (
                     "mini_certificate_problem",
                     "Whether a certificate needs a person.",
-                    (!it.problem.is_empty()).into(),
+                    (!certificate.problem.is_empty()).into(),
                 ),
             ] {
                 metrics.push(Metric {

@@ -211,7 +211,7 @@ impl StateMachine for Machine {
             // Nobody follows the state of alerts, and its old versions would stay in memory.
             applied
                 .events
-                .retain(|it| !matches!(it.object, EventObject::Alerting(_)));
+                .retain(|event| !matches!(event.object, EventObject::Alerting(_)));
             replies.push(applied.reply);
             if !applied.events.is_empty() {
                 self.new_events.push((at.index, applied.events));

@@ -273,7 +273,7 @@ impl Sessions {
     pub(crate) fn covered(&self, looked: u64) -> BTreeMap<String, u64> {
         self.nodes
             .iter()
-            .map(|(node, it)| (node.clone(), it.streams.programmed().covered(looked)))
+            .map(|(node, session)| (node.clone(), session.streams.programmed().covered(looked)))
             .collect()
     }
 
@@ -305,7 +305,8 @@ mod tests {
 
     #[test]
     fn changing_the_interval_never_shortens_a_deadline() {
-        let (second, start) = (Duration::from_secs(1), Instant::now());
+        let second = Duration::from_secs(1);
+        let start = Instant::now();
         for (old, new) in [(1, 5), (5, 1)] {
             let mut sessions = Sessions::default();
             sessions.begin(second * old, [], start);
@@ -318,7 +319,8 @@ mod tests {
 
     #[test]
     fn a_silent_node_is_gone_after_three_heartbeats_and_a_new_leader_waits_longer() {
-        let (second, start) = (Duration::from_secs(1), Instant::now());
+        let second = Duration::from_secs(1);
+        let start = Instant::now();
         let mut sessions = Sessions::default();
         sessions.begin(second, ["old".to_owned()], start);
         let id = sessions.open("new", "a", 7, start).id;
@@ -370,7 +372,8 @@ mod tests {
 
     #[test]
     fn many_nodes_speak_less_often() {
-        let (second, start) = (Duration::from_secs(1), Instant::now());
+        let second = Duration::from_secs(1);
+        let start = Instant::now();
         let mut sessions = Sessions::default();
         for (nodes, expected) in [(0, 5), (2_999, 5), (3_000, 6), (10_000, 20)] {
             let known = (0..nodes).map(|number| number.to_string());
@@ -385,13 +388,12 @@ mod tests {
 
     #[test]
     fn a_node_that_is_asked_has_to_speak_soon() {
-        let (second, start) = (Duration::from_secs(1), Instant::now());
+        let second = Duration::from_secs(1);
+        let start = Instant::now();
         let mut sessions = Sessions::default();
         sessions.begin(second * 5, ["awaited".to_owned()], start);
-        let (dead, alive) = (
-            sessions.open("dead", "a", 1, start),
-            sessions.open("alive", "b", 1, start),
-        );
+        let dead = sessions.open("dead", "a", 1, start);
+        let alive = sessions.open("alive", "b", 1, start);
         for node in ["dead", "alive", "awaited"] {
             assert!(
                 sessions.request_heartbeat(node) && !sessions.request_heartbeat(node),
@@ -414,7 +416,8 @@ mod tests {
 
     #[test]
     fn a_node_that_is_on_two_hosts_is_noticed() {
-        let (second, start) = (Duration::from_secs(1), Instant::now());
+        let second = Duration::from_secs(1);
+        let start = Instant::now();
         let mut sessions = Sessions::default();
         sessions.begin(second, ["twin".to_owned()], start);
         let check = |sessions: &Sessions, from: &str, now: Instant, expected: Option<&str>| {

@@ -46,9 +46,11 @@ impl Manager {
         let managers = ReceiverStream::new(connections.managers);
         let raft = ReceiverStream::new(connections.raft)
             .map(|incoming: io::Result<Incoming>| incoming.and_then(Incoming::move_here));
-        let (own, server) = (manager.clone(), for_strangers());
+        let own = manager.clone();
+        let server = for_strangers();
         tokio::spawn(serve(own, strangers, server, closed.clone()));
-        let (own, server) = (manager.clone(), for_nodes());
+        let own = manager.clone();
+        let server = for_nodes();
         tokio::spawn(serve(own, nodes, server, closed.clone()));
         let server = for_nodes().http2_max_pending_accept_reset_streams(Some(MAX_RESETS));
         tokio::spawn(serve(manager.clone(), managers, server, closed.clone()));

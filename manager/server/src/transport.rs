@@ -97,10 +97,14 @@ impl Peers {
         let name = ServerName::try_from(member.node_id.clone()).map_err(|_| {
             TransportError::Unreachable(format!("`{}` is not the id of a node", member.node_id))
         })?;
-        let (tls, for_raft) = (self.tls.clone(), self.for_raft);
-        let config = move || match for_raft {
-            true => tls.raft_client(),
-            false => tls.client(),
+        let tls = self.tls.clone();
+        let for_raft = self.for_raft;
+        let config = move || {
+            if for_raft {
+                tls.raft_client()
+            } else {
+                tls.client()
+            }
         };
         let channel = api::connect::tls(&address, config, name);
         channels.to.insert(key, channel.clone());
@@ -116,7 +120,8 @@ impl Peers {
 }
 
 fn note_move(moves: &Mutex<Moves>, from: &str, member: &Member) {
-    let (node, to) = (member.node_id.clone(), member.address.clone());
+    let node = member.node_id.clone();
+    let to = member.address.clone();
     let mut moves = moves.lock().unwrap_or_else(PoisonError::into_inner);
     // It may have moved before.
     for ((known, _), at) in moves.iter_mut() {
@@ -129,9 +134,10 @@ fn note_move(moves: &Mutex<Moves>, from: &str, member: &Member) {
 
 fn address_of(moves: &Mutex<Moves>, member: &Member) -> String {
     let moves = moves.lock().unwrap_or_else(PoisonError::into_inner);
-    let moved = match moves.is_empty() {
-        true => None,
-        false => moves.get(&(member.node_id.clone(), member.address.clone())),
+    let moved = if moves.is_empty() {
+        None
+    } else {
+        moves.get(&(member.node_id.clone(), member.address.clone()))
     };
     moved.unwrap_or(&member.address).clone()
 }

@@ -263,9 +263,12 @@ mod tests {
 
     #[test]
     fn an_address_that_has_its_share_ends_its_own_connections() {
-        let (connections, now) = (UnauthenticatedConnections::default(), Instant::now());
-        let (greedy, other) = (client("192.0.2.1"), client("192.0.2.2"));
-        let ((first, its_end), (second, others_end)) = (connect(), connect());
+        let connections = UnauthenticatedConnections::default();
+        let now = Instant::now();
+        let greedy = client("192.0.2.1");
+        let other = client("192.0.2.2");
+        let (first, its_end) = connect();
+        let (second, others_end) = connect();
         let _places = (
             connections.enter(other, second, now),
             connections.enter(greedy, first, now),
@@ -282,7 +285,8 @@ mod tests {
 
     #[test]
     fn the_oldest_ends_when_there_is_no_room_and_it_has_had_its_time() {
-        let (connections, now) = (UnauthenticatedConnections::default(), Instant::now());
+        let connections = UnauthenticatedConnections::default();
+        let now = Instant::now();
         let (first, its_end) = connect();
         let address = |number: usize| format!("192.0.2.{number}");
         let permit = connections.enter(client(&address(0)), first, now);
@@ -304,7 +308,8 @@ mod tests {
 
     #[test]
     fn a_few_addresses_cannot_keep_others_waiting() {
-        let (connections, now) = (UnauthenticatedConnections::default(), Instant::now());
+        let connections = UnauthenticatedConnections::default();
+        let now = Instant::now();
         let (oldest, its_end) = connect();
         let _node = connections.enter(client("198.51.100.1"), oldest, now);
         let _flood: Vec<_> = (1..MAX_CONNECTIONS)
@@ -317,7 +322,8 @@ mod tests {
 
     #[test]
     fn many_addresses_that_keep_connecting_cannot_keep_others_waiting() {
-        let (connections, now) = (UnauthenticatedConnections::default(), Instant::now());
+        let connections = UnauthenticatedConnections::default();
+        let now = Instant::now();
         let from_each = |count: usize| -> Vec<Vec<Permit>> {
             let addresses = (0..=255).map(|number| format!("192.0.2.{number}"));
             addresses
@@ -340,8 +346,10 @@ mod tests {
 
     #[test]
     fn the_connection_with_the_most_traffic_ends_when_all_have_too_much() {
-        let (connections, now) = (UnauthenticatedConnections::default(), Instant::now());
-        let ((first, joining_end), (second, greedy_end)) = (connect(), connect());
+        let connections = UnauthenticatedConnections::default();
+        let now = Instant::now();
+        let (first, joining_end) = connect();
+        let (second, greedy_end) = connect();
         let joining = connections.enter(client("192.0.2.1"), first, now);
         let greedy = connections.enter(client("192.0.2.2"), second, now);
         greedy.count(MAX_TRAFFIC - 10).expect("there is room");

@@ -10,7 +10,8 @@ const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 const NOT_A_DIGIT: u8 = 64;
 /// The value of each byte as a digit.
 const VALUES: [u8; 256] = {
-    let (mut values, mut value) = ([NOT_A_DIGIT; 256], 0);
+    let mut values = [NOT_A_DIGIT; 256];
+    let mut value = 0;
     while value < 36 {
         values[DIGITS[value as usize] as usize] = value;
         value += 1;

@@ -213,7 +213,8 @@ impl<F> Memory<F> {
                     self.cache[at - first_cached].clone(),
                 ));
             } else if let Some(file) = self.files.get(&slot.segment) {
-                let (offset, length) = (u64::from(slot.offset), slot.length as usize);
+                let offset = u64::from(slot.offset);
+                let length = slot.length as usize;
                 found.push(Found::OnDisk {
                     position,
                     file: file.clone(),

@@ -191,7 +191,8 @@ fn expected_states(changes: &[Change]) -> Vec<LogState> {
 fn moments(changes: &[Change]) -> Vec<(MemDisk, usize, String)> {
     let acknowledged = Arc::new(Mutex::new(0));
     let moments = Arc::new(Mutex::new(Vec::new()));
-    let (counts, keeps) = (acknowledged.clone(), moments.clone());
+    let counts = acknowledged.clone();
+    let keeps = moments.clone();
     let disk = Watched::new(&MemDisk::new(), move |disk, what| {
         let count = *counts.lock().expect("a number");
         keeps
@@ -385,7 +386,8 @@ fn a_crash_at_any_time_keeps_what_was_acknowledged_by_then() {
         .expect("a thread");
         let acknowledged = Arc::new(Mutex::new(0));
         let crashes = {
-            let (disk, acknowledged) = (disk.clone(), acknowledged.clone());
+            let disk = disk.clone();
+            let acknowledged = acknowledged.clone();
             thread::spawn(move || {
                 (0..40)
                     .map(|seed| {

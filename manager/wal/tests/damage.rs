@@ -111,7 +111,8 @@ fn flipped_bits_are_repaired_or_refused() {
     let (disk, name) = five_commits();
     let whole = disk.bytes(&name).expect("the segment");
     let ends = boundaries(&whole);
-    let (last, used) = (ends[ends.len() - 4], ends[ends.len() - 1]);
+    let last = ends[ends.len() - 4];
+    let used = ends[ends.len() - 1];
     let mut seen = std::collections::BTreeMap::new();
     for bit in 0..(used + 16) * 8 {
         let mut harmed = whole.clone();
@@ -154,7 +155,8 @@ fn every_torn_write_is_repaired() {
     let whole = disk.bytes(&name).expect("the segment");
     let ends = boundaries(&whole);
     // What the last commit wrote: two entries and the commit itself.
-    let (last, used) = (ends[ends.len() - 4], ends[ends.len() - 1]);
+    let last = ends[ends.len() - 4];
+    let used = ends[ends.len() - 1];
     for length in last..used {
         let mut torn = whole.clone();
         torn[length..].fill(0);
@@ -235,11 +237,9 @@ fn damage_before_a_torn_commit_is_not_cut_off_with_it() {
     let whole = disk.bytes(&name).expect("the segment");
     let ends = boundaries(&whole);
     // The last commit wrote two entries and itself; the one before it an entry and itself.
-    let (before, last, used) = (
-        ends[ends.len() - 6],
-        ends[ends.len() - 4],
-        ends[ends.len() - 1],
-    );
+    let before = ends[ends.len() - 6];
+    let last = ends[ends.len() - 4];
+    let used = ends[ends.len() - 1];
     for byte in before..ends[ends.len() - 5] {
         let mut harmed = whole.clone();
         harmed[byte] ^= 1;

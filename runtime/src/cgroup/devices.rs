@@ -120,7 +120,8 @@ fn parse(rule: &LinuxDeviceCgroup) -> Result<Rule> {
         };
     }
     // An empty access means all, and so does the type "a", whose numbers are ignored.
-    let (major, minor) = (number(rule.major())?, number(rule.minor())?);
+    let major = number(rule.major())?;
+    let minor = number(rule.minor())?;
     match kind {
         Kind::Any => Ok(Rule {
             allow: rule.allow(),

@@ -193,7 +193,8 @@ pub(super) fn open_directory(path: &Path) -> Result<OwnedFd> {
 
 /// A directory and all directories below it, deepest first.
 pub(super) fn tree(directory: &Path) -> Vec<PathBuf> {
-    let (mut found, mut unvisited) = (Vec::new(), vec![directory.to_owned()]);
+    let mut found = Vec::new();
+    let mut unvisited = vec![directory.to_owned()];
     while let Some(directory) = unvisited.pop() {
         for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {

@@ -45,9 +45,10 @@ pub(super) fn relative(path: &str) -> Result<PathBuf> {
             }
         }
     }
-    match relative.as_os_str().is_empty() {
-        true => Err(bad("it must name a directory below the root")),
-        false => Ok(relative),
+    if relative.as_os_str().is_empty() {
+        Err(bad("it must name a directory below the root"))
+    } else {
+        Ok(relative)
     }
 }
 
@@ -177,7 +178,8 @@ fn copy_cpuset_from(parent: &Path, directory: &Path) -> Result<()> {
 /// limits that need it fail later.
 fn enable_controllers(directory: &Path) -> Result<()> {
     let words = |name: &str| files::read(&directory.join(name)).unwrap_or_default();
-    let (available, enabled) = (words("cgroup.controllers"), words("cgroup.subtree_control"));
+    let available = words("cgroup.controllers");
+    let enabled = words("cgroup.subtree_control");
     let enabled: Vec<&str> = enabled.split_whitespace().collect();
     let missing: Vec<String> = available
         .split_whitespace()

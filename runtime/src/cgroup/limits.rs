@@ -135,13 +135,14 @@ pub(super) fn writes(resources: &LinuxResources, layout: &Layout) -> Result<Vec<
 
 fn missing(write: Write) -> CgroupError {
     let name = write.controller.v1_name();
-    let reason = match is_rootless() {
-        true => format!(
+    let reason = if is_rootless() {
+        format!(
             "the {name} cgroup controller is not delegated to you ({NEEDS_DELEGATION}); remove the limit, or add the controller to Delegate= of user@.service"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "this host has no {name} cgroup controller; remove the limit, or enable the controller in the kernel"
-        ),
+        )
     };
     CgroupError::Unsupported {
         limit: write.limit,

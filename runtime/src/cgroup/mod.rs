@@ -233,9 +233,12 @@ impl Cgroups {
             groups: self
                 .groups
                 .iter()
-                .map(|group| match is_meant(group) {
-                    true => group.below(&relative),
-                    false => group.clone(),
+                .map(|group| {
+                    if is_meant(group) {
+                        group.below(&relative)
+                    } else {
+                        group.clone()
+                    }
                 })
                 .collect(),
             plan: None,
@@ -369,9 +372,10 @@ impl Layout {
     /// The hierarchies in which this process can create the cgroup `relative`.
     fn usable_for(relative: &Path) -> Result<Layout, CgroupError> {
         let layout = Layout::of_this_machine()?;
-        Ok(match is_rootless() {
-            true => layout.delegated(relative),
-            false => layout,
+        Ok(if is_rootless() {
+            layout.delegated(relative)
+        } else {
+            layout
         })
     }
 

@@ -112,7 +112,7 @@ pub(crate) fn remove_after_exit(parent: &str) -> crate::Result<()> {
     let mut cloned = clone::clone(0, Some(files::open_directory(&root)?.as_fd()));
     // The root of a cgroup namespace takes no process once it passes on controllers (cgroups(7)).
     if let Err(Errno::EBUSY) = cloned
-        && let Some(init) = of_init(&root).and_then(|it| files::open_directory(&it).ok())
+        && let Some(init) = of_init(&root).and_then(|path| files::open_directory(&path).ok())
     {
         cloned = clone::clone(0, Some(init.as_fd()));
     }

@@ -225,7 +225,8 @@ mod tests {
     /// What the kernel does with the program.
     fn run(program: &[Instruction], kind: u32, access: u8, major: u32, minor: u32) -> bool {
         let context = [u32::from(access) << 16 | kind, major, minor];
-        let (mut registers, mut at) = ([0u64; 10], 0usize);
+        let mut registers = [0u64; 10];
+        let mut at = 0usize;
         loop {
             let Instruction {
                 code,
@@ -233,7 +234,8 @@ mod tests {
                 offset,
                 value,
             } = program[at];
-            let (destination, source) = (usize::from(pair & 15), usize::from(pair >> 4));
+            let destination = usize::from(pair & 15);
+            let source = usize::from(pair >> 4);
             at += 1;
             match code {
                 LOAD_WORD => registers[destination] = u64::from(context[(offset / 4) as usize]),

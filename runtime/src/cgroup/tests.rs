@@ -6,7 +6,8 @@ use super::{Cgroups, Entry, limits};
 /// One table for both versions: what each limit becomes.
 #[test]
 fn limits_become_writes() {
-    let (v1, v2) = (v1(), v2());
+    let v1 = v1();
+    let v2 = v2();
     let check = |resources: serde_json::Value, on_v1: &[&str], on_v2: &[&str]| {
         let resources: LinuxResources = serde_json::from_value(resources).unwrap();
         for (layout, expected) in [(&v1, on_v1), (&v2, on_v2)] {

@@ -150,7 +150,8 @@ pub(super) fn run(
     notified: &mut dyn FnMut(Notification, Option<OwnedFd>) -> Result<()>,
 ) -> Result<()> {
     let work_path = asked.work_path.as_ref().unwrap_or(&asked.image_path);
-    let (images, work) = (directory(&asked.image_path)?, directory(work_path)?);
+    let images = directory(&asked.image_path)?;
+    let work = directory(work_path)?;
     let log = match action {
         Action::Restore => "restore.log",
         Action::Dump | Action::PreDump => "dump.log",
@@ -207,9 +208,10 @@ pub(super) fn run(
     drop((theirs, inherited));
     let succeeded = converse(channel, request, notified);
     criu.wait().map_err(Error::sys("wait for", "criu"))?;
-    match succeeded? {
-        true => Ok(()),
-        false => Err(failure(&log_path)),
+    if succeeded? {
+        Ok(())
+    } else {
+        Err(failure(&log_path))
     }
 }
 

@@ -76,9 +76,10 @@ pub(crate) fn save(
     let path = asked.image_path.join(STREAMS);
     fs::write(&path, serde_json::json!(streams).to_string())
         .map_err(Error::sys("write", path.display()))?;
-    let action = match asked.pre_dump {
-        true => Action::PreDump,
-        false => Action::Dump,
+    let action = if asked.pre_dump {
+        Action::PreDump
+    } else {
+        Action::Dump
     };
     criu::run(action, asked, options, &mut |_, _| Ok(()))
 }
@@ -138,7 +139,8 @@ pub(crate) fn restore(
 
     create_mount_points(plan)?;
     // CRIU needs a root that is a mount point, and nothing else.
-    let (flags, none) = (MsFlags::MS_BIND | MsFlags::MS_REC, None::<&str>);
+    let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
+    let none = None::<&str>;
     fs::create_dir(mount_point)
         .and_then(|()| {
             Ok(mount(
@@ -210,9 +212,10 @@ fn create_mount_points(plan: &Plan) -> Result<()> {
     for (index, planned) in plan.root.mounts.iter().enumerate() {
         let mut earlier = plan.root.mounts[..index].iter();
         if !earlier.any(|other| planned.destination.starts_with(&other.destination)) {
-            let kind = match planned.kind == "bind" && !planned.source.is_dir() {
-                true => Create::File,
-                false => Create::Directory,
+            let kind = if planned.kind == "bind" && !planned.source.is_dir() {
+                Create::File
+            } else {
+                Create::Directory
             };
             root.find_or_create(&planned.destination, kind)?;
         }

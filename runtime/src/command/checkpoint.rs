@@ -25,7 +25,8 @@ Options:
 ";
 
 pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
-    let (mut id, mut options) = (Id::default(), CheckpointOptions::default());
+    let mut id = Id::default();
+    let mut options = CheckpointOptions::default();
     while let Some(argument) = parser.next().map_err(usage)? {
         match argument {
             Long("leave-running") => options.leave_running = true,

@@ -16,7 +16,8 @@ Options:
 ";
 
 pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
-    let (mut id, mut force) = (Id::default(), false);
+    let mut id = Id::default();
+    let mut force = false;
     while let Some(argument) = parser.next().map_err(usage)? {
         match argument {
             Long("force") | Short('f') => force = true,

@@ -24,7 +24,9 @@ Options:
 const OOM_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
-    let (mut id, mut once, mut interval) = (Id::default(), false, Duration::from_secs(5));
+    let mut id = Id::default();
+    let mut once = false;
+    let mut interval = Duration::from_secs(5);
     while let Some(argument) = parser.next().map_err(usage)? {
         match argument {
             Long("stats") => once = true,
@@ -89,7 +91,9 @@ fn duration(text: &str) -> Result<Duration> {
 
 /// The statistics in runc's format.
 fn data(stats: &Stats) -> Json {
-    let (cpu, memory, pids) = (&stats.cpu, &stats.memory, &stats.pids);
+    let cpu = &stats.cpu;
+    let memory = &stats.memory;
+    let pids = &stats.pids;
     let unlimited = |limit: Option<u64>| limit.unwrap_or(0);
     let io = |operation: &str, read: fn(&crate::cgroup::IoStats) -> u64| -> Vec<Json> {
         let entry = |device: &crate::cgroup::IoStats| json!({"major": device.major, "minor": device.minor, "op": operation, "value": read(device)});

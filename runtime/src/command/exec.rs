@@ -82,7 +82,8 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
 
 fn execute(global: &Global, mut arguments: Arguments) -> Result<i32> {
     let mut options = std::mem::take(&mut arguments.options);
-    let (detach, pipes) = (arguments.detach, arguments.pipes);
+    let detach = arguments.detach;
+    let pipes = arguments.pipes;
     if detach && pipes {
         return Err(Error::invalid(
             "--pipe-stdio can't be combined with --detach, because no process would be left to relay the streams",
@@ -228,11 +229,9 @@ fn with(mut sets: LinuxCapabilities, names: &[String]) -> Result<LinuxCapabiliti
             set.insert(capability);
             Some(set)
         };
-        let (bounding, effective, permitted) = (
-            add(sets.bounding()),
-            add(sets.effective()),
-            add(sets.permitted()),
-        );
+        let bounding = add(sets.bounding());
+        let effective = add(sets.effective());
+        let permitted = add(sets.permitted());
         sets.set_bounding(bounding)
             .set_effective(effective)
             .set_permitted(permitted);

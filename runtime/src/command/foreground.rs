@@ -109,9 +109,10 @@ impl Foreground {
             if !ended {
                 wanted.push(PollFd::new(process.as_fd(), PollFlags::POLLIN));
             }
-            let timeout = match ended && !forwarder.has_pending_output() {
-                true => PollTimeout::try_from(QUIET).unwrap_or(PollTimeout::ZERO),
-                false => PollTimeout::NONE,
+            let timeout = if ended && !forwarder.has_pending_output() {
+                PollTimeout::try_from(QUIET).unwrap_or(PollTimeout::ZERO)
+            } else {
+                PollTimeout::NONE
             };
             match poll(&mut wanted, timeout) {
                 Err(Errno::EINTR) => continue,

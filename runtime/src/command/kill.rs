@@ -20,7 +20,9 @@ Options:
 ";
 
 pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
-    let (mut id, mut all, mut name) = (Id::default(), false, None);
+    let mut id = Id::default();
+    let mut all = false;
+    let mut name = None;
     while let Some(argument) = parser.next().map_err(usage)? {
         match argument {
             Long("all") | Short('a') => all = true,

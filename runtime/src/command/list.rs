@@ -20,7 +20,8 @@ Options:
 ";
 
 pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
-    let (mut format, mut quiet) = ("table".to_owned(), false);
+    let mut format = "table".to_owned();
+    let mut quiet = false;
     while let Some(argument) = parser.next().map_err(usage)? {
         match argument {
             Long("format") | Short('f') => format = text(parser)?,
@@ -60,13 +61,11 @@ fn table(states: &[State]) -> String {
         "ID", "PID", "STATUS", "CREATED"
     );
     for state in states {
-        let (id, pid, status, created, bundle) = (
-            &state.id,
-            state.pid,
-            state.status.as_str(),
-            &state.created,
-            state.bundle.display(),
-        );
+        let id = &state.id;
+        let pid = state.pid;
+        let status = state.status.as_str();
+        let created = &state.created;
+        let bundle = state.bundle.display();
         // Writing to a string can't fail.
         let _ = writeln!(
             text,

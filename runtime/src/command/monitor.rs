@@ -68,13 +68,21 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
 
 fn parse(runtime: Runtime, parser: &mut lexopt::Parser) -> Result<Options> {
     let mut paths: [Option<PathBuf>; 10] = Default::default();
-    let (mut log_max_size, mut log_max_files) = (LOG_SIZE, LOG_FILES);
-    let (mut lock_fd, mut attach_fd, mut report_fd, mut stdin) = (None, None, None, false);
-    let (mut exit_command, mut firewall_command) = (Vec::<OsString>::new(), Vec::<OsString>::new());
-    let (mut linger_timeout, mut linger_command) = (LINGER_TIMEOUT, Vec::new());
-    let (mut health_command, mut watchdog_command) = (Vec::new(), Vec::new());
+    let mut log_max_size = LOG_SIZE;
+    let mut log_max_files = LOG_FILES;
+    let mut lock_fd = None;
+    let mut attach_fd = None;
+    let mut report_fd = None;
+    let mut stdin = false;
+    let mut exit_command = Vec::<OsString>::new();
+    let mut firewall_command = Vec::<OsString>::new();
+    let mut linger_timeout = LINGER_TIMEOUT;
+    let mut linger_command = Vec::new();
+    let mut health_command = Vec::new();
+    let mut watchdog_command = Vec::new();
     let mut cgroup_parent = "mini".to_owned();
-    let (mut external_runtime, mut forwards) = (None, Vec::new());
+    let mut external_runtime = None;
+    let mut forwards = Vec::new();
     let mut id = Id::default();
     while let Some(argument) = parser.next().map_err(usage)? {
         match argument {

@@ -22,7 +22,9 @@ Options:
 ";
 
 pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
-    let (mut id, mut format, mut for_ps) = (Id::default(), "table".to_owned(), Vec::new());
+    let mut id = Id::default();
+    let mut format = "table".to_owned();
+    let mut for_ps = Vec::new();
     while let Some(argument) = parser.next().map_err(usage)? {
         match argument {
             Long("format") | Short('f') => format = text(parser)?,
@@ -91,7 +93,8 @@ mod tests {
 
     #[test]
     fn only_rows_of_the_container_are_kept() {
-        let (pids, table) = (["7".to_owned()], "UID PID CMD\n7 1 init\n0 7 sh -c x\n");
+        let pids = ["7".to_owned()];
+        let table = "UID PID CMD\n7 1 init\n0 7 sh -c x\n";
         assert_eq!(rows_of(&pids, table).unwrap(), "UID PID CMD\n0 7 sh -c x\n");
         assert!(rows_of(&pids, "CMD\nsh\n").is_err());
     }

@@ -52,7 +52,9 @@ fn run_from(
     global: &Global,
     parser: &mut lexopt::Parser,
 ) -> Result<i32> {
-    let (mut arguments, mut detach, mut keep) = (Arguments::default(), false, false);
+    let mut arguments = Arguments::default();
+    let mut detach = false;
+    let mut keep = false;
     while let Some(argument) = parser.next().map_err(usage)? {
         match argument {
             Long("detach") | Short('d') => detach = true,

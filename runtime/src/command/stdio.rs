@@ -74,7 +74,9 @@ pub(super) enum Side {
 impl StdioForwarder {
     /// Creates pipes for a process, and forwards them to our own streams.
     pub(super) fn pipes() -> Result<(Stdio, StdioForwarder)> {
-        let (input, output, errors) = (std::io::stdin(), std::io::stdout(), std::io::stderr());
+        let input = std::io::stdin();
+        let output = std::io::stdout();
+        let errors = std::io::stderr();
         let mut forwarder = StdioForwarder::default();
         let stdin = match safefs::is_character_device(&input, 1, 3) {
             Ok(true) => File::open("/dev/null")
@@ -91,14 +93,13 @@ impl StdioForwarder {
         nonblocking(&ours)?;
         forwarder.add(Kind::Output, ours, Sink::new(&output)?);
         // If both are the same file (2>&1), one pipe keeps the output in order.
-        let stderr = match is_same_file(&output, &errors) {
-            true => copy(&stdout)?,
-            false => {
-                let (ours, stderr) = pipe()?;
-                nonblocking(&ours)?;
-                forwarder.add(Kind::Output, ours, Sink::new(&errors)?);
-                stderr
-            }
+        let stderr = if is_same_file(&output, &errors) {
+            copy(&stdout)?
+        } else {
+            let (ours, stderr) = pipe()?;
+            nonblocking(&ours)?;
+            forwarder.add(Kind::Output, ours, Sink::new(&errors)?);
+            stderr
         };
         Ok((Stdio::Given([stdin, stdout, stderr]), forwarder))
     }
@@ -107,7 +108,8 @@ impl StdioForwarder {
     pub(super) fn terminal(master: &OwnedFd) -> Result<StdioForwarder> {
         nonblocking(master)?;
         let mut forwarder = StdioForwarder::default();
-        let (input, output) = (std::io::stdin(), std::io::stdout());
+        let input = std::io::stdin();
+        let output = std::io::stdout();
         forwarder.add(
             Kind::TerminalInput,
             copy(&input)?,

@@ -57,7 +57,8 @@ const WORDS: [(&str, &str, &str); 2] = [
 ];
 
 pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
-    let (mut id, mut resources) = (Id::default(), json!({}));
+    let mut id = Id::default();
+    let mut resources = json!({});
     while let Some(argument) = parser.next().map_err(usage)? {
         match argument {
             Long("resources") | Short('r') => resources = read(&text(parser)?)?,

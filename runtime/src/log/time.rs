@@ -80,7 +80,8 @@ fn date(days: i64) -> (i64, u64, u64) {
 
 /// The reverse of [`date`].
 fn days(year: i64, month: u64, day: u64) -> i64 {
-    let (month, day) = (month.clamp(1, 12) as i64, day as i64);
+    let month = month.clamp(1, 12) as i64;
+    let day = day as i64;
     let year = if month <= 2 { year - 1 } else { year };
     let cycle = year.div_euclid(400);
     let of_cycle = year.rem_euclid(400);

@@ -45,7 +45,8 @@ impl Exit {
                 Some("the exit status of the container was lost".to_owned()),
             ),
         };
-        let (started_at, finished_at) = (rfc3339(started), rfc3339(finished));
+        let started_at = rfc3339(started);
+        let finished_at = rfc3339(finished);
         Exit {
             exit_code,
             signal,

@@ -192,7 +192,8 @@ fn has_unsent_data(sock_diag: &OwnedFd) -> bool {
 fn has_sockets(sock_diag: &OwnedFd, family: u8) -> Result<bool, Errno> {
     let fd = sock_diag.as_fd().as_raw_fd();
     send(fd, &dump_request(family), MsgFlags::empty())?;
-    let (mut found, mut buffer) = (false, vec![0; 32 << 10]);
+    let mut found = false;
+    let mut buffer = vec![0; 32 << 10];
     loop {
         let length = recv(fd, &mut buffer, MsgFlags::empty())?;
         match parse_dump(&buffer[..length])? {

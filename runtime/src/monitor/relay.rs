@@ -282,7 +282,8 @@ impl Relay {
             }
             Some((&RESIZE, &[a, b, c, d])) => {
                 if let Some(output) = self.outputs.iter().find(|output| output.terminal) {
-                    let (rows, columns) = (u16::from_le_bytes([a, b]), u16::from_le_bytes([c, d]));
+                    let rows = u16::from_le_bytes([a, b]);
+                    let columns = u16::from_le_bytes([c, d]);
                     // If the kernel refuses the size, it stays as it was.
                     let _ = terminal::resize(output.fd.as_fd(), columns, rows);
                 }

@@ -146,11 +146,12 @@ fn create(
         let starved = oom_killed(runtime, &options.id);
         // Report the first error. The next command removes what is left.
         let _ = runtime.delete(&options.id, true);
-        return Err(match starved {
-            true => error
+        return Err(if starved {
+            error
                 .within("the memory limit is too small to start the container")
-                .with_kind(ErrorKind::Limit),
-            false => error,
+                .with_kind(ErrorKind::Limit)
+        } else {
+            error
         });
     }
     Ok((created, network))
@@ -163,18 +164,17 @@ type Streams = ([OwnedFd; 3], (Vec<Output>, Option<Input>));
 fn streams(stdin: bool) -> Result<Streams> {
     let pipe = || pipe2(OFlag::O_CLOEXEC).map_err(Error::sys("make", "a pipe"));
     let own = |fd: &OwnedFd| nonblocking(fd).map_err(Error::sys("configure", "a pipe"));
-    let (input_theirs, input) = match stdin {
-        true => {
-            let (theirs, ours) = pipe()?;
-            own(&ours)?;
-            (theirs, Some(Input::new(ours, false)))
-        }
-        false => (
+    let (input_theirs, input) = if stdin {
+        let (theirs, ours) = pipe()?;
+        own(&ours)?;
+        (theirs, Some(Input::new(ours, false)))
+    } else {
+        (
             File::open("/dev/null")
                 .map_err(Error::sys("open", "/dev/null"))?
                 .into(),
             None,
-        ),
+        )
     };
     let (stdout, stdout_theirs) = pipe()?;
     let (stderr, stderr_theirs) = pipe()?;
@@ -193,9 +193,10 @@ fn streams(stdin: bool) -> Result<Streams> {
 fn terminal_streams(master: OwnedFd, stdin: bool) -> Result<(Vec<Output>, Option<Input>)> {
     let failed = || Error::sys::<std::io::Error>("configure", "the terminal");
     nonblocking(&master).map_err(failed())?;
-    let input = match stdin {
-        true => Some(Input::new(master.try_clone().map_err(failed())?, true)),
-        false => None,
+    let input = if stdin {
+        Some(Input::new(master.try_clone().map_err(failed())?, true))
+    } else {
+        None
     };
     Ok((vec![Output::new(master, Stream::Stdout, true)], input))
 }

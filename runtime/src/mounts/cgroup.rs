@@ -68,7 +68,8 @@ pub(crate) fn binds(
     planned: &MountPlan,
     cgroups: &BTreeMap<String, PathBuf>,
 ) -> Vec<(PathBuf, PathBuf)> {
-    let (v1, unified) = (only_v1(cgroups), cgroups.get(UNIFIED));
+    let v1 = only_v1(cgroups);
+    let unified = cgroups.get(UNIFIED);
     if let Some(path) = unified.filter(|_| v1.is_empty()) {
         return vec![(planned.destination.clone(), path.clone())];
     }
@@ -144,11 +145,9 @@ mod tests {
 
     #[test]
     fn shared_hierarchies_get_links() {
-        let (cpu, systemd, unified) = (
-            Path::new("/c/cpu,cpuacct/x"),
-            Path::new("/c/systemd/x"),
-            Path::new("/c/unified/x"),
-        );
+        let cpu = Path::new("/c/cpu,cpuacct/x");
+        let systemd = Path::new("/c/systemd/x");
+        let unified = Path::new("/c/unified/x");
         let v1 = BTreeMap::from([("cpu", cpu), ("cpuacct", cpu), ("name=systemd", systemd)]);
         let names = |names: &[&str]| {
             names

@@ -128,7 +128,8 @@ fn copy_directory(from: &OwnedFd, to: &OwnedFd) -> std::io::Result<()> {
     };
     for entry in std::fs::read_dir(safefs::path_of(from))? {
         let name = entry?.file_name();
-        let (source, target) = (open(from, &name)?, safefs::path_of(to).join(&name));
+        let source = open(from, &name)?;
+        let target = safefs::path_of(to).join(&name);
         let status = fstat(&source)?;
         let kind = status.st_mode & libc::S_IFMT;
         match kind {

@@ -241,9 +241,10 @@ fn bind(root: &Root, planned: &MountPlan, source: Source) -> Result<()> {
         }
     };
     let is_directory = safefs::is_directory(&tree);
-    let (make, kind) = match is_directory.map_err(Error::sys("stat", planned.source.display()))? {
-        true => (Create::Directory, "directory"),
-        false => (Create::File, "file"),
+    let (make, kind) = if is_directory.map_err(Error::sys("stat", planned.source.display()))? {
+        (Create::Directory, "directory")
+    } else {
+        (Create::File, "file")
     };
     let target = mount_point(root, planned, make).map_err(|error| match error.kind() {
         ErrorKind::InvalidSpec => {

@@ -95,7 +95,8 @@ fn run(
     spec: &Process,
     mut options: ExecOptions,
 ) -> Result<ExecProcess> {
-    let (pid_file, pidfd_socket) = (options.pid_file.take(), options.pidfd_socket.take());
+    let pid_file = options.pid_file.take();
+    let pidfd_socket = options.pidfd_socket.take();
     // A missing container is reported before other errors.
     let (record, _) = runtime.running_init(id)?;
     let redirected = matches!(options.terminal, Terminal::Redirected);
@@ -172,7 +173,8 @@ pub(crate) fn spawn(
     let affinity = [affinity.initial(), affinity.cpu_affinity_final()];
     let [initial_cpus, final_cpus] =
         affinity.map(|list| placement::mask("process.execCPUAffinity", list.as_deref()));
-    let (initial_cpus, final_cpus) = (initial_cpus?, final_cpus?);
+    let initial_cpus = initial_cpus?;
+    let final_cpus = final_cpus?;
     let target =
         pidfd::open(init.pid).map_err(Error::sys("open", format!("process {}", init.pid)))?;
     // The process ID may have been reused before it was opened.

@@ -180,7 +180,8 @@ impl PreparedExec {
     pub(crate) fn new(plan: &ProcessPlan, path: &Path) -> Result<PreparedExec> {
         let invalid = |_| Error::invalid("the path of the program contains a zero byte");
         let path = CString::new(path.as_os_str().as_bytes()).map_err(invalid)?;
-        let (args, mut env) = (plan.args.clone(), plan.env.clone());
+        let args = plan.args.clone();
+        let mut env = plan.env.clone();
         if plan.variable("HOME").is_none() {
             let mut home = b"HOME=".to_vec();
             home.extend(
@@ -352,7 +353,9 @@ fn set_filter(plan: &ProcessPlan, channel: &Channel) -> Result<()> {
 /// `/dev/stdout`. The null device is opened again inside the container, because the host's file
 /// must not be changed.
 fn chown_streams(uid: u32, gid: u32) {
-    let (input, output, errors) = (std::io::stdin(), std::io::stdout(), std::io::stderr());
+    let input = std::io::stdin();
+    let output = std::io::stdout();
+    let errors = std::io::stderr();
     for stream in [input.as_fd(), output.as_fd(), errors.as_fd()] {
         let Ok(status) = fstat(stream) else { continue };
         let kind = SFlag::from_bits_truncate(status.st_mode & SFlag::S_IFMT.bits());

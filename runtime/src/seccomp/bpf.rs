@@ -111,7 +111,8 @@ pub(super) fn run(program: &[sock_filter], architecture: u32, number: u32, args:
             (args[(place / 8) as usize] >> shift) as u32
         }
     };
-    let (mut accumulator, mut at) = (0u32, 0usize);
+    let mut accumulator = 0u32;
+    let mut at = 0usize;
     loop {
         let step = program[at];
         at += 1;

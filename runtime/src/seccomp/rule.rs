@@ -81,8 +81,10 @@ fn comparison(condition: &Condition, rest: u8) -> Vec<sock_filter> {
         value,
         second,
     } = *condition;
-    let (high, low) = ((value >> 32) as u32, value as u32);
-    let (load_high, load_low) = (bpf::load_high(argument), bpf::load_low(argument));
+    let high = (value >> 32) as u32;
+    let low = value as u32;
+    let load_high = bpf::load_high(argument);
+    let load_low = bpf::load_low(argument);
     match operator {
         LinuxSeccompOperator::ScmpCmpEq => vec![
             load_high,

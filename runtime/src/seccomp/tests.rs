@@ -214,7 +214,8 @@ fn naive(profile: &LinuxSeccomp, column: Column, number: u32, args: [u64; 6]) ->
 }
 
 fn holds(arg: &LinuxSeccompArg, args: [u64; 6]) -> bool {
-    let (seen, value) = (args[arg.index()], arg.value());
+    let seen = args[arg.index()];
+    let value = arg.value();
     match arg.op() {
         Operator::ScmpCmpNe => seen != value,
         Operator::ScmpCmpLt => seen < value,

@@ -160,7 +160,8 @@ fn time_offsets(linux: &Linux, namespaces: &Namespaces) -> Result<String> {
                 "linux.timeOffsets: {clock:?} is not a valid clock; use monotonic or boottime"
             )));
         }
-        let (seconds, nanoseconds) = (offset.secs().unwrap_or(0), offset.nanosecs().unwrap_or(0));
+        let seconds = offset.secs().unwrap_or(0);
+        let nanoseconds = offset.nanosecs().unwrap_or(0);
         lines.push_str(&format!("{clock} {seconds} {nanoseconds}\n"));
     }
     Ok(lines)

@@ -155,10 +155,8 @@ impl ProcessPlan {
                 "process.env: {variable:?} is not NAME=VALUE"
             )));
         };
-        let (name, new) = (
-            &variable.as_bytes()[..=equals],
-            terminated("env", variable)?,
-        );
+        let name = &variable.as_bytes()[..=equals];
+        let new = terminated("env", variable)?;
         match self
             .env
             .iter_mut()

@@ -22,7 +22,8 @@ pub(crate) struct Address(Vec<u8>);
 
 impl Netlink {
     pub(crate) fn open() -> Result<Netlink, Errno> {
-        let (flags, route) = (SockFlag::SOCK_CLOEXEC, SockProtocol::NetlinkRoute);
+        let flags = SockFlag::SOCK_CLOEXEC;
+        let route = SockProtocol::NetlinkRoute;
         socket(AddressFamily::Netlink, SockType::Raw, flags, route).map(Netlink)
     }
 

@@ -353,8 +353,10 @@ pub(crate) fn reset_signals() -> Result<(), Errno> {
     // ignored.
     for signal in 32..libc::SIGRTMIN() {
         // The kernel's `struct sigaction`, which starts with the handler. Zeros mean SIG_DFL.
-        let (mut action, default) = ([0usize; 4], [0usize; 4]);
-        let (call, mask_size) = (libc::SYS_rt_sigaction, size_of::<u64>());
+        let mut action = [0usize; 4];
+        let default = [0usize; 4];
+        let call = libc::SYS_rt_sigaction;
+        let mask_size = size_of::<u64>();
         // SAFETY: both arrays have the size of that structure, and SIG_DFL installs no code.
         unsafe {
             libc::syscall(call, signal, 0usize, &raw mut action, mask_size);

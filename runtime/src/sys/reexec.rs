@@ -136,7 +136,8 @@ fn execute(program: BorrowedFd<'_>) -> Result<(), Errno> {
             .chain([std::ptr::null()])
             .collect::<Vec<_>>()
     };
-    let (arg_pointers, env_pointers) = (pointers(&args), pointers(&env));
+    let arg_pointers = pointers(&args);
+    let env_pointers = pointers(&env);
     // SAFETY: both lists end in null and point to terminated strings that live until the call has
     // replaced this program.
     let result = unsafe {

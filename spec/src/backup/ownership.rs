@@ -156,7 +156,8 @@ mod tests {
             let found = choose(&all, &wanted, Some("theirs"), owner_id, history);
             found.ok().map(|backup| backup.id.as_str())
         };
-        let (new, old) = (History::default(), after_a_backup());
+        let new = History::default();
+        let old = after_a_backup();
         // The second backup was made while the clock was ahead.
         assert_eq!(chosen(Wanted::Latest, "ours", &old), Some("a3"));
         assert_eq!(chosen(Wanted::Until(30), "ours", &old), Some("a3"));

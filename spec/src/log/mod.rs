@@ -72,7 +72,7 @@ impl FromStr for LogDriver {
 
     /// An empty name means the default.
     fn from_str(name: &str) -> Result<Self, ParseError> {
-        let found = Self::ALL.into_iter().find(|it| it.name() == name);
+        let found = Self::ALL.into_iter().find(|driver| driver.name() == name);
         let example = "local, json-file, journald, syslog or none";
         found
             .or(name.is_empty().then(Self::default))
@@ -118,8 +118,11 @@ pub struct Selection {
 impl Selection {
     /// Whether `name` is selected.
     pub fn contains(&self, name: &str) -> bool {
-        self.names.iter().any(|it| it == name)
-            || self.pattern.as_ref().is_some_and(|it| it.is_match(name))
+        self.names.iter().any(|listed| listed == name)
+            || self
+                .pattern
+                .as_ref()
+                .is_some_and(|pattern| pattern.is_match(name))
     }
 }
 
@@ -202,7 +205,8 @@ impl LogConfig {
             let why = "the placeholders are .ID, .FullID, .Name, .ImageID, .ImageFullID, .ImageName and .DaemonName";
             ParseError::new("log option tag", template, why, "{{.Name}}")
         };
-        let (mut tag, mut rest) = (String::new(), template);
+        let mut tag = String::new();
+        let mut rest = template;
         while let Some((text, after)) = rest.split_once("{{") {
             let (placeholder, after) = after.split_once("}}").ok_or_else(invalid)?;
             tag += text;

@@ -72,13 +72,16 @@ impl Syslog {
     /// Returns false if the option is unknown.
     pub(super) fn set(&mut self, name: &str, value: &str) -> Result<bool, ParseError> {
         let invalid = |what, why, example| ParseError::new(what, value, why, example);
-        let file = || match value.starts_with('/') {
-            true => Ok(Some(PathBuf::from(value))),
-            false => Err(invalid(
-                "TLS file",
-                "it is not an absolute path",
-                "/etc/ssl/logs.pem",
-            )),
+        let file = || {
+            if value.starts_with('/') {
+                Ok(Some(PathBuf::from(value)))
+            } else {
+                Err(invalid(
+                    "TLS file",
+                    "it is not an absolute path",
+                    "/etc/ssl/logs.pem",
+                ))
+            }
         };
         match (name, value) {
             ("syslog-address" | "syslog-facility" | "syslog-format", "")
@@ -146,7 +149,7 @@ fn facility(name: &str) -> Option<u8> {
     let below = |text: &str, end: u8| text.parse::<u8>().ok().filter(|number| *number < end);
     let named = (0..)
         .zip(FACILITIES)
-        .find_map(|(number, it)| (it == name).then_some(number));
+        .find_map(|(number, facility)| (facility == name).then_some(number));
     let local = || Some(16 + below(name.strip_prefix("local")?, 8)?);
     named.or_else(local).or_else(|| below(name, 24))
 }
@@ -184,7 +187,10 @@ impl FromStr for SyslogAddress {
             None => (rest, DEFAULT_PORT),
         };
         let fits = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        match host.strip_prefix('[').and_then(|it| it.strip_suffix(']')) {
+        match host
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'))
+        {
             Some(ip) if ip.parse::<std::net::Ipv6Addr>().is_ok() => {
                 Ok(address(ip.to_owned(), port))
             }

@@ -214,7 +214,10 @@ impl MountSpec {
     pub fn parse_tmpfs(text: &str) -> Result<MountSpec, ParseError> {
         let fail = |why: MountError| ParseError::new("tmpfs", text, why, TMPFS_EXAMPLE);
         let (target, given) = text.split_once(':').unwrap_or((text, ""));
-        let (mut size, mut mode, mut options, mut read_only) = (None, None, Vec::new(), false);
+        let mut size = None;
+        let mut mode = None;
+        let mut options = Vec::new();
+        let mut read_only = false;
         for option in given.split(',').filter(|option| !option.is_empty()) {
             match option.split_once('=') {
                 Some(("size", value)) => size = Some(value.parse::<ByteSize>()?),
@@ -368,9 +371,10 @@ fn tmpfs_option(option: &str) -> Result<String, MountError> {
         Some(_) => false,
         None => FLAGS.contains(&option),
     };
-    match is_known {
-        true => Ok(option.to_owned()),
-        false => Err(MountError::TmpfsOption(option.to_owned())),
+    if is_known {
+        Ok(option.to_owned())
+    } else {
+        Err(MountError::TmpfsOption(option.to_owned()))
     }
 }
 
@@ -463,9 +467,10 @@ pub fn volume_name(name: &str) -> Result<String, MountError> {
         && name
             .bytes()
             .all(|b| b.is_ascii_alphanumeric() || b"_.-".contains(&b));
-    match valid {
-        true => Ok(name.to_owned()),
-        false => Err(MountError::VolumeName(name.to_owned())),
+    if valid {
+        Ok(name.to_owned())
+    } else {
+        Err(MountError::VolumeName(name.to_owned()))
     }
 }
 
@@ -474,9 +479,10 @@ fn absolute(target: &str) -> Result<PathBuf, MountError> {
         return Err(MountError::RelativeTarget(target.to_owned()));
     }
     let path = normal(Path::new(target));
-    match path == Path::new("/") {
-        true => Err(MountError::RootTarget),
-        false => Ok(path),
+    if path == Path::new("/") {
+        Err(MountError::RootTarget)
+    } else {
+        Ok(path)
     }
 }
 

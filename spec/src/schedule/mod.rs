@@ -151,7 +151,8 @@ impl Schedule {
     /// Returns the next run by a clock that is never changed.
     fn next_on_clock(&self, ms: i64) -> Option<i64> {
         let from = ms.div_euclid(MINUTE_MS) + 1;
-        let (first_day, mut minute) = (from.div_euclid(DAY_MINUTES), from.rem_euclid(DAY_MINUTES));
+        let first_day = from.div_euclid(DAY_MINUTES);
+        let mut minute = from.rem_euclid(DAY_MINUTES);
         let mut day = first_day;
         while day <= first_day + MAX_SEARCH_DAYS {
             let date = Date::of(day);
@@ -175,9 +176,10 @@ impl Schedule {
         // 1 January 1970 was a Thursday.
         let weekday = self.days_of_week.has((day + 4).rem_euclid(7));
         let monthday = self.days_of_month.has(date.day);
-        match self.either_day {
-            true => weekday || monthday,
-            false => weekday && monthday,
+        if self.either_day {
+            weekday || monthday
+        } else {
+            weekday && monthday
         }
     }
 

@@ -8,7 +8,8 @@ fn at(text: &str) -> i64 {
             .map(|number| number.parse().expect("a number"))
             .collect()
     };
-    let (date, time) = (numbers(date, '-'), numbers(time, ':'));
+    let date = numbers(date, '-');
+    let time = numbers(time, ':');
     let mut days = 0;
     for year in 1970..date[0] {
         days += if is_leap(year) { 366 } else { 365 };
@@ -160,7 +161,8 @@ fn a_time_zone_follows_its_summer_time() {
             assert_eq!(next.strftime("%m-%d %H:%M").to_string(), *expected);
         }
     }
-    let (spring, autumn) = ("2026-03-28T00:00:00Z", "2026-10-24T23:45:00Z");
+    let spring = "2026-03-28T00:00:00Z";
+    let autumn = "2026-10-24T23:45:00Z";
     check(
         "30 2 * * *",
         spring,

@@ -32,7 +32,8 @@ pub(crate) fn prepare(port: &UdpSocket) -> io::Result<()> {
 pub(crate) fn receive(port: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, Sender)> {
     let mut control = cmsg_space!(libc::in6_pktinfo);
     let mut buffers = [IoSliceMut::new(buffer)];
-    let (fd, flags) = (port.as_raw_fd(), MsgFlags::empty());
+    let fd = port.as_raw_fd();
+    let flags = MsgFlags::empty();
     let message = recvmsg::<SockaddrStorage>(fd, &mut buffers, Some(&mut control), flags)?;
     let from = message.address.as_ref().and_then(socket_address);
     let to = message.cmsgs()?.find_map(destination);
@@ -62,7 +63,8 @@ fn destination(control: ControlMessageOwned) -> Option<IpAddr> {
 /// Sends a datagram from a port to a client, or drops it.
 fn send(port: &UdpSocket, datagram: &[u8], client: Sender) {
     let send_with = |source: ControlMessage<'_>| {
-        let (data, to) = (IoSlice::new(datagram), SockaddrStorage::from(client.from));
+        let data = IoSlice::new(datagram);
+        let to = SockaddrStorage::from(client.from);
         let _ = sendmsg(
             port.as_raw_fd(),
             &[data],

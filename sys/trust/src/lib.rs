@@ -108,7 +108,8 @@ impl ServerCertVerifier for Verifier {
             }
             Some(_) => {
                 let leaf = ParsedCertificate::try_from(leaf)?;
-                let (roots, algorithms) = (&self.roots, self.algorithms.all);
+                let roots = &self.roots;
+                let algorithms = self.algorithms.all;
                 verify_server_cert_signed_by_trust_anchor(
                     &leaf,
                     roots,

@@ -138,7 +138,8 @@ impl Group for Etcd {
             let home = directory.join(format!("e{member}"));
             std::fs::create_dir_all(&home).expect("a directory");
             certify(&root, &home);
-            let (client, peer) = (ports[member], peers[member]);
+            let client = ports[member];
+            let peer = peers[member];
             let all = all.clone();
             Member::start(move || {
                 let client = format!("https://127.0.0.1:{client}");

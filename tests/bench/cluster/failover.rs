@@ -21,7 +21,8 @@ const SETTLE: Duration = Duration::from_millis(1500);
 pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let mut ours = Ours::start(directory).await;
     let mut etcd = Etcd::start(directory).await;
-    let (mut our, mut their) = (Vec::new(), Vec::new());
+    let mut our = Vec::new();
+    let mut their = Vec::new();
     for trial in 0..OURS.get() {
         our.push(trial_of(&mut ours, trial).await);
         if trial < THEIRS.get() {
@@ -30,7 +31,8 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     }
     let rounds = format!("{OURS} trials, etcd {THEIRS}");
     let worst = |times: &[f64]| times.iter().copied().fold(0.0, f64::max);
-    let (our_worst, their_worst) = (worst(&our), worst(&their));
+    let our_worst = worst(&our);
+    let their_worst = worst(&their);
     vec![
         Row {
             work: "kill -9 of the leader to the next write, median".to_owned(),

@@ -85,8 +85,10 @@ pub(crate) async fn rows() -> Vec<Row> {
 
 /// How far a task has come, in words.
 fn step(task: &Task) -> String {
-    let (state, health) = (task.status.state(), task.status.health());
-    let (wanted, attempt) = (task.desired_state(), task.attempt);
+    let state = task.status.state();
+    let health = task.status.health();
+    let wanted = task.desired_state();
+    let attempt = task.attempt;
     format!(
         "{} on {}: {state}, {health:?}, wanted {wanted}, attempt {attempt}",
         task.service_id, task.node_id

@@ -14,13 +14,15 @@ use crate::row::{Bar, Row};
 const IDLE: Duration = Duration::from_secs(5);
 
 pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
-    let (mut ours, mut etcd) = (Ours::start(directory).await, Etcd::start(directory).await);
+    let mut ours = Ours::start(directory).await;
+    let mut etcd = Etcd::start(directory).await;
     tokio::time::sleep(IDLE).await;
     let idle = |members: &mut Vec<crate::cluster::group::Member>| {
         let all: Vec<f64> = members.iter().map(|member| memory(member.pid())).collect();
         median(all)
     };
-    let (our, their) = (idle(ours.members()), idle(etcd.members()));
+    let our = idle(ours.members());
+    let their = idle(etcd.members());
     drop((ours, etcd));
     vec![
         Row {

@@ -32,7 +32,8 @@ pub(crate) fn daemon(home: &Path, more: &[&str]) -> Member {
     std::fs::create_dir_all(home).expect("a directory");
     let own = std::env::var_os("MINI_BIN_DIR").map(PathBuf::from);
     let minid = own.expect("MINI_BIN_DIR says where minid is").join("minid");
-    let (home, more) = (home.to_owned(), more.iter().map(ToString::to_string));
+    let home = home.to_owned();
+    let more = more.iter().map(ToString::to_string);
     let more: Vec<String> = more.collect();
     Member::start(move || {
         let mut command = Command::new(&minid);

@@ -26,8 +26,10 @@ const LOOK: Duration = Duration::from_millis(10);
 
 pub(crate) async fn rows() -> Vec<Row> {
     let lab = Lab::up(1, 0);
-    let (mut up, mut down) = (Vec::new(), Vec::new());
-    let (mut their_up, mut their_down) = (Vec::new(), Vec::new());
+    let mut up = Vec::new();
+    let mut down = Vec::new();
+    let mut their_up = Vec::new();
+    let mut their_down = Vec::new();
     let swarm = Swarm::start();
     for _ in 0..ROUNDS.get() {
         let took = ours(&lab).await;

@@ -29,8 +29,10 @@ struct Samples {
 }
 
 pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
-    let (ours, etcd) = (Ours::start(directory).await, Etcd::start(directory).await);
-    let (mut our, mut their) = (Samples::default(), Samples::default());
+    let ours = Ours::start(directory).await;
+    let etcd = Etcd::start(directory).await;
+    let mut our = Samples::default();
+    let mut their = Samples::default();
     // The first round warms up.
     for round in 0..=ROUNDS.get() {
         if round == 1 {
@@ -112,7 +114,8 @@ async fn one_round<G: Group>(group: &G, round: usize, samples: &mut Samples) {
 async fn rate<C: Client>(client: &C, ask: impl AsyncFn(C, usize, usize) -> bool) -> f64 {
     let began = Instant::now();
     let workers = (0..CLIENTS).map(|worker| {
-        let (client, ask) = (client.clone(), &ask);
+        let client = client.clone();
+        let ask = &ask;
         async move {
             for number in 0..EACH.get() {
                 assert!(ask(client.clone(), worker, number).await, "an answer");

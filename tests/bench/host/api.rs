@@ -129,7 +129,8 @@ fn list(servers: &[Server<'_>; 2]) -> Row {
     }
     let work = format!("GET /containers/json of {count} created containers");
     let row = timed(servers, &work, 50, 0.2, |server| {
-        let (start, mut response) = (Instant::now(), String::new());
+        let start = Instant::now();
+        let mut response = String::new();
         let read = server
             .send("GET /containers/json?all=1", "")
             .read_to_string(&mut response);

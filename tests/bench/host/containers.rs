@@ -54,7 +54,8 @@ pub(crate) fn lifecycle(bench: &Bench<'_>) -> Vec<Row> {
     }
     let mut rows = Vec::new();
     for (count, rounds) in [(1, 10), (10, 3), (100, 1)] {
-        let (count, rounds) = (scaled(count), scaled(rounds));
+        let count = scaled(count);
+        let rounds = scaled(rounds);
         let works =
             ["start", "exec in", "stop", "rm"].map(|verb| format!("{verb} containers: {count}"));
         rows.extend(phases(works, rounds, &peers, |client| {
@@ -94,7 +95,8 @@ pub(crate) fn five_services(bench: &Bench<'_>) -> String {
 
 /// `cp` of many small files and of one large file, into a running container and out of it.
 pub(crate) fn copy(bench: &Bench<'_>) -> Vec<Row> {
-    let (files, megabytes) = (scaled(10_000), scaled(1000));
+    let files = scaled(10_000);
+    let megabytes = scaled(1000);
     let disk = bench.disk.display();
     let make = format!(
         "cd {disk}; mkdir many; head -c {files}000 /dev/urandom | split -a 4 -b 1000 - many/; head -c {megabytes}MB /dev/urandom >large"
@@ -106,7 +108,8 @@ pub(crate) fn copy(bench: &Bench<'_>) -> Vec<Row> {
         ("many", format!("{files} files")),
         ("large", format!("{megabytes} MB")),
     ] {
-        let (original, copy) = (&format!("{disk}/{name}"), &format!("{disk}/copy"));
+        let original = &format!("{disk}/{name}");
+        let copy = &format!("{disk}/copy");
         for direction in ["into", "out of"] {
             let candidates = BOTH.map(|client| {
                 let id = &ids[client as usize];
@@ -170,7 +173,8 @@ pub(crate) fn idle(bench: &Bench<'_>) -> Vec<Row> {
 /// `logs -f` of a container that writes 100,000 lines a second: 10,000 in each tenth of a second.
 pub(crate) fn logs(bench: &Bench<'_>) -> Vec<Row> {
     let tenths = scaled(50);
-    let (lines, seconds) = (tenths * 10_000, tenths as f64 / 10.0);
+    let lines = tenths * 10_000;
+    let seconds = tenths as f64 / 10.0;
     // The pause lets `logs` begin. The first line is the time at which the container began to
     // write.
     let script = format!(

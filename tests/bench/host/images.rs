@@ -51,7 +51,8 @@ pub(crate) fn build(bench: &Bench<'_>) -> Vec<Row> {
                 ]
                 .map(|command| after_sync(bench, command))
             };
-            let (from_nothing, unchanged) = (all_build(&["--no-cache"]), all_build(&[]));
+            let from_nothing = all_build(&["--no-cache"]);
+            let unchanged = all_build(&[]);
             let change = format!("echo '// round {round}' >{path}/app/src/0/0.js");
             bench.host.sh(&change).ok();
             let changed = all_build(&[]);
@@ -82,11 +83,9 @@ pub(crate) fn build(bench: &Bench<'_>) -> Vec<Row> {
 /// has only the base image. That takes its cache from the pushed image, the only kind that dockerd
 /// can write to a registry.
 pub(crate) fn docker_build(bench: &Bench<'_>) -> Vec<Row> {
-    let (_mirror, base, server) = (
-        serve_packages(bench),
-        base_image(bench),
-        DockerSocket::start(bench.host),
-    );
+    let _mirror = serve_packages(bench);
+    let base = base_image(bench);
+    let server = DockerSocket::start(bench.host);
     let path = write_context(bench, &base).display().to_string();
     let sockets = [
         ("ours", server.path().to_owned()),
@@ -100,7 +99,7 @@ pub(crate) fn docker_build(bench: &Bench<'_>) -> Vec<Row> {
                 bench.docker.client_at(
                     bench.host,
                     socket,
-                    &Vec::from_iter(line.split_whitespace()),
+                    &line.split_whitespace().collect::<Vec<_>>(),
                 ),
             )
         })
@@ -114,17 +113,20 @@ pub(crate) fn docker_build(bench: &Bench<'_>) -> Vec<Row> {
     };
     let forget = || ["rmi NAME", "image prune -f", "builder prune -af"].map(both);
     both(&format!("pull {base}"));
-    let rounds = Vec::from_iter((0..scaled(BUILD_ROUNDS)).map(|_| {
-        let (from_nothing, unchanged) = (build(""), build(""));
-        change();
-        let changed = build("");
-        build("--push --cache-to type=inline");
-        forget();
-        change();
-        let cached = build("--cache-from type=registry,ref=NAME");
-        forget();
-        [from_nothing, unchanged, changed, cached]
-    }));
+    let rounds: Vec<_> = (0..scaled(BUILD_ROUNDS))
+        .map(|_| {
+            let from_nothing = build("");
+            let unchanged = build("");
+            change();
+            let changed = build("");
+            build("--push --cache-to type=inline");
+            forget();
+            change();
+            let cached = build("--cache-from type=registry,ref=NAME");
+            forget();
+            [from_nothing, unchanged, changed, cached]
+        })
+        .collect();
     let works = [
         ("docker build of the demo image from nothing", 0.45),
         ("the same again, nothing changed", 0.4),
@@ -136,7 +138,7 @@ pub(crate) fn docker_build(bench: &Bench<'_>) -> Vec<Row> {
             work,
             "dockerd",
             bar,
-            rounds.iter().map(|it: &[_; 4]| it[phase]),
+            rounds.iter().map(|round: &[_; 4]| round[phase]),
         )
     };
     works.into_iter().enumerate().map(row).collect()
@@ -158,7 +160,8 @@ fn remove_builds(bench: &Bench<'_>, context: &str) {
 /// A push to an empty registry, and then one of an image with one other layer. skopeo sends the
 /// same compressed layers, from a directory.
 pub(crate) fn push(bench: &Bench<'_>) -> Vec<Row> {
-    let (host, disk) = (bench.host, bench.disk.display());
+    let host = bench.host;
+    let disk = bench.disk.display();
     let names = [1, 2].map(|version| {
         let name = format!("127.0.0.1:5001/app:{version}");
         let dockerfile = format!("FROM {}\nCOPY version /app/\n", bench.large);
@@ -210,7 +213,8 @@ pub(crate) fn push(bench: &Bench<'_>) -> Vec<Row> {
 
 /// A pull that unpacks all layers.
 pub(crate) fn pull(bench: &Bench<'_>) -> Vec<Row> {
-    let (host, image) = (bench.host, bench.large.as_str());
+    let host = bench.host;
+    let image = bench.large.as_str();
     // A store of its own: the other rows keep layers of this image.
     let store = bench.disk.join("pulled");
     let round = |_| {
@@ -249,13 +253,15 @@ fn serve_packages(bench: &Bench<'_>) -> Running {
 
 /// Pushes an image of Debian that gets its packages from [`MIRROR`], and returns its name.
 fn base_image(bench: &Bench<'_>) -> String {
-    let (host, debian) = (bench.host, &bench.debian);
+    let host = bench.host;
+    let debian = &bench.debian;
     let sources = format!("deb [trusted=yes] http://{MIRROR} ./");
     let dockerfile = format!(
         "FROM {debian}\nRUN cd /etc/apt && rm -f sources.list.d/* && echo '{sources}' >sources.list"
     );
     host.write_file("base/Dockerfile", dockerfile);
-    let (name, context) = (debian.replace(":latest", ":local"), host.path("base"));
+    let name = debian.replace(":latest", ":local");
+    let context = host.path("base");
     host.minictl(format!("build --push -t {name} {}", context.display()))
         .ok();
     name

@@ -20,7 +20,8 @@ impl Podman {
         let program = PathBuf::from(std::env::var_os("MINI_PODMAN")?);
         Command::new(&program).arg("--version").output().ok()?;
         let directory = host.path("podman");
-        let (directory, cgroup) = (directory.display(), host.cgroup_parent());
+        let directory = directory.display();
+        let cgroup = host.cgroup_parent();
         // The default limits are above what a machine without CAP_SYS_RESOURCE allows.
         let config = format!(
             r#"[containers]

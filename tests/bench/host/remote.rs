@@ -26,11 +26,9 @@ pub(crate) fn rows(bench: &Bench<'_>) -> Vec<Row> {
         client("docker"),
         client("docker-compose"),
     ]
-    .map(|it| it.with_file_name("").display().to_string());
-    let (path, socket) = (
-        format!("{programs}:{docker}:/usr/bin:/bin"),
-        bench.docker.socket().display().to_string(),
-    );
+    .map(|program| program.with_file_name("").display().to_string());
+    let path = format!("{programs}:{docker}:/usr/bin:/bin");
+    let socket = bench.docker.socket().display().to_string();
     let _sshd = Sshd::start(host, &format!("PATH={path} DOCKER_HOST=unix://{socket}"));
     host.namespaces()
         .enter(|| [(2222, 22), (5002, 5000)].map(|(port, target)| slow_link(port, target)));
@@ -94,9 +92,9 @@ pub(crate) fn rows(bench: &Bench<'_>) -> Vec<Row> {
         ),
     ];
     let rows = works.map(|(work, ours, theirs)| {
-        let mut rounds = Vec::from_iter(
-            (0..=scaled(ROUNDS)).map(|_| (time("ours", &ours), time("theirs", &theirs))),
-        );
+        let mut rounds: Vec<_> = (0..=scaled(ROUNDS))
+            .map(|_| (time("ours", &ours), time("theirs", &theirs)))
+            .collect();
         let (ours, theirs): (Vec<f64>, Vec<f64>) = rounds.drain(1..).unzip();
         Row {
             work: work.to_owned(),
@@ -128,7 +126,7 @@ fn slow_link(port: u16, target: u16) {
 }
 
 fn delay(from: &TcpStream, to: &TcpStream) {
-    let [mut from, mut to] = [from, to].map(|it| it.try_clone().expect("a descriptor"));
+    let [mut from, mut to] = [from, to].map(|stream| stream.try_clone().expect("a descriptor"));
     let (queue, queued) = mpsc::channel();
     thread::spawn(move || {
         let mut buffer = vec![0; 64 << 10];

@@ -117,7 +117,8 @@ pub(crate) fn all(bench: &Bench<'_>) -> Vec<Row> {
 /// The rows for `exec` and for memory.
 fn with_running_containers(runtimes: [&Runtime<'_>; 2], bundles: &[Bundle<'_>; 2]) -> [Row; 2] {
     let running = [0, 1].map(|which| {
-        let (runtime, bundle) = (runtimes[which], &bundles[which]);
+        let runtime = runtimes[which];
+        let bundle = &bundles[which];
         let running = Running::start(runtime.on_bundle("run", bundle));
         eventually("the container runs", || {
             run(runtime.command(&["state", bundle.id()]))
@@ -229,7 +230,8 @@ fn floor<'a>(
     namespaces: &'a Namespaces,
 ) -> impl Fn() -> Command + use<'a> {
     let source = bench.host.write_file("floor.c", include_str!("floor.c"));
-    let (program, rootfs) = (bench.host.path("floor"), bundle.rootfs());
+    let program = bench.host.path("floor");
+    let rootfs = bundle.rootfs();
     let mut compiler = Command::new("cc");
     compiler
         .args(["-O2", "-static", "-o"])

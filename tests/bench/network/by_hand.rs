@@ -22,10 +22,8 @@ impl Segment {
             Running::start(command)
         });
         for (number, holder) in holders.iter().enumerate() {
-            let (own, other) = (
-                cluster.address(nodes[number]),
-                cluster.address(nodes[1 - number]),
-            );
+            let own = cluster.address(nodes[number]);
+            let other = cluster.address(nodes[1 - number]);
             let pid = holder.pid();
             let unshared = format!(
                 "[ \"$(readlink /proc/{pid}/ns/net)\" != \"$(readlink /proc/self/ns/net)\" ] && grep -q sleep /proc/{pid}/comm"

@@ -104,7 +104,9 @@ impl Outcome {
     fn add(&mut self, told: &Value) {
         let count = |name: &str| told[name].as_u64().unwrap_or_default();
         let answered = told["requests"]["total"].as_u64().unwrap_or_default();
-        let (errors, timeouts, other) = (count("errors"), count("timeouts"), count("non2xx"));
+        let errors = count("errors");
+        let timeouts = count("timeouts");
+        let other = count("non2xx");
         // Autocannon counts a timeout among the errors, and an answer that is not 2xx among the
         // requests.
         self.requests += answered + errors;

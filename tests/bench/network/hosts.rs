@@ -40,8 +40,11 @@ pub(crate) fn measure() -> Table {
             column.published()
         );
         cluster.serve(NAME, "graceful", &flags);
-        let (mut out, mut replaced) = (0.0f64, 0.0f64);
-        let (mut failed, mut requests, mut reasons) = (0, 0, Vec::new());
+        let mut out = 0.0f64;
+        let mut replaced = 0.0f64;
+        let mut failed = 0;
+        let mut requests = 0;
+        let mut reasons = Vec::new();
         for _ in 0..ROUNDS.get() {
             until_served(&cluster, column, NAME, TASKS, &["node1", "node2", LOST]);
             spread(&cluster);
@@ -59,9 +62,10 @@ pub(crate) fn measure() -> Table {
         }
         remove(&cluster, NAME);
         reasons.retain(|told| !told.is_empty());
-        let told = match reasons.is_empty() {
-            true => String::new(),
-            false => format!(" ({})", reasons.join("; ")),
+        let told = if reasons.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", reasons.join("; "))
         };
         // Each client has one request on its way at most.
         let excused = (ROUNDS.get() * CONNECTIONS) as u64;
@@ -110,7 +114,8 @@ fn lose(cluster: &ClusterWithClient, column: Column) -> (f64, f64) {
         gone.iter()
             .any(|address| map.split([' ', ',', '\n']).any(|word| word == address))
     };
-    let (mut out, mut replaced) = (None, None);
+    let mut out = None;
+    let mut replaced = None;
     // Without a pause: what is measured is not much longer than a look at it.
     while (out.is_none() || replaced.is_none()) && begun.elapsed() < PATIENCE {
         if out.is_none() && !OTHERS.iter().any(|node| leads_there(node)) {

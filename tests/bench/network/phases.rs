@@ -129,9 +129,10 @@ fn judge(outcome: &Outcome, told: &str, excused: u64) -> Cell {
         p99_ms,
         reasons,
     } = outcome;
-    let why = match reasons.is_empty() {
-        true => String::new(),
-        false => format!(" ({reasons})"),
+    let why = if reasons.is_empty() {
+        String::new()
+    } else {
+        format!(" ({reasons})")
     };
     let refused = excused > 0 && reasons.contains("refused");
     Cell::judged(

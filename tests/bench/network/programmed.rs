@@ -64,7 +64,8 @@ impl Kernels {
             first[number].get_or_insert(at);
         }
         let all = || first.iter().flatten();
-        let (from, to) = (all().min().expect("one"), all().max().expect("one"));
+        let from = all().min().expect("one");
+        let to = all().max().expect("one");
         (*to - *from).as_secs_f64() * 1e3
     }
 }
@@ -102,7 +103,8 @@ pub(crate) fn measure() -> Table {
     }
     took.sort_by(f64::total_cmp);
     let at = |part: f64| took[((took.len() - 1) as f64 * part).round() as usize];
-    let (p50, p99) = (at(0.5), at(0.99));
+    let p50 = at(0.5);
+    let p99 = at(0.99);
     let mut table = Table::new(
         format!(
             "one endpoint taken out, {ROUNDS} times: from the first kernel of 3 nodes to the last, by way of the managers' log"

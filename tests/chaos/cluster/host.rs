@@ -54,7 +54,7 @@ impl ChaosCluster {
                     let mut named = known.iter().filter(|known| known["Hostname"] == node);
                     !known.is_empty() && named.all(|known| known["Status"] == "Down")
                 });
-                for ledger in self.ledgers.iter().filter(|it| it.node == node) {
+                for ledger in self.ledgers.iter().filter(|ledger| ledger.node == node) {
                     self.until(
                         &format!("all views say that {} waits", ledger.name),
                         |chaos| ledger.is_reported_as_waiting(&chaos.cluster),
@@ -93,13 +93,12 @@ impl ChaosCluster {
     pub(super) fn change_address(&mut self, node: &str) {
         let old = self.address(node);
         let own = self.cluster.address(node);
-        let new = match old == own {
-            true => {
-                let (subnet, last) = own.rsplit_once('.').expect("an address has dots");
-                let last: usize = last.parse().expect("its last part is a number");
-                format!("{subnet}.{}", last + OTHER_ADDRESS)
-            }
-            false => own,
+        let new = if old == own {
+            let (subnet, last) = own.rsplit_once('.').expect("an address has dots");
+            let last: usize = last.parse().expect("its last part is a number");
+            format!("{subnet}.{}", last + OTHER_ADDRESS)
+        } else {
+            own
         };
         self.cluster.change_address(node, &old, &new);
         self.addresses.insert(node.to_owned(), new);

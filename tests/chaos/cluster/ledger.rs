@@ -65,12 +65,13 @@ impl Ledger {
 
     /// What is wrong with the rows, or with what `why` says about a service that has them all.
     pub(super) fn fault(&self, cluster: &Cluster) -> Option<String> {
-        let (name, acknowledged) = (self.name, self.acknowledged());
+        let name = self.name;
+        let acknowledged = self.acknowledged();
         let read = cluster.on("node1", ["service", "exec", name, "cat", "/data/rows"]);
         if read.code != 0 {
             return Some(format!("the rows of {name} can't be read: {}", read.stderr));
         }
-        let stored = BTreeSet::from_iter(read.lines());
+        let stored: BTreeSet<_> = read.lines().collect();
         let missing = acknowledged.difference(&stored).count();
         if missing > 0 || acknowledged.is_empty() {
             let all = acknowledged.len();

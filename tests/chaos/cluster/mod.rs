@@ -307,7 +307,8 @@ impl ChaosCluster {
     }
 
     fn cut(&self, wire: Wire, one: &str, other: &str) {
-        let (one, other) = (self.address(one), self.address(other));
+        let one = self.address(one);
+        let other = self.address(other);
         let mut rules = String::new();
         for (from, to) in [(&one, &other), (&other, &one)] {
             let mut rule = |what: &str| {
@@ -365,9 +366,10 @@ impl ChaosCluster {
                     .map(|answer| answer.join().unwrap_or_else(|_| "asking failed".to_owned()))
             });
             for (number, no) in answers.iter().enumerate() {
-                match no.is_empty() {
-                    true => since[number] = since[number].or(Some(asked)),
-                    false => (since[number], missing[number]) = (None, no.clone()),
+                if no.is_empty() {
+                    since[number] = since[number].or(Some(asked))
+                } else {
+                    (since[number], missing[number]) = (None, no.clone())
                 }
             }
             answers.iter().all(String::is_empty).then_some(())
@@ -442,13 +444,19 @@ impl ChaosCluster {
 
     /// Acknowledged rows that are missing.
     fn missing_rows(&self) -> String {
-        let faults = self.ledgers.iter().filter_map(|it| it.fault(&self.cluster));
+        let faults = self
+            .ledgers
+            .iter()
+            .filter_map(|ledger| ledger.fault(&self.cluster));
         faults.collect::<Vec<_>>().join("; ")
     }
 
     /// How many rows were acknowledged.
     pub(crate) fn rows(&self) -> usize {
-        self.ledgers.iter().map(|it| it.acknowledged().len()).sum()
+        self.ledgers
+            .iter()
+            .map(|ledger| ledger.acknowledged().len())
+            .sum()
     }
 
     /// A published port that a node does not answer.
@@ -476,7 +484,8 @@ impl ChaosCluster {
         for entry in self.nodes() {
             let told = self.cluster.sh(&entry, &asks);
             if told.code != 0 {
-                let (answers, why) = (told.stdout.trim(), told.stderr.trim());
+                let answers = told.stdout.trim();
+                let why = told.stderr.trim();
                 return format!("not all names are known on {entry}: {answers} {why}");
             }
         }

@@ -51,7 +51,9 @@ const INTENDED: &[(&str, u16, u16)] = &[("DELETE /networks", 409, 403), ("/conne
 
 /// Returns whether all differences were intended.
 pub(crate) fn compare(engines: &mut [Engine; 2], seeds: Range<u64>) -> bool {
-    let (mut calls, mut successes, mut failed) = (0, 0, Vec::new());
+    let mut calls = 0;
+    let mut successes = 0;
+    let mut failed = Vec::new();
     for seed in seeds.clone() {
         engines.iter_mut().for_each(Engine::reset);
         let server = DockerSocket::start(&engines[0].host);
@@ -59,7 +61,8 @@ pub(crate) fn compare(engines: &mut [Engine; 2], seeds: Range<u64>) -> bool {
             server.path(),
             &engines[1].daemon.as_ref().expect("dockerd").socket(),
         ];
-        let (mut random, mut history) = (Random::new(seed), String::new());
+        let mut random = Random::new(seed);
+        let mut history = String::new();
         for _ in 0..CALLS_PER_SEED {
             let call = generate(&mut random);
             let [ours, theirs] = sockets.map(|socket| send(socket, &call).status);
@@ -69,7 +72,7 @@ pub(crate) fn compare(engines: &mut [Engine; 2], seeds: Range<u64>) -> bool {
             let is_alike = ours == theirs || ours >= 400 && theirs == 500;
             let is_intended = INTENDED
                 .iter()
-                .any(|it| call.contains(it.0) && (it.1, it.2) == (ours, theirs));
+                .any(|row| call.contains(row.0) && (row.1, row.2) == (ours, theirs));
             if is_intended && ours.min(theirs) < 300 {
                 break;
             }
@@ -89,7 +92,7 @@ pub(crate) fn compare(engines: &mut [Engine; 2], seeds: Range<u64>) -> bool {
 }
 
 fn generate(random: &mut Random) -> String {
-    let mut call = (*random.one_of(&Vec::from_iter(CALLS.lines()))).to_owned();
+    let mut call = (*random.one_of(&CALLS.lines().collect::<Vec<_>>())).to_owned();
     for (variable, name) in [
         ("$C", "container"),
         ("$C", "container"),
@@ -123,27 +126,30 @@ fn objects(socket: &Path) -> Vec<String> {
     let items = |list: Value| list.as_array().cloned().unwrap_or_default().into_iter();
     let containers = items(get("/containers/json?all=1")).map(|listed| {
         // Docker's list lags behind.
-        let it = get(&format!(
+        let container = get(&format!(
             "/containers/{}/json",
             listed["Id"].as_str().expect("an ID")
         ));
-        let networks = BTreeSet::from_iter(
-            it["NetworkSettings"]["Networks"]
-                .as_object()
-                .into_iter()
-                .flat_map(|it| it.keys()),
-        );
-        format!("{} {} {networks:?}", it["Name"], it["State"]["Status"]).replace('"', "")
+        let networks: BTreeSet<_> = container["NetworkSettings"]["Networks"]
+            .as_object()
+            .into_iter()
+            .flat_map(|object| object.keys())
+            .collect();
+        format!(
+            "{} {} {networks:?}",
+            container["Name"], container["State"]["Status"]
+        )
+        .replace('"', "")
     });
     let others = items(get("/networks")).chain(items(get("/volumes")["Volumes"].take()));
-    let others = others.map(|it| {
-        it["Name"]
+    let others = others.map(|other| {
+        other["Name"]
             .as_str()
             .filter(|name| name.len() < 64)
             .unwrap_or("anonymous")
             .to_owned()
     });
-    let mut all = Vec::from_iter(containers.chain(others));
+    let mut all: Vec<_> = containers.chain(others).collect();
     all.sort();
     all
 }

@@ -116,7 +116,8 @@ impl Engine {
     fn observe_containers(&mut self, line: usize, begun: &str, facts: &mut Facts) {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         for container in self.settled_containers() {
-            let (id, state) = (text(&container["Id"]), &container["State"]);
+            let id = text(&container["Id"]);
+            let state = &container["State"];
             let name = text(&container["Name"]).replace('/', "");
             let change = match self.known.insert(id) {
                 true => "new",
@@ -142,7 +143,8 @@ impl Engine {
     /// All containers, sorted by name, when jobs have ended and health checks have a result.
     fn settled_containers(&self) -> Vec<Value> {
         let is_changing = |one: &Value| {
-            let (state, is_job) = (&one["State"], one["Config"]["Cmd"][0] != "sleep");
+            let state = &one["State"];
+            let is_job = one["Config"]["Cmd"][0] != "sleep";
             state["Status"] == "running" && (is_job || state["Health"]["Status"] == "starting")
         };
         eventually("the containers settle", || {
@@ -163,9 +165,10 @@ impl Engine {
             } else {
                 "kept"
             };
-            match is_anonymous(&name) {
-                true => facts.insert(format!("anonymous volume of {marker}"), kept.to_owned()),
-                false => facts.insert(format!("volume {name}"), marker),
+            if is_anonymous(&name) {
+                facts.insert(format!("anonymous volume of {marker}"), kept.to_owned())
+            } else {
+                facts.insert(format!("volume {name}"), marker)
             };
         }
     }

@@ -55,7 +55,9 @@ fn main() -> ExitCode {
     if arguments[1..] == ["--api"] {
         return ExitCode::from(u8::from(!api::compare(&mut engines, seeds)));
     }
-    let (mut commands, mut successes, mut failed) = (0, 0, Vec::new());
+    let mut commands = 0;
+    let mut successes = 0;
+    let mut failed = Vec::new();
     let mut intended = BTreeMap::<&str, usize>::new();
     for seed in seeds.clone() {
         let mut script = Script::generate(seed);

@@ -114,7 +114,8 @@ impl Script {
     /// The scripts that lack one line, then those that lack one optional part. Later lines come
     /// first, because they may need earlier ones.
     pub(crate) fn shorter(&self) -> Vec<Script> {
-        let (mut without_line, mut without_part) = (Vec::new(), Vec::new());
+        let mut without_line = Vec::new();
+        let mut without_part = Vec::new();
         for (line, parts) in self.0.iter().enumerate().rev() {
             let mut shorter = self.clone();
             shorter.0.remove(line);
@@ -178,7 +179,8 @@ impl Writer {
         if name != "b" {
             self.maybe(20, "scale: 2,|deploy: {replicas: 2},");
         }
-        let (one, other) = (self.choose(MOUNTS), self.choose(MOUNTS));
+        let one = self.choose(MOUNTS);
+        let other = self.choose(MOUNTS);
         self.maybe(80, &format!("volumes: [{one}],|volumes: [{one}, {other}],"));
         let sharing = "network_mode: \"service:b\",|volumes_from: [b],";
         if !(earlier.contains(&("b", "started")) && self.maybe(30, sharing)) {
@@ -205,7 +207,8 @@ impl Writer {
             let variable = self.choose(VARIABLES);
             self.begin(&format!("echo {variable} >>.env"));
         }
-        let (service, kind) = (*self.random.one_of(self.names), self.random.below(16));
+        let service = *self.random.one_of(self.names);
+        let kind = self.random.below(16);
         if kind == 0 {
             let verb = self.choose("rm -f|stop");
             return self.begin(&format!("$engine {verb} shop-{service}-1 || true"));

@@ -27,7 +27,8 @@ fn a_manager_with_a_full_disk_stops_and_recovers_by_itself() {
             "dd if=/dev/zero of=$MINI_DATA_ROOT/full 2>/dev/null || true",
         )
         .ok();
-    let (mut kept, mut refused) = (Vec::new(), 0);
+    let mut kept = Vec::new();
+    let mut refused = 0;
     cluster.eventually("the manager notices that its disk is full", || {
         let name = format!("c{}-{refused}", kept.len());
         let big = "head -c 300000 /dev/zero | minictl config create";

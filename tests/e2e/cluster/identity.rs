@@ -235,7 +235,8 @@ fn managers_and_workers_find_a_manager_whose_address_has_changed() {
     };
     let moves = |node: &str, seen: &dyn Fn() -> bool| {
         let number = node.trim_start_matches("node");
-        let (old, new) = (format!("10.66.0.1{number}"), format!("10.66.0.9{number}"));
+        let old = format!("10.66.0.1{number}");
+        let new = format!("10.66.0.9{number}");
         cluster.change_address(node, &old, &new);
         let is_followed = wait::within(MOVES, || seen().then_some(())).is_some();
         cluster.check(&format!("{node} is followed"), is_followed);

@@ -11,10 +11,12 @@ const MANAGERS: [&str; 3] = ["node1", "node2", "node3"];
 
 /// Creates configs on all managers while `trouble` runs, and returns the acknowledged ones.
 fn write_during(cluster: &Cluster, trouble: impl FnOnce()) -> Vec<String> {
-    let (acknowledged, over) = (Mutex::new(Vec::new()), AtomicBool::new(false));
+    let acknowledged = Mutex::new(Vec::new());
+    let over = AtomicBool::new(false);
     thread::scope(|scope| {
         for (turn, node) in MANAGERS.into_iter().enumerate() {
-            let (acknowledged, over) = (&acknowledged, &over);
+            let acknowledged = &acknowledged;
+            let over = &over;
             scope.spawn(move || {
                 for number in 0.. {
                     if over.load(Ordering::Relaxed) {

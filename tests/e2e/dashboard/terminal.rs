@@ -93,10 +93,8 @@ services:
         .on("node1", format!("stack up -d -c {} shop", file.display()))
         .ok();
 
-    let (small, large) = (
-        Terminal::open(&cluster, 80, 24),
-        Terminal::open(&cluster, 200, 50),
-    );
+    let small = Terminal::open(&cluster, 80, 24);
+    let large = Terminal::open(&cluster, 200, 50);
     for terminal in [&small, &large] {
         let screen = terminal.shows(&[
             "All is well · 1 of 1 manager · 2 nodes",

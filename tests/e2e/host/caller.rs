@@ -185,7 +185,8 @@ fn a_container_and_its_monitor_inherit_nothing_from_the_caller() {
     let held = host.path("held");
     host.sh(&format!("flock -n {} true", held.display())).ok();
     for (what, odd, plain) in [0, 1].map(|place| {
-        let (mut odd, mut plain) = (both(&host, "odd"), both(&host, "plain"));
+        let mut odd = both(&host, "odd");
+        let mut plain = both(&host, "plain");
         let what = ["the container", "the monitor"][place];
         (
             what,

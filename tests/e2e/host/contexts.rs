@@ -29,7 +29,7 @@ fn no_verb_acts_on_this_host_if_another_is_named() {
     host.write_file("home/x", "x");
     let mut verbs = all_verbs(&host);
     assert!(verbs.len() > 180, "{verbs:?}");
-    verbs.retain(|verb| !WITHOUT_HOST.iter().any(|it| verb.starts_with(it)));
+    verbs.retain(|verb| !WITHOUT_HOST.iter().any(|prefix| verb.starts_with(prefix)));
     let mut lines: Vec<String> = verbs.iter().map(|verb| line_for(&host, verb)).collect();
     let variants = [
         "why x",

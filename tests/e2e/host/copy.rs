@@ -7,8 +7,10 @@ use tests::{Host, Output};
 /// `minictl cp`.
 #[track_caller]
 pub(crate) fn script(host: &Host, script: &str) -> Output {
-    let (directory, minictl) = (host.path("work"), binary("minictl"));
-    let (directory, minictl) = (directory.display(), minictl.display());
+    let directory = host.path("work");
+    let minictl = binary("minictl");
+    let directory = directory.display();
+    let minictl = minictl.display();
     host.sh(&format!(
         "minictl() {{ {minictl} \"$@\"; }}; cp() {{ minictl cp \"$@\"; }}
         mkdir -p {directory}; cd {directory}; {script}"

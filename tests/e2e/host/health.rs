@@ -101,7 +101,8 @@ fn a_container_becomes_healthy_unhealthy_and_healthy_again() {
         (&first["ExitCode"], &first["Output"]),
         (&json!(0), &json!("looked\n"))
     );
-    let (start, end) = (first["Start"].as_str(), first["End"].as_str());
+    let start = first["Start"].as_str();
+    let end = first["End"].as_str();
     assert!(start < end, "{first}");
     for (filter, expected) in [("healthy", "probed"), ("unhealthy", ""), ("none", "")] {
         host.minictl(format!(

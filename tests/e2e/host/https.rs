@@ -26,8 +26,12 @@ impl Sites {
     }
 
     fn acme(&self, kind: &str, more: &[&str]) -> AcmeServer {
-        let server =
-            AcmeServer::start(|it| self.host.command(it), self.host.path(kind), kind, more);
+        let server = AcmeServer::start(
+            |program| self.host.command(program),
+            self.host.path(kind),
+            kind,
+            more,
+        );
         self.host.minictl(&*server.settings).ok();
         server
     }
@@ -189,7 +193,7 @@ fn no_request_fails_while_the_only_container_is_replaced_restarted_or_frozen() {
     assert!(
         Phase::read(&load.wait().ok())
             .iter()
-            .any(|it| it.requests > 0)
+            .any(|phase| phase.requests > 0)
     );
 }
 
@@ -246,7 +250,8 @@ fn a_version_whose_requests_fail_replaces_nothing() {
 fn a_name_is_only_ordered_if_it_leads_here_and_is_renewed_by_itself() {
     let Some(sites) = Sites::start() else { return };
     let binding = r#""externalAccountBindingRequired": true, "externalAccountMACKeys": {"me": "c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0"}, "certificateValidityPeriod": 40,"#;
-    let (host, acme) = (&sites.host, sites.acme("pebble", &[binding]));
+    let host = &sites.host;
+    let acme = sites.acme("pebble", &[binding]);
     host.script("echo 2001:db8::1 shop.test >>hosts").ok();
     sites.up("a", "one", SHOP).refused(1, &["--eab-file"]);
     let shown = host.script("echo me:c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0 >eab; minictl certificate settings --eab-file eab").ok();
@@ -274,7 +279,8 @@ fn a_name_is_only_ordered_if_it_leads_here_and_is_renewed_by_itself() {
 #[test]
 fn a_wildcard_is_proved_by_a_record_that_is_removed_afterwards() {
     let Some(sites) = Sites::start() else { return };
-    let (host, knot) = (&sites.host, set_up("acme knot"));
+    let host = &sites.host;
+    let knot = set_up("acme knot");
     let at = host.directory().display();
     host.write_file("test.zone", "@ SOA ns root 1 9 9 9 9\n@ NS ns\nns A 127.0.0.1\n_acme-challenge.wild CNAME proof\nproof TXT kept\n");
     let config = format!("server:\n listen: 127.0.0.1@53\n rundir: {at}\ndatabase:\n storage: {at}\nkey:\n - id: mini\n   algorithm: hmac-sha256\n   secret: c2VjcmV0
@@ -315,7 +321,8 @@ acl:\n - id: acme\n   key: mini\n   action: update\nzone:\n - domain: test\n   s
 #[test]
 fn with_caddy_a_failed_challenge_is_reported_and_a_new_directory_gets_new_orders() {
     let Some(sites) = Sites::start() else { return };
-    let (host, caddy) = (&sites.host, sites.acme("caddy", &[]));
+    let host = &sites.host;
+    let caddy = sites.acme("caddy", &[]);
     host.script("minictl certificate settings --precheck false; echo 192.0.2.1 away.test >>hosts")
         .ok();
     sites
@@ -388,10 +395,10 @@ fn with_a_browser_and_scanners_the_site_is_served_soundly() {
         .wait_for(tests::wait::timeout() * 5)
         .has("TLS1_3")
         .lines();
-    let serious = found.iter().filter(|it| {
+    let serious = found.iter().filter(|line| {
         ["MEDIUM", "HIGH", "CRITICAL", "FATAL"]
             .iter()
-            .any(|level| it.contains(&format!(",\"{level}\",")))
+            .any(|level| line.contains(&format!(",\"{level}\",")))
     });
     assert_eq!(Vec::from_iter(serious), Vec::<&String>::new());
 }

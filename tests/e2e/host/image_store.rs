@@ -77,7 +77,8 @@ fn every_byte_is_explained_and_every_image_stays_for_a_reason() {
         .ok()
         .prints(&row("Total")[0]);
     // From the right: containers, unique size, shared size.
-    let (of_used, of_plain) = (row("127.0.0.1:5000/used"), row("127.0.0.1:5000/plain"));
+    let of_used = row("127.0.0.1:5000/used");
+    let of_plain = row("127.0.0.1:5000/plain");
     assert!(
         of_used[0] == "1" && of_used[1].ends_with("kB") && of_used[2].ends_with("MB"),
         "{report}"

@@ -189,9 +189,12 @@ fn network_changes_can_be_killed_at_any_moment() {
         assert_eq!(links.contains("eth1"), connected, "{links}");
         connected
     };
-    let change = |connected: bool| match connected {
-        true => "network disconnect own xx",
-        false => "network connect own xx",
+    let change = |connected: bool| {
+        if connected {
+            "network disconnect own xx"
+        } else {
+            "network connect own xx"
+        }
     };
     let whole = host.minictl(change(false)).ok().took;
     let steps = 10;
@@ -209,7 +212,8 @@ fn network_changes_can_be_killed_at_any_moment() {
     }
     std::fs::write(&note, r#"{"Network":"own"}"#).expect("a note");
     assert!(!is_connected());
-    let (before, asked) = (64 << 20, 104 << 20);
+    let before = 64 << 20;
+    let asked = 104 << 20;
     let limits = json!({"Limits": {"before": {"memory": before}, "asked": {"memory": asked}}});
     std::fs::write(&note, limits.to_string()).expect("a note");
     assert_eq!(host.inspect("xx", "/HostConfig/Memory"), json!(asked));

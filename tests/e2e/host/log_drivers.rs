@@ -28,7 +28,7 @@ fn received(host: &Host, tag: &str, last: &str) -> Vec<String> {
         let lines = text
             .lines()
             .filter_map(|line| line.strip_prefix(tag)?.strip_prefix(' '));
-        let lines = Vec::from_iter(lines.map(|line| line.replace("  ", " ")));
+        let lines: Vec<_> = lines.map(|line| line.replace("  ", " ")).collect();
         lines
             .iter()
             .any(|line| line.ends_with(last))
@@ -130,7 +130,9 @@ fn a_receiver_that_is_down_or_stalls_blocks_nothing_and_gaps_are_reported() {
     let daemon = rsyslogd(&host, TCP);
     host.minictl("ps").ok();
     wait_until_sent(&host);
-    let expected = Vec::from_iter((1..=1000).map(|number| format!("daemon.info {number}")));
+    let expected: Vec<_> = (1..=1000)
+        .map(|number| format!("daemon.info {number}"))
+        .collect();
     assert_eq!(received(&host, "late", " 1000"), expected);
     assert!(
         received(&host, "flood", " 50000")
@@ -201,7 +203,10 @@ fn journald_gets_each_line_once_with_its_fields() {
                     "journalctl -D /run/log/journal -q -o json -t {tag}"
                 ))
                 .lines();
-            let entries = Vec::from_iter(lines.iter().map(|it| it.parse::<Value>().unwrap()));
+            let entries: Vec<_> = lines
+                .iter()
+                .map(|line| line.parse::<Value>().unwrap())
+                .collect();
             (entries.last()?["MESSAGE"] == last).then_some(entries)
         })
     };

@@ -116,7 +116,7 @@ fn a_bridge_follows_its_options_and_leaves_other_bridges_alone() {
         "host_binding_ipv4=127.0.0.1",
     ];
     let options = options
-        .map(|it| format!("-o com.docker.network.bridge.{it}"))
+        .map(|option| format!("-o com.docker.network.bridge.{option}"))
         .join(" ");
     host.minictl(format!("network create --subnet 10.7.0.0/24 {options} own"))
         .ok();

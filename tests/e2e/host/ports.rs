@@ -120,7 +120,8 @@ fn connections_survive_when_other_containers_are_removed() {
         ));
         format!("{}:80", address.ok().text())
     };
-    let (other, reached) = (address_of("other"), address_of("reached"));
+    let other = address_of("other");
+    let reached = address_of("reached");
     let mut said = 0;
     let mut say = |stream: &mut BufReader<TcpStream>| {
         said += 1;

@@ -45,7 +45,8 @@ fn ports_answer_on_the_addresses_that_were_asked_for() {
     };
     web("one", "-p 8080:80 -p [::1]:8081:80 -p [::]:8082:80");
     web("two", "-p [2001:db8::1]:8081:80 -p 0.0.0.0:8082:80");
-    let (own, other) = (host.namespaces(), peer.namespaces());
+    let own = host.namespaces();
+    let other = peer.namespaces();
     let check = |from: &Namespaces, address: &str, expected: Option<&str>| {
         let answer = http::get(from, address, "/").ok();
         assert_eq!(

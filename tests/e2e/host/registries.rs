@@ -296,7 +296,8 @@ fn plain_http_is_for_loopback_or_when_allowed() {
                 inbound.try_clone().expect("a copy"),
                 outbound.try_clone().expect("a copy"),
             );
-            let (mut c, mut d) = (inbound, outbound);
+            let mut c = inbound;
+            let mut d = outbound;
             std::thread::spawn(move || {
                 std::io::copy(&mut a, &mut b).and_then(|_| b.shutdown(std::net::Shutdown::Write))
             });

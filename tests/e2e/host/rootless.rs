@@ -285,7 +285,8 @@ fn a_user_reaches_the_cluster_but_no_containers_of_others() {
     let mut host = tests::host!();
     let image = host.busybox();
     let accounts = Accounts::create(&host);
-    let (ann, bob) = (accounts.user("ann"), accounts.user("bob"));
+    let ann = accounts.user("ann");
+    let bob = accounts.user("bob");
     host.minictl(format!(
         "run -d --name roots --network none {image} sleep 1000"
     ))
@@ -364,7 +365,8 @@ fn a_user_is_told_what_the_host_lacks() {
     let foreign = Image::new().layer(foreign, Compression::Gzip);
     let foreign = host.registry().push("foreign", "latest", &foreign);
     let accounts = Accounts::create(&host);
-    let (ann, carl) = (accounts.user("ann"), accounts.user("carl"));
+    let ann = accounts.user("ann");
+    let carl = accounts.user("carl");
 
     let remedy = "usermod --add-subuids 865536-931071 --add-subgids 865536-931071 carl";
     carl.minictl("ps").refused(1, &[remedy]);

@@ -27,7 +27,7 @@ fn assert_restored(host: &Host, expected: &str) {
 }
 
 fn last_row(text: &str) -> u64 {
-    entries(text).last().map_or(0, |it| it.row)
+    entries(text).last().map_or(0, |entry| entry.row)
 }
 
 fn copies_of_a_busy_database_have_every_commit(kind: &str) {
@@ -43,7 +43,7 @@ fn copies_of_a_busy_database_have_every_commit(kind: &str) {
         for number in 1..=2 {
             let written = || last_row(&host.minictl("logs --tail 20 db").stdout);
             acknowledged.push(eventually("it commits", || {
-                Some(written()).filter(|it| *it > acknowledged[number - 1] + 100)
+                Some(written()).filter(|row| *row > acknowledged[number - 1] + 100)
             }));
             host.minictl(format!("volume snapshot --max-pause 1h --name s{number} v"))
                 .ok();
@@ -107,7 +107,10 @@ fn copies_of_volumes_that_had_the_same_name_are_told_apart_by_their_time() {
         (cd data/volumes; mv _snapshot-* _replica-$(echo _snapshot-* | cut -d- -f2)); sleep 1; done";
     host.script(make).ok();
     let refused = host.minictl("volume restore v replica").code(1).stderr;
-    let mut choices = Vec::from_iter(refused.split_whitespace().filter(|it| it.contains('@')));
+    let mut choices: Vec<_> = refused
+        .split_whitespace()
+        .filter(|word| word.contains('@'))
+        .collect();
     choices.sort_unstable();
     host.script(&format!(
         "minictl volume restore v {} >&2; cat data/volumes/v/_data/file",
@@ -232,8 +235,8 @@ fn a_container_is_thawed_and_its_hook_runs_whatever_goes_wrong() {
 
     for signal in [libc::SIGKILL, libc::SIGSTOP] {
         let (snapshot, before) = eventually("it is caught in the pause", || {
-            let (before, mut snapshot) =
-                (hooks_run(), host.spawn("volume snapshot --max-pause 2s v"));
+            let before = hooks_run();
+            let mut snapshot = host.spawn("volume snapshot --max-pause 2s v");
             while !is_frozen() {
                 (!snapshot.has_ended()).then_some(())?;
             }
@@ -321,7 +324,8 @@ fn a_volume_is_backed_up_from_a_full_or_read_only_disk() {
 #[test]
 fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
     let mut host = tests::host!();
-    let (image, backups) = (host.busybox(), host.path("backups"));
+    let image = host.busybox();
+    let backups = host.path("backups");
     let policy = format!(
         "{{to: {}, schedule: '0 0 1 1 *', keep: {{last: 1}}, secret: keys}}",
         backups.display()

@@ -72,9 +72,10 @@ fn every_node_answers_and_forwards_the_clients_address(cluster: &ClusterWithClie
     cluster.serve("web", "graceful", &flags);
     let client = cluster.address(&cluster.client);
     for node in ["node1", "node2", "node3", &cluster.client] {
-        let from = match node == cluster.client {
-            true => cluster.address(node),
-            false => client.clone(),
+        let from = if node == cluster.client {
+            cluster.address(node)
+        } else {
+            client.clone()
         };
         cluster.eventually(
             &format!("{node} answers, and the task is told of the client"),

@@ -35,11 +35,10 @@ fn all_nodes_serve_one_certificate_and_a_new_leader_finishes_its_renewal() {
     lab.up("other", "other", &plain(80)).ok();
     cluster.get(&cluster.address("node2")).has("other ");
 
-    let (leader, polls) = (cluster.leader("node1"), || lab.acme.count("POST /my-order"));
-    let (before, renewal) = (
-        polls(),
-        cluster.spawn(&leader, "certificate renew shop.test"),
-    );
+    let leader = cluster.leader("node1");
+    let polls = || lab.acme.count("POST /my-order");
+    let before = polls();
+    let renewal = cluster.spawn(&leader, "certificate renew shop.test");
     cluster.eventually("the order is under way", || {
         (polls() > before).then_some(())
     });

@@ -49,10 +49,8 @@ impl Packages {
     /// Builds the packages of all formats and `install.sh`, and returns their directory.
     #[track_caller]
     pub(crate) fn release(&self) -> PathBuf {
-        let (place, scripts) = (
-            self.directory.path(),
-            images::repository().join("packaging"),
-        );
+        let place = self.directory.path();
+        let scripts = images::repository().join("packaging");
         for step in [
             "build bin release deb rpm",
             "build bin release tar",

@@ -100,7 +100,8 @@ fn an_ordinary_user_runs_the_rootless_template() {
     let host = tests::host!();
     let bundle = Bundle::new(&host, "c1", "");
     let directory = bundle.directory().display();
-    let (top, program) = (host.directory().display(), tests::host::binary("minirun"));
+    let top = host.directory().display();
+    let program = tests::host::binary("minirun");
     host.sh(&format!(
         "chmod 711 {top}; cp {} {directory}; chown -hR 4242:4242 {directory}",
         program.display()

@@ -31,7 +31,9 @@ fn capabilities_are_set_in_all_five_sets() {
             .ok()
             .stdout
     };
-    let (chown, kill, raw) = (1, 1 << 5, 1 << 13);
+    let chown = 1;
+    let kill = 1 << 5;
+    let raw = 1 << 13;
     // After exec, users other than root keep only the ambient set. Root gets the bounding and
     // inheritable sets.
     let status = run(1000);

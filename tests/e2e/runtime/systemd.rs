@@ -42,7 +42,8 @@ fn notifications_are_forwarded() {
         tests::Running::start(command)
     };
     let detached = start("run --detach");
-    let (ready, barrier) = (next(), next());
+    let ready = next();
+    let barrier = next();
     let pid = &bundle.verb("state", &[]).json()["pid"];
     assert_eq!(ready, format!("MAINPID={pid}\nREADY=1\n"));
     assert_eq!(barrier, "BARRIER=1");

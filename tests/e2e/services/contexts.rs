@@ -9,7 +9,8 @@ fn commands_for_another_host_see_its_cluster_and_nothing_of_this_host() {
     let Some(cluster) = cluster(1, 0) else {
         return;
     };
-    let (laptop, minictl) = (cluster.host(), program("minictl"));
+    let laptop = cluster.host();
+    let minictl = program("minictl");
     // Both ends have one home, so the server's current context is another host too.
     let ssh = format!(
         "#!/bin/sh\nfor line; do :; done\nexec {minictl} lab exec --name {} node1 -- env -u MINI_HOST {minictl} ${{line#minictl}}\n",

@@ -24,7 +24,7 @@ fn events_outlive_their_service_a_restart_and_the_manager_that_saw_them() {
             .ok()
     };
     let before = cluster.eventually("the service is gone", || {
-        Some(past("node1")).filter(|it| it.stdout.contains("service remove web"))
+        Some(past("node1")).filter(|output| output.stdout.contains("service remove web"))
     });
     let before = before.has("task update web.1 (running on node1").stdout;
     // Afterwards, a snapshot has replaced these entries of the log.

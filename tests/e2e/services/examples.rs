@@ -26,7 +26,8 @@ impl<'a> Example<'a> {
         host.script(&format!("cp -r {folder:?} example")).ok();
         let example = Example { host, shell };
         let import = images::repository().join("tests/kit/import-image");
-        let (busybox, databases) = (images::busybox(), set_up("databases"));
+        let busybox = images::busybox();
+        let databases = set_up("databases");
         for image in example.run(r"grep -rhoP '^( +image:|FROM) \K.*'").lines() {
             example.run(&format!("{import:?} {image} {busybox:?} {databases:?}"));
         }
@@ -36,17 +37,17 @@ impl<'a> Example<'a> {
     /// The block of shell commands with this index in the README.
     fn block(&self, index: usize) -> String {
         let readme = fs::read_to_string(self.host.path("example/README.md")).unwrap();
-        let mut blocks = readme.split("```").filter_map(|it| it.strip_prefix("sh\n"));
+        let mut blocks = readme
+            .split("```")
+            .filter_map(|block| block.strip_prefix("sh\n"));
         blocks.nth(index).unwrap().to_owned()
     }
 
     /// Runs a script in the folder, and asserts that it succeeds.
     #[track_caller]
     fn run(&self, script: &str) -> Output {
-        let (folder, programs) = (
-            self.host.path("example"),
-            binary("minictl").with_file_name(""),
-        );
+        let folder = self.host.path("example");
+        let programs = binary("minictl").with_file_name("");
         let mut command = (self.shell)();
         command
             .arg("-ec")
@@ -65,7 +66,12 @@ fn the_site_gets_a_certificate() {
         "127.0.0.1 localhost acme.test example.org www.example.org\n",
     );
     host.script("mount --bind hosts /etc/hosts").ok();
-    let acme = AcmeServer::start(|it| host.command(it), host.path("acme"), "pebble", &[]);
+    let acme = AcmeServer::start(
+        |program| host.command(program),
+        host.path("acme"),
+        "pebble",
+        &[],
+    );
     host.minictl(&*acme.settings).ok();
     let shell = || host.command("/bin/sh");
     let example = Example::copy("https-site", &host, &shell);

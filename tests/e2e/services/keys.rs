@@ -53,7 +53,8 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
         )
     };
     let key = new_key("ci --allow host=shop.test");
-    let (reader, brief) = (new_key("reader --read-only"), new_key("brief --expires 1s"));
+    let reader = new_key("reader --read-only");
+    let brief = new_key("brief --expires 1s");
     let ci = |line: &str| with(&key, line);
     let events = cluster.spawn("node1", "events");
     create(&cluster, "other", "", &SLEEP).ok();
@@ -169,11 +170,12 @@ const ANSWERED: &str = "Certificates CountRequests DeployStack FindLayers GetSer
 /// A script that calls each method of the proto files, claiming to forward it for an administrator,
 /// and prints those that are not refused.
 fn call_every_method() -> String {
-    let (mut paths, mut service) = (String::new(), String::new());
+    let mut paths = String::new();
+    let mut service = String::new();
     for file in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../manager/api/proto")).unwrap()
     {
         for line in fs::read_to_string(file.unwrap().path()).unwrap().lines() {
-            match Vec::from_iter(line.trim().split([' ', '(']))[..] {
+            match line.trim().split([' ', '(']).collect::<Vec<_>>()[..] {
                 ["service", name, ..] => name.clone_into(&mut service),
                 ["rpc", name, ..] => paths += &format!(" {service}/{name}"),
                 _ => {}

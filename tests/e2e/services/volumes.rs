@@ -18,7 +18,8 @@ fn a_move_and_a_drain_lose_no_commit() {
         return;
     };
     lab.deploy("postgres", "", "");
-    let (first, second) = (lab.home(), lab.others().remove(0));
+    let first = lab.home();
+    let second = lab.others().remove(0);
     lab.minictl("volume move s_data node1")
         .refused(1, &["node1 can't run s_db.1"]);
     lab.minictl("volume promote s_data")
@@ -26,9 +27,11 @@ fn a_move_and_a_drain_lose_no_commit() {
     lab.minictl(&format!("volume rm --node {first} s_data"))
         .refused(1, &["s_db.1 uses it"]);
 
-    let moves =
-        ["s_data", "s_other"].map(|it| lab.cluster.spawn("node1", ["volume", "move", it, &second]));
-    let codes = moves.map(|it| it.wait().code);
+    let moves = ["s_data", "s_other"].map(|name| {
+        lab.cluster
+            .spawn("node1", ["volume", "move", name, &second])
+    });
+    let codes = moves.map(|running| running.wait().code);
     assert_eq!(
         codes.iter().sum::<i32>(),
         1,
@@ -72,11 +75,10 @@ fn a_drain_that_fails_leaves_the_task_running_on_its_data() {
         return;
     };
     lab.deploy("sqlite", "", "");
-    let (first, second) = (lab.home(), lab.others().remove(0));
-    let (drain, disk) = (
-        format!("node drain {first}"),
-        lab.volumes_of(&second).display().to_string(),
-    );
+    let first = lab.home();
+    let second = lab.others().remove(0);
+    let drain = format!("node drain {first}");
+    let disk = lab.volumes_of(&second).display().to_string();
 
     lab.minictl("service exec s_db dd if=/dev/urandom of=/other/large bs=1M count=20")
         .ok();
@@ -115,7 +117,8 @@ fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
         "x-replicate: {copies: 2, every: 1s, failover: {max-age: 1h}}",
         "",
     );
-    let (lost, mut others) = (lab.home(), lab.others());
+    let lost = lab.home();
+    let mut others = lab.others();
     lab.wait_for_copies(&others);
     lab.cluster.lab("kill", [&*lost]).ok();
     lab.wait_for("the node is down", |row| {
@@ -171,7 +174,8 @@ fn a_person_promotes_a_copy_and_is_told_its_age() {
     };
     lab.deploy("mariadb", "x-replicate: {every: 1s}", "");
     lab.minictl("service exec s_db touch /other/file").ok();
-    let (lost, others) = (lab.home(), lab.others());
+    let lost = lab.home();
+    let others = lab.others();
     let copied = format!(
         "ls {}/_replica-*/_data/file",
         lab.volumes_of(&others[0]).display()
@@ -287,7 +291,14 @@ fn a_new_cluster_restores_from_s3_with_the_compose_file_and_the_password() {
         .ok()
         .has("another volume");
     new.minictl("volume restore --at latest s_data").ok();
-    assert!(new.entries().iter().rfind(|it| it.is_start).unwrap().row >= rows);
+    assert!(
+        new.entries()
+            .iter()
+            .rfind(|entry| entry.is_start)
+            .unwrap()
+            .row
+            >= rows
+    );
     new.minictl("service exec s_db test -s /data/large").ok();
     new.minictl("volume backup s_data")
         .refused(1, &["--take-over"]);

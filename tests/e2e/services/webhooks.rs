@@ -25,14 +25,17 @@ pub(crate) fn webhook(host: &Host, mut python: Command) -> Running {
 fn expect(hooks: &[Running], expected: &[&str]) -> Vec<Value> {
     let mut alerts = eventually("alerts arrive", || {
         let printed: String = hooks.iter().map(Running::stdout).collect();
-        let messages = printed.lines().filter_map(|it| it.parse::<Value>().ok());
-        let alerts =
-            Vec::from_iter(messages.flat_map(|it| it["alerts"].as_array().unwrap().clone()));
+        let messages = printed
+            .lines()
+            .filter_map(|line| line.parse::<Value>().ok());
+        let alerts: Vec<_> = messages
+            .flat_map(|message| message["alerts"].as_array().unwrap().clone())
+            .collect();
         (alerts.len() >= expected.len()).then_some(alerts)
     });
-    alerts.sort_by_key(|it| it["id"].as_i64());
-    let show = |it: &Value| format!("{} {}", it["status"], it["subject"]).replace('"', "");
-    assert_eq!(Vec::from_iter(alerts.iter().map(show)), expected);
+    alerts.sort_by_key(|alert| alert["id"].as_i64());
+    let show = |alert: &Value| format!("{} {}", alert["status"], alert["subject"]).replace('"', "");
+    assert_eq!(alerts.iter().map(show).collect::<Vec<_>>(), expected);
     alerts
 }
 
@@ -41,12 +44,13 @@ fn an_alert_is_sent_once_although_the_webhook_fails_and_the_leader_changes() {
     let Some(cluster) = Cluster::start(3, 0) else {
         return;
     };
-    let (host, nodes) = (cluster.host(), ["node1", "node2", "node3"]);
+    let host = cluster.host();
+    let nodes = ["node1", "node2", "node3"];
     let hooks = nodes.map(|node| webhook(host, cluster.command(node, "python3")));
     let lines = |text: &str| {
         hooks
             .iter()
-            .map(|it| it.stdout().matches(text).count())
+            .map(|hook| hook.stdout().matches(text).count())
             .sum::<usize>()
     };
     let misplace = |name| {
@@ -76,7 +80,7 @@ fn an_alert_is_sent_once_although_the_webhook_fails_and_the_leader_changes() {
             .find("/*** answers 500")
     });
     let leader = cluster.leader("node1");
-    let other = nodes.into_iter().find(|it| *it != leader).unwrap();
+    let other = nodes.into_iter().find(|node| *node != leader).unwrap();
     cluster.lab("kill", leader.as_str()).ok();
     cluster.eventually("the next leader checks", || {
         cluster

@@ -40,7 +40,8 @@ services:
         (told.code == 0).then(|| told.json()[0].clone())
     };
     let known = || {
-        let (api, web) = (inspect("api")?, inspect("web")?);
+        let api = inspect("api")?;
+        let web = inspect("web")?;
         let latches = api["Latches"].clone();
         let wait = web.get("Waiting")?.clone();
         (latches[0].is_object()).then(|| (latches, wait["Since"].clone(), wait["Deadline"].clone()))

@@ -145,7 +145,8 @@ fn services_missing_in_the_file_are_removed_only_with_prune() {
 #[test]
 fn the_last_of_several_simultaneous_deployments_wins() {
     let stack = stack!(3, 0);
-    let (pears, plums) = (version(1, "pear", false), version(2, "plum", true));
+    let pears = version(1, "pear", false);
+    let plums = version(2, "plum", true);
     let first = stack.spawn_up_on("node1", &pears, &["-q"]);
     let second = stack.spawn_up_on("node2", &plums, &["-q"]);
     let third = stack.spawn_up_on("node3", &plums, &["-q"]);
@@ -161,9 +162,10 @@ fn the_last_of_several_simultaneous_deployments_wins() {
         ended[2]
     );
     let args = stack.service("web")["Spec"]["TaskTemplate"]["ContainerSpec"]["Args"].to_string();
-    let (word, text) = match args.contains("web1") {
-        true => ("web1", &pears),
-        false => ("web2", &plums),
+    let (word, text) = if args.contains("web1") {
+        ("web1", &pears)
+    } else {
+        ("web2", &plums)
     };
     stack.up(text, &["-q"]).ok().has("nothing to change");
     stack.wait_for_state("web", 2, "Running");

@@ -23,9 +23,10 @@ impl FromStr for Target {
             .strip_prefix("http://")
             .ok_or_else(|| format!("{url:?} does not begin with http://"))?;
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let full = match host.contains(':') {
-            true => host.to_owned(),
-            false => format!("{host}:80"),
+        let full = if host.contains(':') {
+            host.to_owned()
+        } else {
+            format!("{host}:80")
         };
         let address = full
             .parse()
@@ -83,9 +84,10 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(target: Target, new_connections: bool, timeout: Duration) -> Self {
-        let connection = match new_connections {
-            true => "connection: close\r\n",
-            false => "",
+        let connection = if new_connections {
+            "connection: close\r\n"
+        } else {
+            ""
         };
         let question = format!(
             "GET {} HTTP/1.1\r\nhost: {}\r\n{connection}\r\n",

@@ -51,7 +51,8 @@ fn main() -> ExitCode {
     let over = Arc::new(AtomicBool::new(false));
     let clients: Vec<_> = (0..arguments.clients)
         .map(|number| {
-            let (phases, over) = (phases.clone(), over.clone());
+            let phases = phases.clone();
+            let over = over.clone();
             let target = arguments.targets[number % arguments.targets.len()].clone();
             let pause = arguments.pause;
             let mut client = Client::new(target, arguments.new_connections, arguments.timeout);

@@ -115,22 +115,25 @@ impl Tally {
             };
             let failed: u64 = phase.failed.values().sum();
             let requests = phase.took.len() as u64 + failed;
-            let (p50, p99, seconds) = (at(0.5), at(0.99), took.as_secs_f64());
+            let p50 = at(0.5);
+            let p99 = at(0.99);
+            let seconds = took.as_secs_f64();
             let reasons: Vec<String> = phase
                 .failed
                 .iter()
                 .map(|(failure, count)| format!("{count} {failure}"))
                 .collect();
             let reasons = reasons.join(", ");
-            let _ = match json {
-                true => writeln!(
+            let _ = if json {
+                writeln!(
                     out,
                     "{{\"phase\":{name:?},\"seconds\":{seconds:.1},\"requests\":{requests},\"failed\":{failed},\"p50_ms\":{p50:.2},\"p99_ms\":{p99:.2},\"reasons\":{reasons:?}}}"
-                ),
-                false => writeln!(
+                )
+            } else {
+                writeln!(
                     out,
                     "{name:<34} {seconds:>7.1} {requests:>9} {failed:>8} {p50:>9.2} {p99:>9.2}  {reasons}"
-                ),
+                )
             };
         }
         out

@@ -37,7 +37,8 @@ impl AcmeServer {
             .arg(set_up(&format!("acme {kind}")))
             .arg(&directory)
             .args(more);
-        let (_process, at) = (Running::start(command), directory.display());
+        let _process = Running::start(command);
+        let at = directory.display();
         let (path, root) = match kind {
             "caddy" => (
                 "acme/local/directory",
@@ -97,10 +98,12 @@ impl SiteCluster {
     /// Certificates are valid for `seconds`. `None` without root.
     pub fn start(managers: usize, seconds: u64) -> Option<SiteCluster> {
         let cluster = ClusterWithClient::start(managers, 0)?;
-        let nodes = Vec::from_iter((1..=managers).map(|it| format!("node{it}")));
+        let nodes: Vec<_> = (1..=managers)
+            .map(|number| format!("node{number}"))
+            .collect();
         let lines = nodes
             .iter()
-            .map(|it| format!("{} shop.test\n", cluster.address(it)));
+            .map(|node| format!("{} shop.test\n", cluster.address(node)));
         let hosts = cluster.host().write_file(
             "hosts",
             format!(
@@ -119,7 +122,7 @@ impl SiteCluster {
         }
         let life = format!(r#""certificateValidityPeriod": {seconds},"#);
         let acme = AcmeServer::start(
-            |it| cluster.command(&cluster.client, it),
+            |program| cluster.command(&cluster.client, program),
             cluster.host().path("acme"),
             "pebble",
             &[&life],

@@ -8,8 +8,10 @@ use crate::{Host, databases, docker, images};
 /// `tests/e2e/adopt/kit`.
 pub fn run(host: &Host, script: &str) {
     let tests = images::repository().join("tests");
-    let (docker, databases) = (docker::installation(), databases::set_up("databases"));
-    let (tests, docker) = (tests.display(), docker.display());
+    let docker = docker::installation();
+    let databases = databases::set_up("databases");
+    let tests = tests.display();
+    let docker = docker.display();
     let settings = format!("TESTS='{tests}' DOCKER='{docker}' DATABASES='{databases}'");
     let bash = format!("bash -c '. $TESTS/e2e/adopt/kit; . $TESTS/e2e/adopt/{script}'");
     let running = host.spawn_script(&format!("{settings} exec {bash} </dev/null"));

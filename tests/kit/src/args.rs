@@ -42,9 +42,10 @@ impl Args for &str {
                 continue;
             }
             for letter in part.chars() {
-                match letter.is_whitespace() {
-                    true => words.extend(word.take()),
-                    false => word.get_or_insert_default().push(letter),
+                if letter.is_whitespace() {
+                    words.extend(word.take())
+                } else {
+                    word.get_or_insert_default().push(letter)
                 }
             }
         }

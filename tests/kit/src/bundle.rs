@@ -174,9 +174,11 @@ impl<'a> Bundle<'a> {
     /// `minirun VERB --bundle DIRECTORY ID`. `verb` may have options.
     pub fn command_line(&self, verb: &str) -> String {
         self.write();
-        let (program, root) = (binary("minirun"), runtime_root(self.host));
-        let (program, root, directory) =
-            (program.display(), root.display(), self.directory.display());
+        let program = binary("minirun");
+        let root = runtime_root(self.host);
+        let program = program.display();
+        let root = root.display();
+        let directory = self.directory.display();
         format!(
             "{program} --root {root} {verb} --bundle {directory} {}",
             self.id

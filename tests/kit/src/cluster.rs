@@ -58,7 +58,8 @@ impl Cluster {
         node: &str,
         options: &str,
     ) -> Option<Cluster> {
-        let (host, minid) = (Host::start()?, program("minid"));
+        let host = Host::start()?;
+        let minid = program("minid");
         let script = format!(
             "#!/bin/sh\ncase \"$*\" in *' --name {node}') set -- \"$@\" {options} ;; esac\nexec '{minid}' \"$@\"\n"
         );
@@ -92,7 +93,8 @@ impl Cluster {
             name,
             registries: Vec::new(),
         };
-        let (managers, workers) = (managers.to_string(), workers.to_string());
+        let managers = managers.to_string();
+        let workers = workers.to_string();
         let mut words = vec!["--managers", &managers, "--workers", &workers];
         words.extend(more);
         cluster.lab("up", words).ok();

@@ -94,7 +94,8 @@ pub struct Entry {
 /// The complete lines in the output of `ledger.py`.
 pub fn entries(text: &str) -> Vec<Entry> {
     let entry = |line: &str| {
-        let [writer, at_ms, what, row] = Vec::from_iter(line.strip_suffix('\n')?.split(' '))[..]
+        let [writer, at_ms, what, row] =
+            line.strip_suffix('\n')?.split(' ').collect::<Vec<_>>()[..]
         else {
             return None;
         };
@@ -128,9 +129,11 @@ impl LedgerCluster {
     /// Starts the cluster; `None` without root.
     pub fn start(managers: usize, workers: usize) -> Option<LedgerCluster> {
         let mut cluster = Cluster::start(managers, workers)?;
-        let mut nodes = Vec::from_iter((1..=managers + workers).map(|it| format!("node{it}")));
+        let mut nodes: Vec<_> = (1..=managers + workers)
+            .map(|number| format!("node{number}"))
+            .collect();
         cluster
-            .registry(&Vec::from_iter(nodes.iter().map(String::as_str)))
+            .registry(&nodes.iter().map(String::as_str).collect::<Vec<_>>())
             .push("databases", "latest", &image());
         let ledger = NamedTempFile::new_in("/dev/shm").expect("a file");
         Some(LedgerCluster {
@@ -145,7 +148,8 @@ impl LedgerCluster {
     /// Deploys a kind of database. `volume` has the keys of its volume, and may use the secret
     /// `keys`, which has the content `secret`.
     pub fn deploy(&self, kind: &str, volume: &str, secret: &str) {
-        let (programs, ledger) = (programs(), self.ledger.path().display());
+        let programs = programs();
+        let ledger = self.ledger.path().display();
         let text = format!(
             "services:
   db:
@@ -212,7 +216,7 @@ secrets: {{keys: {{content: {secret:?}}}}}
         let home = self.home();
         self.workers
             .iter()
-            .filter(|it| **it != home)
+            .filter(|worker| **worker != home)
             .cloned()
             .collect()
     }
@@ -233,12 +237,12 @@ secrets: {{keys: {{content: {secret:?}}}}}
         let created_ms = self
             .entries()
             .first()
-            .map_or(0, |it| it.at_ms.unsigned_abs());
+            .map_or(0, |entry| entry.at_ms.unsigned_abs());
         let created = UNIX_EPOCH + Duration::from_millis(created_ms);
         let is_recent = |copy: &str| {
             let age = copy
                 .strip_suffix("s)")
-                .and_then(|it| it.rsplit('(').next()?.parse::<u64>().ok());
+                .and_then(|rest| rest.rsplit('(').next()?.parse::<u64>().ok());
             age.is_some_and(|age| age + 1 < created.elapsed().unwrap_or_default().as_secs())
         };
         self.wait_for("the copies are complete", |row| {
@@ -246,7 +250,7 @@ secrets: {{keys: {{content: {secret:?}}}}}
             nodes.iter().all(|node| {
                 copies
                     .clone()
-                    .any(|it| it.starts_with(node) && is_recent(it))
+                    .any(|copy| copy.starts_with(node) && is_recent(copy))
             })
         });
     }
@@ -267,26 +271,28 @@ secrets: {{keys: {{content: {secret:?}}}}}
             (status.starts_with("in use") || status.starts_with("needs attention"))
                 && self.entries().len() > before + 1
         });
-        let kept_ms = match went_back {
-            true => self
-                .cluster
+        let kept_ms = if went_back {
+            self.cluster
                 .host()
                 .sh(&format!("date +%s%3N -d {}", row["WentBackTo"]))
                 .ok()
                 .text()
                 .parse()
-                .expect("a time"),
-            false => i64::MAX,
+                .expect("a time")
+        } else {
+            i64::MAX
         };
         assert!(!went_back || row["WentBackTo"] != "", "{row}");
-        let (entries, mut missing) = (self.entries(), 0);
+        let entries = self.entries();
+        let mut missing = 0;
         for at in self.checked.max(1)..entries.len() {
-            let (last, entry) = (&entries[at - 1], &entries[at]);
+            let last = &entries[at - 1];
+            let entry = &entries[at];
             if entry.is_start {
                 let promised = entries[..at]
                     .iter()
-                    .rfind(|it| it.at_ms < kept_ms)
-                    .map_or(0, |it| it.row);
+                    .rfind(|entry| entry.at_ms < kept_ms)
+                    .map_or(0, |entry| entry.row);
                 self.cluster.check(
                     &format!("{entry:?} lacks rows up to {promised}"),
                     entry.row >= promised,

@@ -256,7 +256,8 @@ impl Reply {
     /// Reads a body of frames, and returns standard output and standard error.
     #[track_caller]
     pub fn streams(self) -> [String; 2] {
-        let (bytes, mut streams) = (self.bytes(), [String::new(), String::new()]);
+        let bytes = self.bytes();
+        let mut streams = [String::new(), String::new()];
         let mut rest = bytes.as_slice();
         while let Some((&[stream, _, _, _, a, b, c, d], tail)) = rest.split_first_chunk() {
             let (piece, tail) = tail.split_at(u32::from_be_bytes([a, b, c, d]) as usize);

@@ -277,7 +277,9 @@ impl Answer {
         fault: Option<Fault>,
     ) -> std::io::Result<bool> {
         let ignores_range = matches!(fault, Some(Fault::IgnoresRange));
-        let (mut limit, mut pace, mut stall) = (usize::MAX, None, false);
+        let mut limit = usize::MAX;
+        let mut pace = None;
+        let mut stall = false;
         match fault {
             Some(Fault::Garbage) => {
                 stream.write_all(b"\x00\x01this is not a registry\r\n\r\n")?;

@@ -127,7 +127,10 @@ impl HostResources<'_> {
 
 /// Where the hierarchies of cgroups are mounted.
 pub fn hierarchies() -> Vec<PathBuf> {
-    cgroup_mounts().into_iter().map(|it| it.root).collect()
+    cgroup_mounts()
+        .into_iter()
+        .map(|mount| mount.root)
+        .collect()
 }
 
 /// A mounted hierarchy of cgroups.

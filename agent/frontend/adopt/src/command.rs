@@ -37,7 +37,8 @@ fn run() -> Result<()> {
     let context = Context::open(serde_json::from_str(
         &std::env::args().nth(1).unwrap_or_default(),
     )?)?;
-    let (options, directory) = (&context.options, context.directory());
+    let options = &context.options;
+    let directory = context.directory();
     if options.node {
         return swarm::serve(&context);
     }
@@ -47,21 +48,24 @@ fn run() -> Result<()> {
     // A lost terminal must not leave a group down.
     let hangups = sys::signals::Signals::catch([rustix::process::Signal::HUP.as_raw()]);
     let _hangups = hangups.map_err(Error::io("catch", "SIGHUP"))?;
-    let (swarm, host) = (directory.join("swarm"), directory.join("host"));
-    let (own, other, advice) = match options.swarm {
-        true => (
+    let swarm = directory.join("swarm");
+    let host = directory.join("host");
+    let (own, other, advice) = if options.swarm {
+        (
             &swarm,
             &host,
             "containers of this host were moved; leave out --swarm",
-        ),
-        false => (&host, &swarm, "stacks of a Swarm were moved; add --swarm"),
+        )
+    } else {
+        (&host, &swarm, "stacks of a Swarm were moved; add --swarm")
     };
     if options.undo && !has_journals(own)? && has_journals(other)? {
         fail!("only {advice}");
     }
-    match options.swarm {
-        true => drive(&Swarm::open(&context)?, options, own),
-        false => drive(&Host::open(&context)?, options, own),
+    if options.swarm {
+        drive(&Swarm::open(&context)?, options, own)
+    } else {
+        drive(&Host::open(&context)?, options, own)
     }
 }
 
@@ -85,7 +89,7 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
     // An interrupted group may be down, so it comes before anything else that could fail.
     if let Some(journal) = journals
         .first_mut()
-        .filter(|it| !it.is_finished() && (options.apply || options.undo))
+        .filter(|journal| !journal.is_finished() && (options.apply || options.undo))
     {
         let names = list(&journal.names);
         if options.apply && journal.is_undoing {
@@ -101,12 +105,11 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
     } else {
         mover.plan(&journals)?
     };
-    let known = BTreeSet::from_iter(
-        journals
-            .iter()
-            .flat_map(|it| &it.names)
-            .chain(plans.iter().flat_map(|it| &it.names)),
-    );
+    let known: BTreeSet<_> = journals
+        .iter()
+        .flat_map(|journal| &journal.names)
+        .chain(plans.iter().flat_map(|plan| &plan.names))
+        .collect();
     if known.is_empty() {
         fail!(
             "there is nothing to {}",
@@ -128,7 +131,10 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
             list(known)
         );
     }
-    for journal in journals.iter_mut().filter(|it| is_selected(&it.names)) {
+    for journal in journals
+        .iter_mut()
+        .filter(|journal| is_selected(&journal.names))
+    {
         let names = list(&journal.names);
         if options.undo {
             match undo(mover, journal) {
@@ -148,8 +154,8 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
             ));
         }
     }
-    plans.retain(|it| is_selected(&it.names));
-    for plan in plans.extract_if(.., |it| it.is_idle && options.names.is_empty()) {
+    plans.retain(|plan| is_selected(&plan.names));
+    for plan in plans.extract_if(.., |plan| plan.is_idle && options.names.is_empty()) {
         say(format!(
             "{}: not running; it only moves if you name it",
             list(plan.names)
@@ -184,7 +190,7 @@ fn check<G>(plan: &Plan<G>, options: &Options) -> Result<()> {
     if let Some(obstacle) = plan.report.obstacles.first() {
         fail!("{names} can't move: {obstacle}");
     }
-    let losses = BTreeSet::from_iter(plan.report.losses.iter().map(|it| it.0));
+    let losses: BTreeSet<_> = plan.report.losses.iter().map(|loss| loss.0).collect();
     if !losses.is_subset(&options.accept) {
         let words = list(losses).replace(' ', "");
         fail!(

@@ -31,7 +31,7 @@ impl Docker {
         };
         if docker.get("/version")?["Components"]
             .items()
-            .any(|it| it["Name"] == "mini")
+            .any(|component| component["Name"] == "mini")
         {
             fail!(
                 "{} is served by mini; name the socket of dockerd with --docker-socket",
@@ -41,7 +41,7 @@ impl Docker {
         docker.info = docker.get("/info")?;
         if docker.info["SecurityOptions"]
             .items()
-            .any(|it| it == "name=userns" || it == "name=rootless")
+            .any(|option| option == "name=userns" || option == "name=rootless")
         {
             fail!(
                 "this Docker is rootless or uses userns-remap, so its files would have the wrong owners here; move its containers by hand"
@@ -83,7 +83,7 @@ impl Docker {
     pub(crate) fn is_running(&self, listed: &Value) -> Result<bool> {
         Ok(self
             .container(listed["Id"].text())?
-            .is_some_and(|it| it["State"]["Running"] == true))
+            .is_some_and(|container| container["State"]["Running"] == true))
     }
 
     /// The archive of an image. Asked for by ID, it has no names that could replace any of mini's.
@@ -118,9 +118,13 @@ impl Docker {
                 "{request} HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
             );
             stream.write_all(text.as_bytes())?;
-            let (mut answer, mut head) = (BufReader::new(stream), String::new());
+            let mut answer = BufReader::new(stream);
+            let mut head = String::new();
             while answer.read_line(&mut head)? > 2 {}
-            let status = head.split(' ').nth(1).and_then(|it| it.parse::<u16>().ok());
+            let status = head
+                .split(' ')
+                .nth(1)
+                .and_then(|code| code.parse::<u16>().ok());
             Ok((status.ok_or(io::ErrorKind::UnexpectedEof)?, answer))
         };
         match exchange().map_err(Error::io("ask Docker at", self.socket.display()))? {
@@ -147,7 +151,9 @@ pub(crate) fn load_image<R: Read + Send>(
 ) -> Result<String> {
     let mut loaded = engine.image_id(id)?;
     if loaded.is_none() {
-        engine.load_images(archive()?, None, &mut |it| loaded = Some(it.id.to_string()))?;
+        engine.load_images(archive()?, None, &mut |image| {
+            loaded = Some(image.id.to_string())
+        })?;
     }
     loaded.ok_or_else(|| Error::Failed(format!("Docker's archive of image {id} is empty")))
 }

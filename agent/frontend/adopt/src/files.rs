@@ -42,17 +42,17 @@ impl Files {
             });
         // Docker may be a snap, or behind a forwarded socket. What can't be compared is hidden.
         let is_visible = |mount: &Value| {
-            let (source, target) = (
-                Path::new(mount["Source"].text()),
-                Path::new(mount["Destination"].text()),
-            );
+            let source = Path::new(mount["Source"].text());
+            let target = Path::new(mount["Destination"].text());
             let given = inspect["HostConfig"]["Mounts"]
                 .items()
-                .find(|it| Path::new(it["Target"].text()) == target);
-            let subpath = given.and_then(|it| it["VolumeOptions"]["Subpath"].as_str());
-            let ours = fs::metadata(subpath.map_or(source.to_owned(), |it| source.join(it)));
+                .find(|mount| Path::new(mount["Target"].text()) == target);
+            let subpath = given.and_then(|mount| mount["VolumeOptions"]["Subpath"].as_str());
+            let ours =
+                fs::metadata(subpath.map_or(source.to_owned(), |subpath| source.join(subpath)));
             // An editor replaces a mounted file, and a restart in Docker would get the new one too.
-            let identity = |it: Metadata| it.is_dir().then(|| (it.dev(), it.ino()));
+            let identity =
+                |metadata: Metadata| metadata.is_dir().then(|| (metadata.dev(), metadata.ino()));
             spec::mount::is_system_path(source)
                 || ours.is_ok_and(|ours| {
                     status(target).is_ok_and(|theirs| identity(ours) == identity(theirs))
@@ -61,8 +61,8 @@ impl Files {
         let hidden = if inspect["State"]["Status"] == "running" {
             let mounts = inspect["Mounts"]
                 .items()
-                .filter(|it| it["Type"] != "tmpfs" && !is_visible(it));
-            mounts.map(|it| it["Source"].string()).collect()
+                .filter(|mount| mount["Type"] != "tmpfs" && !is_visible(mount));
+            mounts.map(|mount| mount["Source"].string()).collect()
         } else {
             let own = format!(
                 "{}/containers/{}",
@@ -77,7 +77,7 @@ impl Files {
             directories,
             hidden,
             image_bytes: image
-                .and_then(|it| it["Size"].as_u64())
+                .and_then(|image| image["Size"].as_u64())
                 .map_or(0, |size| 2 * size),
         })
     }
@@ -91,7 +91,10 @@ impl Files {
 /// The paths that a container has changed in its own layer.
 pub(crate) fn changes(docker: &Docker, id: &str) -> Result<Vec<PathBuf>> {
     let changes = docker.get(&format!("/containers/{id}/changes"))?;
-    Ok(changes.items().map(|it| it["Path"].text().into()).collect())
+    Ok(changes
+        .items()
+        .map(|change| change["Path"].text().into())
+        .collect())
 }
 
 /// Lists the files that a container of mini has written outside its volumes.
@@ -99,17 +102,21 @@ pub(crate) fn written_in_mini(
     engine: &Engine,
     container: &Container,
 ) -> engine::Result<Vec<String>> {
-    let mut changes = Vec::from_iter(
-        engine
-            .changes(container.id())?
-            .into_iter()
-            .map(|it| it.path),
-    );
+    let mut changes: Vec<_> = engine
+        .changes(container.id())?
+        .into_iter()
+        .map(|change| change.path)
+        .collect();
     // Its files can't be opened if a bind mount is missing. Directories then count as written.
     if let Ok(files) = engine.files(container.id()) {
-        changes.retain(|it| !files.stat(it).is_ok_and(|it| it.metadata.is_dir()));
+        changes.retain(|path| !files.stat(path).is_ok_and(|stat| stat.metadata.is_dir()));
     }
-    let mounts = Vec::from_iter(container.record.mounts.iter().map(|it| it.target.clone()));
+    let mounts: Vec<_> = container
+        .record
+        .mounts
+        .iter()
+        .map(|mount| mount.target.clone())
+        .collect();
     Ok(own_files(&changes, &mounts))
 }
 

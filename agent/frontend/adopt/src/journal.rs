@@ -62,7 +62,7 @@ impl<G: Serialize + DeserializeOwned> Journal<G> {
             let journal: Self = read.map_err(Error::io("read", path.display()))?;
             all.push(Journal { path, ..journal });
         }
-        all.sort_by_key(|it| (it.is_finished(), it.names.clone()));
+        all.sort_by_key(|journal| (journal.is_finished(), journal.names.clone()));
         Ok(all)
     }
 

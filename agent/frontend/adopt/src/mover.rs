@@ -97,7 +97,8 @@ pub(crate) fn wait(
     settling: Duration,
     mut pending: impl FnMut() -> Result<Option<String>>,
 ) -> Result<()> {
-    let (began, mut ready) = (Instant::now(), None);
+    let began = Instant::now();
+    let mut ready = None;
     loop {
         match pending()? {
             Some(what) if began.elapsed() > timeout => {

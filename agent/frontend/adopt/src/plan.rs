@@ -92,7 +92,7 @@ impl Report {
         if let Some(device) = volume
             .options
             .get("device")
-            .filter(|it| overlap(it.as_ref(), &docker.root))
+            .filter(|path| overlap(path.as_ref(), &docker.root))
         {
             self.refuse(format!("volume {name} leads to Docker's own files in {device}; mount those volumes by their names"));
         }
@@ -142,7 +142,9 @@ impl Report {
             self.refuse(format!(
                 "{name} can write to Docker's own files in {path}; use a volume"
             ));
-        } else if overlap(source, &docker.root) || sockets.iter().any(|it| it.starts_with(source)) {
+        } else if overlap(source, &docker.root)
+            || sockets.iter().any(|socket| socket.starts_with(source))
+        {
             self.lose(
                 Loss::Socket,
                 format!(
@@ -163,7 +165,7 @@ impl Report {
 
     pub(crate) fn pause<'a>(&mut self, volumes: impl Iterator<Item = &'a Volume>) {
         let mut text = "as long as the programs take to stop and to start".to_owned();
-        if let busy @ 1.. = volumes.map(|it| it.busy_bytes).sum::<u64>() {
+        if let busy @ 1.. = volumes.map(|volume| volume.busy_bytes).sum::<u64>() {
             let seconds = busy.div_ceil(BYTES_PER_SECOND);
             text += &format!(
                 ", and about {seconds} s to compare {} of files in use",
@@ -200,7 +202,7 @@ pub(crate) fn check_room<G>(plans: &mut [Plan<G>], free: &BTreeMap<String, u64>)
             let bytes: u64 = room
                 .iter()
                 .filter(|((on, _), _)| on == host)
-                .map(|it| it.1)
+                .map(|entry| entry.1)
                 .sum();
             if bytes + MARGIN > *free {
                 report.refuse(format!("{host} needs {} for the copies and a margin, but has {}; make room, or move fewer groups", decimal(bytes + MARGIN), decimal(*free)));
@@ -251,24 +253,27 @@ pub(crate) fn groups<T>(items: &[T], ties: impl Fn(&T) -> Ties) -> Vec<Vec<&T>> 
     let mut groups: Vec<Vec<(&T, Ties)>> = Vec::new();
     for item in items {
         let own = ties(item);
-        let tied = groups.extract_if(.., |group| group.iter().any(|(_, it)| it.meet(&own)));
-        let mut merged = Vec::from_iter(tied.flatten());
+        let tied = groups.extract_if(.., |group| {
+            group.iter().any(|(_, other_ties)| other_ties.meet(&own))
+        });
+        let mut merged: Vec<_> = tied.flatten().collect();
         merged.push((item, own));
         groups.push(merged);
     }
     groups
         .iter()
-        .map(|group| group.iter().map(|it| it.0).collect())
+        .map(|group| group.iter().map(|member| member.0).collect())
         .collect()
 }
 
 /// Orders items so that each only `needs` those of earlier waves. A cycle shares the last wave.
 pub(crate) fn waves<T>(items: &[T], needs: impl Fn(&T, &T) -> bool) -> Vec<Vec<&T>> {
-    let (mut left, mut waves) = (Vec::from_iter(items), Vec::new());
+    let mut left = Vec::from_iter(items);
+    let mut waves = Vec::new();
     while !left.is_empty() {
         let (waiting, free): (Vec<&T>, Vec<&T>) = left
             .iter()
-            .partition(|it| left.iter().any(|other| needs(it, other)));
+            .partition(|candidate| left.iter().any(|other| needs(candidate, other)));
         if free.is_empty() {
             waves.push(waiting);
             break;
@@ -288,17 +293,16 @@ pub(crate) fn own_files(changes: &[PathBuf], mount_points: &[PathBuf]) -> Vec<St
         .filter_map(|path| path.strip_prefix("/var/run").ok());
     let linked = linked.map(|below| Path::new("/run").join(below));
     let mount_points: &Vec<PathBuf> = &linked.chain(mount_points.iter().cloned()).collect();
-    let parents = BTreeSet::from_iter(
-        changes
-            .iter()
-            .chain(mount_points)
-            .flat_map(|it| it.ancestors().skip(1)),
-    );
+    let parents: BTreeSet<_> = changes
+        .iter()
+        .chain(mount_points)
+        .flat_map(|path| path.ancestors().skip(1))
+        .collect();
     let own = changes.iter().filter(|path| {
         !parents.contains(path.as_path())
             && !mount_points.contains(path)
             && !path.ends_with("sbin/docker-init")
-            && path.extension().is_none_or(|it| it != "pyc")
+            && path.extension().is_none_or(|extension| extension != "pyc")
             && !is_runtime_file(path)
     });
     own.map(|path| path.display().to_string()).collect()
@@ -331,12 +335,12 @@ fn is_runtime_file(path: &Path) -> bool {
 pub(crate) fn mount_points(inspect: &Value) -> Vec<PathBuf> {
     let mounts = inspect["Mounts"]
         .items()
-        .map(|it| it["Destination"].text().into());
+        .map(|mount| mount["Destination"].text().into());
     mounts
         .chain(
             inspect["HostConfig"]["Tmpfs"]
                 .entries()
-                .map(|it| it.0.into()),
+                .map(|entry| entry.0.into()),
         )
         .collect()
 }
@@ -345,17 +349,21 @@ pub(crate) fn mount_points(inspect: &Value) -> Vec<PathBuf> {
 pub(crate) fn has_writable_mounts(inspect: &Value) -> bool {
     inspect["Mounts"]
         .items()
-        .any(|it| it["RW"] == true && it["Type"] != "tmpfs")
+        .any(|mount| mount["RW"] == true && mount["Type"] != "tmpfs")
 }
 
 /// Words, separated by commas.
 pub(crate) fn list(words: impl IntoIterator<Item: Display>) -> String {
-    Vec::from_iter(words.into_iter().map(|it| it.to_string())).join(", ")
+    words
+        .into_iter()
+        .map(|word| word.to_string())
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// The first few of some paths.
 pub(crate) fn sample(paths: &[String]) -> String {
-    let first = list(paths.iter().take(5).map(|it| it.escape_debug()));
+    let first = list(paths.iter().take(5).map(|path| path.escape_debug()));
     match paths.len().saturating_sub(5) {
         0 => first,
         more => format!("{first} and {more} more"),

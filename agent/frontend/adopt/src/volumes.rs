@@ -72,8 +72,8 @@ pub(crate) fn survey(docker: &Docker, engine: &Engine) -> Result<BTreeMap<String
             let real = if_there(volume.path.canonicalize())
                 .map_err(Error::io("resolve", volume.path.display()))?;
             volume.path = real.unwrap_or(volume.path);
-            let mut points = mounts.lines().filter_map(|it| it.split(' ').nth(1));
-            volume.has_mounts = points.any(|it| Path::new(it).starts_with(&volume.path));
+            let mut points = mounts.lines().filter_map(|line| line.split(' ').nth(1));
+            volume.has_mounts = points.any(|point| Path::new(point).starts_with(&volume.path));
             volume.bytes = engine::size_of_tree(&volume.path);
             volume.busy_bytes = changed_since(&volume.path, Timestamp::now() - BUSY)?.1;
         }
@@ -86,7 +86,7 @@ pub(crate) fn survey(docker: &Docker, engine: &Engine) -> Result<BTreeMap<String
 pub(crate) fn free_bytes(engine: &Engine) -> Result<u64> {
     let path = engine.config().data_root.join("volumes");
     let disk = rustix::fs::statvfs(&path).map_err(io::Error::from);
-    disk.map(|it| it.f_bavail * it.f_frsize)
+    disk.map(|disk| disk.f_bavail * disk.f_frsize)
         .map_err(Error::io("examine", path.display()))
 }
 
@@ -99,7 +99,8 @@ impl Copies {
     pub(crate) fn create(engine: &Engine, attempt: &str, volumes: &[Volume]) -> Result<Copies> {
         let mut copies = Copies::default();
         for volume in volumes {
-            let (name, mut labels) = (&volume.name, volume.labels.clone());
+            let name = &volume.name;
+            let mut labels = volume.labels.clone();
             labels.insert(LABEL.to_owned(), attempt.to_owned());
             // With this label, a plain `volume prune` would remove a copy that an undo has kept.
             labels.remove(engine::Volume::ANONYMOUS_LABEL);
@@ -141,7 +142,10 @@ impl Copies {
 
     fn refuse_writers(&self, docker: &Docker) -> Result<()> {
         for container in docker.get("/containers/json")?.items() {
-            for mount in container["Mounts"].items().filter(|it| it["RW"] == true) {
+            for mount in container["Mounts"]
+                .items()
+                .filter(|mount| mount["RW"] == true)
+            {
                 if self
                     .0
                     .iter()
@@ -203,7 +207,7 @@ fn synced(
 
 /// Fails if Docker's volumes were written to after their copies were `completed`.
 pub(crate) fn check_unchanged(volumes: &[Volume], completed: Timestamp) -> Result<()> {
-    for Volume { name, path, .. } in volumes.iter().filter(|it| it.is_copied()) {
+    for Volume { name, path, .. } in volumes.iter().filter(|volume| volume.is_copied()) {
         let (paths, _) = changed_since(path, completed)?;
         if !paths.is_empty() {
             fail!(
@@ -217,20 +221,24 @@ pub(crate) fn check_unchanged(volumes: &[Volume], completed: Timestamp) -> Resul
 
 /// Whether an attempt has created the object with these labels.
 pub(crate) fn is_from(labels: &BTreeMap<String, String>, attempt: &str) -> bool {
-    labels.get(LABEL).is_some_and(|it| it == attempt)
+    labels.get(LABEL).is_some_and(|label| label == attempt)
 }
 
 /// Whether a container of mini can write to a volume.
 pub(crate) fn writes_to(container: &Container, volume: &str) -> bool {
-    let mut writable = container.record.mounts.iter().filter(|it| !it.read_only);
-    writable.any(|it| matches!(&it.kind, MountKind::Volume { name, .. } if name == volume))
+    let mut writable = container
+        .record
+        .mounts
+        .iter()
+        .filter(|mount| !mount.read_only);
+    writable.any(|mount| matches!(&mount.kind, MountKind::Volume { name, .. } if name == volume))
 }
 
 fn was_written(engine: &Engine, volume: &str) -> Result<bool> {
     Ok(engine
         .containers(true)?
         .iter()
-        .any(|it| it.state.started_at.is_some() && writes_to(it, volume)))
+        .any(|container| container.state.started_at.is_some() && writes_to(container, volume)))
 }
 
 /// After an undo, removes the copies that were never in use, and describes the others.
@@ -244,7 +252,7 @@ pub(crate) fn release(
     for volume in engine
         .volumes()?
         .iter()
-        .filter(|it| is_from(&it.labels, attempt))
+        .filter(|volume| is_from(&volume.labels, attempt))
     {
         let name = &volume.name;
         match completed {
@@ -277,7 +285,9 @@ pub(crate) fn describe_kept(volume: &engine::Volume, time: Timestamp) -> Result<
 /// The paths in a tree that have changed since a time, and the size of these files. A removal shows
 /// as a change of its directory.
 fn changed_since(root: &Path, since: Timestamp) -> Result<(Vec<String>, u64)> {
-    let (mut paths, mut bytes, mut left) = (Vec::new(), 0, vec![PathBuf::new()]);
+    let mut paths = Vec::new();
+    let mut bytes = 0;
+    let mut left = vec![PathBuf::new()];
     while let Some(path) = left.pop() {
         let full = root.join(&path);
         let mut visit = || -> io::Result<()> {

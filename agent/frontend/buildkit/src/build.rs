@@ -83,13 +83,14 @@ impl Builds {
         }
         let Some((request, built, session)) = build.solved.get().cloned() else {
             // Clients learn the capabilities from a build of nothing.
-            return match control.internal
+            return if control.internal
                 || control.exporter_deprecated.is_empty()
                     && control.exporters.is_empty()
                     && lock(&build.graph).def.is_empty()
             {
-                true => Ok(SolveResponse::default()),
-                false => Err(status(no_graphs())),
+                Ok(SolveResponse::default())
+            } else {
+                Err(status(no_graphs()))
             };
         };
         let engine = self.engine_for(&session);
@@ -118,10 +119,8 @@ impl Builds {
                     self.get(&llb::build(graph)?).solved.get()?.1.clone(),
                 ))
             };
-            let (inputs, engine) = (
-                request.frontend_inputs.iter().filter_map(input).collect(),
-                self.engine_for(&session),
-            );
+            let inputs = request.frontend_inputs.iter().filter_map(input).collect();
+            let engine = self.engine_for(&session);
             blocking(move || {
                 let workspace = engine.build_workspace()?;
                 let request = Order {
@@ -172,22 +171,25 @@ impl Builds {
     /// A file of the build's graph: the Dockerfile of `-f URL`.
     pub(crate) async fn read_file(&self, id: &str, name: &str) -> Result<Vec<u8>, Status> {
         let url = llb::download(&lock(&self.get(id).graph), name);
-        let url = url.ok_or_else(|| match name.ends_with(".rego") {
-            // buildx looks for a policy, and goes on after these words. The builder looks again.
-            true => Status::not_found(format!("{name}: no such file")),
-            false => status(no_graphs()),
+        let url = url.ok_or_else(|| {
+            if name.ends_with(".rego") {
+                // buildx looks for a policy, and goes on after these words. The builder looks again.
+                Status::not_found(format!("{name}: no such file"))
+            } else {
+                status(no_graphs())
+            }
         })?;
         let engine = self.engine.clone();
         blocking(move || {
             let workspace = engine.build_workspace()?;
             let path = workspace.directory().join("file");
             builder::download(&url, &path)?;
-            match path.metadata().map_err(Error::io("read", &path))?.len() > files::MAX_TEXT as u64
-            {
-                true => Err(Error::Invalid(
+            if path.metadata().map_err(Error::io("read", &path))?.len() > files::MAX_TEXT as u64 {
+                Err(Error::Invalid(
                     "the download is too large for a Dockerfile".to_owned(),
-                )),
-                false => std::fs::read(&path).map_err(Error::io("read", &path)),
+                ))
+            } else {
+                std::fs::read(&path).map_err(Error::io("read", &path))
             }
         })
         .await
@@ -207,7 +209,8 @@ fn export(
     session: &Session,
     progress: &Progress,
 ) -> builder::Result<SolveResponse> {
-    let (workspace, mut files) = (engine.build_workspace()?, Vec::new());
+    let workspace = engine.build_workspace()?;
+    let mut files = Vec::new();
     for (position, output) in request.outputs.iter_mut().enumerate() {
         if let Target::Directory(path, _) | Target::Tar(Some(path)) | Target::Archive(Some(path)) =
             &mut output.target
@@ -243,7 +246,7 @@ fn response(exported: &Exported) -> HashMap<String, String> {
     let cache = exported
         .cache
         .iter()
-        .map(|it| ("cache.manifest".to_owned(), json!(it).to_string()));
+        .map(|manifest| ("cache.manifest".to_owned(), json!(manifest).to_string()));
     metadata.into_iter().map(encode).chain(cache).collect()
 }
 

@@ -14,7 +14,7 @@ pub(crate) fn usage(engine: &Engine, request: &DiskUsageRequest) -> Result<DiskU
     let until = until(&request.filter, request.age_limit)?;
     let items = builder::cache_usage(engine)?
         .into_iter()
-        .filter(|it| until.is_none_or(|until| it.last_used <= until));
+        .filter(|record| until.is_none_or(|until| record.last_used <= until));
     Ok(DiskUsageResponse {
         record: items.map(record).collect(),
     })
@@ -53,7 +53,7 @@ pub(crate) fn prune(engine: &Engine, request: &PruneRequest) -> Result<Vec<Usage
 
 /// `age` is in nanoseconds.
 fn until(filters: &[String], age: i64) -> Result<Option<SystemTime>> {
-    match filters.iter().find(|it| !it.is_empty()) {
+    match filters.iter().find(|filter| !filter.is_empty()) {
         Some(filter) => Err(Error::Invalid(format!(
             "the filter {filter} is not supported; use until=DURATION"
         ))),
@@ -64,7 +64,8 @@ fn until(filters: &[String], age: i64) -> Result<Option<SystemTime>> {
 }
 
 fn record(item: CacheItem) -> UsageRecord {
-    let (is_step, is_used) = (item.kind == CacheKind::Step, !item.used_by.is_empty());
+    let is_step = item.kind == CacheKind::Step;
+    let is_used = !item.used_by.is_empty();
     UsageRecord {
         id: item.id,
         mutable: !is_step,

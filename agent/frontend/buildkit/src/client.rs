@@ -68,7 +68,7 @@ impl builder::Client for Client {
             .ask("/moby.buildkit.secrets.v1.Secrets/GetSecret", request);
         Ok(answer
             .map_err(io_error)?
-            .map(|it: GetSecretResponse| it.data))
+            .map(|response: GetSecretResponse| response.data))
     }
 
     fn has_agent(&self, id: &str) -> io::Result<bool> {

@@ -45,8 +45,13 @@ pub(crate) fn build(graph: &Definition) -> Option<String> {
 /// The URL, if the graph only downloads a file with this name.
 pub(crate) fn download(graph: &Definition, name: &str) -> Option<String> {
     only_source(graph)
-        .filter(|it| it.attrs.get("http.filename").is_some_and(|it| it == name))
-        .map(|it| it.identifier)
+        .filter(|source| {
+            source
+                .attrs
+                .get("http.filename")
+                .is_some_and(|filename| filename == name)
+        })
+        .map(|source| source.identifier)
 }
 
 fn only_source(graph: &Definition) -> Option<SourceOp> {

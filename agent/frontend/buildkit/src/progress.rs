@@ -59,11 +59,9 @@ impl Progress {
     }
 
     fn message(&self, event: Event<'_>) -> Option<StatusResponse> {
-        let (now, mut message, mut running) = (
-            timestamp(SystemTime::now()),
-            StatusResponse::default(),
-            lock(&self.running),
-        );
+        let now = timestamp(SystemTime::now());
+        let mut message = StatusResponse::default();
+        let mut running = lock(&self.running);
         let download = |vertex: &Vertex, current| VertexStatus {
             id: "downloading".to_owned(),
             vertex: vertex.digest.clone(),
@@ -128,7 +126,9 @@ impl builder::Progress for Progress {
         };
         // Downloads report from async code, where `blocking_send` panics.
         loop {
-            let sent = lock(&self.sender).as_ref().map(|it| it.try_send(message));
+            let sent = lock(&self.sender)
+                .as_ref()
+                .map(|sender| sender.try_send(message));
             match sent {
                 Some(Err(TrySendError::Full(back))) if lock(&self.receiver).is_none() => {
                     message = back

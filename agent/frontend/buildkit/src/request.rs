@@ -44,16 +44,19 @@ impl Order<'_> {
         }
         let mut request = options(&self.frontend.frontend_opt)?;
         self.add_outputs(&mut request)?;
-        let is_allowed = |name| self.control.entitlements.iter().any(|it| it == name);
+        let is_allowed = |name| {
+            self.control
+                .entitlements
+                .iter()
+                .any(|entitlement| entitlement == name)
+        };
         (request.allow_host_network, request.allow_privileged) =
             (is_allowed("network.host"), is_allowed("security.insecure"));
 
-        let (remote, name) = (
-            option("context"),
-            option("filename")
-                .unwrap_or("Dockerfile")
-                .trim_start_matches('/'),
-        );
+        let remote = option("context");
+        let name = option("filename")
+            .unwrap_or("Dockerfile")
+            .trim_start_matches('/');
         // With a URL or an archive as the context, clients announce a policy even if there is none.
         let has_policy = !self.control.source_policy_session.is_empty();
         if has_policy && remote.is_none() || self.control.source_policy.is_some() {
@@ -117,16 +120,18 @@ impl Order<'_> {
             .frontend_attrs
             .iter()
             .chain(&self.frontend.frontend_opt);
-        let hints =
-            BTreeMap::from_iter(options.filter(|(key, _)| {
-                key.starts_with("vcs:localdir:") || key.starts_with("sharedkey:")
-            }));
+        let hints: BTreeMap<_, _> = options
+            .filter(|(key, _)| key.starts_with("vcs:localdir:") || key.starts_with("sharedkey:"))
+            .collect();
         let name = request
             .outputs
             .iter()
-            .flat_map(|it| &it.names)
-            .find_map(|it| it.parse::<Reference>().ok());
-        format!("{hints:?} {:?}", name.map(|it| it.familiar_name()))
+            .flat_map(|output| &output.names)
+            .find_map(|name| name.parse::<Reference>().ok());
+        format!(
+            "{hints:?} {:?}",
+            name.map(|reference| reference.familiar_name())
+        )
     }
 
     fn source(&self, text: &str, client: &Arc<Client>) -> Result<Source> {

@@ -93,11 +93,12 @@ impl Server {
 }
 
 async fn answer(builds: &Builds, request: Request<Incoming>) -> Result<Response<Body>, Status> {
-    let ((head, body), engine) = (request.into_parts(), builds.engine.clone());
+    let (head, body) = request.into_parts();
+    let engine = builds.engine.clone();
     let id = head
         .headers
         .get("buildkit-controlapi-buildid")
-        .and_then(|it| it.to_str().ok())
+        .and_then(|value| value.to_str().ok())
         .unwrap_or_default();
     Ok(
         match head.uri.path().trim_start_matches("/moby.buildkit.v1.") {
@@ -113,7 +114,8 @@ async fn answer(builds: &Builds, request: Request<Incoming>) -> Result<Response<
                 })?))
             }
             "Control/Session" => {
-                let ((near, far), sessions) = (tokio::io::duplex(CHUNK), builds.sessions.clone());
+                let (near, far) = tokio::io::duplex(CHUNK);
+                let sessions = builds.sessions.clone();
                 let (input, output) = tokio::io::split(near);
                 tokio::spawn(async move {
                     tokio::join!(

@@ -56,7 +56,7 @@ impl Sessions {
         let header = |name| {
             headers
                 .get(name)
-                .map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned())
+                .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
                 .unwrap_or_default()
         };
         let handshake = Builder::new(TokioExecutor::new()).handshake(TokioIo::new(connection));
@@ -127,8 +127,8 @@ impl Session {
         method: &'static str,
         metadata: &[(&'static str, &str)],
     ) -> (Requests<Q>, Responses<R>) {
-        let ((requests, queued), (arrived, responses)) =
-            (mpsc::channel(QUEUE), mpsc::channel(QUEUE));
+        let (requests, queued) = mpsc::channel(QUEUE);
+        let (arrived, responses) = mpsc::channel(QUEUE);
         let call = self.stream(method, metadata, ReceiverStream::new(queued));
         self.runtime.spawn(async move {
             let relay = async {

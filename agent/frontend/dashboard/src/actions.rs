@@ -87,7 +87,10 @@ impl Action {
 pub(crate) fn offers(objects: &Objects, subject: &Subject) -> Vec<Offer> {
     use Action::*;
     let replicas = match subject {
-        Subject::Service(id) => objects.services.get(id).and_then(|it| it.replicas),
+        Subject::Service(id) => objects
+            .services
+            .get(id)
+            .and_then(|service| service.replicas),
         _ => None,
     };
     let actions = [
@@ -118,15 +121,15 @@ pub(crate) fn plan(objects: &Objects, subject: &Subject, action: Action) -> Opti
         (Subject::Task(id), true) => objects
             .tasks
             .get(id)
-            .map(|it| (&it.name, of_container(it, action)))?,
+            .map(|task| (&task.name, of_container(task, action)))?,
         (Subject::Service(id), false) => objects
             .services
             .get(id)
-            .map(|it| (&it.name, of_service(it, action)))?,
+            .map(|service| (&service.name, of_service(service, action)))?,
         (Subject::Node(id), false) => objects
             .nodes
             .get(id)
-            .map(|it| (&it.name, of_node(objects, it, action)))?,
+            .map(|node| (&node.name, of_node(objects, node, action)))?,
         (Subject::Stack(name), false) => (name, of_stack(objects, name, action)),
         _ => return None,
     };
@@ -183,7 +186,8 @@ fn step(verb: &str, target: &str, warning: &str, undo: Option<Action>) -> Option
 }
 
 fn of_service(service: &ServiceSummary, action: Action) -> Option<Step> {
-    let (name, update) = (&service.name, service.update.clone().unwrap_or_default());
+    let name = &service.name;
+    let update = service.update.clone().unwrap_or_default();
     match action {
         Action::Scale(wanted) => {
             let now = service.replicas?;
@@ -234,7 +238,10 @@ fn of_service(service: &ServiceSummary, action: Action) -> Option<Step> {
 }
 
 fn of_stack(objects: &Objects, name: &str, action: Action) -> Option<Step> {
-    let service = objects.services.values().find(|it| it.stack == name)?;
+    let service = objects
+        .services
+        .values()
+        .find(|service| service.stack == name)?;
     let verb = match action {
         Action::RollBack if service.deployment > 1 => "stack rollback -d".to_owned(),
         Action::RollBackTo(number) => format!("stack rollback -d --to {number}"),
@@ -257,7 +264,7 @@ fn of_node(objects: &Objects, node: &NodeSummary, action: Action) -> Option<Step
     ];
     let (_, wanted) = AVAILABILITIES
         .iter()
-        .find(|(it, word)| *it == action && *word != node.availability)?;
+        .find(|(offered, word)| *offered == action && *word != node.availability)?;
     let undo = AVAILABILITIES
         .iter()
         .find(|(_, word)| *word == node.availability);
@@ -290,12 +297,13 @@ fn of_node(objects: &Objects, node: &NodeSummary, action: Action) -> Option<Step
         &format!("node update --availability {wanted}"),
         target,
         &warning,
-        undo.map(|(it, _)| *it),
+        undo.map(|(opposite, _)| *opposite),
     )
 }
 
 fn of_container(container: &TaskSummary, action: Action) -> Option<Step> {
-    let (name, has_ended) = (&container.name, container.has_ended);
+    let name = &container.name;
+    let has_ended = container.has_ended;
     match action {
         Action::Restart if !has_ended => step(
             "restart",
@@ -422,7 +430,7 @@ mod tests {
         let labels = |subject| -> Vec<&str> {
             offers(&cluster(), &subject)
                 .iter()
-                .map(|it| it.label)
+                .map(|offer| offer.label)
                 .collect()
         };
         assert_eq!(

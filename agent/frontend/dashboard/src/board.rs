@@ -49,9 +49,11 @@ impl Objects {
         } = overview;
         self.requests = requests;
         let mut changed = Vec::new();
-        let nodes = nodes.into_iter().map(|it| (it.id.clone(), it));
+        let nodes = nodes.into_iter().map(|node| (node.id.clone(), node));
         merge(&mut self.nodes, nodes, complete, &removed, &mut changed);
-        let services = services.into_iter().map(|it| (it.id.clone(), it));
+        let services = services
+            .into_iter()
+            .map(|service| (service.id.clone(), service));
         merge(
             &mut self.services,
             services,
@@ -59,11 +61,17 @@ impl Objects {
             &removed,
             &mut changed,
         );
-        let tasks = tasks.into_iter().map(|it| (it.id.clone(), Box::new(it)));
+        let tasks = tasks
+            .into_iter()
+            .map(|task| (task.id.clone(), Box::new(task)));
         merge(&mut self.tasks, tasks, complete, &removed, &mut changed);
-        let volumes = volumes.into_iter().map(|it| (it.id.clone(), it));
+        let volumes = volumes
+            .into_iter()
+            .map(|volume| (volume.id.clone(), volume));
         merge(&mut self.volumes, volumes, complete, &removed, &mut changed);
-        let certificates = certificates.into_iter().map(|it| (it.id.clone(), it));
+        let certificates = certificates
+            .into_iter()
+            .map(|certificate| (certificate.id.clone(), certificate));
         merge(
             &mut self.certificates,
             certificates,
@@ -112,9 +120,10 @@ fn merge<T: PartialEq>(
     removed: &[String],
     changed: &mut Vec<String>,
 ) {
-    let mut unseen = match is_complete {
-        true => std::mem::take(table),
-        false => BTreeMap::new(),
+    let mut unseen = if is_complete {
+        std::mem::take(table)
+    } else {
+        BTreeMap::new()
     };
     changed.extend(
         removed
@@ -157,14 +166,19 @@ pub(crate) struct Cursor {
 impl Board {
     pub(crate) fn apply(&mut self, mut overview: Overview) {
         let nodes = overview.nodes.iter_mut();
-        make_printable(nodes.flat_map(|it| [&mut it.name, &mut it.version, &mut it.problem]));
+        make_printable(
+            nodes.flat_map(|node| [&mut node.name, &mut node.version, &mut node.problem]),
+        );
         let services = overview.services.iter_mut();
-        make_printable(services.flat_map(|it| [&mut it.name, &mut it.stack, &mut it.problem]));
+        make_printable(
+            services
+                .flat_map(|service| [&mut service.name, &mut service.stack, &mut service.problem]),
+        );
         make_printable(
             overview
                 .tasks
                 .iter_mut()
-                .flat_map(|it| [&mut it.name, &mut it.detail]),
+                .flat_map(|task| [&mut task.name, &mut task.detail]),
         );
         for id in self.objects.apply(overview) {
             self.latest += 1;
@@ -173,7 +187,7 @@ impl Board {
             }
             let earlier = self.numbers.get(id.as_str());
             let id = earlier
-                .and_then(|it| self.changes.remove(it))
+                .and_then(|position| self.changes.remove(position))
                 .unwrap_or_else(|| id.into());
             self.numbers.insert(Arc::clone(&id), self.latest);
             self.changes.insert(self.latest, id);
@@ -245,7 +259,8 @@ mod tests {
 
     #[test]
     fn a_viewer_gets_each_change_once_and_only_the_last_of_an_object() {
-        let (mut board, mut viewer) = (Board::default(), Default::default());
+        let mut board = Board::default();
+        let mut viewer = Default::default();
         board.apply(tasks(0..250, "a"));
         assert_eq!(read(&board, &mut viewer, 99), 250);
         // A new leader sends everything again.

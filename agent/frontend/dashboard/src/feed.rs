@@ -113,7 +113,7 @@ impl Dashboard {
                 self.0
                     .host
                     .as_ref()
-                    .map(|it| ("MINI_MINIRUN", it.runtime())),
+                    .map(|host| ("MINI_MINIRUN", host.runtime())),
             )
             .env_remove("NOTIFY_SOCKET");
         command

@@ -95,7 +95,8 @@ fn host_parts(objects: &Objects) -> Vec<String> {
 }
 
 fn cluster_parts(objects: &Objects, now_ms: i64) -> Vec<String> {
-    let (nodes, services) = (objects.nodes.values(), objects.services.values());
+    let nodes = objects.nodes.values();
+    let services = objects.services.values();
     let managers = nodes.clone().filter(|node| node.role != "worker");
     let reachable = managers.clone().filter(|node| node.reachable).count();
     let all_nodes = plural(nodes.len() as u64, "node");
@@ -112,7 +113,7 @@ fn cluster_parts(objects: &Objects, now_ms: i64) -> Vec<String> {
         },
         format!(
             "{running} of {}",
-            plural(lasting.map(|it| it.wanted).sum(), "task")
+            plural(lasting.map(|service| service.wanted).sum(), "task")
         ),
     ];
     let updates: Vec<String> = services.filter_map(progress).collect();

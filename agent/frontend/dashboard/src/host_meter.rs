@@ -51,8 +51,12 @@ fn cpu_times(stat: &str) -> Option<CpuTimes> {
         .next()?
         .strip_prefix("cpu ")?
         .split_whitespace();
-    let ticks: Vec<u64> = fields.take(8).map_while(|it| it.parse().ok()).collect();
-    let (total, idle) = (ticks.iter().sum(), ticks.get(3)? + ticks.get(4)?);
+    let ticks: Vec<u64> = fields
+        .take(8)
+        .map_while(|field| field.parse().ok())
+        .collect();
+    let total = ticks.iter().sum();
+    let idle = ticks.get(3)? + ticks.get(4)?;
     Some(CpuTimes {
         busy: total - idle,
         total,

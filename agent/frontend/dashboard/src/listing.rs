@@ -89,7 +89,8 @@ impl Listing {
             Listing::Certificates => vec!["Names", "Services", "Issuer", "Expires", "Status"],
             Listing::Configuration { .. } => vec!["Setting", "Value"],
         };
-        let (mut lines, mut wanted) = (Vec::from_iter(output.lines()), String::new());
+        let mut lines = output.lines().collect::<Vec<_>>();
+        let mut wanted = String::new();
         if let Listing::Events { search, .. } = self {
             lines.reverse();
             wanted = search.to_lowercase();
@@ -102,7 +103,10 @@ impl Listing {
                     flatten(&[], &object[part], may_act, &mut rows);
                 }
             } else {
-                let row = Vec::from_iter(columns.iter().map(|it| printable(&cell(&object, it))));
+                let row: Vec<_> = columns
+                    .iter()
+                    .map(|column| printable(&cell(&object, column)))
+                    .collect();
                 rows.extend(
                     row.join(" ")
                         .to_lowercase()
@@ -132,7 +136,7 @@ fn cell(object: &Value, column: &str) -> String {
         // The command of an exec follows the colon, and may contain a password.
         ("Action", _) if text(&object[column]).starts_with("exec_") => text(&object[column])
             .chars()
-            .take_while(|it| *it != ':')
+            .take_while(|character| *character != ':')
             .collect(),
         _ => text(&object[column]),
     }
@@ -152,17 +156,19 @@ fn flatten(path: &[&str], value: &Value, may_act: bool, rows: &mut Vec<Vec<Strin
     let mut below =
         |name: &str, value: &Value| flatten(&[path, &[name]].concat(), value, may_act, rows);
     let shown = match (path, value) {
-        (_, Value::Object(fields)) => return fields.iter().for_each(|(name, it)| below(name, it)),
+        (_, Value::Object(fields)) => {
+            return fields.iter().for_each(|(name, value)| below(name, value));
+        }
         ([.., "Env"], Value::Array(variables)) => {
             let names = variables
                 .iter()
-                .filter_map(|it| it.as_str()?.split('=').next());
+                .filter_map(|variable| variable.as_str()?.split('=').next());
             return names.for_each(|name| below(name, &HIDDEN.into()));
         }
         (_, Value::Array(items)) if items.iter().all(Value::is_object) => {
             return (1..)
                 .zip(items)
-                .for_each(|(number, it)| below(&number.to_string(), it));
+                .for_each(|(number, item)| below(&number.to_string(), item));
         }
         ([.., "Options" | "LogOptions" | "Config", _], _) => HIDDEN.to_owned(),
         ([.., "Labels", _], _) if !may_act => HIDDEN.to_owned(),
@@ -207,8 +213,12 @@ mod tests {
 
     #[test]
     fn the_newest_events_are_shown_and_a_search_finds_only_what_is_shown() {
-        let event = |it| json!({ "Name": format!("web{it}"), "Action": "exec_start: hunter2" });
-        let output = Vec::from_iter((0..600).map(|it| event(it).to_string())).join("\n");
+        let event =
+            |number| json!({ "Name": format!("web{number}"), "Action": "exec_start: hunter2" });
+        let output = (0..600)
+            .map(|number| event(number).to_string())
+            .collect::<Vec<_>>()
+            .join("\n");
         let table = |search: &str| {
             let listing = Listing::Events {
                 hours: 1,
@@ -219,7 +229,7 @@ mod tests {
         assert_eq!(table("").rows[0][2..4], ["exec_start", "web599"]);
         assert!(table("").note.contains("500 rows"));
         assert_eq!(
-            ["", "WEB0", "hunter2"].map(|it| table(it).rows.len()),
+            ["", "WEB0", "hunter2"].map(|search| table(search).rows.len()),
             [500, 1, 0]
         );
     }

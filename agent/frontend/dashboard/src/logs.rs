@@ -112,7 +112,8 @@ async fn forward(
     replies: &mpsc::Sender<Reply>,
 ) {
     let mut batch = Batch::new(search);
-    let (mut reset, mut next) = (true, Instant::now() + PAUSE);
+    let mut reset = true;
+    let mut next = Instant::now() + PAUSE;
     loop {
         let room = async {
             sleep_until(next).await;

@@ -65,10 +65,10 @@ impl Panel {
             && let Some(node) = objects.nodes.get(id)
         {
             let of = |used, total| format!("{} of {}", binary(used), binary(total));
-            details.facts.extend(node.usage.iter().flat_map(|it| {
+            details.facts.extend(node.usage.iter().flat_map(|usage| {
                 [
-                    Fact::new("Memory", of(it.memory_bytes, it.memory_total_bytes)),
-                    Fact::new("Disk", of(it.disk_bytes, it.disk_total_bytes)),
+                    Fact::new("Memory", of(usage.memory_bytes, usage.memory_total_bytes)),
+                    Fact::new("Disk", of(usage.disk_bytes, usage.disk_total_bytes)),
                 ]
             }));
             if !node.problem.is_empty() {
@@ -77,9 +77,9 @@ impl Panel {
         }
         details.health.reverse();
         make_printable([&mut details.title]);
-        make_printable(details.facts.iter_mut().map(|it| &mut it.value));
-        make_printable(details.links.iter_mut().map(|it| &mut it.label));
-        make_printable(details.health.iter_mut().map(|it| &mut it.output));
+        make_printable(details.facts.iter_mut().map(|fact| &mut fact.value));
+        make_printable(details.links.iter_mut().map(|link| &mut link.label));
+        make_printable(details.health.iter_mut().map(|health| &mut health.output));
         for deployment in &mut details.deployments {
             deployment.changes.iter_mut().for_each(shorten_digests);
             make_printable(deployment.changes.iter_mut().chain([&mut deployment.title]));
@@ -112,7 +112,7 @@ pub(crate) fn shorten_digests(line: &mut String) {
     for start in starts {
         if line
             .get(start..start + 64)
-            .is_some_and(|digits| digits.bytes().all(|it| it.is_ascii_hexdigit()))
+            .is_some_and(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()))
         {
             line.replace_range(start + 12..start + 64, "");
         }
@@ -124,19 +124,19 @@ fn plots(samples: &[UsageSample]) -> Vec<Plot> {
         plot(
             "CPU",
             samples,
-            |it| it.cpus,
+            |sample| sample.cpus,
             |cpus| format!("{:.1}%", cpus * 100.0),
         ),
         plot(
             "Memory",
             samples,
-            |it| it.memory_bytes,
+            |sample| sample.memory_bytes,
             |bytes| binary(bytes as u64),
         ),
         plot(
             "Network",
             samples,
-            |it| it.network_bytes_per_second,
+            |sample| sample.network_bytes_per_second,
             |bytes| format!("{}/s", decimal(bytes as u64)),
         ),
         // Requests are only counted on ports that are published over HTTP. Zero would be wrong for
@@ -144,7 +144,7 @@ fn plots(samples: &[UsageSample]) -> Vec<Plot> {
         plot(
             "Requests",
             samples,
-            |it| it.requests_per_second,
+            |sample| sample.requests_per_second,
             |rate| format!("{rate:.1}/s"),
         )
         .filter(|plot| plot.points.iter().any(|(_, rate)| *rate > 0.0)),
@@ -158,10 +158,11 @@ fn plot(
     value: fn(&UsageSample) -> f32,
     format: fn(f32) -> String,
 ) -> Option<Plot> {
-    let (first, last) = (samples.first()?, samples.last()?);
+    let first = samples.first()?;
+    let last = samples.last()?;
     let value = |sample| {
         Some(value(sample))
-            .filter(|it| it.is_finite() && *it > 0.0)
+            .filter(|number| number.is_finite() && *number > 0.0)
             .unwrap_or(0.0)
     };
     let peak = samples.iter().map(value).fold(0.0, f32::max);
@@ -210,7 +211,7 @@ mod tests {
             });
         let found = plots(&samples);
         assert_eq!(
-            found.iter().map(|it| it.title).collect::<Vec<_>>(),
+            found.iter().map(|plot| plot.title).collect::<Vec<_>>(),
             ["CPU", "Memory", "Network"]
         );
         assert_eq!(found[0].points, [(0.0, 1.0), (0.25, 0.0), (1.0, 0.5)]);

@@ -89,15 +89,17 @@ impl Session {
 
     /// Begins to answer a request.
     pub fn handle(&mut self, request: Request) {
-        let (dashboard, replies) = (self.dashboard.clone(), self.replies.clone());
+        let dashboard = self.dashboard.clone();
+        let replies = self.replies.clone();
         match request {
             Request::Select { subject } => {
-                self.panel =
-                    subject.map(|it| Job::spawn(send_panel(dashboard, it, self.access, replies)));
+                self.panel = subject.map(|subject| {
+                    Job::spawn(send_panel(dashboard, subject, self.access, replies))
+                });
             }
             Request::Logs { subject, search } => {
-                self.logs =
-                    subject.map(|it| Job::spawn(logs::follow(dashboard, it, search, replies)));
+                self.logs = subject
+                    .map(|subject| Job::spawn(logs::follow(dashboard, subject, search, replies)));
             }
             Request::List { listing } => {
                 self.listing = Some(Job::spawn(send_table(
@@ -166,7 +168,8 @@ impl Session {
             return self.fail("a shell needs a task that is running");
         };
         tracing::info!(?subject, "a viewer of the dashboard opens a shell");
-        let (command, replies) = (self.dashboard.minictl(&arguments), self.replies.clone());
+        let command = self.dashboard.minictl(&arguments);
+        let replies = self.replies.clone();
         let (input, typed) = mpsc::channel(MAX_INPUTS);
         let job = Job::spawn(async move {
             if let Err(error) = shell::run(command, size, typed, &replies).await {
@@ -179,7 +182,8 @@ impl Session {
 
     /// Sends the reason in place of an earlier answer that the viewer has not taken yet.
     fn fail(&mut self, reason: &str) {
-        let (replies, reason) = (self.replies.clone(), reason.to_owned());
+        let replies = self.replies.clone();
+        let reason = reason.to_owned();
         self.answer = Some(Job::spawn(async move {
             drop(replies.send(Reply::Failed { reason }).await)
         }));
@@ -187,7 +191,8 @@ impl Session {
 }
 
 async fn send_board(dashboard: Dashboard, access: Access, replies: mpsc::Sender<Reply>) {
-    let (mut state, mut cursor) = (dashboard.state(), Cursor::default());
+    let mut state = dashboard.state();
+    let mut cursor = Cursor::default();
     while let Ok(room) = replies.reserve().await {
         let has_more = {
             let state = state.borrow_and_update();
@@ -214,7 +219,8 @@ async fn send_panel(
     access: Access,
     replies: mpsc::Sender<Reply>,
 ) {
-    let (mut state, mut sent) = (dashboard.state(), None);
+    let mut state = dashboard.state();
+    let mut sent = None;
     dashboard.loaded().await;
     loop {
         let reply = match dashboard.details(&subject).await {

@@ -50,7 +50,8 @@ pub(crate) async fn run(
     mut input: mpsc::Receiver<String>,
     replies: &mpsc::Sender<Reply>,
 ) -> io::Result<()> {
-    let (columns, rows) = (columns.clamp(20, MAX_COLUMNS), rows.clamp(5, MAX_ROWS));
+    let columns = columns.clamp(20, MAX_COLUMNS);
+    let rows = rows.clamp(5, MAX_ROWS);
     let mut terminal = Terminal::new(columns.into(), rows.into()).map_err(io::Error::other)?;
     let master = crate::register(engine::terminal::give(&mut command)?)?;
     engine::terminal::resize(master.get_ref(), rows, columns)?;
@@ -95,7 +96,8 @@ async fn write_all(master: &AsyncFd<OwnedFd>, mut bytes: &[u8]) -> io::Result<()
 
 /// Returns when the terminal is closed.
 async fn show(master: &AsyncFd<OwnedFd>, terminal: &mut Terminal, replies: &mpsc::Sender<Reply>) {
-    let (mut buffer, mut undecoded) = (vec![0; 16 << 10], Vec::new());
+    let mut buffer = vec![0; 16 << 10];
+    let mut undecoded = Vec::new();
     let mut parser = Parser::new();
     let mut read = async || {
         let read = |master: &OwnedFd| Ok(nix::unistd::read(master, &mut buffer)?);
@@ -241,7 +243,7 @@ mod tests {
         let spans = screen(&terminal, false).rows.remove(0);
         let spans: Vec<_> = spans
             .iter()
-            .map(|it| (it.text.as_str(), it.style.as_str()))
+            .map(|span| (span.text.as_str(), span.style.as_str()))
             .collect();
         assert_eq!(
             spans,

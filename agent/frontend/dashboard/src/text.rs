@@ -46,7 +46,7 @@ pub(crate) fn make_printable<'a>(texts: impl IntoIterator<Item = &'a mut String>
 fn after_colour(text: &str) -> Option<&str> {
     let parameters = text.strip_prefix("\x1b[")?;
     parameters
-        .trim_start_matches(|it: char| it.is_ascii_digit() || it == ';')
+        .trim_start_matches(|character: char| character.is_ascii_digit() || character == ';')
         .strip_prefix('m')
 }
 

@@ -69,19 +69,18 @@ impl ContainerCache {
             .keys()
             .filter(|id| !cached.by_id.contains_key(*id))
             .collect();
-        let read = match missing.len() > MAX_SINGLE_READS {
-            true => engine.containers(true)?,
+        let read = if missing.len() > MAX_SINGLE_READS {
+            engine.containers(true)?
+        } else {
             // One that is incomplete or damaged is not listed.
-            false => missing
+            missing
                 .iter()
                 .filter_map(|id| engine.container(id).ok())
-                .collect(),
+                .collect()
         };
         for container in read {
-            let (id, json) = (
-                container.id().to_owned(),
-                summary(&container, engine.config()).to_string(),
-            );
+            let id = container.id().to_owned();
+            let json = summary(&container, engine.config()).to_string();
             let changed = times.get(&id).copied().unwrap_or(SystemTime::UNIX_EPOCH);
             let read = Instant::now();
             cached.by_id.insert(
@@ -143,9 +142,12 @@ pub(crate) fn summary(container: &Container, engine: &Config) -> Value {
 }
 
 fn command_line(words: &[String]) -> String {
-    let quoted = words.iter().map(|word| match word.contains(' ') {
-        true => format!("'{word}'"),
-        false => word.clone(),
+    let quoted = words.iter().map(|word| {
+        if word.contains(' ') {
+            format!("'{word}'")
+        } else {
+            word.clone()
+        }
     });
     quoted.collect::<Vec<_>>().join(" ")
 }

@@ -148,13 +148,13 @@ impl Fields {
     }
 
     fn take(&mut self, name: &str) -> Value {
-        let key = match self.unread.contains_key(name) {
-            true => Some(name.to_owned()),
-            false => self
-                .unread
+        let key = if self.unread.contains_key(name) {
+            Some(name.to_owned())
+        } else {
+            self.unread
                 .keys()
                 .find(|key| key.eq_ignore_ascii_case(name))
-                .cloned(),
+                .cloned()
         };
         let value = key.and_then(|key| self.unread.remove(&key));
         value.unwrap_or_default()

@@ -57,7 +57,10 @@ async fn find(call: &mut Call) -> Result<Value> {
     let local = call
         .blocking(|engine, name| Ok(describe(&engine.network(name)?, &engine.containers(false)?)));
     let local = local.await;
-    let part = local.as_ref().ok().filter(|it| it["Scope"] == "swarm");
+    let part = local
+        .as_ref()
+        .ok()
+        .filter(|network| network["Scope"] == "swarm");
     let is_local = local.is_ok() && part.is_none();
     if scope.as_deref() == Some("local") && part.is_some() {
         return Err(ApiError::no_such("network", &call.name));

@@ -126,7 +126,8 @@ mod tests {
             STANDARD.encode(plain),
             plain.to_owned(),
         ] {
-            let (username, password) = ("ada".to_owned(), "???>>>a".to_owned());
+            let username = "ada".to_owned();
+            let password = "???>>>a".to_owned();
             assert_eq!(
                 read(&header),
                 Credentials::Basic { username, password },

@@ -75,7 +75,8 @@ impl Server {
     /// Serves a connection in a task of its own.
     pub(crate) fn spawn(&self, connection: Connection) -> JoinHandle<()> {
         self.connections.send_modify(|count| *count += 1);
-        let (router, counted) = (self.router.clone(), Counted(self.connections.clone()));
+        let router = self.router.clone();
+        let counted = Counted(self.connections.clone());
         tokio::spawn(async move {
             connection.serve(router).await;
             drop(counted);
@@ -137,7 +138,9 @@ impl Connection {
         }
         let caller = Arc::new(self.caller);
         let service = service_fn(move |request: http::Request<Incoming>| {
-            let (router, caller, hijacks) = (router.clone(), caller.clone(), hijacks.clone());
+            let router = router.clone();
+            let caller = caller.clone();
+            let hijacks = hijacks.clone();
             Box::pin(async move {
                 let mut response = router.answer(&caller, request.map(Body::new)).await;
                 if let Some(hijack) = response.extensions_mut().remove() {

@@ -86,7 +86,8 @@ impl TlsListener {
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             };
-            let (acceptor, server) = (self.acceptor.clone(), server.clone());
+            let acceptor = self.acceptor.clone();
+            let server = server.clone();
             let task = tokio::spawn(async move {
                 match handshake(acceptor, stream, address).await {
                     Ok(connection) => drop(server.spawn(connection)),

@@ -35,7 +35,7 @@ impl File {
     /// The spec of a secret has all fields of that of a config.
     pub fn read(spec: docker::SecretSpec) -> Result<File> {
         let is_named =
-            |driver: Option<docker::Driver>| driver.is_some_and(|it| !it.name.is_empty());
+            |driver: Option<docker::Driver>| driver.is_some_and(|driver| !driver.name.is_empty());
         refuse(&[
             ("Driver", is_named(spec.driver)),
             ("Templating", is_named(spec.templating)),
@@ -71,7 +71,9 @@ impl File {
 
 impl From<Secret> for File {
     fn from(Secret { id, meta, spec }: Secret) -> File {
-        let (name, labels, data) = (spec.name, spec.labels, Bytes::new());
+        let name = spec.name;
+        let labels = spec.labels;
+        let data = Bytes::new();
         File {
             id,
             meta,

@@ -110,12 +110,12 @@ pub fn show_with_peers(reply: &NetworkReply, part: Option<&Value>) -> Value {
 /// removed a moment ago is left out.
 pub fn replace_parts(of_host: &mut Vec<Value>, of_cluster: &[Network]) {
     let parts: Vec<Value> = of_host
-        .extract_if(.., |it| it["Scope"] == "swarm")
+        .extract_if(.., |part| part["Scope"] == "swarm")
         .collect();
     of_host.extend(of_cluster.iter().map(|network| {
         show(
             network,
-            parts.iter().find(|it| it["Name"] == network.spec.name),
+            parts.iter().find(|part| part["Name"] == network.spec.name),
         )
     }));
 }

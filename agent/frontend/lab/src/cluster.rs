@@ -70,7 +70,9 @@ pub(crate) fn form(plan: &Plan, cluster: &dyn Cluster) -> Result<()> {
         join(node, &tokens.manager, &members)?;
         members.push(node.address.to_string());
     }
-    let (worker, members, join) = (&tokens.worker, &members, &join);
+    let worker = &tokens.worker;
+    let members = &members;
+    let join = &join;
     thread::scope(|scope| {
         let start = |node| scope.spawn(move || join(node, worker, members));
         let joining: Vec<_> = workers.into_iter().map(start).collect();

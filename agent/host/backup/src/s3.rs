@@ -116,7 +116,8 @@ fn refusal(status: StatusCode, body: &[u8]) -> String {
 
 impl Storage for S3 {
     fn list(&self, path: &str) -> io::Result<Vec<(String, u64)>> {
-        let (mut found, mut token) = (Vec::new(), None::<String>);
+        let mut found = Vec::new();
+        let mut token = None::<String>;
         loop {
             let mut action = self.bucket.list_objects_v2(Some(&self.credentials));
             action.with_prefix(self.key(path));

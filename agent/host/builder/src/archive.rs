@@ -22,9 +22,10 @@ impl Archive {
             let reader = open().and_then(expand_xz_or_bzip2);
             reader.map_err(Error::io("read", name))
         };
-        match is_archive(expanded()?) {
-            true => Ok(Some(Archive(expanded()?))),
-            false => Ok(None),
+        if is_archive(expanded()?) {
+            Ok(Some(Archive(expanded()?)))
+        } else {
+            Ok(None)
         }
     }
 

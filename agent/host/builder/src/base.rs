@@ -25,13 +25,13 @@ pub(crate) fn resolve(
     match name
         .reference
         .strip_prefix(OF_CONTEXT)
-        .and_then(|it| request.contexts.get(it))
+        .and_then(|name| request.contexts.get(name))
     {
         Some(Source::Built(built)) => {
             let documents = built
                 .documents
                 .iter()
-                .map(|(platform, it)| (platform.clone(), it));
+                .map(|(platform, document)| (platform.clone(), document));
             return best(documents.collect(), &platform).cloned();
         }
         Some(Source::Layout(layout)) => {
@@ -78,9 +78,10 @@ pub(crate) fn platform(text: &str) -> Result<Platform> {
 fn open(engine: &Engine, lease: &Lease, image: &Image) -> Result<Option<Document>> {
     let store = engine.store()?;
     let layers = store.layers_of(image)?;
-    match lease.keep(&layers)? {
-        true => Document::parse(&store.read_blob(&image.id)?, layers).map(Some),
-        false => Ok(None),
+    if lease.keep(&layers)? {
+        Document::parse(&store.read_blob(&image.id)?, layers).map(Some)
+    } else {
+        Ok(None)
     }
 }
 
@@ -98,7 +99,8 @@ fn of_layout(
             (config, image.layers),
         ));
     }
-    let ((config, offered), mut layers) = (best(images, platform)?, Vec::new());
+    let (config, offered) = best(images, platform)?;
+    let mut layers = Vec::new();
     for layer in offered {
         step.check()?;
         layers.push(origin.fetch(&layer, &layers, lease, &step.pull_progress())?);

@@ -79,7 +79,8 @@ pub fn solve(engine: &Engine, request: &Request, progress: &dyn Progress) -> Res
     let mistake = |mistake| instructions.mistake(mistake);
     let file = Dockerfile::parse(&instructions.text).map_err(mistake)?;
     session.imports = Imports::read(engine, request, &tracker)?;
-    let (mut documents, mut steps) = (Vec::new(), Steps::new());
+    let mut documents = Vec::new();
+    let mut steps = Steps::new();
     for platform in &platforms {
         let prefix = match platforms.len() {
             1 => String::new(),
@@ -88,7 +89,10 @@ pub fn solve(engine: &Engine, request: &Request, progress: &dyn Progress) -> Res
         let mut options = options(request, platform);
         let mut time = dockerfile::global_argument(&file, &options, EPOCH).map_err(mistake)?;
         if time.as_deref() == Some("context") {
-            time = session.contexts.get(&None).and_then(|it| it.time.clone());
+            time = session
+                .contexts
+                .get(&None)
+                .and_then(|context| context.time.clone());
             options
                 .args
                 .insert(EPOCH.to_owned(), time.clone().unwrap_or_default());
@@ -100,7 +104,7 @@ pub fn solve(engine: &Engine, request: &Request, progress: &dyn Progress) -> Res
         }
         prepare(&mut session, &plan, &instructions, &tracker)?;
         let mut built = stages(&session, &plan, &prefix, &instructions, &tracker)?;
-        steps.extend(built.iter().flat_map(|it| it.steps.clone()));
+        steps.extend(built.iter().flat_map(|built| built.steps.clone()));
         documents.push((
             platform.clone(),
             built.pop().expect("a plan has its target"),
@@ -193,7 +197,8 @@ fn plan(
             Planned::Ready(plan) => return Ok(plan),
             Planned::NeedsImages(missing) => missing,
         };
-        let (engine, request) = (session.engine, session.request);
+        let engine = session.engine;
+        let request = session.request;
         let found = in_parallel(missing, |(name, lines)| {
             let document = tracker.step(&format!("FROM {}", name.reference), |step| {
                 base::resolve(engine, &session.lease, &name, request, step)
@@ -229,7 +234,8 @@ fn prepare(
             }
         }
     }
-    let (engine, request) = (session.engine, session.request);
+    let engine = session.engine;
+    let request = session.request;
     for (name, paths) in read {
         let source = name
             .as_ref()

@@ -189,7 +189,10 @@ impl Output {
 
 /// `level` may end with `[PLATFORM]`.
 fn annotation(level: &str, key: &str, value: &str) -> Result<Annotation> {
-    let (level, platform) = match level.strip_suffix(']').and_then(|it| it.split_once('[')) {
+    let (level, platform) = match level
+        .strip_suffix(']')
+        .and_then(|rest| rest.split_once('['))
+    {
         Some((level, platform)) => (level, Some(platform.parse().map_err(invalid)?)),
         None => (level, None),
     };
@@ -285,7 +288,9 @@ fn split(text: &str, kind: &str, key: &str) -> Result<(String, BTreeMap<String, 
         return Ok((kind.to_owned(), [(key.to_owned(), text.to_owned())].into()));
     }
     let pairs = fields(text).map_err(invalid)?.into_iter();
-    let mut pairs = BTreeMap::from_iter(pairs.map(|(key, value)| (key, value.unwrap_or_default())));
+    let mut pairs: BTreeMap<_, _> = pairs
+        .map(|(key, value)| (key, value.unwrap_or_default()))
+        .collect();
     Ok((pairs.remove("type").unwrap_or_default(), pairs))
 }
 
@@ -295,8 +300,9 @@ impl Attributes {
     }
 
     fn flag(&mut self, key: &str) -> Result<Option<bool>> {
-        let parse =
-            |value: String| flag(key, Some(&*value).filter(|it| !it.is_empty())).map_err(invalid);
+        let parse = |value: String| {
+            flag(key, Some(&*value).filter(|text| !text.is_empty())).map_err(invalid)
+        };
         self.0.remove(key).map(parse).transpose()
     }
 
@@ -366,8 +372,10 @@ mod tests {
             ("type=image,compression=estargz", "compression=estargz"),
             ("type=image,annotation-x.a=b", "the annotation a"),
         ] {
-            let found = Output::parse(text, false)
-                .map_or_else(|it| it.to_string(), |it| format!("{:?}", it.target));
+            let found = Output::parse(text, false).map_or_else(
+                |error| error.to_string(),
+                |output| format!("{:?}", output.target),
+            );
             assert!(found.starts_with(expected), "{text}: {found}");
         }
     }

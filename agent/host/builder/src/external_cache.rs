@@ -65,14 +65,14 @@ impl Imports {
             let records = BTreeMap::<Digest, Record>::deserialize(&image.config[FIELD]).ok();
             let records = records.filter(|all| {
                 all.values()
-                    .all(|it| it.created.parse::<Timestamp>().is_ok())
+                    .all(|record| record.created.parse::<Timestamp>().is_ok())
             });
             let foreign = || Error::Invalid("mini has not written it with --cache-to".to_owned());
             for (key, record) in records.ok_or_else(foreign)? {
                 let layer = image
                     .layers
                     .iter()
-                    .find(|it| it.diff_id == record.layer)
+                    .find(|layer| layer.diff_id == record.layer)
                     .ok_or_else(foreign)?;
                 self.0
                     .entry(key)
@@ -114,20 +114,22 @@ pub(crate) fn record(config: &mut Value, steps: &Steps) {
         layer: step.layer.diff_id.clone(),
         created: step.created.clone(),
     };
-    config[FIELD] = json!(BTreeMap::from_iter(
-        steps.iter().map(|(key, step)| (key, record(step)))
-    ));
+    config[FIELD] = json!(
+        steps
+            .iter()
+            .map(|(key, step)| (key, record(step)))
+            .collect::<BTreeMap<_, _>>()
+    );
 }
 
 /// A cache of its own. Its layers are no stack, so it has a platform that nothing runs.
 pub(crate) fn draft(steps: &Steps) -> ImageDraft {
     let mut config = json!({"os": "unknown", "architecture": "unknown"});
     record(&mut config, steps);
-    let layers = BTreeMap::from_iter(
-        steps
-            .values()
-            .map(|it| (&it.layer.diff_id, it.layer.clone())),
-    );
+    let layers: BTreeMap<_, _> = steps
+        .values()
+        .map(|step| (&step.layer.diff_id, step.layer.clone()))
+        .collect();
     ImageDraft {
         platform: Platform::new("unknown", "unknown", None),
         config,

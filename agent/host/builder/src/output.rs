@@ -47,7 +47,12 @@ impl Exported {
         let Some(root) = &self.root else {
             return Map::new();
         };
-        let names = Vec::from_iter(self.names.iter().map(Reference::canonical)).join(",");
+        let names = self
+            .names
+            .iter()
+            .map(Reference::canonical)
+            .collect::<Vec<_>>()
+            .join(",");
         let entries = [
             ("containerimage.digest", json!(root.digest)),
             ("containerimage.descriptor", json!(root)),
@@ -55,7 +60,10 @@ impl Exported {
                 "containerimage.config.digest",
                 json!(self.id.as_ref().filter(|id| **id != root.digest)),
             ),
-            ("image.name", json!(Some(names).filter(|it| !it.is_empty()))),
+            (
+                "image.name",
+                json!(Some(names).filter(|names| !names.is_empty())),
+            ),
         ];
         entries
             .into_iter()
@@ -73,7 +81,7 @@ pub(crate) fn check(request: &Request, platforms: &[Platform]) -> Result<()> {
             request
                 .cache_to
                 .iter()
-                .any(|it| matches!(&it.place, CachePlace::Registry(cache) if cache == name))
+                .any(|export| matches!(&export.place, CachePlace::Registry(cache) if cache == name))
         };
         let why = match output.target {
             Target::Registry | Target::RegistryByDigest if names.is_empty() => {
@@ -115,19 +123,22 @@ pub fn export(
         tracker: Tracker::new(progress, built.reported),
         lease: engine.store()?.lease("a running build")?,
     };
-    let (outputs, mut exported) = (outputs(request), Exported::default());
+    let outputs = outputs(request);
+    let mut exported = Exported::default();
     let written = outputs
         .iter()
-        .try_for_each(|it| exporter.output(it, &mut exported));
+        .try_for_each(|output| exporter.output(output, &mut exported));
     let written = written.and_then(|()| {
         request
             .cache_to
             .iter()
-            .try_for_each(|it| exporter.cache(it, &mut exported))
+            .try_for_each(|cache| exporter.cache(cache, &mut exported))
     });
     // Looking for unused blobs takes time, and a stored image leaves none.
-    let is_all_stored =
-        request.cache_to.is_empty() && outputs.iter().all(|it| matches!(it.target, Target::Image));
+    let is_all_stored = request.cache_to.is_empty()
+        && outputs
+            .iter()
+            .all(|output| matches!(output.target, Target::Image));
     let released = if is_all_stored {
         Ok(())
     } else {
@@ -148,8 +159,9 @@ struct Exporter<'a> {
 
 impl Exporter<'_> {
     fn output(&self, output: &Output, exported: &mut Exported) -> Result<()> {
-        let (store, tracker, documents) =
-            (self.engine.store()?, &self.tracker, &self.built.documents);
+        let store = self.engine.store()?;
+        let tracker = &self.tracker;
+        let documents = &self.built.documents;
         let names = names(self.request, output)?;
         let title = |path: Option<&Path>| match path {
             _ if self.request.client.is_some() => "prepare the output".to_owned(),
@@ -159,7 +171,7 @@ impl Exporter<'_> {
         let write_image = |title: &str, write: &mut dyn FnMut(&Artifact) -> Result<()>| {
             tracker.step(title, |step| {
                 self.artifact(output, step)
-                    .and_then(|it| write(&it).map(|()| it))
+                    .and_then(|image| write(&image).map(|()| image))
             })
         };
         let artifact = match &output.target {
@@ -172,26 +184,27 @@ impl Exporter<'_> {
             }
             Target::Directory(path, is_split) => {
                 return documents.iter().try_for_each(|(platform, document)| {
-                    let path = match is_split.unwrap_or(documents.len() > 1) {
-                        true => path.join(platform.to_string().replace('/', "_")),
-                        false => path.clone(),
+                    let path = if is_split.unwrap_or(documents.len() > 1) {
+                        path.join(platform.to_string().replace('/', "_"))
+                    } else {
+                        path.clone()
                     };
                     self.files(&title(Some(&path)), document, |tree| {
                         copy_files(tree, &path)
                     })
                 });
             }
-            Target::Archive(path) => write_image(&title(path.as_deref()), &mut |it| {
-                write_file(path.as_deref(), |out| Ok(it.save(store, &names, out)?))
+            Target::Archive(path) => write_image(&title(path.as_deref()), &mut |image| {
+                write_file(path.as_deref(), |out| Ok(image.save(store, &names, out)?))
             })?,
-            Target::Layout(layout) => write_image(&format!("write {layout}"), &mut |it| {
-                Ok(it.copy_to(store, &**layout, &names)?)
+            Target::Layout(layout) => write_image(&format!("write {layout}"), &mut |image| {
+                Ok(image.copy_to(store, &**layout, &names)?)
             })?,
             Target::RegistryByDigest => {
                 tracker.step("make the image", |step| self.artifact(output, step))?
             }
-            Target::Image | Target::Registry => write_image("store the image", &mut |it| {
-                self.store(it, &names)
+            Target::Image | Target::Registry => write_image("store the image", &mut |image| {
+                self.store(image, &names)
                     .map(|images| exported.images = images)
             })?,
         };
@@ -239,13 +252,13 @@ impl Exporter<'_> {
             .request
             .args
             .get("BUILDKIT_INLINE_CACHE")
-            .is_some_and(|it| it == "1" || it == "true");
+            .is_some_and(|value| value == "1" || value == "true");
         let has_cache = by_argument
             || self
                 .request
                 .cache_to
                 .iter()
-                .any(|it| matches!(it.place, CachePlace::Inline));
+                .any(|cache| matches!(cache.place, CachePlace::Inline));
         let mut drafts = Vec::new();
         for (_, document) in &self.built.documents {
             let mut draft = ImageDraft {
@@ -274,7 +287,7 @@ impl Exporter<'_> {
                     .built
                     .steps
                     .values()
-                    .any(|it| it.layer.blob == layer.blob)
+                    .any(|step| step.layer.blob == layer.blob)
             {
                 step.check()?;
                 *layer = layer.with_zstd(zstd.level, &self.lease)?;
@@ -284,12 +297,12 @@ impl Exporter<'_> {
     }
 
     fn store(&self, artifact: &Artifact, names: &[Reference]) -> Result<Vec<Image>> {
-        let platforms = Vec::from_iter(
-            self.built
-                .documents
-                .iter()
-                .map(|(platform, _)| platform.clone()),
-        );
+        let platforms: Vec<_> = self
+            .built
+            .documents
+            .iter()
+            .map(|(platform, _)| platform.clone())
+            .collect();
         let store = |position| {
             let names = if named_platform(&platforms) == Some(position) {
                 names
@@ -325,7 +338,8 @@ impl Exporter<'_> {
             };
             step.output(line.as_bytes());
         };
-        let (store, options) = (self.engine.store()?, self.engine.pull_options(None)?);
+        let store = self.engine.store()?;
+        let options = self.engine.pull_options(None)?;
         let pushed =
             images::push_artifact(store, artifact, name, by_digest, &options, &report, &|| {
                 step.check().is_err()
@@ -341,12 +355,11 @@ impl Exporter<'_> {
             return Ok(());
         }
         let of_images = || {
-            Steps::from_iter(
-                self.built
-                    .documents
-                    .iter()
-                    .flat_map(|(_, it)| it.steps.clone()),
-            )
+            self.built
+                .documents
+                .iter()
+                .flat_map(|(_, document)| document.steps.clone())
+                .collect::<Steps>()
         };
         let steps = if cache.all_stages {
             &self.built.steps
@@ -396,7 +409,7 @@ fn named_platform(platforms: &[Platform]) -> Option<usize> {
     let ranked = platforms
         .iter()
         .enumerate()
-        .filter_map(|(position, it)| Some((Platform::host().rank(it)?, position)));
+        .filter_map(|(position, candidate)| Some((Platform::host().rank(candidate)?, position)));
     ranked
         .max()
         .map(|(_, position)| position)

@@ -103,9 +103,10 @@ impl<'a> Tracker<'a> {
     }
 
     fn check(&self) -> Result<()> {
-        match self.has_failed.load(Ordering::Relaxed) || self.progress.is_cancelled() {
-            true => Err(Error::Cancelled),
-            false => Ok(()),
+        if self.has_failed.load(Ordering::Relaxed) || self.progress.is_cancelled() {
+            Err(Error::Cancelled)
+        } else {
+            Ok(())
         }
     }
 }

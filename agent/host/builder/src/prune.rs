@@ -142,7 +142,8 @@ pub fn trim_cache(engine: &Engine, limits: CacheLimits, is_due: bool) -> Result<
 /// # Errors
 /// I/O errors.
 pub fn prune(engine: &Engine, spec: &PruneSpec) -> Result<PruneReport> {
-    let (store, cache) = (engine.store()?, Cache::open(engine)?);
+    let store = engine.store()?;
+    let cache = Cache::open(engine)?;
     let mut report = PruneReport::default();
     let mut room = spec.keep_storage;
     for item in cache_usage(engine)? {
@@ -153,10 +154,13 @@ pub fn prune(engine: &Engine, spec: &PruneSpec) -> Result<PruneReport> {
                 let key = format!("sha256:{}", item.id).parse::<Digest>();
                 key.map_or(Ok(()), |key| store.forget_step(&key))?;
             }
-            kind => match remove_mount(engine, &place(&cache, kind).join(&item.id))? {
-                true => report.space += item.size,
-                false => reason = Some(format!("used by {IN_USE}")),
-            },
+            kind => {
+                if remove_mount(engine, &place(&cache, kind).join(&item.id))? {
+                    report.space += item.size
+                } else {
+                    reason = Some(format!("used by {IN_USE}"))
+                }
+            }
         }
         match reason {
             Some(reason) => report.kept.push((item, reason)),

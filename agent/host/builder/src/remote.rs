@@ -188,8 +188,9 @@ fn git(directory: &Path, settings: &[String], arguments: &[&str]) -> Result<Stri
     let output = command.spawn().and_then(sys::program::finish);
     let output = output.map_err(|error| format!("can't run git: {error}; install it"))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    match output.status.success() {
-        true => Ok(text(&output.stdout)),
-        false => Err(text(&output.stderr)),
+    if output.status.success() {
+        Ok(text(&output.stdout))
+    } else {
+        Err(text(&output.stderr))
     }
 }

@@ -83,9 +83,12 @@ impl Session<'_> {
     }
 
     pub(crate) fn layer_options(&self) -> LayerOptions {
-        let latest = self
-            .epoch
-            .filter(|_| self.request.outputs.iter().all(|it| !it.keep_file_times));
+        let latest = self.epoch.filter(|_| {
+            self.request
+                .outputs
+                .iter()
+                .all(|output| !output.keep_file_times)
+        });
         LayerOptions {
             latest_time: latest.map(Timestamp::as_second),
             ..LayerOptions::default()

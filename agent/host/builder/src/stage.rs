@@ -77,7 +77,8 @@ struct StepBuilder<'a> {
 
 impl StepBuilder<'_> {
     fn build(&self, action: &Action) -> Result<(Option<Digest>, CachedStep)> {
-        let (session, running) = (self.session, self.running);
+        let session = self.session;
+        let running = self.running;
         let layers = &self.below.layers[..];
         match action {
             Action::MakeDirectory { path, owner } => self.cached(
@@ -89,8 +90,12 @@ impl StepBuilder<'_> {
                 let hosts = &session.request.extra_hosts;
                 let name = session.request.args.get(run::HOSTNAME_ARGUMENT);
                 let checksums = || {
-                    run::checksums(session, command, running)
-                        .map(|files| Vec::from_iter(files.into_iter().chain(name.map(cache::key))))
+                    run::checksums(session, command, running).map(|files| {
+                        files
+                            .into_iter()
+                            .chain(name.map(cache::key))
+                            .collect::<Vec<_>>()
+                    })
                 };
                 self.cached(
                     layers,
@@ -136,7 +141,8 @@ impl StepBuilder<'_> {
         let Session { store, lease, .. } = self.session;
         let before = key()?;
         // If another build runs the same step, this one waits and uses the result.
-        let (mut _lock, mut imported) = (None, None);
+        let mut _lock = None;
+        let mut imported = None;
         if self.use_cache {
             _lock = Some(self.session.cache.lock_step(&before, self.running)?);
             if let Some(cached) = store.cached_step(&before, lease)? {

@@ -62,7 +62,8 @@ fn health_check(container: &Container) -> Vec<String> {
 
 /// Describes what its restart policy has done, or why it does nothing.
 fn restarts(container: &Container) -> Option<String> {
-    let (name, state) = (container.name(), &container.state);
+    let name = container.name();
+    let state = &container.state;
     let policy = container.record.spec.restart;
     match (state.status, &state.backoff) {
         (Status::Running, Some(backoff)) => Some(format!(

@@ -47,7 +47,7 @@ impl Config {
     pub fn pull_options(&self) -> Result<PullOptions> {
         let directory = PathBuf::from(
             env::var_os("MINI_CONFIG_DIR")
-                .filter(|it| !it.is_empty())
+                .filter(|value| !value.is_empty())
                 .unwrap_or("/etc/mini".into()),
         );
         let path = directory.join("registries.toml");

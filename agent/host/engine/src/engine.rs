@@ -174,18 +174,23 @@ impl Engine {
 /// a meaning of their own in the options of an overlay.
 fn check_root(what: &str, path: &Path) -> Result<()> {
     let text = path.to_string_lossy();
-    match path.is_absolute() && !text.contains([':', ',', '\\']) && path.to_str().is_some() {
-        true => Ok(()),
-        false => Err(Error::Invalid(format!(
+    if path.is_absolute() && !text.contains([':', ',', '\\']) && path.to_str().is_some() {
+        Ok(())
+    } else {
+        Err(Error::Invalid(format!(
             "invalid {what} \"{text}\": use an absolute path without : , and \\"
-        ))),
+        )))
     }
 }
 
 /// Refuses a run root with running containers of another data root. They have no records in this
 /// one, so they would be killed as leftovers.
 fn check_roots_match(layout: &Layout, data_root: &Path) -> Result<()> {
-    let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+    let identity = |path: &Path| {
+        fs::metadata(path)
+            .ok()
+            .map(|metadata| (metadata.dev(), metadata.ino()))
+    };
     let mark = json::read_text(&layout.boot_mark())?.unwrap_or_default();
     if let Some((_, other)) = mark.split_once('\n')
         && Path::new(other) != data_root

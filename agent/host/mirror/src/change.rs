@@ -104,7 +104,8 @@ impl Sink for Encoder<'_> {
 /// # Errors
 /// If the input is invalid or ends early, and those of the sink.
 pub fn decode(input: &mut dyn Read, sink: &mut dyn Sink) -> io::Result<()> {
-    let (mut buffer, mut depth) = (Vec::new(), 1_u64);
+    let mut buffer = Vec::new();
+    let mut depth = 1_u64;
     while depth > 0 {
         let change = read_record(input, &mut buffer)?;
         sink.apply(&change)?;

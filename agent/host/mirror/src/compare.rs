@@ -112,9 +112,10 @@ impl Walk<'_> {
 
     /// Ends a file or a directory, unless neither it nor its content has changed.
     fn close(&mut self, is_same: bool, change: &Change<'_>) -> io::Result<()> {
-        match is_same && self.deferred.pop().is_some() {
-            true => Ok(()),
-            false => self.emit(change),
+        if is_same && self.deferred.pop().is_some() {
+            Ok(())
+        } else {
+            self.emit(change)
         }
     }
 
@@ -231,7 +232,8 @@ impl Walk<'_> {
         attributes: Attributes,
         old: Option<Entry>,
     ) -> io::Result<()> {
-        let (name, kind) = (name.to_owned(), Kind::Special(special.clone()));
+        let name = name.to_owned();
+        let kind = Kind::Special(special.clone());
         if self
             .keep_if(old, |old| old.kind == kind && old.attributes == attributes)?
             .is_none()
@@ -272,7 +274,8 @@ impl Walk<'_> {
         if is_reliable || reflinks {
             write_out(&file)?;
         }
-        let (name, attributes) = (name.to_owned(), attributes(status, all_of(&file)?));
+        let name = name.to_owned();
+        let attributes = attributes(status, all_of(&file)?);
         let kind = if reflinks {
             Kind::Reflink
         } else {
@@ -339,7 +342,8 @@ impl Walk<'_> {
         });
         let mut start = 0;
         for run in Vec::from_iter(blocks).chunk_by(Block::eq) {
-            let (offset, end) = (window.offset + start as u64, start + run.len() * BLOCK);
+            let offset = window.offset + start as u64;
+            let end = start + run.len() * BLOCK;
             match run[0] {
                 Block::Same => {}
                 Block::Hole => self.emit(&Change::Zero(offset, (end - start) as u64))?,

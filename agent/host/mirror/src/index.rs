@@ -38,13 +38,15 @@ impl Index {
     pub fn receive(input: &mut dyn Read, scratch: &Path) -> io::Result<Index> {
         let mut length = [0; 8];
         input.read_exact(&mut length)?;
-        let (length, mut file) = (u64::from_le_bytes(length), unnamed_file(scratch)?);
-        match io::copy(&mut input.take(length), &mut file)? == length {
-            true => Ok(Index {
+        let length = u64::from_le_bytes(length);
+        let mut file = unnamed_file(scratch)?;
+        if io::copy(&mut input.take(length), &mut file)? == length {
+            Ok(Index {
                 file,
                 checksum: None,
-            }),
-            false => Err(io::ErrorKind::UnexpectedEof.into()),
+            })
+        } else {
+            Err(io::ErrorKind::UnexpectedEof.into())
         }
     }
 }

@@ -104,7 +104,8 @@ pub(crate) struct Names {
 
 impl Names {
     pub(crate) fn of(directory: &File) -> io::Result<Names> {
-        let (mut bytes, mut starts) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut starts = Vec::new();
         for entry in Dir::new(directory.try_clone()?)? {
             let entry = entry?;
             if ![c".", c".."].contains(&entry.file_name()) {

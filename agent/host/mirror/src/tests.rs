@@ -14,7 +14,8 @@ use crate::*;
 
 /// All that must be equal, found without the code under test.
 fn describe(top: &Path) -> BTreeMap<PathBuf, String> {
-    let (mut found, mut pending) = (BTreeMap::new(), vec![top.to_owned()]);
+    let mut found = BTreeMap::new();
+    let mut pending = vec![top.to_owned()];
     while let Some(path) = pending.pop() {
         let status = path.symlink_metadata().unwrap();
         let content = if status.is_dir() {
@@ -73,7 +74,8 @@ type Edit = (u8, usize, usize, u64, usize);
 
 fn edit(top: &Path, (kind, one, other, offset, length): Edit) -> io::Result<()> {
     let names = ["a", "b", "c", "a/a", "a/b", "b/a", "a/a/a"];
-    let (one, other) = (top.join(names[one]), top.join(names[other]));
+    let one = top.join(names[one]);
+    let other = top.join(names[other]);
     match kind {
         0..=2 => open(&one)?.write_all_at(&vec![kind; length], offset),
         3 => open(&one)?.set_len(offset),
@@ -108,7 +110,7 @@ proptest! {
         let (source, copy) = (source.path(), copy.path());
         for (edits, cut) in rounds {
             // Many edits are impossible, such as a write to a directory.
-            edits.into_iter().for_each(|it| drop(edit(source, it)));
+            edits.into_iter().for_each(|change| drop(edit(source, change)));
             let update = encode(source, &mut index);
             prop_assert!(apply(&update[..cut.index(update.len())], copy).is_err());
             apply(&update, copy)?;
@@ -121,8 +123,8 @@ proptest! {
     #[test]
     fn a_mirror_repairs_whatever_its_directory_contains(ours in edits(), theirs in edits()) {
         let (source, copy) = (tempdir()?, tempdir()?);
-        ours.into_iter().for_each(|it| drop(edit(source.path(), it)));
-        theirs.into_iter().for_each(|it| drop(edit(copy.path(), it)));
+        ours.into_iter().for_each(|change| drop(edit(source.path(), change)));
+        theirs.into_iter().for_each(|change| drop(edit(copy.path(), change)));
         Mirror::new(copy.path().into()).update(source.path(), Pass::Last)?;
         prop_assert_eq!(describe(copy.path()), describe(source.path()));
     }
@@ -130,7 +132,8 @@ proptest! {
 
 #[test]
 fn only_changed_blocks_are_sent_even_if_size_and_time_stay_the_same() {
-    let (source, mut index) = (tempdir().unwrap(), None);
+    let source = tempdir().unwrap();
+    let mut index = None;
     let file = open(&source.path().join("table")).unwrap();
     file.write_all_at(&vec![1; 20 << 20], 0).unwrap();
     std::thread::sleep(Duration::from_millis(SETTLE_SECONDS as u64 * 1100));
@@ -145,7 +148,8 @@ fn only_changed_blocks_are_sent_even_if_size_and_time_stay_the_same() {
 
 #[test]
 fn holes_are_neither_read_nor_written() {
-    let (source, copy) = (tempdir().unwrap(), tempdir().unwrap());
+    let source = tempdir().unwrap();
+    let copy = tempdir().unwrap();
     open(&source.path().join("disk"))
         .unwrap()
         .write_all_at(b"end", 1 << 40)

@@ -35,12 +35,13 @@ pub fn check_room(file: &File, bytes: u64) -> io::Result<()> {
     let disk = fs::fstatvfs(file)?;
     let is_short =
         disk.f_bavail * disk.f_frsize < (disk.f_blocks * disk.f_frsize / 20).min(1 << 30) + bytes;
-    match is_short || disk.f_favail < disk.f_files / 100 {
-        true => Err(io::Error::new(
+    if is_short || disk.f_favail < disk.f_files / 100 {
+        Err(io::Error::new(
             io::ErrorKind::StorageFull,
             "the disk is too full for this copy",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 
@@ -83,10 +84,8 @@ impl Writer {
     /// Uses reflinks if they work from that directory.
     pub(crate) fn reflinking(self, source: &Path) -> Writer {
         let probe = || {
-            let (from, to) = (
-                unnamed_file(source).ok()?,
-                unnamed_file(&beneath(&self.top, "")).ok()?,
-            );
+            let from = unnamed_file(source).ok()?;
+            let to = unnamed_file(&beneath(&self.top, "")).ok()?;
             fs::ioctl_ficlone(&to, &from).ok()?;
             is_copied_on_write(&to).then_some(from.metadata().ok()?.dev())
         };
@@ -270,7 +269,8 @@ impl Sink for Writer {
         const PART: usize = 8 << 20;
         let copy = self.file()?;
         for start in (0..copy.metadata()?.len()).step_by(PART) {
-            let (mut from, mut to) = (start, start);
+            let mut from = start;
+            let mut to = start;
             fs::copy_file_range(original, Some(&mut from), copy, Some(&mut to), PART)?;
         }
         Ok(())
@@ -288,9 +288,10 @@ fn is_copied_on_write(file: &File) -> bool {
 
 /// Refuses a name that could lead out of its directory.
 fn plain(name: &CStr) -> io::Result<&CStr> {
-    match matches!(name.to_bytes(), b"" | b"." | b"..") || name.to_bytes().contains(&b'/') {
-        true => Err(invalid("a file has an invalid name")),
-        false => Ok(name),
+    if matches!(name.to_bytes(), b"" | b"." | b"..") || name.to_bytes().contains(&b'/') {
+        Err(invalid("a file has an invalid name"))
+    } else {
+        Ok(name)
     }
 }
 
@@ -308,9 +309,12 @@ fn replace_extended(
 ) -> io::Result<()> {
     let surplus = present
         .iter()
-        .filter(|it| !wanted.extended.contains(it))
+        .filter(|attribute| !wanted.extended.contains(attribute))
         .map(|(name, _)| (name, None));
-    let missing = wanted.extended.iter().filter(|it| !present.contains(it));
+    let missing = wanted
+        .extended
+        .iter()
+        .filter(|attribute| !present.contains(attribute));
     let changes = surplus.chain(missing.map(|(name, value)| (name, Some(value.as_slice()))));
     changes
         .filter(|(name, _)| is_portable(name))

@@ -49,8 +49,8 @@ impl Networks {
         if let Err(error) = plugged {
             // Report the first error.
             let _ = route.delete_link(&endpoint.host_ifname);
-            let _ =
-                Route::open_in(spec.netns).and_then(|mut it| direct::unplug(&mut it, &endpoint));
+            let _ = Route::open_in(spec.netns)
+                .and_then(|mut inside| direct::unplug(&mut inside, &endpoint));
             let _ = self.release_endpoint(&endpoint);
             let _ = self.sweep();
             return Err(error);
@@ -85,7 +85,12 @@ impl Networks {
         }
         // Lease first: if this process is killed, the lease shows that there may be leftovers.
         let lease = |address| self.state.lease(&network, spec.id, address);
-        let is_offered = |ip: &Ipv4Addr| network.subnets().iter().any(|it| it.offers((*ip).into()));
+        let is_offered = |ip: &Ipv4Addr| {
+            network
+                .subnets()
+                .iter()
+                .any(|subnet| subnet.offers((*ip).into()))
+        };
         let ip = match (spec.ip, network.driver) {
             // Other nodes know a task by its address, so it can only run again with that one.
             (None, Driver::Overlay) if spec.of_cluster => lease(spec.former_ip)?,
@@ -114,9 +119,10 @@ impl Networks {
         route: &mut Route,
         warnings: &mut Vec<String>,
     ) -> Result<(Link, Endpoint)> {
-        let bridge = match network.driver.is_direct() {
-            true => direct::parent(&network.settings, route)?,
-            false => self.ensure_bridge(network, route)?,
+        let bridge = if network.driver.is_direct() {
+            direct::parent(&network.settings, route)?
+        } else {
+            self.ensure_bridge(network, route)?
         };
         if !network.driver.is_direct() {
             sysctl::change(sysctl::IP_FORWARD, "1", &self.state.marks_dir())?;
@@ -157,8 +163,14 @@ impl Networks {
         endpoint: &Endpoint,
         wanted: Option<Ipv6Addr>,
     ) -> Result<Option<Ipv6Addr>> {
-        wanted.map(|it| network.subnet_for(it.into())).transpose()?;
-        let Some(first) = network.subnets.iter().find(|it| it.cidr.addr().is_ipv6()) else {
+        wanted
+            .map(|address| network.subnet_for(address.into()))
+            .transpose()?;
+        let Some(first) = network
+            .subnets
+            .iter()
+            .find(|subnet| subnet.cidr.addr().is_ipv6())
+        else {
             return Ok(None);
         };
         let (_, others) = self.occupied()?;
@@ -174,7 +186,7 @@ impl Networks {
         }
         let offset = endpoint.ip.to_bits() & (u32::MAX >> endpoint.prefix_len);
         let subnets = network.subnets.iter();
-        let mut candidates = subnets.flat_map(|it| ipam::ipv6_candidates(it, offset));
+        let mut candidates = subnets.flat_map(|subnet| ipam::ipv6_candidates(subnet, offset));
         let free = wanted.or_else(|| candidates.find(|address| owner(*address).is_none()));
         free.map(Some).ok_or_else(|| Error::NoAddressLeft {
             network: network.name.clone(),
@@ -262,9 +274,10 @@ impl Networks {
                 overlay::set_ipv6(route, network, &link)?;
             }
             _ => {
-                match network.has_ipv6() {
-                    true => sysctl::with_ipv6(name)?,
-                    false => sysctl::without_ipv6(name)?,
+                if network.has_ipv6() {
+                    sysctl::with_ipv6(name)?
+                } else {
+                    sysctl::without_ipv6(name)?
                 }
                 for subnet in network.subnets() {
                     route.add_address(&link, subnet.router(), subnet.cidr.prefix_len())?;
@@ -352,7 +365,8 @@ impl Networks {
         if endpoints.is_empty() {
             return Ok(false);
         }
-        let changed = endpoints.iter().any(|it| it.ipv6.is_some()) && self.mend_ipv6_table()?;
+        let changed =
+            endpoints.iter().any(|endpoint| endpoint.ipv6.is_some()) && self.mend_ipv6_table()?;
         if self.nft(|nft| nft.holds(&table))? {
             return Ok(changed);
         }
@@ -418,9 +432,10 @@ fn describe(
 ) -> Endpoint {
     let mut ports = spec.ports.clone();
     if !network.publishes() && !ports.is_empty() {
-        let kind = match network.internal {
-            true => "internal",
-            false => "not routed by this host",
+        let kind = if network.internal {
+            "internal"
+        } else {
+            "not routed by this host"
         };
         warnings.push(format!(
             "network {:?} is {kind}: no port is published on it",
@@ -428,9 +443,13 @@ fn describe(
         ));
         ports.clear();
     }
-    let range = network.ranges().into_iter().find(|it| it.0.contains(&ip));
+    let range = network
+        .ranges()
+        .into_iter()
+        .find(|range| range.0.contains(&ip));
     let (range, gateway) = range.unwrap_or((network.subnet, network.gateway));
-    let (pid, descriptor) = (std::process::id(), spec.netns.as_raw_fd());
+    let pid = std::process::id();
+    let descriptor = spec.netns.as_raw_fd();
     Endpoint {
         id: spec.id.to_owned(),
         network: network.name.clone(),
@@ -476,7 +495,8 @@ fn plug(
     let mut inside = Route::open_in(spec.netns)?;
     if network.driver.is_direct() {
         // Older kernels refuse a name that a link of the host has, so it gets its own afterwards.
-        let (draft, switching) = (&endpoint.host_ifname, network.settings.switching);
+        let draft = &endpoint.host_ifname;
+        let switching = network.settings.switching;
         route.create_child(draft, bridge, spec.netns, network.driver, switching)?;
         inside.set_mtu(draft, endpoint.mtu)?;
         if network.driver == Driver::Macvlan {
@@ -585,11 +605,12 @@ pub(crate) fn forget_misdirected(endpoints: &[Endpoint]) -> Result<()> {
         let mut owners = published.iter().filter(|(number, _)| *number == port);
         owners.clone().next().is_none() || owners.any(|(_, owner)| *owner == address)
     };
-    match published.is_empty() {
-        true => Ok(()),
-        false => conntrack::forget(FlowFilter::Udp, |flow| {
+    if published.is_empty() {
+        Ok(())
+    } else {
+        conntrack::forget(FlowFilter::Udp, |flow| {
             !answers(flow.destination.1, flow.answered_by.0)
-        }),
+        })
     }
 }
 

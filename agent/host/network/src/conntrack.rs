@@ -273,8 +273,12 @@ impl KnownBy<'_> {
 
 fn read_flow(payload: &[u8]) -> Option<(Flow, KnownBy<'_>)> {
     // A single pass over the attributes: there may be a hundred thousand flows.
-    let (mut question, mut answers, mut id) = (None, None, None);
-    let (mut status, mut remaining, mut tcp_state) = (0, 0, None);
+    let mut question = None;
+    let mut answers = None;
+    let mut id = None;
+    let mut status = 0;
+    let mut remaining = 0;
+    let mut tcp_state = None;
     for (kind, value) in attributes(payload) {
         match kind {
             TUPLE_ORIGINAL => question = Some(value),
@@ -290,7 +294,8 @@ fn read_flow(payload: &[u8]) -> Option<(Flow, KnownBy<'_>)> {
         }
     }
     let answers = answers?;
-    let (question, reply) = (read_tuple(question?)?, read_tuple(answers)?);
+    let question = read_tuple(question?)?;
+    let reply = read_tuple(answers)?;
     let flow = Flow {
         protocol: question.protocol,
         destination: question.destination,
@@ -316,7 +321,8 @@ struct Tuple {
 
 /// See `enum ctattr_tuple`.
 fn read_tuple(tuple: &[u8]) -> Option<Tuple> {
-    let (ip, proto) = (find(tuple, IP)?, find(tuple, PROTOCOL)?);
+    let ip = find(tuple, IP)?;
+    let proto = find(tuple, PROTOCOL)?;
     let protocol = match i32::from(*find(proto, 1)?.first()?) {
         libc::IPPROTO_TCP => Protocol::Tcp,
         libc::IPPROTO_UDP => Protocol::Udp,

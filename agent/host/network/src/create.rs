@@ -59,14 +59,16 @@ impl Networks {
         if let Some(mtu @ ..IPV6_MIN_MTU) = network.mtu.filter(|_| network.has_ipv6()) {
             return Err(Error::invalid("mtu", mtu, "IPv6 needs at least 1280"));
         }
-        match self.state.define(&network)? {
-            true => Ok(network),
-            false => Err(Error::NameTaken(spec.name.clone())),
+        if self.state.define(&network)? {
+            Ok(network)
+        } else {
+            Err(Error::NameTaken(spec.name.clone()))
         }
     }
 
     fn read_options(&self, spec: &NetworkSpec) -> Result<DriverOptions> {
-        let (driver, mut settings) = (spec.driver, DriverOptions::default());
+        let driver = spec.driver;
+        let mut settings = DriverOptions::default();
         for (key, value) in &spec.options {
             if !settings.set(driver, key, value)? {
                 let why = format!("the {driver} driver doesn't support it");
@@ -113,7 +115,7 @@ impl Networks {
 /// The requested subnets, and a free one for each family that has none.
 fn choose_subnets(spec: &NetworkSpec, mut taken: Vec<(IpNet, String)>) -> Result<Vec<Subnet>> {
     let mut subnets = spec.subnets.clone();
-    if !subnets.iter().any(|it| it.cidr.addr().is_ipv4()) {
+    if !subnets.iter().any(|subnet| subnet.cidr.addr().is_ipv4()) {
         if spec.driver.is_direct() {
             let why = "it needs the IPv4 subnet of the parent's network; set it with --subnet";
             return Err(Error::invalid("network", &spec.name, why));
@@ -122,7 +124,7 @@ fn choose_subnets(spec: &NetworkSpec, mut taken: Vec<(IpNet, String)>) -> Result
         let free = ipam::first_free(ipam::user_pool(), &taken);
         subnets.splice(..0, free.map(Subnet::new));
     }
-    if spec.ipv6 && !subnets.iter().any(|it| it.cidr.addr().is_ipv6()) {
+    if spec.ipv6 && !subnets.iter().any(|subnet| subnet.cidr.addr().is_ipv6()) {
         subnets.push(Subnet::new(names::random_ipv6_subnet()?));
     }
     for Subnet { cidr, .. } in &mut subnets {

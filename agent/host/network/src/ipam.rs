@@ -143,8 +143,8 @@ pub(crate) fn ipv6_candidates(subnet: &Subnet, offset: u32) -> impl Iterator<Ite
         IpNet::V6(range) => Some(range),
         IpNet::V4(_) => None,
     };
-    let preferred = range.map(|it| it.network() | Ipv6Addr::from(u128::from(offset)));
-    let others = range.into_iter().flat_map(|it| it.hosts());
+    let preferred = range.map(|range| range.network() | Ipv6Addr::from(u128::from(offset)));
+    let others = range.into_iter().flat_map(|range| range.hosts());
     let all = preferred.into_iter().chain(others);
     all.filter(|address| subnet.offers((*address).into()))
 }
@@ -273,7 +273,8 @@ mod tests {
                 .collect();
             assert_eq!(found, expected, "{last}");
         };
-        let (one, others) = ("10.1.0.2 by 10.1.0.1", [10, 11, 12, 13, 14]);
+        let one = "10.1.0.2 by 10.1.0.1";
+        let others = [10, 11, 12, 13, 14];
         let others = others.map(|last| format!("10.1.0.{last} by 10.1.0.9"));
         let others: Vec<&str> = others.iter().map(String::as_str).collect();
         check("", &[&[one], &others[..]].concat());

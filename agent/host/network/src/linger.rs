@@ -192,7 +192,8 @@ impl Networks {
         if all.is_empty() {
             return Ok(false);
         }
-        let (known, mut route) = (self.list()?, Route::open()?);
+        let known = self.list()?;
+        let mut route = Route::open()?;
         for Lingering { endpoint, network } in &all {
             route.delete_link(&endpoint.host_ifname)?;
             self.state.note_release(endpoint)?;

@@ -83,16 +83,23 @@ impl Network {
 
     /// Whether its endpoints get IPv6 addresses.
     pub fn has_ipv6(&self) -> bool {
-        self.ipv6.is_some() || self.subnets.iter().any(|it| it.cidr.addr().is_ipv6())
+        self.ipv6.is_some()
+            || self
+                .subnets
+                .iter()
+                .any(|subnet| subnet.cidr.addr().is_ipv6())
     }
 
     /// The subnet of an endpoint with this address, or why no endpoint can have it.
     pub fn subnet_for(&self, address: IpAddr) -> Result<Subnet, Error> {
         let subnets = self.subnets();
-        if let Some(subnet) = subnets.iter().find(|it| it.allows(address)) {
+        if let Some(subnet) = subnets.iter().find(|subnet| subnet.allows(address)) {
             return Ok(subnet.clone());
         }
-        let of: Vec<String> = subnets.iter().map(|it| it.cidr.to_string()).collect();
+        let of: Vec<String> = subnets
+            .iter()
+            .map(|subnet| subnet.cidr.to_string())
+            .collect();
         let reason = format!(
             "it is not an endpoint's address of subnet {} of network {}",
             of.join(", "),
@@ -124,9 +131,10 @@ impl Network {
 
     /// The ranges that no other network can have.
     pub(crate) fn cidrs(&self) -> Vec<IpNet> {
-        match self.subnets.is_empty() {
-            true => all_ranges(self.subnet, self.ipv6).collect(),
-            false => self.subnets.iter().map(|it| it.cidr).collect(),
+        if self.subnets.is_empty() {
+            all_ranges(self.subnet, self.ipv6).collect()
+        } else {
+            self.subnets.iter().map(|subnet| subnet.cidr).collect()
         }
     }
 }
@@ -415,7 +423,9 @@ pub struct Endpoint {
 impl Endpoint {
     /// Whether it is on a macvlan or ipvlan network, where the host can't reach it.
     pub fn is_direct(&self) -> bool {
-        self.definition.iter().any(|it| it.driver.is_direct())
+        self.definition
+            .iter()
+            .any(|definition| definition.driver.is_direct())
     }
 
     /// Whether ports of the host can lead to it.
@@ -430,9 +440,10 @@ impl Endpoint {
 
     /// Where it reaches the resolver.
     pub(crate) fn name_server(&self) -> Ipv4Addr {
-        match self.is_direct() {
-            true => Ipv4Addr::new(127, 0, 0, 11),
-            false => self.gateway,
+        if self.is_direct() {
+            Ipv4Addr::new(127, 0, 0, 11)
+        } else {
+            self.gateway
         }
     }
 
@@ -442,7 +453,10 @@ impl Endpoint {
         let Some(network) = &self.definition else {
             return Some((embed_ipv4(own, self.gateway).into(), 96 + self.prefix_len));
         };
-        let subnet = network.subnets.iter().find(|it| it.allows(own.into()))?;
+        let subnet = network
+            .subnets
+            .iter()
+            .find(|subnet| subnet.allows(own.into()))?;
         Some((subnet.router(), subnet.cidr.prefix_len()))
     }
 

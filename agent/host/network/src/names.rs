@@ -96,7 +96,10 @@ pub(crate) fn is_our_bridge(link: &Link) -> bool {
         name.strip_prefix("mini-")
             .is_some_and(|rest| is_hex(rest, 10))
     };
-    let by_alias = link.alias.iter().any(|it| it.starts_with(BRIDGE_ALIAS));
+    let by_alias = link
+        .alias
+        .iter()
+        .any(|alias| alias.starts_with(BRIDGE_ALIAS));
     link.kind == "bridge" && (by_alias || link.name == DEFAULT_BRIDGE || by_id(&link.name))
 }
 

@@ -237,7 +237,7 @@ impl Networks {
     pub fn ranges_of_host(&self) -> Result<Vec<Ipv4Net>> {
         let mut local = self.state.networks()?;
         local.retain(|network| network.driver != Driver::Overlay);
-        let local = local.iter().flat_map(Network::ranges).map(|it| it.0);
+        let local = local.iter().flat_map(Network::ranges).map(|range| range.0);
         let mut ranges: Vec<Ipv4Net> = local.chain([self.default_network()?.subnet]).collect();
         let used = used_by_host(&mut Route::open()?, &Transport::ALL.map(Transport::link))?;
         ranges.extend(used.into_iter().filter_map(|(range, _)| match range {
@@ -301,11 +301,12 @@ fn overlapped(network: &Network, used: &[(IpNet, String)]) -> Option<String> {
     let ranges = network.cidrs().into_iter();
     let (range, other, owner) = ipam::collision(ranges, used)?;
     let name = &network.name;
-    let remedy = match network.default {
-        true => "stop and start all of its containers to move it to a free range".to_owned(),
-        false => format!(
+    let remedy = if network.default {
+        "stop and start all of its containers to move it to a free range".to_owned()
+    } else {
+        format!(
             "disconnect its containers, remove it with `minictl network rm {name}` and create it again to get a free range"
-        ),
+        )
     };
     Some(format!(
         "network {name} ({range}) overlaps {other} of {owner}: only one of the two can be reached; {remedy}"
@@ -317,7 +318,8 @@ fn overlapped(network: &Network, used: &[(IpNet, String)]) -> Option<String> {
 fn used_by_host(route: &mut Route, besides: &[&str]) -> Result<Vec<(IpNet, String)>> {
     // Other processes add and delete our bridges meanwhile. The links are listed last, so one that
     // is missing from the list is gone, and its routes and addresses with it.
-    let (routes, addresses) = (route.routes()?, route.addresses()?);
+    let routes = route.routes()?;
+    let addresses = route.addresses()?;
     let mut links = route.links()?;
     links.retain(|link| !besides.contains(&link.name.as_str()) && !names::is_our_bridge(link));
     let other_link = |index: u32| links.iter().find(|link| link.index == index);
@@ -351,5 +353,7 @@ fn used_by_host(route: &mut Route, besides: &[&str]) -> Result<Vec<(IpNet, Strin
 }
 
 fn is_transport(link: &Link) -> bool {
-    Transport::ALL.iter().any(|it| it.link() == link.name)
+    Transport::ALL
+        .iter()
+        .any(|transport| transport.link() == link.name)
 }

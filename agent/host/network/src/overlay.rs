@@ -328,7 +328,8 @@ pub(crate) fn set_routes(
 ) -> Result<()> {
     inside.add_address(link, endpoint.ip, 32)?;
     inside.set_up(&link.name)?;
-    let (own, gateway) = (endpoint.ip.into(), endpoint.gateway);
+    let own = endpoint.ip.into();
+    let gateway = endpoint.gateway;
     let subnet = IpNet::V4(network.subnet);
     route(
         inside,

@@ -21,15 +21,20 @@ pub(crate) fn alias(description: &str, state: &State) -> String {
         "{description}{SEPARATOR}{}",
         state.endpoints_dir().display()
     );
-    match whole.len() < ALIAS_SIZE {
-        true => whole,
-        false => description.chars().take(ALIAS_SIZE - 1).collect(),
+    if whole.len() < ALIAS_SIZE {
+        whole
+    } else {
+        description.chars().take(ALIAS_SIZE - 1).collect()
     }
 }
 
 /// Fails if one of these links is a bridge of another run root that still has endpoints.
 pub(crate) fn check(links: &[Link], state: &State) -> Result<()> {
-    let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+    let identity = |path: &Path| {
+        fs::metadata(path)
+            .ok()
+            .map(|metadata| (metadata.dev(), metadata.ino()))
+    };
     let is_other = |path: &&Path| {
         identity(path) != identity(&state.endpoints_dir())
             && fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some())

@@ -55,9 +55,10 @@ impl Networks {
                 None => Ipv6Clients::Forwarded,
             };
             let is_held = |other| conflict::collide(other, mapping);
-            let reuse = match held.iter().any(is_held) {
-                true => Reuse::Shared,
-                false => Reuse::No,
+            let reuse = if held.iter().any(is_held) {
+                Reuse::Shared
+            } else {
+                Reuse::No
             };
             let (reserved, mapping) = self.reserve(mapping, reuse, clients)?;
             sockets.extend(match self.rootless {
@@ -98,7 +99,8 @@ impl Networks {
             Err(errno) => errno,
         };
         let address = mapping.host_address().ip();
-        let (port, protocol) = (mapping.host_port, mapping.protocol);
+        let port = mapping.host_port;
+        let protocol = mapping.protocol;
         match errno {
             Errno::EADDRINUSE => match conflict::find(mapping, &self.endpoints()?) {
                 // The uplink may still have connections to the port's previous owner.

@@ -169,9 +169,10 @@ impl Networks {
             self.nft(|nft| if nft.exists()? { nft.remove() } else { Ok(()) })?;
             self.pass_firewalls_locked()?;
             // Packets of the cluster's networks are forwarded without endpoints, too.
-            match transport::is_up(route)? {
-                true => Ok(()),
-                false => sysctl::restore(&self.state.marks_dir()),
+            if transport::is_up(route)? {
+                Ok(())
+            } else {
+                sysctl::restore(&self.state.marks_dir())
             }
         } else if idle.is_empty() {
             Ok(())

@@ -145,7 +145,8 @@ impl State {
     /// The networks that were made on this host, and what is wrong with definitions that can't be
     /// read.
     pub(crate) fn defined(&self) -> Result<(Vec<Network>, Vec<Error>)> {
-        let (mut networks, mut damaged) = (Vec::new(), Vec::new());
+        let mut networks = Vec::new();
+        let mut damaged = Vec::new();
         for path in records(&self.definitions)? {
             let name = path.file_stem().unwrap_or_default().to_string_lossy();
             match read::<Network>(&path) {
@@ -305,10 +306,11 @@ impl State {
             Driver::Bridge | Driver::Macvlan | Driver::Ipvlan => Vec::new(),
             Driver::Overlay => reuse::recently_released(&self.released_dir())?,
         };
-        let (ranges, subnets) = (network.ranges(), network.subnets());
+        let ranges = network.ranges();
+        let subnets = network.subnets();
         let candidates = ipam::candidates_of(&ranges, last);
         for (address, _) in ipam::released_last(candidates, &released) {
-            let is_offered = subnets.iter().any(|it| it.offers(address.into()));
+            let is_offered = subnets.iter().any(|subnet| subnet.offers(address.into()));
             if is_offered && claim(&directory.join(address.to_string()), id)? {
                 let _ = fs::write(&hint, address.to_string());
                 return Ok(address);
@@ -319,8 +321,8 @@ impl State {
                 network: network.name.clone(),
                 subnet: subnets
                     .iter()
-                    .find(|it| it.cidr == network.subnet.into())
-                    .and_then(|it| it.ip_range)
+                    .find(|subnet| subnet.cidr == network.subnet.into())
+                    .and_then(|subnet| subnet.ip_range)
                     .unwrap_or(network.subnet.into()),
             },
             Driver::Overlay => Error::NoAddressHere {
@@ -405,9 +407,10 @@ impl State {
     /// Delays the reuse of an address, if it is of a network of the cluster.
     pub(crate) fn note_release(&self, endpoint: &Endpoint) -> Result<()> {
         let network = self.overlay(&endpoint.network)?;
-        match network.is_some_and(|network| network.id == endpoint.network_id) {
-            true => reuse::note_release(&self.released_dir(), endpoint.ip),
-            false => Ok(()),
+        if network.is_some_and(|network| network.id == endpoint.network_id) {
+            reuse::note_release(&self.released_dir(), endpoint.ip)
+        } else {
+            Ok(())
         }
     }
 

@@ -50,9 +50,10 @@ impl Transport {
 
     /// The transport of a network that is encrypted, or not.
     pub fn of(encrypted: bool) -> Transport {
-        match encrypted {
-            true => Transport::Encrypted,
-            false => Transport::Plain,
+        if encrypted {
+            Transport::Encrypted
+        } else {
+            Transport::Plain
         }
     }
 

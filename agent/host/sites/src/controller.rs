@@ -89,7 +89,7 @@ impl acme::Store for Shared<'_> {
     }
 
     async fn edit_issuer(&self, edit: impl Fn(&mut Issuer) + Send + Sync) -> io::Result<()> {
-        Certificates(self.engine).edit(|it| edit(&mut it.issuer))
+        Certificates(self.engine).edit(|stored| edit(&mut stored.issuer))
     }
 
     async fn edit(
@@ -98,11 +98,11 @@ impl acme::Store for Shared<'_> {
         edit: impl Fn(&mut SiteCertificate) + Send + Sync,
     ) -> io::Result<()> {
         Certificates(self.engine)
-            .edit(|it| edit(it.certificates.entry(name.to_owned()).or_default()))
+            .edit(|stored| edit(stored.certificates.entry(name.to_owned()).or_default()))
     }
 
     async fn remove(&self, name: &str) -> io::Result<()> {
-        Certificates(self.engine).edit(|it| drop(it.certificates.remove(name)))
+        Certificates(self.engine).edit(|stored| drop(stored.certificates.remove(name)))
     }
 
     async fn published(&self) {
@@ -146,7 +146,7 @@ impl Controller<'_> {
                 || events
                     .read::<Event>()?
                     .iter()
-                    .any(|it| matches!(it.kind, EventKind::Container | EventKind::Network));
+                    .any(|event| matches!(event.kind, EventKind::Container | EventKind::Network));
             let mut leaving = String::new();
             if let Some(stream) = &mut caller {
                 // A caller that is gone needs no drain.
@@ -192,7 +192,7 @@ impl Controller<'_> {
         self.is_stale = has_trial
             || containers
                 .iter()
-                .any(|it| it.state.status == Status::Paused);
+                .any(|container| container.state.status == Status::Paused);
         self.leaving = containers
             .iter()
             .map(services::run_of)
@@ -208,17 +208,15 @@ impl Controller<'_> {
 
     fn of_all(&self, text: &str) -> Vec<Problem> {
         services::sites(&self.shared.containers.borrow())
-            .map(|it| problem(&it.service, text))
+            .map(|site| problem(&site.service, text))
             .collect()
     }
 
     /// The configuration, and its problems.
     fn plan(&mut self) -> (Config, Vec<Problem>) {
-        let (containers, mut config, mut problems) = (
-            self.shared.containers.borrow(),
-            Config::default(),
-            Vec::new(),
-        );
+        let containers = self.shared.containers.borrow();
+        let mut config = Config::default();
+        let mut problems = Vec::new();
         let store = Certificates(self.shared.engine);
         match store.state(&containers) {
             Ok(state) => self.certificates = state,
@@ -242,45 +240,48 @@ impl Controller<'_> {
                 }
                 Err(error) => Some(error.to_string()),
             };
-            problems.extend(reason.map(|it| problem(&site.service, &it)));
+            problems.extend(reason.map(|reason| problem(&site.service, &reason)));
         }
-        for it in store
+        for certificate in store
             .summaries(state, &containers)
             .iter()
-            .filter(|it| !it.problem.is_empty())
+            .filter(|summary| !summary.problem.is_empty())
         {
-            let problem =
-                |name: &String| Problem::new(site_subject(name), Kind::Certificate, &it.problem);
-            problems.extend(it.services.iter().map(problem));
+            let problem = |name: &String| {
+                Problem::new(site_subject(name), Kind::Certificate, &certificate.problem)
+            };
+            problems.extend(certificate.services.iter().map(problem));
         }
         (config, problems)
     }
 
     async fn reconcile(&mut self) -> Result<Vec<Problem>, Error> {
         let (config, mut problems) = self.plan();
-        let (unserved, mut open) = (self.apply(&config).await?, BTreeSet::new());
+        let unserved = self.apply(&config).await?;
+        let mut open = BTreeSet::new();
         for listener in &config.listeners {
             let own = unserved
                 .iter()
-                .filter(|it| it.port.is_none_or(|port| port == listener.port));
+                .filter(|failure| failure.port.is_none_or(|port| port == listener.port));
             // The firewall must not be opened for another program that has the port.
             open.extend(
                 own.clone()
-                    .all(|it| it.port.is_none() || it.service.is_some())
+                    .all(|failure| failure.port.is_none() || failure.service.is_some())
                     .then_some(listener.port),
             );
-            for it in own {
+            for failure in own {
                 let routes = listener.routes.iter().filter(|route| {
-                    it.service
+                    failure
+                        .service
                         .as_ref()
                         .is_none_or(|name| *name == route.service)
                 });
-                problems.extend(routes.map(|route| problem(&route.service, &it.text)));
+                problems.extend(routes.map(|route| problem(&route.service, &failure.text)));
             }
         }
         self.shared.engine.open_site_ports(&open)?;
         let mut seen = BTreeSet::new();
-        problems.retain(|it| seen.insert((it.subject.clone(), it.cause.clone())));
+        problems.retain(|problem| seen.insert((problem.subject.clone(), problem.cause.clone())));
         problems.extend(self.requests.problems(&self.shared.containers.borrow()));
         Ok(problems)
     }
@@ -337,8 +338,8 @@ async fn drain(socket: &Path, id: &str) -> ingress::Result<()> {
         .await?
         .services
         .iter()
-        .flat_map(|it| &it.backends)
-        .any(|it| id.starts_with(&it.id) && it.in_flight > 0)
+        .flat_map(|service| &service.backends)
+        .any(|backend| id.starts_with(&backend.id) && backend.in_flight > 0)
     {
         sleep(POLL_INTERVAL).await;
     }

@@ -22,7 +22,7 @@ pub(crate) fn run_of(container: &Container) -> Run {
 /// The containers that have a site.
 pub(crate) fn containers(engine: &Engine) -> engine::Result<Vec<Container>> {
     let mut all = engine.containers(true)?;
-    all.retain(|it| it.record.spec.http.is_some());
+    all.retain(|container| container.record.spec.http.is_some());
     Ok(all)
 }
 
@@ -30,15 +30,20 @@ pub(crate) fn containers(engine: &Engine) -> engine::Result<Vec<Container>> {
 /// so that its requests wait, and don't reach another service.
 pub(crate) fn sites(containers: &[Container]) -> impl Iterator<Item = &HttpSite> {
     let mut ranked = Vec::from_iter(containers);
-    ranked.sort_by_key(|it| {
+    ranked.sort_by_key(|container| {
         (
-            it.record.spec.replaces.is_none(),
-            it.state.started_at.is_some(),
-            it.record.created,
+            container.record.spec.replaces.is_none(),
+            container.state.started_at.is_some(),
+            container.record.created,
         )
     });
-    let sites = ranked.into_iter().flat_map(|it| &it.record.spec.http);
-    BTreeMap::from_iter(sites.map(|it| (&it.service, it))).into_values()
+    let sites = ranked
+        .into_iter()
+        .flat_map(|container| &container.record.spec.http);
+    sites
+        .map(|site| (&site.service, site))
+        .collect::<BTreeMap<_, _>>()
+        .into_values()
 }
 
 /// The containers of a service that may get requests. One that is `leaving` is not ready.
@@ -47,39 +52,38 @@ pub(crate) fn tasks(
     site: &HttpSite,
     leaving: &BTreeSet<Run>,
 ) -> Vec<Task> {
-    let serving = containers.iter().filter(|it| {
-        it.is_alive()
-            && it.record.spec.replaces.is_none()
-            && it
+    let serving = containers.iter().filter(|container| {
+        container.is_alive()
+            && container.record.spec.replaces.is_none()
+            && container
                 .record
                 .spec
                 .http
                 .as_ref()
-                .is_some_and(|it| it.service == site.service)
+                .is_some_and(|own| own.service == site.service)
     });
-    let replaced = BTreeSet::from_iter(
-        serving
-            .clone()
-            .filter_map(|it| it.record.spec.container.labels.get(REPLACES_LABEL)),
-    );
-    let task = |it: &Container| {
+    let replaced: BTreeSet<_> = serving
+        .clone()
+        .filter_map(|container| container.record.spec.container.labels.get(REPLACES_LABEL))
+        .collect();
+    let task = |container: &Container| {
         Some(Task {
             tier: 0,
-            id: it.short_id().to_owned(),
-            address: it
+            id: container.short_id().to_owned(),
+            address: container
                 .endpoints
                 .iter()
                 .min_by_key(|on| (on.is_direct(), on.internal))?
                 .ip
                 .into(),
-            ready: it.state.status == Status::Running
-                && !replaced.contains(&it.record.id)
-                && !leaving.contains(&run_of(it))
-                && it
+            ready: container.state.status == Status::Running
+                && !replaced.contains(&container.record.id)
+                && !leaving.contains(&run_of(container))
+                && container
                     .state
                     .health
                     .as_ref()
-                    .is_none_or(|it| it.status == HealthStatus::Healthy),
+                    .is_none_or(|health| health.status == HealthStatus::Healthy),
         })
     };
     serving.filter_map(task).collect()
@@ -132,11 +136,12 @@ pub(crate) fn parsed(service: &HttpSite) -> Vec<Site> {
 
 fn check_conflicts(engine: &Engine, project: &str, wanted: &[Site]) -> Result<(), Error> {
     let mut others = containers(engine)?;
-    others.retain(|it| {
-        it.record
+    others.retain(|other| {
+        other
+            .record
             .labels
             .get(COMPOSE_PROJECT_LABEL)
-            .is_none_or(|it| it != project)
+            .is_none_or(|owner| owner != project)
     });
     for other in sites(&others) {
         if let Some(why) = Site::conflict(wanted, &parsed(other)) {

@@ -70,11 +70,11 @@ impl Certificates<'_> {
     ) -> Vec<CertificateSummary> {
         let mut all = state.summaries(now_ms());
         // A failure of the disk can't be stored like others.
-        if all.iter().any(|it| it.is_pending)
+        if all.iter().any(|summary| summary.is_pending)
             && let Err(error) = self.edit(|_| {})
         {
-            for it in all.iter_mut().filter(|it| it.is_pending) {
-                (it.is_pending, it.problem) = (
+            for summary in all.iter_mut().filter(|summary| summary.is_pending) {
+                (summary.is_pending, summary.problem) = (
                     false,
                     format!(
                         "no certificate can be stored: {}",
@@ -110,7 +110,7 @@ impl Certificates<'_> {
         } = self.read()?;
         let certificates = certificates
             .into_iter()
-            .map(|(name, it)| (name, it.into()))
+            .map(|(name, certificate)| (name, certificate.into()))
             .collect();
         let mut state = acme::State {
             issuer,

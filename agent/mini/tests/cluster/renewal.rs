@@ -43,7 +43,8 @@ async fn the_group_and_its_nodes_outlive_their_certificates() {
         serials.sort();
         serials
     };
-    let (first, began) = (serials(&all).await, Instant::now());
+    let first = serials(&all).await;
+    let began = Instant::now();
     let mut number = 0;
     while began.elapsed() < LIFE * 5 / 2 {
         number += 1;

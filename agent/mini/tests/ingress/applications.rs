@@ -83,7 +83,7 @@ async fn sees_no_forged_headers(interpreter: &str, options: &[&str], application
     let mut line = String::new();
     log.read_line(&mut line).await.expect("a line");
     let mut numbers = line.rsplit(|c: char| !c.is_ascii_digit());
-    let number: u16 = numbers.find_map(|it| it.parse().ok()).expect(&line);
+    let number: u16 = numbers.find_map(|digits| digits.parse().ok()).expect(&line);
     let backend = Backend {
         tier: 0,
         id: "a".to_owned(),

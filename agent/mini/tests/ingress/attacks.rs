@@ -107,7 +107,8 @@ async fn a_broken_chunk_is_no_fault_of_the_task() {
     let app = App::start("a").await;
     ingress.serve(1, port, vec![app.backend(true)]).await;
     // From here on two connections to the task wait for requests.
-    let (mut first, mut second) = (Browser::new(port), Browser::new(port));
+    let mut first = Browser::new(port);
+    let mut second = Browser::new(port);
     let both = async {
         app.has_requests(2).await;
         app.release();

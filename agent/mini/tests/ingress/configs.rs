@@ -9,7 +9,8 @@ use crate::rig::{App, Browser, Ingress, config, connect, listener, route};
 #[tokio::test]
 async fn what_cant_be_served_is_told_and_the_rest_is_served() {
     let mut ingress = Ingress::start().await;
-    let (a, b) = (App::start("a").await, App::start("b").await);
+    let a = App::start("a").await;
+    let b = App::start("b").await;
     let taken = std::net::TcpListener::bind("0.0.0.0:0").expect("a port");
     let taken_port = taken.local_addr().expect("an address").port();
     let port = free_port();

@@ -188,14 +188,16 @@ impl App {
     fn at(name: &str, listener: TcpListener) -> Self {
         let address = listener.local_addr().expect("an address");
         let seen = Arc::new(Seen::default());
-        let (shared, own) = (seen.clone(), name.to_owned());
+        let shared = seen.clone();
+        let own = name.to_owned();
         let serving = tokio::spawn(async move {
             // Dropped with the task that is aborted, and every connection with it.
             let mut connections = JoinSet::new();
             loop {
                 let (stream, _) = listener.accept().await.expect("a connection");
                 shared.connections.fetch_add(1, SeqCst);
-                let (shared, own) = (shared.clone(), own.clone());
+                let shared = shared.clone();
+                let own = own.clone();
                 connections.spawn(async move {
                     shared.open.fetch_add(1, SeqCst);
                     let _open = Open(shared.clone());
@@ -271,7 +273,8 @@ async fn answer_all(stream: TcpStream, name: &str, seen: &Seen) -> Option<()> {
     loop {
         let head = with_lower_case_names(&wire.head().await?);
         let mut words = head.lines().next()?.split(' ');
-        let (method, path) = (words.next()?.to_owned(), words.next()?.to_owned());
+        let method = words.next()?.to_owned();
+        let path = words.next()?.to_owned();
         seen.requests.fetch_add(1, SeqCst);
         if path == "/early" {
             // An answer before the body has come.
@@ -536,7 +539,8 @@ impl Load {
             let stop = stop.clone();
             all.spawn(async move {
                 let mut browser = Browser::new(port);
-                let (mut good, mut failures) = (0, Vec::new());
+                let mut good = 0;
+                let mut failures = Vec::new();
                 while !stop.load(SeqCst) {
                     match browser.get(path).await {
                         Ok(page) if page.status == 200 => good += 1,
@@ -553,7 +557,8 @@ impl Load {
     /// Ends it: how many requests were answered, and what failed.
     pub(crate) async fn stop(mut self) -> (usize, Vec<String>) {
         self.stop.store(true, SeqCst);
-        let (mut good, mut failures) = (0, Vec::new());
+        let mut good = 0;
+        let mut failures = Vec::new();
         while let Some(client) = self.clients.join_next().await {
             let (answered, failed) = client.expect("a client ends");
             good += answered;

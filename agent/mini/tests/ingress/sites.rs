@@ -313,11 +313,10 @@ async fn a_client_stays_with_its_task_while_that_serves() {
 #[tokio::test]
 async fn a_request_waits_for_a_task_but_not_for_ever() {
     let (mut sites, one, two) = Sites::start().await;
-    let (patient, hasty) = (
-        |apps| route("host=a wait=1h retries=0", apps),
-        route("host=b wait=300ms timeout=100ms", &[]),
-    );
-    let (dead, alive) = (route("host=a wait=1h retries=0", &[&one]), [&two]);
+    let patient = |apps| route("host=a wait=1h retries=0", apps);
+    let hasty = route("host=b wait=300ms timeout=100ms", &[]);
+    let dead = route("host=a wait=1h retries=0", &[&one]);
+    let alive = [&two];
     one.kill().await;
     for before in [patient(&[]), dead] {
         sites.serve(&[before, hasty.clone()]).await;
@@ -377,7 +376,8 @@ async fn a_waiting_request_does_not_get_past_new_rules() {
         ..route("wait=1h allow=192.0.2.1", &[&one])
     };
     sites.serve(&[open]).await;
-    let (mut wire, mut wait) = (connect(sites.port).await.unwrap(), testkit::Wait::start());
+    let mut wire = connect(sites.port).await.unwrap();
+    let mut wait = testkit::Wait::start();
     wire.send(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n")
         .await
         .unwrap();

@@ -12,7 +12,8 @@ use crate::rig::{App, Browser, Ingress, Load, connect};
 async fn a_takeover_under_load_loses_nothing() {
     let mut old = Ingress::start().await;
     let port = free_port();
-    let (a, b) = (App::start("a").await, App::start("b").await);
+    let a = App::start("a").await;
+    let b = App::start("b").await;
     let both = vec![a.backend(true), b.backend(true)];
     old.serve(4, port, both).await;
     let load = Load::start(port, 25);

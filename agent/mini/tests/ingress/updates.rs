@@ -14,11 +14,9 @@ use crate::rig::{App, Browser, Ingress, Load, config, route};
 async fn a_killed_task_costs_no_request() {
     let mut ingress = Ingress::start().await;
     let port = free_port();
-    let (a, b, c) = (
-        App::start("a").await,
-        App::start("b").await,
-        App::start("c").await,
-    );
+    let a = App::start("a").await;
+    let b = App::start("b").await;
+    let c = App::start("c").await;
     let all = vec![a.backend(true), b.backend(true), c.backend(true)];
     ingress.serve(1, port, all).await;
     let load = Load::start(port, 25);
@@ -97,7 +95,8 @@ async fn rolling_replacement_under_load_loses_nothing() {
 async fn who_drains_finishes_and_gets_nothing_new() {
     let mut ingress = Ingress::start().await;
     let port = free_port();
-    let (a, b) = (App::start("a").await, App::start("b").await);
+    let a = App::start("a").await;
+    let b = App::start("b").await;
     ingress.serve(1, port, vec![a.backend(true)]).await;
     assert_eq!(Browser::new(port).get("/").await.expect("a page").body, "a");
     let slow = tokio::spawn(async move { Browser::new(port).get("/slow").await });
@@ -158,7 +157,8 @@ async fn what_may_be_sent_twice_is_and_nothing_else() {
 async fn a_post_goes_elsewhere_if_it_was_not_sent() {
     let mut ingress = Ingress::start().await;
     let port = free_port();
-    let (a, b) = (App::start("a").await, App::start("b").await);
+    let a = App::start("a").await;
+    let b = App::start("b").await;
     let both = vec![a.backend(true), b.backend(true)];
     ingress.serve(1, port, both).await;
     a.kill().await;
@@ -176,7 +176,8 @@ async fn a_post_goes_elsewhere_if_it_was_not_sent() {
 async fn who_is_gone_keeps_nobody_waiting() {
     let mut ingress = Ingress::start().await;
     let port = free_port();
-    let (a, b) = (App::start("a").await, App::start("b").await);
+    let a = App::start("a").await;
+    let b = App::start("b").await;
     ingress.serve(1, port, vec![a.backend(true)]).await;
     // As if its host were dead: there is no answer, and no reset either.
     let stuck = tokio::spawn(async move { Browser::new(port).get("/never").await });
@@ -273,7 +274,8 @@ async fn a_body_that_stops_to_come_is_not_waited_for() {
 async fn the_task_with_the_fewest_requests_is_asked() {
     let mut ingress = Ingress::start().await;
     let port = free_port();
-    let (a, b) = (App::start("a").await, App::start("b").await);
+    let a = App::start("a").await;
+    let b = App::start("b").await;
     ingress.serve(1, port, vec![a.backend(true)]).await;
     let slow: Vec<_> = (0..5)
         .map(|_| tokio::spawn(async move { Browser::new(port).get("/slow").await }))

@@ -233,9 +233,11 @@ impl Dataplane {
         }
         self.tables.put(self.desired_tables(&fabric))?;
         if let Some(before) = &self.programmed {
-            let (were, are) = (addresses(before), addresses(&fabric));
+            let were = addresses(before);
+            let are = addresses(&fabric);
             let gone: BTreeSet<IpAddr> = were.difference(&are).copied().collect();
-            let (drained, now) = (drained(before), Instant::now());
+            let drained = drained(before);
+            let now = Instant::now();
             self.departed.note_silent(&fabric.silent, now);
             let hosts = hosts(before);
             for address in &gone {
@@ -250,7 +252,8 @@ impl Dataplane {
         }
         let same_host = |before: &&Fabric| before.own.address == fabric.own.address;
         let before = self.programmed.as_ref().filter(same_host);
-        let (were, are) = (before.map(ports).unwrap_or_default(), ports(&fabric));
+        let were = before.map(ports).unwrap_or_default();
+        let are = ports(&fabric);
         flows::forget_unpublished(&are.difference(&were).copied().collect())?;
         self.programmed = Some(fabric);
         Ok(())
@@ -375,9 +378,10 @@ fn drained(fabric: &Fabric) -> BTreeSet<IpAddr> {
 fn hosts(fabric: &Fabric) -> BTreeMap<IpAddr, &Host> {
     let backends = fabric.services.values().flat_map(|s| s.backends.values());
     let hosts = backends.filter_map(|backend| {
-        let host = match backend.host == fabric.own.number {
-            true => &fabric.own,
-            false => fabric.peers.get(&backend.host)?,
+        let host = if backend.host == fabric.own.number {
+            &fabric.own
+        } else {
+            fabric.peers.get(&backend.host)?
         };
         Some(addresses_of(fabric, backend).map(move |address| (address, host)))
     });

@@ -97,9 +97,10 @@ impl DepartedBackends {
             .filter(|departure| is_over(departure))
             .filter_map(|departure| departure.host)
             .collect();
-        let alive = match hosts.is_empty() {
-            true => hosts,
-            false => find_alive(hosts),
+        let alive = if hosts.is_empty() {
+            hosts
+        } else {
+            find_alive(hosts)
         };
         let is_expired = |departure: &Departure| {
             is_over(departure) && !departure.host.is_some_and(|host| alive.contains(&host))
@@ -153,7 +154,8 @@ mod tests {
     #[test]
     fn connections_are_kept_while_they_may_be_alive() {
         let address = |last: u8| Ipv4Addr::new(10, 20, 1, last);
-        let (silent, other) = (samples::host(2), samples::host(3));
+        let silent = samples::host(2);
+        let other = samples::host(3);
         let check = |ms: u64, back: &[u8], is_alive: bool, dead: &[u8], ended: &[u8]| {
             let start = Instant::now();
             let mut departed = DepartedBackends::default();
@@ -169,7 +171,8 @@ mod tests {
             };
             let expired = departed.take_expired(&back, now, find_alive);
             let set = |lasts: &[u8]| lasts.iter().map(|last| address(*last).into()).collect();
-            let (dead, ended) = (set(dead), set(ended));
+            let dead = set(dead);
+            let ended = set(ended);
             assert_eq!(expired, Expired { dead, ended }, "{ms} {back:?} {is_alive}");
             let again = departed.take_expired(&back, now, find_alive);
             assert_eq!(again, Expired::default());

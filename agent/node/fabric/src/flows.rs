@@ -73,7 +73,8 @@ pub(crate) fn forget_unpublished(ports: &BTreeSet<(Protocol, u16)>) -> Result<()
 
 /// A warning when the kernel will soon have no room for further flows.
 pub(crate) fn warn_if_full() -> Option<String> {
-    let (count, most) = (number("nf_conntrack_count")?, number("nf_conntrack_max")?);
+    let count = number("nf_conntrack_count")?;
+    let most = number("nf_conntrack_max")?;
     warning(count, most)
 }
 

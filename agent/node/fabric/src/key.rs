@@ -96,7 +96,8 @@ mod tests {
 
     #[test]
     fn two_hosts_agree_on_a_secret() {
-        let (one, other) = (PrivateKey([1; 32]), PrivateKey([2; 32]));
+        let one = PrivateKey([1; 32]);
+        let other = PrivateKey([2; 32]);
         assert_ne!(one.public(), other.public());
         let shared = |own: &PrivateKey, theirs: &PrivateKey| x25519(own.0, theirs.public().0);
         assert_eq!(shared(&one, &other), shared(&other, &one));

@@ -50,7 +50,11 @@ impl Outages {
     /// them are to be dropped.
     pub(crate) fn restore_backends(&self, fabric: &mut Fabric, now: Instant) -> BTreeSet<Ipv4Addr> {
         let mut addresses = BTreeSet::new();
-        for (id, outage) in self.by_service.iter().filter(|(_, it)| now < it.until) {
+        for (id, outage) in self
+            .by_service
+            .iter()
+            .filter(|(_, outage)| now < outage.until)
+        {
             let service = fabric.services.get_mut(id);
             if let Some(service) = service.filter(|service| service.backends.is_empty()) {
                 service.backends.clone_from(&outage.last_backends);
@@ -80,7 +84,8 @@ mod tests {
     #[test]
     fn a_service_without_backends_keeps_the_last_ones_for_a_while() {
         fn check(changes: &[&[&str]], after: u64, expected: &[&str]) {
-            let (mut outages, start) = (Outages::default(), Instant::now());
+            let mut outages = Outages::default();
+            let start = Instant::now();
             let mut before = without(&[]);
             for gone in changes {
                 let next = without(gone);

@@ -74,7 +74,8 @@ impl Tables {
     /// Writes what has changed, except single elements that the kernel refuses.
     pub(crate) fn put(&mut self, mut wanted: DesiredTables) -> Result<()> {
         if let Some(known) = &self.known {
-            let ([ip, ip6], now) = (&mut self.refused, Instant::now());
+            let [ip, ip6] = &mut self.refused;
+            let now = Instant::now();
             if ip.is_waiting(Some(&wanted.ip), now) {
                 wanted.ip = known.ip.clone();
             }
@@ -85,7 +86,8 @@ impl Tables {
         if self.known.as_ref() == Some(&wanted) {
             return Ok(());
         }
-        let (since, known) = (self.generation.take(), self.known.take());
+        let since = self.generation.take();
+        let known = self.known.take();
         let mut written = 0;
         if known.as_ref().map(|known| &known.ip) != Some(&wanted.ip) {
             let known = known.as_ref().map(|known| &known.ip);
@@ -120,7 +122,8 @@ impl Tables {
     pub(crate) fn reconcile(&mut self, wanted: DesiredTables) -> Result<bool> {
         let now = self.nft.generation()?;
         // After an error the state is unknown, and everything is written.
-        let (known, since) = (self.known.take(), self.generation.take());
+        let known = self.known.take();
+        let since = self.generation.take();
         let held = (known.is_some() && since == Some(now))
             || self.holds(known.as_ref().unwrap_or(&wanted))?;
         let changed = known.is_some() && !held;
@@ -202,7 +205,8 @@ mod tests {
                 ip: table::of(fabric, &BTreeSet::new()),
                 ip6: None,
             };
-            let (good, mut bad) = (samples::three_hosts(), samples::three_hosts());
+            let good = samples::three_hosts();
+            let mut bad = samples::three_hosts();
             // Two hosts at one address are one key with two values.
             let address = bad.peers[&2].address;
             bad.peers.get_mut(&3).expect("a host").address = address;

@@ -87,10 +87,12 @@ mod tests {
         let can_read =
             |one: &Keyring, other: &Keyring, now| one.open(&other.seal(b"x"), now).is_some();
         for (one, other) in [(0, 0), (0, 1), (1, 1), (1, 2), (2, 2)] {
-            let (one, other) = (node(one), node(other));
+            let one = node(one);
+            let other = node(other);
             assert!(can_read(&one, &other, second) && can_read(&other, &one, second));
         }
-        let (removed, node) = (node(0), node(2));
+        let removed = node(0);
+        let node = node(2);
         assert!(!can_read(&removed, &node, second));
         assert!(can_read(&node, &removed, PREVIOUS_KEY_TIME));
         assert!(!can_read(&node, &removed, PREVIOUS_KEY_TIME + second));

@@ -42,7 +42,9 @@ impl Links {
     }
 
     pub(crate) fn sent(&mut self, now: Duration, datagram: &[u8]) {
-        if let Some(probe) = header(datagram).filter(|it| matches!(it.message, Message::Ping(_))) {
+        if let Some(probe) =
+            header(datagram).filter(|header| matches!(header.message, Message::Ping(_)))
+        {
             let to = probe.dst.address;
             let known = self.unanswered.get(&to);
             let repeats = known.map_or(0, |known| known.repeats);
@@ -67,7 +69,9 @@ impl Links {
     }
 
     pub(crate) fn received(&mut self, datagram: &[u8]) {
-        if let Some(answer) = header(datagram).filter(|it| matches!(it.message, Message::Ack(_))) {
+        if let Some(answer) =
+            header(datagram).filter(|header| matches!(header.message, Message::Ack(_)))
+        {
             self.unanswered.remove(&answer.src.address);
         }
     }

@@ -52,7 +52,7 @@ mod tests {
     #[test]
     fn announcements_fit_into_datagrams_and_expire() {
         use crate::wire::{MAX_DATAGRAM, SEAL, mentioned_nodes};
-        let tasks = Vec::from_iter((0..100).map(|number| format!("{number:025}")));
+        let tasks: Vec<_> = (0..100).map(|number| format!("{number:025}")).collect();
         let mut outages = Outages::default();
         for message in messages(&tasks) {
             assert!(message.len() + SEAL <= MAX_DATAGRAM);

@@ -506,11 +506,9 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn nodes_find_each_other_and_notice_lost_ones() {
         let own = keys();
-        let (one, two, three) = (
-            start(1, &own).await,
-            start(2, &own).await,
-            start(3, &own).await,
-        );
+        let one = start(1, &own).await;
+        let two = start(2, &own).await;
+        let three = start(3, &own).await;
         let stranger = start(4, &keys()).await;
         for id in ["n2", "n3"] {
             until(&one, id, Liveness::Alive).await;

@@ -130,8 +130,14 @@ impl Config {
     }
 
     fn listener(&mut self, port: u16) -> &mut Listener {
-        let at = self.listeners.partition_point(|it| it.port < port);
-        if self.listeners.get(at).is_none_or(|it| it.port != port) {
+        let at = self
+            .listeners
+            .partition_point(|listener| listener.port < port);
+        if self
+            .listeners
+            .get(at)
+            .is_none_or(|listener| listener.port != port)
+        {
             self.listeners.insert(
                 at,
                 Listener {

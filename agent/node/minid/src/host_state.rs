@@ -40,10 +40,8 @@ impl HostState {
 
     /// Whether it differs from `reported` in a way that the managers must know.
     pub(crate) fn has_changed_since(&self, reported: &HostState) -> bool {
-        let (now, before) = (
-            self.description.resources.memory_bytes,
-            reported.description.resources.memory_bytes,
-        );
+        let now = self.description.resources.memory_bytes;
+        let before = reported.description.resources.memory_bytes;
         let mut same_memory = self.clone();
         same_memory.description.resources.memory_bytes = before;
         same_memory != *reported || (now - before).abs() > before / MEMORY
@@ -79,14 +77,19 @@ pub(crate) fn update_address(member: &Member) {
     let Some((address, interface)) = current else {
         return;
     };
-    let (before, now) = (state.advertise.clone(), address.to_string());
+    let before = state.advertise.clone();
+    let now = address.to_string();
     if before != now {
         tracing::warn!(before, now, "this host has another address");
     }
     let first = first.unwrap_or(advertised.ip());
     let saved = member.change_state(|state| {
         state.first_address = (first != address.ip()).then_some(first);
-        for manager in state.managers.iter_mut().filter(|it| **it == before) {
+        for manager in state
+            .managers
+            .iter_mut()
+            .filter(|manager| **manager == before)
+        {
             manager.clone_from(&now);
         }
         if let Ok(mut listen) = state.listen.parse::<SocketAddr>()
@@ -154,7 +157,8 @@ pub(crate) async fn keep_manager_address(daemon: Daemon, member: Member) {
             repair::restart_manager(&daemon, &member, "its host has another address").await;
             continue;
         }
-        let (status, address) = (manager.status(), member.state().advertise);
+        let status = manager.status();
+        let address = member.state().advertise;
         let mut members = status.members.iter();
         let own = members.find(|member| member.id == status.id && member.voter);
         if own.is_none_or(|own| own.member.address == address) {

@@ -315,9 +315,10 @@ fn names(flags: &Settings, file: &Settings) -> Result<Names, SettingError> {
 }
 
 fn read_if_there(path: &Path) -> Result<Settings, SettingError> {
-    match path.exists() {
-        true => read(path),
-        false => Ok(Settings::default()),
+    if path.exists() {
+        read(path)
+    } else {
+        Ok(Settings::default())
     }
 }
 

@@ -71,7 +71,8 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
         storage.ask(None);
         is_lost &= !current.is_good;
         current.is_good &= is_answer(&status);
-        let (address, status) = (current.address.clone(), with_cause(status));
+        let address = current.address.clone();
+        let status = with_cause(status);
         connection = Some(current);
         if let Some(reason) = certificate_ended(&member) {
             if member.session_error() != reason {
@@ -120,7 +121,9 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
 fn candidates(member: &Member, is_lost: bool) -> Vec<String> {
     let mut managers = member.state().managers;
     if is_lost {
-        let port = managers.first().and_then(|it| it.rsplit_once(':'));
+        let port = managers
+            .first()
+            .and_then(|manager| manager.rsplit_once(':'));
         let port = port.map_or(api::CLUSTER_PORT.to_string(), |(_, port)| port.to_owned());
         let peers = member.gossip_peers().into_iter();
         managers.extend(peers.map(|address| format!("{address}:{port}")));

@@ -102,7 +102,7 @@ impl Service<Request<Body>> for ManagerOrHost {
                 return routes.oneshot(request).await;
             }
             let connection = request.extensions().get::<UdsConnectInfo>();
-            if let Some(peer) = connection.and_then(|it| it.peer_cred) {
+            if let Some(peer) = connection.and_then(|connection| connection.peer_cred) {
                 let user = LocalUser(user_name(peer.uid()).await);
                 request.extensions_mut().insert(user);
             }

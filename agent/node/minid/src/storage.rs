@@ -162,7 +162,7 @@ fn is_empty_directory(path: &Path) -> io::Result<bool> {
     Ok(path.metadata()?.is_dir()
         && path
             .read_dir()?
-            .all(|entry| entry.is_ok_and(|it| it.file_name() == "lost+found")))
+            .all(|entry| entry.is_ok_and(|entry| entry.file_name() == "lost+found")))
 }
 
 #[cfg(test)]

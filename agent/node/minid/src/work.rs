@@ -48,7 +48,8 @@ pub(crate) fn warn_of_stray_tasks(options: &Options) {
 
 /// The executor for containers. If it can't be opened, one that rejects all tasks with the reason.
 pub(crate) fn executor(options: &Options, node_id: &str) -> Arc<dyn Executor> {
-    let (id, own) = (node_id.to_owned(), options.clone());
+    let id = node_id.to_owned();
+    let own = options.clone();
     let node = move || NodeInfo {
         id: id.clone(),
         hostname: hostname(&own),

@@ -195,7 +195,8 @@ impl Actor {
         if wanted.desired > TaskState::Shutdown {
             entry.skip_drain();
         }
-        let (known, now) = (task.status.state(), entry.status.state());
+        let known = task.status.state();
+        let now = entry.status.state();
         if known.is_final() && !now.is_final() {
             // The managers gave up on it and replaced it.
             entry.status.set_state(known);
@@ -238,7 +239,8 @@ impl Actor {
         if !entry.is_some_and(|entry| entry.stops_serving() && !entry.was_taken_out()) {
             return;
         }
-        let (executor, task) = (self.executor.clone(), task.to_owned());
+        let executor = self.executor.clone();
+        let task = task.to_owned();
         tokio::spawn(async move {
             if let Err(failure) = executor.withdraw(&task).await {
                 tracing::warn!(task, %failure, "a task that has ended may still be sent to");
@@ -287,7 +289,8 @@ impl Actor {
         if !self.entries.get_mut(task).is_some_and(Entry::serves_again) {
             return;
         }
-        let (executor, task) = (self.executor.clone(), task.to_owned());
+        let executor = self.executor.clone();
+        let task = task.to_owned();
         tokio::spawn(async move {
             if let Err(failure) = executor.reinstate(&task).await {
                 tracing::warn!(task, %failure, "a restarted task may get no traffic yet");
@@ -431,7 +434,8 @@ impl Actor {
                 let Some(container) = container else {
                     return;
                 };
-                let (grace, state) = (entry.grace, self.state.clone());
+                let grace = entry.grace;
+                let state = self.state.clone();
                 let drain = entry.drain(&id, self.events.clone());
                 self.jobs.spawn(async move {
                     state.wait_acknowledged(&id, DEROUTE).await;
@@ -471,11 +475,9 @@ impl Actor {
             && !entry.watched
         {
             entry.watched = true;
-            let (executor, observed, id) = (
-                self.executor.clone(),
-                entry.observed.clone(),
-                task.to_owned(),
-            );
+            let executor = self.executor.clone();
+            let observed = entry.observed.clone();
+            let id = task.to_owned();
             self.jobs.spawn(async move {
                 let next = || executor.next(&container, &observed);
                 Event::Observed(id, persist("watch a container", next).await)

@@ -158,12 +158,13 @@ impl Assignments {
                         is,
                     )?;
                     let own = |slice: &Slice| slice.node_id == task.node_id;
-                    match network.slices.iter().any(own) {
-                        true => Ok(network),
-                        false => Err(Missing {
+                    if network.slices.iter().any(own) {
+                        Ok(network)
+                    } else {
+                        Err(Missing {
                             what: "addresses for this node on network",
                             name: network.spec.name.clone(),
-                        }),
+                        })
                     }
                 })
                 .collect::<Result<_, _>>()?,

@@ -207,7 +207,8 @@ async fn exec(
     types.send(closed).await.unwrap();
     let (output, mut heard) = mpsc::channel::<ExecOutput>(8);
     let hearing = async {
-        let (mut printed, mut code) = (Vec::new(), None);
+        let mut printed = Vec::new();
+        let mut code = None;
         while let Some(message) = heard.recv().await {
             printed.extend_from_slice(&message.stdout);
             code = code.or(message.exit_code);

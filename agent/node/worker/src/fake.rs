@@ -136,9 +136,10 @@ impl FakeExecutor {
         };
         Container {
             written: self.state().written.clone(),
-            addresses: match observed.is_live() {
-                true => vec![address],
-                false => Vec::new(),
+            addresses: if observed.is_live() {
+                vec![address]
+            } else {
+                Vec::new()
             },
             observed,
             ..Container::missing(container)

@@ -59,13 +59,13 @@ mod tests {
         use model::RestartCondition::{None, OnFailure};
         assert_eq!(restarts(Failed, |_, _| {}), [5, 15, 35]);
         assert_eq!(
-            restarts(Complete, |_, it| it.restart.max_attempts = 2),
+            restarts(Complete, |_, spec| spec.restart.max_attempts = 2),
             [5, 15]
         );
-        assert!(restarts(Failed, |_, it| it.restart.set_condition(None)).is_empty());
-        assert!(restarts(Complete, |_, it| it.restart.set_condition(OnFailure)).is_empty());
-        assert!(restarts(Failed, |_, it| it.placement.at_most_one = true).is_empty());
-        assert!(restarts(Failed, |it, _| it.job_iteration = 1).is_empty());
+        assert!(restarts(Failed, |_, spec| spec.restart.set_condition(None)).is_empty());
+        assert!(restarts(Complete, |_, spec| spec.restart.set_condition(OnFailure)).is_empty());
+        assert!(restarts(Failed, |_, spec| spec.placement.at_most_one = true).is_empty());
+        assert!(restarts(Failed, |task, _| task.job_iteration = 1).is_empty());
         assert!(restarts(Shutdown, |_, _| {}).is_empty());
     }
 }

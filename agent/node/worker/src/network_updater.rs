@@ -240,7 +240,10 @@ impl Updater {
     /// Reports problems to the managers, logs new ones, and forgets resolved ones.
     fn note(&mut self, programmed: NetworkReport) {
         self.state.set_ports_taken(programmed.ports_taken);
-        let texts = programmed.problems.iter().map(|it| it.text.clone());
+        let texts = programmed
+            .problems
+            .iter()
+            .map(|problem| problem.text.clone());
         let warnings: BTreeSet<String> = texts.chain(programmed.warnings).collect();
         self.state.set_problems(programmed.problems);
         for warning in warnings.difference(&self.logged) {

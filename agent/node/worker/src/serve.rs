@@ -61,13 +61,15 @@ impl Worker {
         let mut calls: JoinSet<(u64, Result<UpdateTasksReply, Status>)> = JoinSet::new();
         let mut due = Instant::now();
         // Another leader knows nothing of earlier reports.
-        let (mut reported_version, mut reported_problems) = (0, 0);
+        let mut reported_version = 0;
+        let mut reported_problems = 0;
         loop {
             let changed = state.changed();
             let programmed = state.programmed_version();
-            let taken = match calls.is_empty() || Instant::now() >= due {
-                true => state.outbox().take(),
-                false => None,
+            let taken = if calls.is_empty() || Instant::now() >= due {
+                state.outbox().take()
+            } else {
+                None
             };
             let problems = state.problems();
             let problems = Some(problems).filter(|problems| problems.number != reported_problems);

@@ -63,9 +63,10 @@ impl Meter {
                     ..TaskUsage::default()
                 });
             }
-            match is_asked {
-                true => drop(self.asked.insert(task.clone())),
-                false => drop(self.asked.remove(task)),
+            if is_asked {
+                drop(self.asked.insert(task.clone()))
+            } else {
+                drop(self.asked.remove(task))
             }
         }
         self.asked.retain(|task| requests.contains_key(task));

@@ -65,7 +65,8 @@ impl Worker {
     /// Returns the last measured usage of running tasks, and starts a new measurement. Never
     /// blocks.
     pub fn usage(&self) -> Vec<TaskUsage> {
-        let (executor, state) = (self.0.executor.clone(), self.0.state.clone());
+        let executor = self.0.executor.clone();
+        let state = self.0.state.clone();
         if let Ok(mut meter) = self.0.meter.clone().try_lock_owned() {
             tokio::spawn(async move {
                 let living = state.living();
@@ -101,19 +102,23 @@ impl Worker {
                 .await
                 .ok()?
                 .ok()?;
-        let of_task = |it: ingress::BackendStats| TaskRequests {
-            task_id: it.id,
-            total: it.successes + it.errors,
-            failed: it.errors,
+        let of_task = |backend: ingress::BackendStats| TaskRequests {
+            task_id: backend.id,
+            total: backend.successes + backend.errors,
+            failed: backend.errors,
         };
         let services = served.unwrap_or_default().services.into_iter();
-        Some(Vec::from_iter(services.map(|it| ServiceRequests {
-            service: it.service,
-            waiting: it.waiting,
-            total: it.requests,
-            failed: it.errors,
-            tasks: it.backends.into_iter().map(of_task).collect(),
-        })))
+        Some(
+            services
+                .map(|service| ServiceRequests {
+                    service: service.service,
+                    waiting: service.waiting,
+                    total: service.requests,
+                    failed: service.errors,
+                    tasks: service.backends.into_iter().map(of_task).collect(),
+                })
+                .collect::<Vec<_>>(),
+        )
     }
 
     /// The worker's statistics. They show no tasks until it has found its containers.

@@ -46,13 +46,14 @@ fn check_name(key: &Key, path: &Path) -> Result<()> {
     let begins = key
         .text
         .starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_');
-    match begins && key.text.chars().all(fits) {
-        true => Ok(()),
-        false => Err(Fault::new(
+    if begins && key.text.chars().all(fits) {
+        Ok(())
+    } else {
+        Err(Fault::new(
             key.at,
             path,
             "a name must have only letters, digits, `_`, `.` and `-`, and begin with a letter or a digit",
-        )),
+        ))
     }
 }
 
@@ -70,7 +71,8 @@ fn each(
 }
 
 fn expect_map<'a>(node: &'a mut Node, path: &Path) -> Result<&'a mut Map> {
-    let (at, kind) = (node.at, node.kind());
+    let at = node.at;
+    let kind = node.kind();
     node.as_map_mut()
         .ok_or_else(|| Fault::new(at, path, format!("must be a mapping, but is {kind}")))
 }

@@ -92,9 +92,12 @@ pub(super) fn words(view: &View<'_>) -> Result<CommandLine> {
 /// `NAME=VALUE`, or `NAME` for a variable that is set nowhere: the container does not get it from
 /// its image either.
 pub(super) fn environment(view: &View<'_>) -> Result<Vec<String>> {
-    let entry = |(key, value): (&Key, View<'_>)| match value.node.is_null() {
-        true => Ok(key.text.clone()),
-        false => Ok(format!("{}={}", key.text, value.text()?)),
+    let entry = |(key, value): (&Key, View<'_>)| {
+        if value.node.is_null() {
+            Ok(key.text.clone())
+        } else {
+            Ok(format!("{}={}", key.text, value.text()?))
+        }
     };
     view.entries()?.into_iter().map(entry).collect()
 }
@@ -213,9 +216,10 @@ fn log_driver(view: &View<'_>) -> Result<Option<LogDriver>> {
     let name = view.string()?;
     let driver = name.parse().ok();
     if driver.is_none() {
-        let instead = match view.on_host() {
-            true => "logs stay on this host, and `compose logs` shows them",
-            false => "logs stay on the task's node, and `service logs` shows them",
+        let instead = if view.on_host() {
+            "logs stay on this host, and `compose logs` shows them"
+        } else {
+            "logs stay on the task's node, and `service logs` shows them"
         };
         view.warn(format!(
             "logging driver `{name}` is not supported: {instead}"

@@ -10,7 +10,8 @@ use crate::view::{Fields, View};
 
 /// An extension key of the service or of its `deploy`.
 fn either<'a>(fields: &Fields<'a>, deploy: &Fields<'a>, key: &'static str) -> Option<View<'a>> {
-    let (outer, inner) = (fields.get(key), deploy.get(key));
+    let outer = fields.get(key);
+    let inner = deploy.get(key);
     outer.or(inner)
 }
 

@@ -145,9 +145,10 @@ impl<'a> Files<'a> {
 
     /// The full name of the object that the file calls `short`; `None` if there is none.
     pub(super) fn translate(&mut self, view: &View<'_>, short: &str) -> Result<Option<String>> {
-        match self.known.contains_key(short) {
-            true => self.full_name(view, short).map(Some),
-            false => Ok(None),
+        if self.known.contains_key(short) {
+            self.full_name(view, short).map(Some)
+        } else {
+            Ok(None)
         }
     }
 

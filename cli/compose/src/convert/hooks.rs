@@ -38,9 +38,10 @@ fn read(view: &View<'_>, fields: Fields<'_>, image: Option<String>) -> Result<Ho
         image,
     };
     fields.finish()?;
-    match hook.command.is_empty() && hook.image.is_none() {
-        true => Err(view.fault("must have a `command`")),
-        false => Ok(hook),
+    if hook.command.is_empty() && hook.image.is_none() {
+        Err(view.fault("must have a `command`"))
+    } else {
+        Ok(hook)
     }
 }
 

@@ -33,11 +33,9 @@ pub(super) fn options(
         depend_on(&owner, true, &view);
         Some(owner)
     };
-    let (network_of, pid_of, ipc_of) = (
-        namespace("network_mode"),
-        namespace("pid"),
-        namespace("ipc"),
-    );
+    let network_of = namespace("network_mode");
+    let pid_of = namespace("pid");
+    let ipc_of = namespace("ipc");
     let mut volumes_from = Vec::new();
     for item in fields.or_default("volumes_from", View::items)? {
         let (owner, read_only) = item.read(source_of_volumes)?;

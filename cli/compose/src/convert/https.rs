@@ -18,7 +18,9 @@ pub(super) fn labels(
 ) -> Result<BTreeMap<String, String>> {
     let mut labels = deploy.or_default("labels", View::pairs)?;
     let entries = deploy.or_default("labels", View::entries)?.into_iter();
-    let mut places = BTreeMap::from_iter(entries.map(|(key, view)| (key.text.clone(), view)));
+    let mut places: BTreeMap<_, _> = entries
+        .map(|(key, view)| (key.text.clone(), view))
+        .collect();
     deploy.refuse(&[("x-https", "belongs beside `image`, not in `deploy`")])?;
     let site = fields.get("x-https");
     let sites = match &site {

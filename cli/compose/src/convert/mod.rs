@@ -148,12 +148,12 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
     }
     links::connect(&mut made)?;
     if !notes.on_host {
-        protection::require_leases(made.iter_mut().map(|it| &mut it.spec).collect());
+        protection::require_leases(made.iter_mut().map(|service| &mut service.spec).collect());
     }
     tables.volumes.warn_of_unused_policies(
         &made
             .iter()
-            .flat_map(|it| &it.spec.volumes)
+            .flat_map(|service| &service.spec.volumes)
             .collect::<Vec<_>>(),
         notes,
     );
@@ -179,9 +179,10 @@ fn claim_ports(
                 continue;
             }
             let ports = view.map()?.get("ports").map_or(view.at(), |node| node.at);
-            let why = match other == name {
-                true => format!("port {} is published twice", port.published),
-                false => format!("port {} is already published by `{other}`", port.published),
+            let why = if other == name {
+                format!("port {} is published twice", port.published)
+            } else {
+                format!("port {} is already published by `{other}`", port.published)
             };
             return Err(Fault::new(ports, &view.path.key("ports"), why));
         }

@@ -56,16 +56,17 @@ impl Volumes {
             None => Vec::new(),
         };
         for (key, view) in entries {
-            let volume = match view.node.is_null() {
-                true => Volume {
+            let volume = if view.node.is_null() {
+                Volume {
                     name: full(stack, &key.text),
                     external: false,
                     labels: StackSpec::labels(stack),
                     options: BTreeMap::new(),
                     policy: None,
                     refused: None,
-                },
-                false => volume(&key.text, &view, stack, secrets)?,
+                }
+            } else {
+                volume(&key.text, &view, stack, secrets)?
             };
             volumes.insert(key.text.clone(), volume);
         }
@@ -110,12 +111,12 @@ impl Volumes {
         let mounted = self
             .declared
             .values()
-            .filter(|it| mounts.iter().any(|mount| mount.source == it.name));
+            .filter(|volume| mounts.iter().any(|mount| mount.source == volume.name));
         mounted
-            .filter_map(|it| {
+            .filter_map(|volume| {
                 Some(VolumePolicy {
-                    source: it.name.clone(),
-                    ..it.policy.clone()?.1
+                    source: volume.name.clone(),
+                    ..volume.policy.clone()?.1
                 })
             })
             .chain(mounts.iter().filter_map(of_directory))
@@ -123,11 +124,10 @@ impl Volumes {
     }
 
     pub(super) fn warn_of_unused_policies(&self, used: &[&VolumePolicy], notes: &Notes) {
-        let unused = self
-            .declared
-            .values()
-            .filter(|it| !notes.only_outline && used.iter().all(|used| used.source != it.name));
-        for (location, _) in unused.flat_map(|it| &it.policy) {
+        let unused = self.declared.values().filter(|volume| {
+            !notes.only_outline && used.iter().all(|used| used.source != volume.name)
+        });
+        for (location, _) in unused.flat_map(|volume| &volume.policy) {
             notes.warn(
                 location.at,
                 &location.path,

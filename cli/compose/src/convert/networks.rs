@@ -178,10 +178,11 @@ fn of_mode(view: &View<'_>) -> Result<Vec<NetworkAttachment>> {
             "tasks of a cluster can't share a network namespace, because they may run on different nodes; connect both services to the same network",
         ));
     }
-    let network = match view.on_host() {
+    let network = if view.on_host() {
         // `bridge`, or any other network of the host.
-        true => text,
-        false => view.choice(&[("host", "host"), ("none", "none")])?,
+        text
+    } else {
+        view.choice(&[("host", "host"), ("none", "none")])?
     };
     Ok(vec![NetworkAttachment {
         network: network.to_owned(),
@@ -221,7 +222,12 @@ fn endpoint(network: &str, fields: &Fields<'_>) -> Result<NetworkEndpoint> {
     let name = fields.maybe("interface_name", View::string)?;
     options.extend(name.map(|name| (InterfaceOptions::NAME.to_owned(), name)));
     InterfaceOptions::new(&options).map_err(|why| fields.view.fault(why))?;
-    let addresses = |view: &View<'_>| view.items()?.iter().map(|it| it.read(address)).collect();
+    let addresses = |view: &View<'_>| {
+        view.items()?
+            .iter()
+            .map(|item| item.read(address))
+            .collect()
+    };
     Ok(NetworkEndpoint {
         mac: fields.maybe("mac_address", View::parse)?,
         ip6: fields.maybe("ipv6_address", |view| view.read(address))?,
@@ -262,7 +268,10 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
         internal: fields.or_default("internal", View::boolean)?,
         attachable: fields.or_default("attachable", View::boolean)?,
         ipv6: fields.or_default("enable_ipv6", View::boolean)?,
-        subnets: subnets.iter().map(|it| it.cidr.to_string()).collect(),
+        subnets: subnets
+            .iter()
+            .map(|subnet| subnet.cidr.to_string())
+            .collect(),
         // Unknown values count as true: encryption is the safe choice.
         encrypted: encrypted
             .is_some_and(|text| text.is_empty() || values::boolean(&text) != Ok(false)),

@@ -43,7 +43,7 @@ pub(super) fn by_http(fields: &Fields<'_>) -> Result<Vec<PortSpec>> {
         if mode == Some("http") {
             ports.extend(long(&item)?);
         }
-        if ports.iter().any(|it| it.published == 0) {
+        if ports.iter().any(|port| port.published == 0) {
             return Err(item.fault("on one host, mode http needs `published`"));
         }
     }

@@ -17,7 +17,8 @@ const DEFAULT_BANDWIDTH: u64 = 50 << 20;
 
 /// The policy of a volume, without its name.
 pub(super) fn policy(volume: &Fields<'_>, secrets: &mut Files<'_>) -> Result<Option<VolumePolicy>> {
-    let (replicate, back_up) = (given(volume, "x-replicate")?, given(volume, "x-backup")?);
+    let replicate = given(volume, "x-replicate")?;
+    let back_up = given(volume, "x-backup")?;
     let Some(first) = replicate.as_ref().or(back_up.as_ref()) else {
         return Ok(None);
     };
@@ -96,7 +97,9 @@ pub(super) fn backup(fields: Fields<'_>, secrets: &mut Files<'_>) -> Result<Back
     let without = fields.or_default("without", container_paths)?;
     let only_printed = fields.view.notes.only_printed;
     fields.finish()?;
-    let (to, schedule, secret) = (to?, schedule?, secret?);
+    let to = to?;
+    let schedule = schedule?;
+    let secret = secret?;
     let location = to.read(Location::parse)?;
     schedule.read(Schedule::parse)?;
     let name = secrets.full_name(&secret, secret.text()?)?;
@@ -170,23 +173,27 @@ pub(super) fn snapshot(view: &View<'_>, container: &mut ContainerSpec) -> Result
 
 /// Gives leases to the services that write to volumes that fail over, or that go with those.
 pub(super) fn require_leases(mut services: Vec<&mut ServiceSpec>) {
-    let policies = services.iter().flat_map(|it| &it.volumes);
-    let failing_over =
-        policies.filter(|it| it.replication.is_some_and(|it| it.failover_age_ms > 0));
-    let mut volumes: BTreeSet<String> = failing_over.map(|it| it.source.clone()).collect();
-    while let Some(at) = services.iter().position(|it| {
-        it.task
+    let policies = services.iter().flat_map(|service| &service.volumes);
+    let failing_over = policies.filter(|policy| {
+        policy
+            .replication
+            .is_some_and(|replication| replication.failover_age_ms > 0)
+    });
+    let mut volumes: BTreeSet<String> = failing_over.map(|policy| policy.source.clone()).collect();
+    while let Some(at) = services.iter().position(|service| {
+        service
+            .task
             .container
             .mounts
             .iter()
-            .any(|it| volumes.contains(&it.source))
+            .any(|mount| volumes.contains(&mount.source))
     }) {
         let task = &mut services.swap_remove(at).task;
         for mount in task
             .container
             .mounts
             .iter()
-            .filter(|it| it.kind() == model::MountKind::Volume)
+            .filter(|mount| mount.kind() == model::MountKind::Volume)
         {
             task.placement.at_most_one |= !mount.read_only;
             volumes.extend(mount.local_source());

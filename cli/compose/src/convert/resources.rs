@@ -34,9 +34,10 @@ pub(super) fn resources(fields: &Fields<'_>, deploy: &Fields<'_>) -> Result<Task
             return Ok(value_of_deploy);
         };
         let value = read(&view)?;
-        match value_of_deploy == 0 || value_of_deploy == value {
-            true => Ok(value),
-            false => Err(view.fault("`deploy.resources` has a different value for it")),
+        if value_of_deploy == 0 || value_of_deploy == value {
+            Ok(value)
+        } else {
+            Err(view.fault("`deploy.resources` has a different value for it"))
         }
     };
     let quota = quota(fields)?;

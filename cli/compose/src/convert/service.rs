@@ -58,14 +58,15 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     let resources = resources::resources(&fields, &deploy)?;
     let placement = placement(&fields, &deploy)?;
     let (networks, addresses) = networks::attachments(&fields, &key.text, tables)?;
-    let mut ports = match view.on_host() {
-        true => ports::by_http(&fields)?,
-        false => ports::ports(&fields, networks::is_of_node(&networks))?,
+    let mut ports = if view.on_host() {
+        ports::by_http(&fields)?
+    } else {
+        ports::ports(&fields, networks::is_of_node(&networks))?
     };
     let mut labels = super::https::labels(&fields, &deploy, &mut ports, tables)?;
     if let Some(mode) = fields.get("network_mode")
         && mode.text()? != "bridge"
-        && ports.iter().any(|it| it.mode() == PublishMode::Http)
+        && ports.iter().any(|port| port.mode() == PublishMode::Http)
     {
         return Err(
             mode.fault("the HTTP ingress only reaches services with a network of their own")

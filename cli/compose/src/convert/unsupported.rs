@@ -20,9 +20,10 @@ pub(super) fn service(fields: &Fields<'_>) -> Result<()> {
         ("storage_opt", "storage limits are not supported"),
         ("use_api_socket", "the API socket is not supported"),
     ]);
-    match fields.view.on_host() {
-        true => Ok(()),
-        false => in_cluster(fields),
+    if fields.view.on_host() {
+        Ok(())
+    } else {
+        in_cluster(fields)
     }
 }
 

@@ -35,7 +35,11 @@ networks: {back: {driver: bridge}}
     assert_eq!(warnings, [""; 0]);
     assert_eq!(stack.services[0].task.container.image, "base");
     let task = &stack.services[1].task;
-    let created = task.container.mounts.iter().map(|it| it.create_source);
+    let created = task
+        .container
+        .mounts
+        .iter()
+        .map(|mount| mount.create_source);
     assert_eq!(created.collect::<Vec<_>>(), [true, true, false, false]);
     assert_eq!(task.container.mounts[3].tmpfs_options, ["uid=1000", "exec"]);
     let config = task.container.config(&task.resources).unwrap();

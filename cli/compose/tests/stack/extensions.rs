@@ -128,7 +128,7 @@ volumes: {data: {x-replicate: {failover: {max-age: 5m}}}, logs: , cache: {x-repl
     let leases = stack
         .services
         .iter()
-        .map(|it| it.task.placement.at_most_one);
+        .map(|service| service.task.placement.at_most_one);
     assert_eq!(Vec::from_iter(leases), [true, true, false, false]);
 }
 

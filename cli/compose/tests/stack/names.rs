@@ -65,7 +65,11 @@ secrets:
         let labels = &stack.services[0].labels;
         assert_eq!(labels["mini.http.tls.key"], "vault");
         let name = labels["mini.http.tls.certificate"].clone();
-        let made: Vec<&str> = stack.secrets.iter().map(|it| it.name.as_str()).collect();
+        let made: Vec<&str> = stack
+            .secrets
+            .iter()
+            .map(|secret| secret.name.as_str())
+            .collect();
         assert_eq!(
             made,
             [name.as_str()],

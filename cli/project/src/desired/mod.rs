@@ -130,7 +130,7 @@ fn has_fixed_address(service: &Service) -> bool {
         || host
             .endpoints
             .values()
-            .any(|it| it.mac.is_some() || it.ip6.is_some())
+            .any(|endpoint| endpoint.mac.is_some() || endpoint.ip6.is_some())
         || !service.spec.endpoint.addresses.is_empty()
 }
 
@@ -197,12 +197,17 @@ pub(crate) struct Template<'a> {
 impl Template<'_> {
     /// The container of a replica, with its name and labels. `number` counts from 1.
     pub(crate) fn replica(&self, number: u64) -> Result<RunSpec> {
-        let (project, service) = (self.project, self.service);
+        let project = self.project;
+        let service = self.service;
         let name = container_name(project, service, number);
         let mut spec = self.configuration(&name)?;
         let hash = hash(&spec);
         let list = |files: &[PathBuf]| {
-            Vec::from_iter(files.iter().map(|file| file.display().to_string())).join(",")
+            files
+                .iter()
+                .map(|file| file.display().to_string())
+                .collect::<Vec<_>>()
+                .join(",")
         };
         if !project.env_files.is_empty() {
             let all = &mut spec.container.labels;
@@ -357,10 +362,12 @@ impl Template<'_> {
         if endpoint.network == DEFAULT_NETWORK {
             for (service, alias) in &host.links {
                 let linked = select(self.project, std::slice::from_ref(service), false)?;
-                endpoint.links.extend(linked.iter().map(|it| ContainerLink {
-                    container: container_name(self.project, it, 1),
-                    alias: alias.clone(),
-                }));
+                endpoint
+                    .links
+                    .extend(linked.iter().map(|target| ContainerLink {
+                        container: container_name(self.project, target, 1),
+                        alias: alias.clone(),
+                    }));
             }
         } else {
             endpoint.aliases = attachment.aliases.clone();
@@ -439,7 +446,8 @@ pub(crate) fn why_stop_first(
     service: &Service,
     has_anonymous_volumes: bool,
 ) -> Option<String> {
-    let (spec, host) = (&service.spec, &service.host);
+    let spec = &service.spec;
+    let host = &service.host;
     let this = Owner::Service(service.name.clone());
     let is_shared = |other: &Service| other.host.namespace_owners().any(|owner| *owner == this);
     let reason = match spec.update_config().order() {

@@ -114,7 +114,8 @@ impl<'a> Scope<'a> {
         selection: &'a Selection,
         members: &[Member<'_>],
     ) -> Result<Self> {
-        let (files, names) = (selection.files.as_ref(), &selection.names);
+        let files = selection.files.as_ref();
+        let names = &selection.names;
         if let Some(project) = files {
             desired::select(project, names, false)?;
         }
@@ -228,7 +229,8 @@ fn reachable<'a>(
     from: &[String],
     edges: impl Iterator<Item = (&'a String, &'a String)> + Clone,
 ) -> BTreeSet<String> {
-    let (mut open, mut reached) = (from.to_vec(), BTreeSet::new());
+    let mut open = from.to_vec();
+    let mut reached = BTreeSet::new();
     while let Some(name) = open.pop() {
         if reached.insert(name.clone()) {
             let leaving = edges.clone().filter(|(start, _)| **start == name);

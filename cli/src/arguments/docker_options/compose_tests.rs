@@ -43,10 +43,11 @@ fn wording_of_compose_is_understood_or_explained() {
             }
             let known = VALUES
                 .split(' ')
-                .find_map(|it| it.strip_prefix(names[0])?.strip_prefix('='));
-            let value = match option.ends_with('=') {
-                true => known.unwrap_or("1"),
-                false => "",
+                .find_map(|entry| entry.strip_prefix(names[0])?.strip_prefix('='));
+            let value = if option.ends_with('=') {
+                known.unwrap_or("1")
+            } else {
+                ""
             };
             let typed = |name| parsed(verb, &format!("{name} {value}"));
             assert_eq!(typed(names[0]), typed(names[names.len() - 1]));

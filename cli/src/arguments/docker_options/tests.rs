@@ -104,7 +104,8 @@ fn of_docker(verb: &str) -> Option<BTreeSet<Name>> {
 
 /// The options that the document lists for a verb.
 fn of_document(document: &str, verb: &str) -> BTreeSet<Name> {
-    let (heading, mut column) = (format!("`{verb}`"), None);
+    let heading = format!("`{verb}`");
+    let mut column = None;
     let mut names = BTreeSet::new();
     for line in document.lines() {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();

@@ -105,7 +105,7 @@ impl Upgrade<'_> {
             .call(GetClusterRequest {}, |channel, request| async move {
                 api::control(channel).get_cluster(request).await
             })?;
-        if reply.spec.is_some_and(|it| it.autolock) {
+        if reply.spec.is_some_and(|spec| spec.autolock) {
             return Err(Failure::new(
                 "managers would be locked after their restart; run `minictl cluster update --autolock=false` for the time of the upgrade",
             ));
@@ -132,11 +132,12 @@ impl Upgrade<'_> {
     }
 
     fn node(&self, listed: &Node) -> Result<(), Failure> {
-        let (server, limit) = (Server::of(listed)?, self.args.timeout);
+        let server = Server::of(listed)?;
+        let limit = self.args.timeout;
         let facts = wait(limit, || log_in(listed))?;
         let package = self
             .package_for(&facts)?
-            .filter(|it| it.checksum != facts.package());
+            .filter(|package_for| package_for.checksum != facts.package());
         let reboots =
             self.args.reboot && (Reboot::of(listed) != Some(Reboot::Done) || package.is_some());
         if package.is_none() && !reboots {
@@ -155,9 +156,12 @@ impl Upgrade<'_> {
         if let Some((boot_id, _)) = &drained {
             server.report("rebooting");
             server.reboot(boot_id)?;
-            wait(limit, || match log_in(listed)?.boot_id() == boot_id {
-                true => Err(Failure::new("it has not rebooted")),
-                false => Ok(()),
+            wait(limit, || {
+                if log_in(listed)?.boot_id() == boot_id {
+                    Err(Failure::new("it has not rebooted"))
+                } else {
+                    Ok(())
+                }
             })?;
         }
         // The managers may still know the node as ready from before.
@@ -210,11 +214,12 @@ impl Upgrade<'_> {
             }
             .label();
             spec.availability = Availability::Drain.into();
-            match spec.labels.insert(REBOOT_LABEL.to_owned(), label).as_ref()
+            if spec.labels.insert(REBOOT_LABEL.to_owned(), label).as_ref()
                 == listed.spec.labels.get(REBOOT_LABEL)
             {
-                true => Ok(()),
-                false => Err(Failure::new("another upgrade is running")),
+                Ok(())
+            } else {
+                Err(Failure::new("another upgrade is running"))
             }
         })?;
         slots.extend(evacuation::slots(&client, &node)?);
@@ -250,7 +255,8 @@ impl Upgrade<'_> {
 
 /// Logs in to the server of a node, and makes sure that it is that node.
 fn log_in(node: &Node) -> Result<Facts, Failure> {
-    let (server, name) = (Server::of(node)?, &node.description.hostname);
+    let server = Server::of(node)?;
+    let name = &node.description.hostname;
     let hint = format!(
         "If {name} has another address, run `minictl node update --label-add {SSH_LABEL}=ssh://root@HOST {name}`."
     );
@@ -258,10 +264,9 @@ fn log_in(node: &Node) -> Result<Facts, Failure> {
         .facts()
         .map_err(|failure| format!("{}\n{hint}", failure.into_message().trim()))?;
     server.check(&facts, &[])?;
-    match facts.node_id() == node.id {
-        true => Ok(facts),
-        false => {
-            Err(format!("{server} is not node {name}, or its minid doesn't run\n{hint}").into())
-        }
+    if facts.node_id() == node.id {
+        Ok(facts)
+    } else {
+        Err(format!("{server} is not node {name}, or its minid doesn't run\n{hint}").into())
     }
 }

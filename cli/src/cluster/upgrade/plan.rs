@@ -60,11 +60,10 @@ pub(super) fn check_label(node: &Node) -> Result<(), String> {
 
 /// The nodes in the order of their upgrade: an interrupted one, workers, managers, the leader.
 pub(super) fn order(views: Vec<NodeView>) -> Vec<Node> {
-    let mut nodes = Vec::from_iter(
-        views
-            .into_iter()
-            .filter_map(|view| Some((view.node?, view.leader))),
-    );
+    let mut nodes: Vec<_> = views
+        .into_iter()
+        .filter_map(|view| Some((view.node?, view.leader)))
+        .collect();
     nodes.sort_by_key(|(node, leads)| {
         (
             !is_interrupted(node),
@@ -107,7 +106,7 @@ pub(super) fn doubt(nodes: &[NodeView], services: &[ServiceView]) -> Option<Stri
 pub(super) fn against_reboots(nodes: &[Node], services: &[ServiceView]) -> Option<String> {
     let usable = nodes
         .iter()
-        .filter(|it| it.spec.availability() == Availability::Active || is_interrupted(it));
+        .filter(|node| node.spec.availability() == Availability::Active || is_interrupted(node));
     if usable.count() < 2 && !services.is_empty() {
         return Some(
             "tasks have no second active node to move to; add one, or reboot by hand".to_owned(),
@@ -115,13 +114,13 @@ pub(super) fn against_reboots(nodes: &[Node], services: &[ServiceView]) -> Optio
     }
     let managers = nodes
         .iter()
-        .filter(|it| it.spec.role() == NodeRole::Manager)
+        .filter(|node| node.spec.role() == NodeRole::Manager)
         .count();
     let mut specs = services
         .iter()
-        .flat_map(|it| &it.service)
-        .map(|it| &it.spec);
-    let leased = specs.find(|it| managers < 3 && it.task.placement.at_most_one)?;
+        .flat_map(|view| &view.service)
+        .map(|service| &service.spec);
+    let leased = specs.find(|spec| managers < 3 && spec.task.placement.at_most_one)?;
     Some(format!(
         "service {} would lose its lease while a manager reboots; use three managers",
         leased.name
@@ -178,7 +177,10 @@ mod tests {
             node("worker", |_| {}),
         ]);
         assert_eq!(
-            Vec::from_iter(nodes.iter().map(|it| &*it.description.hostname)),
+            nodes
+                .iter()
+                .map(|node| &*node.description.hostname)
+                .collect::<Vec<_>>(),
             ["stopped", "worker", "manager", "leader"]
         );
         assert_eq!(Reboot::of(&nodes[0]), Some(begun));
@@ -191,20 +193,20 @@ mod tests {
         assert_eq!(
             doubt(
                 &ready,
-                &service(|it| (it.converged, it.failed) = (false, true))
+                &service(|view| (view.converged, view.failed) = (false, true))
             ),
             None
         );
         for services in [
-            service(|it| it.running = 1),
-            service(|it| it.converged = false),
-            service(|it| it.failing = true),
+            service(|view| view.running = 1),
+            service(|view| view.converged = false),
+            service(|view| view.failing = true),
         ] {
             assert!(doubt(&ready, &services).is_some());
         }
         for view in [
-            node("a", |it| it.status.state = NodeState::Unknown.into()),
-            node("a", |it| it.status.unreachable = true),
+            node("a", |node| node.status.state = NodeState::Unknown.into()),
+            node("a", |node| node.status.unreachable = true),
             NodeView {
                 alerts: vec!["full".to_owned()],
                 ..node("a", |_| {})
@@ -217,8 +219,15 @@ mod tests {
     #[test]
     fn reboots_need_a_second_node_and_leases_three_managers() {
         let nodes = order(["a", "b", "c"].map(|name| node(name, manager)).to_vec());
-        let leased =
-            service(|it| it.service.as_mut().unwrap().spec.task.placement.at_most_one = true);
+        let leased = service(|view| {
+            view.service
+                .as_mut()
+                .unwrap()
+                .spec
+                .task
+                .placement
+                .at_most_one = true
+        });
         for (count, services, is_refused) in [
             (1, &service(|_| {}), true),
             (2, &service(|_| {}), false),

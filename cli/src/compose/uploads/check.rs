@@ -29,10 +29,8 @@ impl Uploads {
         self.refuse_moves(engine, project, services)?;
         let sent = self.sent()?;
         for upload in self.needed(services) {
-            let (source, place) = (
-                upload.source.display(),
-                self.base.join(&upload.writable_name),
-            );
+            let source = upload.source.display();
+            let place = self.base.join(&upload.writable_name);
             let hidden = match upload.latest {
                 Some(_) => self
                     .has_data(&upload.writable_name, &sent)?
@@ -73,11 +71,11 @@ impl Uploads {
         })?;
         let mut files = found
             .iter()
-            .filter(|(_, it)| it.content != Content::Directory);
+            .filter(|(_, entry)| entry.content != Content::Directory);
         Ok(has_new
             || files.any(|(path, now)| {
                 sent.get(&tree::below(name, path))
-                    .is_none_or(|it| it.content != now.content)
+                    .is_none_or(|entry| entry.content != now.content)
             }))
     }
 
@@ -85,14 +83,14 @@ impl Uploads {
     fn unmounted_data(&self, sent: &Listing) -> io::Result<Option<PathBuf>> {
         let tops = files::names(&self.base)?
             .into_iter()
-            .filter(|it| it == "files" || it.starts_with("parent-"));
-        let mut pending = Vec::from_iter(tops.map(PathBuf::from));
+            .filter(|name| name == "files" || name.starts_with("parent-"));
+        let mut pending: Vec<_> = tops.map(PathBuf::from).collect();
         while let Some(name) = pending.pop() {
             let path = self.base.join(&name);
             if self.places.contains(&path) {
                 continue;
-            } else if self.places.iter().any(|it| overlap(it, &path)) {
-                pending.extend(files::names(&path)?.iter().map(|it| name.join(it)));
+            } else if self.places.iter().any(|place| overlap(place, &path)) {
+                pending.extend(files::names(&path)?.iter().map(|child| name.join(child)));
             } else if self.has_data(&name, sent)? {
                 return Ok(Some(path));
             }
@@ -110,13 +108,18 @@ impl Uploads {
     ) -> Result<(), Failure> {
         for container in Runner::new(engine, &project.name, &report).replicas(&[])? {
             let name = project::labels::service(&container);
-            let new = binds(services.iter().copied().filter(|it| it.name == name));
-            for new in new.filter(|it| !it.read_only && is_relative(project, &it.source)) {
+            let new = binds(
+                services
+                    .iter()
+                    .copied()
+                    .filter(|service| service.name == name),
+            );
+            for new in new.filter(|mount| !mount.read_only && is_relative(project, &mount.source)) {
                 if let Some(old) = container
                     .record
                     .mounts
                     .iter()
-                    .find(|it| it.target == new.target && !it.read_only)
+                    .find(|mount| mount.target == new.target && !mount.read_only)
                     && let engine::MountKind::Bind { source, .. } = &old.kind
                     && *source != new.source
                     && (source.starts_with(&self.base)
@@ -137,12 +140,16 @@ impl Uploads {
 impl Upload {
     /// Whether the caller still has what it has sent.
     fn is_as_sent(&self, sent: &Listing) -> bool {
-        let before = sent.iter().filter_map(|(path, it)| {
-            Some((path.strip_prefix(&self.name).ok()?, &it.content, it.mode))
+        let before = sent.iter().filter_map(|(path, entry)| {
+            Some((
+                path.strip_prefix(&self.name).ok()?,
+                &entry.content,
+                entry.mode,
+            ))
         });
         before.eq(self
             .wanted
             .iter()
-            .map(|(path, it)| (&**path, &it.content, it.mode)))
+            .map(|(path, entry)| (&**path, &entry.content, entry.mode)))
     }
 }

@@ -104,14 +104,15 @@ impl Uploads {
         }
         let everything = args.with_all_profiles()?;
         binds::offer(&everything)?;
-        let (mut relative, mut writable) = (Vec::new(), Vec::new());
+        let mut relative = Vec::new();
+        let mut writable = Vec::new();
         for mount in binds(&everything.services) {
             let source = Path::new(&mount.source);
             let name = copy_name(&project.directory, source)
                 .filter(|_| is_relative(&everything, &mount.source));
             let place = name
                 .as_ref()
-                .map_or(source.into(), |it| uploads.base.join(it));
+                .map_or(source.into(), |name| uploads.base.join(name));
             relative.extend(name.map(|name| (source, name)));
             if place.starts_with(&uploads.base) {
                 writable.extend((!mount.read_only).then(|| place.clone()));
@@ -121,14 +122,17 @@ impl Uploads {
         let mounts = project
             .services
             .iter_mut()
-            .flat_map(|it| &mut it.spec.task.container.mounts);
-        for mount in mounts.filter(|it| it.kind() == MountKind::Bind) {
+            .flat_map(|service| &mut service.spec.task.container.mounts);
+        for mount in mounts.filter(|mount| mount.kind() == MountKind::Bind) {
             if let Some(name) = name_of(&mount.source)? {
                 let source = Path::new(&mount.source);
                 let mut copy = uploads.base.join(&name);
-                if !mount.read_only || writable.iter().any(|it| overlap(it, &copy)) {
+                if !mount.read_only || writable.iter().any(|other| overlap(other, &copy)) {
                     // What is inside another mount is sent as part of that.
-                    let outermost = relative.iter().filter(|(_, it)| name.starts_with(it)).min();
+                    let outermost = relative
+                        .iter()
+                        .filter(|(_, other)| name.starts_with(other))
+                        .min();
                     let (source, name) = outermost.cloned().unwrap_or((source, name));
                     uploads.add(source, name, true)?;
                 } else {
@@ -142,14 +146,18 @@ impl Uploads {
 
     /// Returns the path of the copy.
     fn add(&mut self, source: &Path, mut name: PathBuf, is_written: bool) -> io::Result<PathBuf> {
-        if let Some(known) = self.trees.iter().find(|it| it.source == source) {
+        if let Some(known) = self.trees.iter().find(|tree| tree.source == source) {
             return Ok(self.base.join(&known.name));
         }
         let wanted =
             caller::link().map_or(Ok(Listing::new()), |link| link.list(source, Vec::new()))?;
-        let (mut latest, writable_name) = (None, name.clone());
+        let mut latest = None;
+        let writable_name = name.clone();
         if !is_written {
-            let content = Vec::from_iter(wanted.iter().map(|(path, it)| (path, it.identity())));
+            let content: Vec<_> = wanted
+                .iter()
+                .map(|(path, entry)| (path, entry.identity()))
+                .collect();
             latest = Some(self.base.join(LATEST).join(checksum(&name)?));
             name = Path::new(VERSIONS).join(checksum(&(&name, content))?);
         }
@@ -202,7 +210,7 @@ impl Uploads {
     fn needed(&self, services: &[&Service]) -> impl Iterator<Item = &Upload> {
         self.trees.iter().filter(move |upload| {
             let copy = self.base.join(&upload.name);
-            binds(services.iter().copied()).any(|it| Path::new(&it.source).starts_with(&copy))
+            binds(services.iter().copied()).any(|mount| Path::new(&mount.source).starts_with(&copy))
         })
     }
 
@@ -218,7 +226,8 @@ impl Uploads {
 
     /// The copy gets its name only when it is complete and on the disk.
     fn create(&self, link: &Link, upload: &Upload) -> io::Result<()> {
-        let (staging, wanted) = (self.base.join("staging"), &upload.wanted);
+        let staging = self.base.join("staging");
+        let wanted = &upload.wanted;
         files::remove_tree(&staging)?;
         if let Some(latest) = &upload.latest {
             link.update(&upload.source, wanted, latest)?;
@@ -242,7 +251,8 @@ impl Uploads {
             )?;
         }
         // A container may write to the directories above it, so no link is followed.
-        let (mut parent, mut parts) = (File::open(&self.base)?, upload.name.iter());
+        let mut parent = File::open(&self.base)?;
+        let mut parts = upload.name.iter();
         let last = parts.next_back().unwrap_or_default();
         for part in parts {
             let path = beneath(&parent, part);
@@ -259,16 +269,20 @@ impl Uploads {
 
     /// Removes the read-only copies that neither this command nor any container needs.
     fn remove_unused(&self, engine: &Engine) -> Result<(), Failure> {
-        let mut used = Vec::from_iter(self.trees.iter().flat_map(|it| {
-            it.latest
-                .clone()
-                .into_iter()
-                .chain([self.base.join(&it.name)])
-        }));
+        let mut used: Vec<_> = self
+            .trees
+            .iter()
+            .flat_map(|tree| {
+                tree.latest
+                    .clone()
+                    .into_iter()
+                    .chain([self.base.join(&tree.name)])
+            })
+            .collect();
         for mount in engine
             .containers(true)?
             .into_iter()
-            .flat_map(|it| it.record.mounts)
+            .flat_map(|container| container.record.mounts)
         {
             if let engine::MountKind::Bind { source, .. } = mount.kind {
                 used.push(source);
@@ -280,7 +294,7 @@ impl Uploads {
                 .iter()
                 .map(|name| directory.join(name))
             {
-                if !used.iter().any(|it| it.starts_with(&path)) {
+                if !used.iter().any(|source| source.starts_with(&path)) {
                     // Half a version must not keep its name.
                     files::remove_tree(&staging)
                         .and_then(|()| fs::rename(&path, &staging))
@@ -298,8 +312,8 @@ fn checksum(value: &impl serde::Serialize) -> io::Result<String> {
 
 /// Has secrets, configs and seccomp filters written from their content, which is known.
 fn inline_files(project: &mut Project) -> Result<(), Failure> {
-    let secrets = project.secrets.iter_mut().map(|it| &mut it.labels);
-    for labels in secrets.chain(project.configs.iter_mut().map(|it| &mut it.labels)) {
+    let secrets = project.secrets.iter_mut().map(|secret| &mut secret.labels);
+    for labels in secrets.chain(project.configs.iter_mut().map(|config| &mut config.labels)) {
         if let Some(path) = labels.remove(Project::FILE_LABEL)
             && FILES.is_directory(Path::new(&path))
         {
@@ -312,23 +326,21 @@ fn inline_files(project: &mut Project) -> Result<(), Failure> {
     project
         .services
         .iter_mut()
-        .try_for_each(|it| inline_seccomp(&mut it.spec.task.container.security_opt))
+        .try_for_each(|service| inline_seccomp(&mut service.spec.task.container.security_opt))
 }
 
 /// Refuses `~/data`, and `$HOME/data` or `$PWD/data` unless the server has that path too.
 fn refuse_ambiguous(project: &Path, written: &str) -> Result<(), Failure> {
-    let (path, home) = (
-        Path::new(written),
-        caller::variable("HOME").map(PathBuf::from),
-    );
+    let path = Path::new(written);
+    let home = caller::variable("HOME").map(PathBuf::from);
     let mut callers = home
         .iter()
         .map(PathBuf::as_path)
         .chain([project])
-        .filter(|it| it.parent().is_some());
+        .filter(|path| path.parent().is_some());
     if written.starts_with('~')
         || (!caller::is_recording()
-            && callers.any(|it| path.starts_with(it))
+            && callers.any(|root| path.starts_with(root))
             && !path.try_exists()?)
     {
         return Err(Failure::new(format!(

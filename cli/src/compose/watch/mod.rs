@@ -306,7 +306,8 @@ impl<'a> Watcher<'a> {
                         files.create_directories(&below(target, path))?
                     }
                     Change::Written(path) => {
-                        let (from, to) = (below(&rule.path, path), below(target, path));
+                        let from = below(&rule.path, path);
+                        let to = below(target, path);
                         files.create_directories(to.parent().unwrap_or(target))?;
                         let copied = files.copy_in(&from, &to, &CopyOptions::default());
                         // If it has been removed since the scan, the next one says so.

@@ -32,7 +32,8 @@ pub(crate) struct Request {
 
 /// Converts the options. An invalid value is an error with exit code 125.
 pub(crate) fn read(options: Options) -> Result<Request, Failure> {
-    let (quiet, cidfile) = (options.quiet, options.cidfile.clone());
+    let quiet = options.quiet;
+    let cidfile = options.cidfile.clone();
     let spec = spec(options).map_err(|failure| failure.with_code(125))?;
     Ok(Request {
         spec,

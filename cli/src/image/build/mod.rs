@@ -99,7 +99,7 @@ fn run(engine: &Engine, request: &Request, mode: ProgressMode) -> Result<Exporte
         (_, Some(signal)) => Err(Failure::new("the build was interrupted").with_code(128 + signal)),
         (Err(failure), None) => Err(failure),
         (Ok(exported), None) => {
-            let names = Vec::from_iter(exported.names.iter().map(ToString::to_string));
+            let names: Vec<_> = exported.names.iter().map(ToString::to_string).collect();
             reporter.summary(&exported.images, &names);
             Ok(exported)
         }

@@ -130,9 +130,10 @@ enum Privilege {
 
 impl Args {
     pub(super) fn progress_mode(&self) -> ProgressMode {
-        match self.quiet {
-            true => ProgressMode::Quiet,
-            false => self.progress,
+        if self.quiet {
+            ProgressMode::Quiet
+        } else {
+            self.progress
         }
     }
 
@@ -191,14 +192,14 @@ impl Args {
         if self.push
             && !outputs
                 .iter()
-                .any(|it| matches!(it.target, Target::Registry | Target::RegistryByDigest))
+                .any(|output| matches!(output.target, Target::Registry | Target::RegistryByDigest))
         {
             outputs.push(Output::to(Target::Registry));
         }
         if (self.load || outputs.is_empty())
             && !outputs
                 .iter()
-                .any(|it| matches!(it.target, Target::Image | Target::Registry))
+                .any(|output| matches!(output.target, Target::Image | Target::Registry))
         {
             outputs.push(Output::default());
         }
@@ -254,9 +255,10 @@ pub(crate) fn caches(
 }
 
 fn no_attestation(text: &str) -> Result<(), &'static str> {
-    match matches!(text, "false" | "0") || text.split(',').any(|it| it == "disabled=true") {
-        true => Ok(()),
-        false => Err("images have no attestations here; remove --provenance, --sbom and --attest"),
+    if matches!(text, "false" | "0") || text.split(',').any(|field| field == "disabled=true") {
+        Ok(())
+    } else {
+        Err("images have no attestations here; remove --provenance, --sbom and --attest")
     }
 }
 

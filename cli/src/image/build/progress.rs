@@ -102,7 +102,8 @@ impl Reporter {
                 ([_], _) => format!(" as {}", names.join(", ")),
                 _ => format!(" for {}", Platform::of_config(&image.config)),
             };
-            let (id, size) = (image.id.hex(), decimal(image.size));
+            let id = image.id.hex();
+            let size = decimal(image.size);
             print_stderr(&format!("Built {}{what} ({size})\n", short_id(&id, false)));
         }
     }

@@ -72,7 +72,7 @@ fn is_optional(value: &Json, field: &str) -> bool {
     let is_attribute = value.get("Actor").is_some() && field.starts_with(char::is_lowercase);
     is_attribute
         || OPTIONAL.iter().any(|(mark, fields)| {
-            value.get(mark).is_some() && fields.split(' ').any(|it| it == field)
+            value.get(mark).is_some() && fields.split(' ').any(|word| word == field)
         })
 }
 
@@ -169,7 +169,8 @@ fn functions() -> gotmpl::Template {
         })
         .func("pad", |args| {
             let [text, before, after] = exactly::<3>("pad", args)?;
-            let (before, after) = (length_of(before)?, length_of(after)?);
+            let before = length_of(before)?;
+            let after = length_of(after)?;
             Ok(match text_of(text)? {
                 "" => "".into(),
                 text => format!("{:before$}{text}{:after$}", "", "").into(),
@@ -214,9 +215,10 @@ fn title(text: &str) -> String {
     let mut within = false;
     let mut titled = String::with_capacity(text.len());
     for letter in text.chars() {
-        match within {
-            true => titled.push(letter),
-            false => titled.extend(letter.to_uppercase()),
+        if within {
+            titled.push(letter)
+        } else {
+            titled.extend(letter.to_uppercase())
         }
         within = letter.is_alphanumeric() || letter == '_';
     }

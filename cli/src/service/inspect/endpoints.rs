@@ -41,11 +41,12 @@ pub(super) fn text(of: Option<&ServiceEndpoints>, networks: &[Network]) -> Strin
         lines.push((&endpoint.name, line));
     }
     lines.sort();
-    match lines.is_empty() {
-        true => String::new(),
-        false => lines
+    if lines.is_empty() {
+        String::new()
+    } else {
+        lines
             .into_iter()
-            .fold("Sent to:\n".to_owned(), |page, (_, line)| page + &line),
+            .fold("Sent to:\n".to_owned(), |page, (_, line)| page + &line)
     }
 }
 

@@ -184,9 +184,10 @@ fn placement(page: &mut Page, service: &Service) {
         || of.rebalance
         || of.stateless
         || of.at_most_one;
-    match of.constraints.is_empty() && more {
-        true => page.head("Placement"),
-        false => page.line("Placement", &of.constraints.join(", ")),
+    if of.constraints.is_empty() && more {
+        page.head("Placement")
+    } else {
+        page.line("Placement", &of.constraints.join(", "))
     }
     page.list_under(
         "Spread over",
@@ -285,9 +286,10 @@ fn endpoint(page: &mut Page, service: &Service, networks: &[Network]) {
         let addresses = super::endpoints::virtual_addresses(vip, networks);
         page.under(name, &addresses.join(" "));
     }
-    let ports = match service.allocation.ports.is_empty() {
-        true => &service.spec.endpoint.ports,
-        false => &service.allocation.ports,
+    let ports = if service.allocation.ports.is_empty() {
+        &service.spec.endpoint.ports
+    } else {
+        &service.allocation.ports
     };
     page.list(
         "Ports",

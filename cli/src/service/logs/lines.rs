@@ -91,9 +91,10 @@ impl LineJoiner {
     /// `web.1.3kzq5b8t2m1x@node1    | `.
     fn head(&mut self, line: &LogLine) -> String {
         let id = short_id(&line.task_id, self.style.no_trunc);
-        let name = match self.style.no_task_ids {
-            true => format!("{}@{}", line.task_name, line.node_name),
-            false => format!("{}.{id}@{}", line.task_name, line.node_name),
+        let name = if self.style.no_task_ids {
+            format!("{}@{}", line.task_name, line.node_name)
+        } else {
+            format!("{}.{id}@{}", line.task_name, line.node_name)
         };
         self.width = self.width.max(name.chars().count());
         let fill = " ".repeat(self.width - name.chars().count());

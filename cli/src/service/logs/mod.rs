@@ -179,11 +179,10 @@ fn write(lines: &mut LineJoiner, reply: &LogsReply) -> io::Result<()> {
 }
 
 fn put(line: &lines::OutputLine) -> io::Result<()> {
-    match line.stderr {
-        false => io::stdout().lock().write_all(&line.bytes),
-        true => {
-            io::stdout().lock().flush()?;
-            io::stderr().lock().write_all(&line.bytes)
-        }
+    if line.stderr {
+        io::stdout().lock().flush()?;
+        io::stderr().lock().write_all(&line.bytes)
+    } else {
+        io::stdout().lock().write_all(&line.bytes)
     }
 }

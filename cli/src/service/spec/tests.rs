@@ -168,7 +168,8 @@ fn a_new_service_is_what_was_typed() {
     check(
         "--update-delay 1s --update-failure-action rollback --update-order start-first --rollback-parallelism 0 a",
         |spec| {
-            let (update, rollback) = (spec.update.unwrap(), spec.rollback.unwrap());
+            let update = spec.update.unwrap();
+            let rollback = spec.rollback.unwrap();
             assert_eq!(update.failure_action(), FailureAction::Rollback);
             assert_eq!(update.order(), UpdateOrder::StartFirst);
             format!(
@@ -190,7 +191,8 @@ fn a_new_service_is_what_was_typed() {
         "--health-interval 1.5s --update-delay 0.5m --restart-window 1d a",
         |spec| {
             let health = container(spec).healthcheck.unwrap();
-            let (update, restart) = (spec.update.unwrap(), spec.task.restart);
+            let update = spec.update.unwrap();
+            let restart = spec.task.restart;
             format!(
                 "{} {} {}",
                 health.interval_ms, update.delay_ms, restart.window_ms

@@ -42,8 +42,8 @@ pub(super) fn nodes(objects: &Objects, filter: &str, width: usize, now_ms: i64) 
         let stack = objects
             .services
             .get(&task.service)
-            .map_or("", |it| &it.stack);
-        let node = objects.nodes.get(&task.node).map_or("", |it| &it.name);
+            .map_or("", |service| &service.stack);
+        let node = objects.nodes.get(&task.node).map_or("", |node| &node.name);
         if matches(filter, &[&task.name, stack, task.phase().name(), node]) {
             grouped
                 .entry(&task.node)
@@ -81,12 +81,10 @@ pub(super) fn nodes(objects: &Objects, filter: &str, width: usize, now_ms: i64) 
 fn head(node: &NodeSummary, width: usize) -> Column {
     let state = format!(" {} {}", node.role, node.condition);
     let percent = |used: u64, total: u64| (100.0 * used as f64 / total.max(1) as f64).round();
-    let usage = node.usage.map(|it| {
-        let (memory, disk) = (
-            percent(it.memory_bytes, it.memory_total_bytes),
-            percent(it.disk_bytes, it.disk_total_bytes),
-        );
-        format!("cpu {}% mem {memory}% disk {disk}%", it.cpu_percent)
+    let usage = node.usage.map(|usage| {
+        let memory = percent(usage.memory_bytes, usage.memory_total_bytes);
+        let disk = percent(usage.disk_bytes, usage.disk_total_bytes);
+        format!("cpu {}% mem {memory}% disk {disk}%", usage.cpu_percent)
     });
     let name =
         Line::bold(&node.name).and(Line::new(format!("{} v{}", state.trim_end(), node.version)));
@@ -106,7 +104,7 @@ fn task_box(task: &TaskSummary, stack: &str, width: usize, now_ms: i64) -> Colum
     let short = task
         .name
         .strip_prefix(stack)
-        .and_then(|it| it.strip_prefix('_'));
+        .and_then(|strip_prefix| strip_prefix.strip_prefix('_'));
     let name = Line::new(short.unwrap_or(&task.name));
     let phase = Line::coloured(format!(" {}", task.phase().name()), colour);
     let room = width
@@ -143,13 +141,13 @@ pub(super) fn updates(objects: &Objects) -> impl Iterator<Item = Line> {
     let mut updates: Vec<_> = objects
         .services
         .values()
-        .filter_map(|it| Some((it, it.update.as_ref()?)))
+        .filter_map(|service| Some((service, service.update.as_ref()?)))
         .collect();
     updates.sort_by_key(|(service, update)| (!update.in_progress, &service.name));
     updates.into_iter().map(|(service, update)| {
         let requests = update
             .requests
-            .map(|it| format!(" · {} requests, {} failed", it.total, it.failed));
+            .map(|requests| format!(" · {} requests, {} failed", requests.total, requests.failed));
         let progress = format!(
             " {} {}/{}{}",
             update.state,
@@ -183,12 +181,12 @@ pub(super) fn services(objects: &Objects, filter: &str) -> Column {
     let mut services: Vec<&ServiceSummary> = objects
         .services
         .values()
-        .filter(|it| matches(filter, &[&it.stack, &it.name, &it.ports]))
+        .filter(|service| matches(filter, &[&service.stack, &service.name, &service.ports]))
         .collect();
     services.sort_by_key(|service| (&service.stack, natural(&service.name)));
     let width = services
         .iter()
-        .map(|it| it.name.len())
+        .map(|service| service.name.len())
         .max()
         .unwrap_or(0)
         .min(40);

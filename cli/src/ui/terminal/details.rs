@@ -16,11 +16,10 @@ pub(super) fn panel(panel: &Panel, width: usize, now_ms: i64) -> Column {
     let named = |name: &str, value: Line| {
         let lines = value.wrapped(width.saturating_sub(NAME_WIDTH)).into_iter();
         let names = [name].into_iter().chain(std::iter::repeat(""));
-        Vec::from_iter(
-            names
-                .zip(lines)
-                .map(|(name, line)| Line::new(name).fitted(NAME_WIDTH).and(line)),
-        )
+        names
+            .zip(lines)
+            .map(|(name, line)| Line::new(name).fitted(NAME_WIDTH).and(line))
+            .collect::<Vec<_>>()
     };
     let mut lines = vec![Line::bold(&panel.title)];
     lines
@@ -89,7 +88,8 @@ pub(super) fn panel(panel: &Panel, width: usize, now_ms: i64) -> Column {
 /// Each character shows the highest point of its time, or the last point before.
 fn sparkline(plot: &Plot) -> String {
     const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-    let (mut points, mut last) = (plot.points.iter().peekable(), 0.0);
+    let mut points = plot.points.iter().peekable();
+    let mut last = 0.0;
     let bar = |cell: usize| {
         let end = cell as f32 / PLOT_WIDTH as f32;
         let own: Vec<f32> =
@@ -134,7 +134,5 @@ fn time(at_ms: i64, now_ms: i64) -> String {
         "%F %T"
     };
     let at = Timestamp::from_millisecond(at_ms).unwrap_or_default();
-    at.to_zoned_datetime(TimeZone::system())
-        .strftime(format)
-        .to_string()
+    at.to_zoned(TimeZone::system()).strftime(format).to_string()
 }

@@ -25,13 +25,18 @@ pub(super) enum Key {
 
 /// The keys in what one read has returned. Unknown and incomplete sequences are left out.
 pub(super) fn parse(input: &str) -> Vec<Key> {
-    let (mut keys, mut characters) = (Vec::new(), input.chars().peekable());
+    let mut keys = Vec::new();
+    let mut characters = input.chars().peekable();
     while let Some(character) = characters.next() {
         keys.extend(match character {
-            '\x1b' if characters.next_if(|it| matches!(it, '[' | 'O')).is_some() => {
+            '\x1b'
+                if characters
+                    .next_if(|next| matches!(next, '[' | 'O'))
+                    .is_some() =>
+            {
                 // Parameters, then the final byte (ECMA-48, 5.4).
                 let parameters: String =
-                    std::iter::from_fn(|| characters.next_if(|it| (' '..='?').contains(it)))
+                    std::iter::from_fn(|| characters.next_if(|next| (' '..='?').contains(next)))
                         .collect();
                 characters
                     .next_if(char::is_ascii_graphic)

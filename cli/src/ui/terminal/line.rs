@@ -69,9 +69,10 @@ impl Line {
     /// Exactly this wide: cut with an ellipsis, or filled with spaces.
     pub(super) fn fitted(self, width: usize) -> Line {
         let target = self.target.clone();
-        let mut line = match self.width() > width && width > 0 {
-            true => self.split(width - 1).0.and(Line::new("…")),
-            false => self.split(width).0,
+        let mut line = if self.width() > width && width > 0 {
+            self.split(width - 1).0.and(Line::new("…"))
+        } else {
+            self.split(width).0
         };
         line.target = target;
         let padding = " ".repeat(width - line.width().min(width));
@@ -81,12 +82,17 @@ impl Line {
     /// Breaks it into lines of at most this width, after spaces where possible. Only the first
     /// keeps the target.
     pub(super) fn wrapped(mut self, width: usize) -> Vec<Line> {
-        let (mut lines, mut target, width) = (Vec::new(), self.target.take(), width.max(2));
+        let mut lines = Vec::new();
+        let mut target = self.target.take();
+        let width = width.max(2);
         while self.width() > width {
             let head = self.clone().split(width).0.to_string();
             let after_space = head.rfind(' ').map(|at| head[..=at].width());
-            let (mut line, rest) =
-                self.split(after_space.filter(|it| *it > width / 2).unwrap_or(width));
+            let (mut line, rest) = self.split(
+                after_space
+                    .filter(|position| *position > width / 2)
+                    .unwrap_or(width),
+            );
             line.target = target.take();
             lines.push(line);
             self = rest;
@@ -97,7 +103,9 @@ impl Line {
     }
 
     fn split(self, width: usize) -> (Line, Line) {
-        let (mut head, mut rest, mut used) = (Line::default(), Line::default(), 0);
+        let mut head = Line::default();
+        let mut rest = Line::default();
+        let mut used = 0;
         for (mut text, style) in self.spans {
             let end = text.char_indices().find(|(_, character)| {
                 used += character.width().unwrap_or(0);

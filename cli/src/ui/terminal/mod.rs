@@ -46,7 +46,7 @@ pub(super) async fn show(dashboard: &Dashboard, access: Access) -> Outcome {
     }
     if !stdin_is_terminal()
         || !io::stdout().is_terminal()
-        || std::env::var_os("TERM").is_some_and(|it| it == "dumb")
+        || std::env::var_os("TERM").is_some_and(|name| name == "dumb")
     {
         print(&screen::plain(&state, now_ms()))?;
         return Ok(0);

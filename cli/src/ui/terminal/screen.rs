@@ -42,12 +42,11 @@ pub(super) fn layout(
     (width, height): (u16, u16),
     now_ms: i64,
 ) -> (Vec<Column>, Column, Column) {
-    let (width, height, now_ms) = (
-        usize::from(width),
-        usize::from(height),
-        now_ms + state.clock_offset_ms,
-    );
-    let (top, bottom) = (top(state, width, height / TOP_SHARE), bottom(state, width));
+    let width = usize::from(width);
+    let height = usize::from(height);
+    let now_ms = now_ms + state.clock_offset_ms;
+    let top = top(state, width, height / TOP_SHARE);
+    let bottom = bottom(state, width);
     let inner = width.saturating_sub(2);
     let columns = match (&state.page.view, &state.panel) {
         (View::Nodes, _) => board::nodes(
@@ -108,11 +107,10 @@ fn column_width(state: &State, width: usize) -> usize {
 /// All lines of a terminal of this size.
 pub(super) fn draw(state: &State, size: (u16, u16), now_ms: i64) -> Vec<Line> {
     let (columns, mut lines, bottom) = layout(state, size, now_ms);
-    let (width, height) = (usize::from(size.0), usize::from(size.1));
-    let (column_width, rows) = (
-        column_width(state, width).max(1),
-        height.saturating_sub(lines.len() + bottom.len()),
-    );
+    let width = usize::from(size.0);
+    let height = usize::from(size.1);
+    let column_width = column_width(state, width).max(1);
+    let rows = height.saturating_sub(lines.len() + bottom.len());
     let (column, row) = state.page.cursor.find(&columns);
     let has_cursor = !matches!(state.page.view, View::Logs(..));
     // The columns are turned like pages, and the selected one scrolls so that its cursor stays in
@@ -190,7 +188,9 @@ fn top(state: &State, width: usize, limit: usize) -> Column {
             .iter()
             .take(limit.saturating_sub(is_cut.into()));
         let more = headline.problem_count - problems.len();
-        lines.extend(problems.map(|it| Line::coloured(format!("✕ {}", it.text), Color::DarkRed)));
+        lines.extend(
+            problems.map(|problem| Line::coloured(format!("✕ {}", problem.text), Color::DarkRed)),
+        );
         lines.extend((more > 0).then(|| {
             Line::coloured(
                 format!("✕ {more} more; Tab lists the services"),

@@ -201,7 +201,7 @@ impl State {
                 return self.open(View::Details(subject));
             }
             (Key::Enter, Some(Target::Act(action))) => {
-                return Vec::from_iter(subject.and_then(|it| self.ask(it, action)));
+                return Vec::from_iter(subject.and_then(|subject| self.ask(subject, action)));
             }
             (Key::Enter, Some(Target::Logs)) | (Key::Char('l'), _) => match subject {
                 Some(Subject::Node(_)) | None => self.notify_failure(
@@ -211,7 +211,7 @@ impl State {
                 Some(subject) => return self.open(View::Logs(subject, String::new(), 0)),
             },
             (Key::Enter, Some(Target::Shell)) | (Key::Char('s'), _) => match subject
-                .and_then(|it| dashboard::shell_arguments(&self.objects, &it))
+                .and_then(|subject| dashboard::shell_arguments(&self.objects, &subject))
             {
                 _ if !self.may_act => {
                     self.notify_failure("This dashboard is read-only.".to_owned())
@@ -224,7 +224,7 @@ impl State {
                     .undo
                     .clone()
                     .map(|(subject, action)| Request::Plan { subject, action });
-                return Vec::from_iter(undo.map(Effect::Send));
+                return undo.map(Effect::Send).collect::<Vec<_>>();
             }
             (Key::Char('/'), _) if !matches!(self.page.view, View::Details(_) | View::Help) => {
                 self.prompt = Some(Prompt::Search)

@@ -73,9 +73,10 @@ struct HelperOutput {
 
 impl HelperOutput {
     fn into_result(self) -> Result<(), HelperError> {
-        match self.success {
-            true => Ok(()),
-            false => Err(self.error()),
+        if self.success {
+            Ok(())
+        } else {
+            Err(self.error())
         }
     }
 

@@ -538,7 +538,8 @@ mod tests {
     #[test]
     fn a_symlink_to_the_file_is_kept() {
         let directory = tempfile::tempdir().unwrap();
-        let (path, link) = (directory.path().join("real"), directory.path().join("link"));
+        let path = directory.path().join("real");
+        let link = directory.path().join("link");
         fs::write(&path, "{}").unwrap();
         std::os::unix::fs::symlink(&path, &link).unwrap();
         store(&link, "a.com", "u", "p").unwrap();

@@ -94,9 +94,10 @@ fn registry_with_tokens(
                 *uses += usize::from(is_shown);
                 is_shown && *uses <= life
             };
-            match is_good {
-                true => sample.serve(request),
-                false => unauthorized(&challenge),
+            if is_good {
+                sample.serve(request)
+            } else {
+                unauthorized(&challenge)
             }
         }
     })

@@ -139,17 +139,23 @@ fn resumed_downloads_are_checked() {
         // The right rest.
         (|_, good| good) as fn(&Request, Response) -> Response,
         // A wrong range, and the right answer to a request for the whole.
-        |request, good| match request.headers.contains_key("range") {
-            true => Response {
-                headers: Vec::new(),
-                ..good
+        |request, good| {
+            if request.headers.contains_key("range") {
+                Response {
+                    headers: Vec::new(),
+                    ..good
+                }
+                .header("Content-Range", "bytes 0-99/100")
+            } else {
+                good
             }
-            .header("Content-Range", "bytes 0-99/100"),
-            false => good,
         },
-        |request, good| match request.headers.contains_key("range") {
-            true => respond(416, ""),
-            false => good,
+        |request, good| {
+            if request.headers.contains_key("range") {
+                respond(416, "")
+            } else {
+                good
+            }
         },
     ] {
         check("layer", None, first_cut(fault), Ok(()));

@@ -95,7 +95,8 @@ fn a_broken_pull_is_resumed() {
     let sample = SampleImage::new(&[&content]);
     let layer = sample.layers[0].to_string();
     let registry = faulty_registry(&sample, {
-        let (sample, layer) = (sample.clone(), layer.clone());
+        let sample = sample.clone();
+        let layer = layer.clone();
         move |request| {
             (request.path.ends_with(&layer) && request.before == 0)
                 .then(|| sample.serve(request).cut(150_000, Cut::Closed))

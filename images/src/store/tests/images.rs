@@ -156,7 +156,8 @@ fn concurrent_pulls_of_an_image_store_it_once() {
     let image = fixture(&[&[("a", "1")], &[("b", "1")], &[("c", "1")]]);
     std::thread::scope(|scope| {
         for number in 0..8 {
-            let (image, test) = (&image, &test);
+            let image = &image;
+            let test = &test;
             scope.spawn(move || {
                 let store = test.reopen();
                 image.pull(&store, Some(&format!("web:{number}"))).unwrap();

@@ -5,8 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::Stream;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
-    VoteRequest,
+    AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest,
 };
 use openraft::type_config::alias::SnapshotOf;
 use prost::Message;
@@ -90,12 +89,9 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
             leader_commit: message.commit.map(Into::into),
         };
         let outcome = match self.raft.append_entries(request).await.map_err(stopped)? {
-            AppendEntriesResponse::Success => Appended::All(true),
-            AppendEntriesResponse::PartialSuccess(Some(id)) => Appended::UpTo(id.into()),
-            AppendEntriesResponse::PartialSuccess(None) | AppendEntriesResponse::Conflict => {
-                Appended::Conflict(true)
-            }
-            AppendEntriesResponse::HigherVote(vote) => Appended::HigherVote(vote.into()),
+            Ok(_) => Appended::All(true),
+            Err(AppendError::Conflict { .. }) => Appended::Conflict(true),
+            Err(AppendError::HigherVote(vote)) => Appended::HigherVote(vote.into()),
         };
         if !matches!(outcome, Appended::HigherVote(_)) {
             let of_leader = Duration::from_millis(message.round_trip_ms.into());
@@ -113,7 +109,7 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
     ) -> Result<BallotReply, ServeError> {
         let mut request =
             VoteRequest::<Group>::new(vote(message.vote)?, message.last.map(Into::into));
-        request.leadership_transfer = message.transfer;
+        request.leadership_transfer_from = message.transfer_from.map(Into::into);
         let reply = match rpc {
             Rpc::PreVote => self.raft.pre_vote(request).await,
             _ => self.raft.vote(request).await,

@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     fn site(words: &str) -> Site {
-        let pairs = words.split(' ').filter_map(|it| it.split_once('='));
+        let pairs = words.split(' ').filter_map(|word| word.split_once('='));
         let labels = pairs.map(|(key, value)| (format!("mini.http.{key}"), value.to_owned()));
         Site {
             rules: rules(&labels.collect()).unwrap().remove(0),

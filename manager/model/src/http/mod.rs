@@ -199,17 +199,17 @@ impl HttpRules {
         let is_guarded = self.basic_auth.is_some()
             || options.forward_auth.is_some()
             || !options.allow.is_empty();
-        let is_outside = |it: &String| !path::is_below(it, &path::key(&self.path_prefix));
+        let is_outside = |prefix: &String| !path::is_below(prefix, &path::key(&self.path_prefix));
         Some(if self.tls.is_some() && !self.automatic.is_empty() {
             ("tls", "can't be combined with a certificate from secrets")
         } else if !options.redirect_from.is_empty()
-            && self.hosts.first().is_none_or(|it| it.starts_with('*'))
+            && self.hosts.first().is_none_or(|host| host.starts_with('*'))
         {
             ("redirect-from", "needs a first `host` without * to lead to")
         } else if options
             .redirect_from
             .iter()
-            .any(|it| self.hosts.contains(it))
+            .any(|host| self.hosts.contains(host))
         {
             ("redirect-from", "has a name that is in `host` too")
         } else if !options.protect.is_empty() && !is_guarded {
@@ -456,7 +456,7 @@ mod tests {
             ("host=a 2.host=b 2.retries=x", "mini.http.2.retries"),
             ("host=a 02.host=b", "unknown label"),
         ] {
-            let pairs = given.split(' ').filter_map(|it| it.split_once('='));
+            let pairs = given.split(' ').filter_map(|word| word.split_once('='));
             let labels = pairs.map(|(key, value)| (format!("{PREFIX}{key}"), value.to_owned()));
             let refused = rules(&labels.collect()).expect_err(given).to_string();
             assert!(refused.contains(expected), "{given}: {refused}");
@@ -476,6 +476,6 @@ mod tests {
         let mut found = rules(&labels(&given)).unwrap().remove(0).automatic;
         assert_eq!(found.len(), 5);
         found.retain(|_, by| *by == Authority::Acme);
-        assert_eq!(Vec::from_iter(found.keys()), ["a.org", "www.a.org"]);
+        assert_eq!(found.keys().collect::<Vec<_>>(), ["a.org", "www.a.org"]);
     }
 }

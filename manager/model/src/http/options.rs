@@ -98,7 +98,7 @@ impl RouteOptions {
             }
             "forward-auth-headers" => self.forward_auth_headers = list(value, header_name)?,
             "allow" => self.allow = list(value, range)?,
-            "protect" => self.protect = list(value, |it| Ok(path::key(&path(it)?)))?,
+            "protect" => self.protect = list(value, |text| Ok(path::key(&path(text)?)))?,
             "rate-limit" => {
                 self.rate_limit = Some(
                     rate(value)
@@ -151,7 +151,7 @@ fn header_name(text: &str) -> Result<String, String> {
     let name = text.to_ascii_lowercase();
     let is_token = name
         .bytes()
-        .all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it));
+        .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     match &*name {
         "connection" | "content-length" | "host" | "keep-alive" | "te" | "transfer-encoding"
         | "upgrade" => Err(format!("the header {text} belongs to the proxy")),
@@ -168,7 +168,7 @@ fn rate(text: &str) -> Option<RateLimit> {
         ""
     };
     Some(RateLimit {
-        requests: count.parse().ok().filter(|it| *it > 0)?,
+        requests: count.parse().ok().filter(|count| *count > 0)?,
         period_ms: time_limit(1, &format!("{one}{period}")).ok()?,
     })
 }
@@ -184,7 +184,8 @@ fn url(text: &str) -> Option<ForwardAuth> {
         Some((host, port)) => (host, port.parse().ok()?),
         None => (authority, usual),
     };
-    let (host, path) = (host.to_ascii_lowercase(), format!("/{path}"));
-    (check_host(&host).is_ok() && path.bytes().all(|it| it.is_ascii_graphic()))
+    let host = host.to_ascii_lowercase();
+    let path = format!("/{path}");
+    (check_host(&host).is_ok() && path.bytes().all(|byte| byte.is_ascii_graphic()))
         .then_some(ForwardAuth { host, port, path })
 }

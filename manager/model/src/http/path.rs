@@ -42,7 +42,9 @@ pub fn decode(path: &str) -> Option<Cow<'_, str>> {
         }
     }
     // Whether an encoded slash ends a parameter depends on the application too.
-    let mut parameters = path.split('/').filter_map(|it| it.split_once(';'));
+    let mut parameters = path
+        .split('/')
+        .filter_map(|segment| segment.split_once(';'));
     let has_slash = |text: &str| unescape(text).contains(['/', '\\']);
     let start = path.get(1..4).filter(|start| start.starts_with('%'));
     let is_unclear = parameters.any(|(_, parameter)| has_slash(parameter))
@@ -87,7 +89,8 @@ mod tests {
 
     #[test]
     fn every_spelling_of_a_path_is_below_it_or_refused() {
-        let judge = |path| decode(&resolve(path)).map(|it| is_below(&it, &key("/Admin/")));
+        let judge =
+            |path| decode(&resolve(path)).map(|decoded| is_below(&decoded, &key("/Admin/")));
         for path in [
             "/admin",
             "/ADMIN/x",

@@ -9,7 +9,7 @@ pub struct UsersError(usize);
 
 /// The bcrypt hash of each user. There must be at least one.
 pub fn users(text: &str) -> Result<BTreeMap<String, String>, UsersError> {
-    let is_bcrypt = |hash: &str| match Vec::from_iter(hash.split('$'))[..] {
+    let is_bcrypt = |hash: &str| match hash.split('$').collect::<Vec<_>>()[..] {
         ["", "2a" | "2b" | "2y", cost, rest] => {
             matches!(cost.parse(), Ok(4..=14_u8)) && rest.len() == 53
         }

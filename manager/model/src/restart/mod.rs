@@ -37,9 +37,10 @@ pub fn next(policy: &RestartPolicy, task: &Task, now_ms: i64) -> RestartDecision
     // A task that could not be prepared may end before its own delay is over.
     let ended_ms = task.meta.updated_ms.max(task.not_before_ms).min(now_ms);
     let due_ms = ended_ms + pause_ms(policy, task);
-    match due_ms > now_ms {
-        true => RestartDecision::At(due_ms),
-        false => RestartDecision::Now,
+    if due_ms > now_ms {
+        RestartDecision::At(due_ms)
+    } else {
+        RestartDecision::Now
     }
 }
 
@@ -86,9 +87,10 @@ fn refusal(policy: &RestartPolicy, task: &Task) -> Option<String> {
 fn counted(policy: &RestartPolicy, task: &Task) -> u32 {
     let window_ms = i64::try_from(policy.window_ms).unwrap_or(i64::MAX);
     let passed = task.meta.updated_ms.saturating_sub(task.window_ms);
-    match window_ms != 0 && passed >= window_ms {
-        true => 0,
-        false => task.attempt,
+    if window_ms != 0 && passed >= window_ms {
+        0
+    } else {
+        task.attempt
     }
 }
 

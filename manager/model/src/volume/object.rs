@@ -202,12 +202,14 @@ impl Volume {
 
     /// What a node has of it.
     pub fn on(&self, node_id: &str) -> Option<&Holding> {
-        self.holdings.iter().find(|it| it.node_id == node_id)
+        self.holdings
+            .iter()
+            .find(|holding| holding.node_id == node_id)
     }
 
     /// Whether a node has reported it as a volume that containers can mount.
     pub fn is_live_on(&self, node_id: &str) -> bool {
-        self.on(node_id).is_some_and(|it| it.live)
+        self.on(node_id).is_some_and(|holding| holding.live)
     }
 
     /// The instant that the replica of a node shows, if that is complete.
@@ -219,7 +221,7 @@ impl Volume {
     pub fn snapshot(&self, name: &str) -> Option<(&VolumeSnapshot, &str)> {
         self.holdings.iter().find_map(|on| {
             Some((
-                on.snapshots.iter().find(|it| it.name == name)?,
+                on.snapshots.iter().find(|snapshot| snapshot.name == name)?,
                 &*on.node_id,
             ))
         })

@@ -43,7 +43,8 @@ impl<'a> HostRanges<'a> {
     }
 
     pub(super) fn new(nodes: impl Iterator<Item = &'a Node>) -> Self {
-        let (mut used, mut around) = (Vec::new(), Vec::new());
+        let mut used = Vec::new();
+        let mut around = Vec::new();
         // A node that nobody has approved can't reserve ranges.
         for node in nodes.filter(|node| !node.pending) {
             used.extend(host_ranges(node).map(|range| (range, node)));

@@ -112,7 +112,9 @@ mod tests {
             let state = state();
             let exposed = attach_ingress(&state, spec);
             let names = exposed.task.networks.iter();
-            let names: Vec<_> = names.map(|it| it.network.as_str()).collect();
+            let names: Vec<_> = names
+                .map(|attachment| attachment.network.as_str())
+                .collect();
             assert_eq!(names.join(" "), attached, "{networks} {mode:?}");
             let found = ingress_network(&state, &exposed.task);
             let name = found.map_or("", |network| network.spec.name.as_str());

@@ -112,9 +112,10 @@ pub(super) fn report_overlaps(networks: &mut Networks, hosts: &HostRanges<'_>) {
             .subnets
             .iter()
             .all(|requested| requested.contains(':'));
-        let remedy = match is_chosen {
-            true => "remove it and create it again to get a free range",
-            false => "remove it and create it again with another subnet",
+        let remedy = if is_chosen {
+            "remove it and create it again to get a free range"
+        } else {
+            "remove it and create it again with another subnet"
         };
         network.trouble = format!(
             "range {range} overlaps {users}, so no tasks of this network are placed there; {remedy}"

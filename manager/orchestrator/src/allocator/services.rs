@@ -248,7 +248,8 @@ impl Addresses {
             let usable = u32::from(range.network()) + 2..u32::from(range.broadcast());
             if let Some(requested) = requested_address(service, network) {
                 let found = requested.parse::<Ipv4Addr>().ok();
-                let Some(address) = found.filter(|it| usable.contains(&u32::from(*it))) else {
+                let Some(address) = found.filter(|address| usable.contains(&u32::from(*address)))
+                else {
                     return Err(format!(
                         "network `{name}` ({range}) has no address {requested}; choose another one or another subnet"
                     ));

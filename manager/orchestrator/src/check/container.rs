@@ -67,7 +67,8 @@ fn files(
 }
 
 pub(super) fn resources(resources: &ResourceSpec) -> Result<(), String> {
-    let (limits, reservations) = (&resources.limits, &resources.reservations);
+    let limits = &resources.limits;
+    let reservations = &resources.reservations;
     let table = [
         ("CPU", "limit", limits.nano_cpus, MIN_NANO_CPUS, "0.001"),
         (
@@ -119,7 +120,7 @@ pub(super) fn log(
 ) -> Result<(), String> {
     let mut nodes = view.nodes().iter();
     if !container.log_driver.is_empty()
-        && let Some(old) = nodes.find(|it| it.description.feature_level < LOGS_LEVEL)
+        && let Some(old) = nodes.find(|node| node.description.feature_level < LOGS_LEVEL)
     {
         return Err(format!(
             "node {} runs a version without log drivers; upgrade or remove it",

@@ -75,14 +75,12 @@ fn conflicts(
     let others = view.services().iter().filter(|other| {
         !sites[0].ports.is_empty() && !other.removing && other.spec.name != spec.name
     });
-    for other in others.map(|it| &it.spec) {
+    for other in others.map(|other| &other.spec) {
         let Some(conflict) = Site::conflict(sites, &Site::served(other)) else {
             continue;
         };
-        let (text, stack) = (
-            format!("service `{}` {conflict}", other.name),
-            spec.labels.get(STACK_LABEL),
-        );
+        let text = format!("service `{}` {conflict}", other.name);
+        let stack = spec.labels.get(STACK_LABEL);
         match (conflict, stack == other.labels.get(STACK_LABEL)) {
             (Conflict::Route(_), true) => warnings.push(format!(
                 "{text}: requests go to `{}`",

@@ -134,9 +134,12 @@ fn name(name: &str) -> Result<(), String> {
 }
 
 fn mode(spec: &ServiceSpec) -> Result<(), String> {
-    let few = |what: &str, number: u64| match number > MAX_REPLICAS {
-        true => Err(format!("{what} is {number}; the maximum is {MAX_REPLICAS}")),
-        false => Ok(()),
+    let few = |what: &str, number: u64| {
+        if number > MAX_REPLICAS {
+            Err(format!("{what} is {number}; the maximum is {MAX_REPLICAS}"))
+        } else {
+            Ok(())
+        }
     };
     match &spec.mode {
         None => {
@@ -453,7 +456,8 @@ fn autoscaling(
     let Some(ServiceMode::Replicated(mode)) = &spec.mode else {
         return Err("autoscaling is only for replicated services; remove it".to_owned());
     };
-    let (min, max) = (autoscale.min, autoscale.max);
+    let min = autoscale.min;
+    let max = autoscale.max;
     if max == 0 || max > MAX_REPLICAS {
         return Err(format!(
             "the autoscaling maximum must be from 1 to {MAX_REPLICAS}, but is {max}"

@@ -41,11 +41,15 @@ fn missing_sources(
 ) -> Result<(), String> {
     // A service that has lost its volume can still be changed, and its tasks say what they lack.
     let known = view.services().named(&service.spec.name);
-    let is_new =
-        |mount: &&MountSpec| known.is_none_or(|it| !it.spec.task.container.mounts.contains(mount));
+    let is_new = |mount: &&MountSpec| {
+        known.is_none_or(|old| !old.spec.task.container.mounts.contains(mount))
+    };
     for mount in service.spec.task.container.mounts.iter().filter(is_new) {
-        let source = mount.local_source().and_then(|it| expand(&it, service, 1));
-        let Some(source) = source.filter(|it| !has_placeholder(it) && holders(view, it).is_empty())
+        let source = mount
+            .local_source()
+            .and_then(|pattern| expand(&pattern, service, 1));
+        let Some(source) =
+            source.filter(|source| !has_placeholder(source) && holders(view, source).is_empty())
         else {
             continue;
         };
@@ -67,18 +71,19 @@ fn missing_sources(
 fn doubtful_start(view: &View, service: &Service) -> Result<(), String> {
     let task = &service.spec.task;
     let known = view.services().named(&service.spec.name);
-    let before = known.map_or_else(Vec::new, |it| mounts(view, it, &it.spec.task, 1));
+    let before = known.map_or_else(Vec::new, |old| mounts(view, old, &old.spec.task, 1));
     let is_placed_anew =
-        known.is_none_or(|it| it.spec.task.placement.constraints != task.placement.constraints);
+        known.is_none_or(|old| old.spec.task.placement.constraints != task.placement.constraints);
     let nodes = || view.nodes().iter();
     let is_silent = |node: &Node| {
         let name = &node.description.hostname;
         (node.status.state() == NodeState::Down || node.status.unreachable)
-            && !nodes().any(|it| it.status.gets_traffic() && it.description.hostname == *name)
+            && !nodes().any(|node| node.status.gets_traffic() && node.description.hostname == *name)
     };
     let owned = mounts(view, service, task, 1).into_iter();
-    for mount in owned.filter(|it| it.access == DataAccess::Owner) {
-        let (source, is_new) = (&mount.source, !before.contains(&mount));
+    for mount in owned.filter(|mount| mount.access == DataAccess::Owner) {
+        let source = &mount.source;
+        let is_new = !before.contains(&mount);
         let with_data: Vec<_> = nodes().filter(|node| node.has_data(source)).collect();
         if service.spec.is_global() {
             if let Some(holder) = with_data.first().filter(|_| is_new || is_placed_anew)
@@ -185,7 +190,9 @@ fn separate_copies(
         let source = &mount.source;
         let holders = holders(view, source);
         if mount.access != DataAccess::Owner
-            || holders.iter().any(|it| it.has_remote_volume(source))
+            || holders
+                .iter()
+                .any(|holder| holder.has_remote_volume(source))
         {
             continue;
         }

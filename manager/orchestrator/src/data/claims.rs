@@ -28,12 +28,12 @@ pub(crate) fn claim_for(view: &View, service: &Service, task: &Task, node: &Node
         };
         let mut owners = view
             .claims_to(&mount.source)
-            .filter(|it| it.access() == DataAccess::Owner);
+            .filter(|claim| claim.access() == DataAccess::Owner);
         let exists = match here {
             Some(own) if own.access() == DataAccess::Owner => is_used_here(own),
             own => {
                 own.is_some_and(is_used_here)
-                    || owners.any(|it| is_active(view, it) && is_used_here(it))
+                    || owners.any(|claim| is_active(view, claim) && is_used_here(claim))
             }
         };
         if exists {
@@ -177,15 +177,16 @@ fn unclaimed(view: &View, service: &Service, slots: &Slots<'_>) -> BTreeMap<Stri
             continue;
         };
         let named = mounts_of(view, service, task).into_iter();
-        let named = named
-            .filter(|it| it.access == DataAccess::Owner && !node.has_remote_volume(&it.source));
+        let named = named.filter(|mount| {
+            mount.access == DataAccess::Owner && !node.has_remote_volume(&mount.source)
+        });
         let anonymous = anonymous_volumes(service, task).map(|source| DataMount {
             source,
             access: DataAccess::Owner,
         });
         for (mount, anonymous) in named
-            .map(|it| (it, false))
-            .chain(anonymous.map(|it| (it, true)))
+            .map(|mount| (mount, false))
+            .chain(anonymous.map(|mount| (mount, true)))
         {
             if own_claim(view, service, task.slot, &mount.source).is_none() {
                 let claim = new_claim(view, service, task.slot, &mount, &node.id, ClaimState::Used);

@@ -127,10 +127,12 @@ impl Locator {
     fn demand(&self, view: &View, service: &Service, slot: u64, mount: &DataMount) -> Demand {
         let name = &service.spec.name;
         let source = mount.source.as_str();
-        let own =
-            own_claim(view, service, slot, source).filter(|it| it.access == mount.access as i32);
+        let own = own_claim(view, service, slot, source)
+            .filter(|claim| claim.access == mount.access as i32);
         let mut claims = related_claims(view, service, source);
-        let has_owner = claims.iter().any(|it| it.access() == DataAccess::Owner);
+        let has_owner = claims
+            .iter()
+            .any(|claim| claim.access() == DataAccess::Owner);
         match (own, mount.access) {
             (Some(own), DataAccess::Owner) => {
                 return Demand::Required(need(view, name, source, &[own]));
@@ -222,7 +224,7 @@ impl Locator {
         let mut neighbours = Vec::new();
         while let Some(at) = rest
             .iter()
-            .position(|(_, mounts)| mounts.iter().any(|it| shared.contains(&it.source)))
+            .position(|(_, mounts)| mounts.iter().any(|mount| shared.contains(&mount.source)))
         {
             let (neighbour, mounts) = rest.swap_remove(at);
             shared.extend(volumes(mounts));
@@ -233,12 +235,13 @@ impl Locator {
         }
         let claims = neighbours
             .iter()
-            .flat_map(|it| view.claims_of(&it.spec.name));
+            .flat_map(|neighbour| view.claims_of(&neighbour.spec.name));
         let claims: Vec<&DataClaim> = claims.map(Arc::as_ref).collect();
-        let suitable = view
-            .nodes()
-            .iter()
-            .filter(|node| neighbours.iter().all(|it| suits(&it.spec.task, node)));
+        let suitable = view.nodes().iter().filter(|node| {
+            neighbours
+                .iter()
+                .all(|neighbour| suits(&neighbour.spec.task, node))
+        });
         let candidates = [
             need(view, "", &source, &claims).nodes,
             names(view, suitable.map(Arc::as_ref)),
@@ -306,9 +309,10 @@ fn copies(view: &View, service_name: &str, source: &str, claims: &[&DataClaim]) 
         claims
             .iter()
             .copied()
-            .filter(move |it| it.access() == access)
+            .filter(move |claim| claim.access() == access)
     };
-    let last_used = with(DataAccess::Owner).min_by_key(|it| (it.slot, Reverse(it.meta.version)));
+    let last_used =
+        with(DataAccess::Owner).min_by_key(|claim| (claim.slot, Reverse(claim.meta.version)));
     let ranks: [Vec<&DataClaim>; 3] = [
         with(DataAccess::Owner)
             .filter(|claim| is_active(view, claim))
@@ -502,9 +506,9 @@ pub(crate) fn is_relocated(view: &View, task: &Task) -> bool {
         .services()
         .get(&task.service_id)
         .filter(|_| !view.operations().is_empty());
-    service.is_some_and(|it| {
+    service.is_some_and(|service| {
         Locator::new(view)
-            .locate(view, it, spec_of(view, it, task), task.slot)
+            .locate(view, service, spec_of(view, service, task), task.slot)
             .relocation
             .is_some()
     })
@@ -517,9 +521,11 @@ pub fn kept_by_drain(view: &View, node: &Node) -> Vec<String> {
     }
     let kept = |task: &Arc<Task>| {
         let service = view.services().get(&task.service_id)?;
-        let mut successors = view.tasks_of(&service.id).filter(|it| it.slot == task.slot);
-        let wait =
-            may_have_data(view, task).then(|| successors.find_map(|it| wait_of(view, it)))??;
+        let mut successors = view
+            .tasks_of(&service.id)
+            .filter(|other| other.slot == task.slot);
+        let wait = may_have_data(view, task)
+            .then(|| successors.find_map(|successor| wait_of(view, successor)))??;
         Some(format!(
             "{} still runs here: {wait}",
             task.name(&service.spec.name)
@@ -533,10 +539,12 @@ pub fn kept_by_drain(view: &View, node: &Node) -> Vec<String> {
 fn of_global_job(view: &View, service: &Service, task: &TaskSpec) -> Location {
     let volumes = mounts(view, service, task, 0).into_iter();
     let needs = volumes
-        .filter(|it| !is_path(&it.source))
+        .filter(|volume| !is_path(&volume.source))
         .filter_map(|mount| {
             let claims = related_claims(view, service, &mount.source);
-            let has_owner = claims.iter().any(|it| it.access() == DataAccess::Owner);
+            let has_owner = claims
+                .iter()
+                .any(|claim| claim.access() == DataAccess::Owner);
             has_owner.then(|| copies(view, &service.spec.name, &mount.source, &claims))
         });
     Location {

@@ -68,9 +68,10 @@ fn mounts(view: &View, service: &Service, task: &TaskSpec, slot: u64) -> Vec<Dat
     if service.spec.task.placement.stateless {
         return Vec::new();
     }
-    let writer = match service.spec.is_job() {
-        true => DataAccess::Job,
-        false => DataAccess::Owner,
+    let writer = if service.spec.is_job() {
+        DataAccess::Job
+    } else {
+        DataAccess::Owner
     };
     let named = task.container.mounts.iter().flat_map(|mount| {
         let access = if mount.read_only {
@@ -89,7 +90,7 @@ fn mounts(view: &View, service: &Service, task: &TaskSpec, slot: u64) -> Vec<Dat
             .container
             .mounts
             .iter()
-            .filter(|it| !it.source.is_empty());
+            .filter(|mount| !mount.source.is_empty());
         with_source.any(|mount| {
             let target = normal(Path::new(&mount.target)).display().to_string();
             anonymous_volume(&service.spec.name, slot, &target) == claim.source
@@ -152,9 +153,10 @@ struct Source<'a>(&'a str);
 
 impl fmt::Display for Source<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match is_path(self.0) {
-            true => f.write_str(self.0),
-            false => write!(f, "volume `{}`", self.0),
+        if is_path(self.0) {
+            f.write_str(self.0)
+        } else {
+            write!(f, "volume `{}`", self.0)
         }
     }
 }

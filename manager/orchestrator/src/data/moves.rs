@@ -62,7 +62,7 @@ pub fn move_slot(
     written.retain(|mount| mount.access != DataAccess::Reader);
     let has_claim = written
         .iter()
-        .any(|it| own_claim(view, service, slot, &it.source).is_some());
+        .any(|mount| own_claim(view, service, slot, &mount.source).is_some());
     if written.is_empty() || service.spec.is_global() {
         return Err(MoveError::NoData(name.clone()));
     } else if slot == 0 || (slot > slot_count(service).max(1) && !has_claim) {
@@ -89,11 +89,13 @@ pub fn move_slot(
         let Some(known) = known else {
             continue;
         };
-        let (source, old_node) = (Source(&known.source), &known.node_name);
+        let source = Source(&known.source);
+        let old_node = &known.node_name;
         moved.warnings.push(format!(
             "{source} stays on {old_node}, and {slot_name} no longer uses it there"
         ));
-        let reads = |it: &DataMount| it.access == DataAccess::Reader && it.source == known.source;
+        let reads =
+            |mount: &DataMount| mount.access == DataAccess::Reader && mount.source == known.source;
         for (other, mounts) in locator.others(name) {
             if !other.spec.is_job() && mounts.iter().any(reads) {
                 let reader = &other.spec.name;
@@ -103,7 +105,7 @@ pub fn move_slot(
             }
         }
         let others = view.claims_to(&known.source);
-        for other in others.filter(|it| it.node_id == known.node_id && it.id != known.id) {
+        for other in others.filter(|other| other.node_id == known.node_id && other.id != known.id) {
             if user_of(view, other).is_none() {
                 // Otherwise, it would return to the old copy when it mounts this again.
                 moved.changes.push(Change::remove(&**other));
@@ -126,11 +128,12 @@ pub fn move_slot(
         "the changes are based on this view"
     );
     let location = locator.locate(&after, service, &service.spec.task, slot);
-    match location.allows(&node.id) {
-        true => Ok(moved),
-        false => Err(unsuitable(format!(
+    if location.allows(&node.id) {
+        Ok(moved)
+    } else {
+        Err(unsuitable(format!(
             "it follows the data of another service: {}",
             location.explain(|_| None)
-        ))),
+        )))
     }
 }

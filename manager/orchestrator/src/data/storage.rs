@@ -20,7 +20,7 @@ pub fn mounted_paths(view: &View) -> BTreeSet<String> {
 /// The volumes and paths that a service mounts with this specification, but not yet.
 pub fn new_sources(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
     let known = view.services().named(&spec.name);
-    &sources(&with_spec(view, spec)) - &known.map(|it| sources(it)).unwrap_or_default()
+    &sources(&with_spec(view, spec)) - &known.map(|old| sources(old)).unwrap_or_default()
 }
 
 /// The volumes and paths that the slots of a service mount.
@@ -75,12 +75,14 @@ pub fn report(view: &View, node_id: &str, storage: Option<NodeStorage>) -> Vec<C
 /// content there.
 pub(super) fn holders<'a>(view: &'a View, source: &str) -> Vec<&'a Node> {
     let nodes = || view.nodes().iter().map(AsRef::as_ref);
-    let with_data: Vec<&Node> = nodes().filter(|it: &&Node| it.has_data(source)).collect();
+    let with_data: Vec<&Node> = nodes()
+        .filter(|node: &&Node| node.has_data(source))
+        .collect();
     if !with_data.is_empty() {
         return with_data;
     }
     nodes()
-        .filter(|it| it.has_empty_directory(source))
+        .filter(|node| node.has_empty_directory(source))
         .collect()
 }
 

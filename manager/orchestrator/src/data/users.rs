@@ -54,8 +54,8 @@ pub(crate) fn users_on<'a>(view: &'a View, node_id: &str) -> Vec<User<'a>> {
         .claims()
         .iter()
         .filter(|claim| node_of(view, claim) == node_id);
-    let claimants =
-        claims.filter_map(|claim| user_of(view, claim).map(|it| (it, claim.slot, &it.spec.task)));
+    let claimants = claims
+        .filter_map(|claim| user_of(view, claim).map(|user| (user, claim.slot, &user.spec.task)));
     let tasks = view
         .tasks_on(node_id)
         .filter(|task| !task.status.state().is_final());
@@ -72,12 +72,15 @@ pub(crate) fn users_on<'a>(view: &'a View, node_id: &str) -> Vec<User<'a>> {
         });
         let kept = mounts(view, service, task, slot).into_iter();
         user.sources
-            .extend(kept.map(|it| (it.source, it.access != DataAccess::Reader)));
+            .extend(kept.map(|mount| (mount.source, mount.access != DataAccess::Reader)));
         // A stateless service keeps nothing, but uses what it finds.
         let all = task.container.mounts.iter();
-        user.sources.extend(
-            all.filter_map(|it| Some((expand(&it.local_source()?, service, slot)?, !it.read_only))),
-        );
+        user.sources.extend(all.filter_map(|mount| {
+            Some((
+                expand(&mount.local_source()?, service, slot)?,
+                !mount.read_only,
+            ))
+        }));
     }
     users.into_values().collect()
 }
@@ -124,7 +127,7 @@ fn named_on<'a>(
 ) -> impl Iterator<Item = &'a Volume> {
     view.volumes_named(name)
         .map(AsRef::as_ref)
-        .filter(move |it| it.node_id == node_id)
+        .filter(move |volume| volume.node_id == node_id)
 }
 
 /// The relocation that is about to replace a volume or a directory of a node.
@@ -148,7 +151,8 @@ pub(super) fn leaving<'a>(
 /// Whether a task has to stop, because one of its volumes is being replaced.
 pub(crate) fn must_stop(view: &View, service: &Service, task: &Task) -> bool {
     let stops = |name: &str| {
-        leaving(view, name, &task.node_id).is_some_and(|it| it.phase() >= OperationPhase::Stop)
+        leaving(view, name, &task.node_id)
+            .is_some_and(|operation| operation.phase() >= OperationPhase::Stop)
     };
     // Work that is done, or that a job is doing, is not begun again.
     let is_spared = task.status.state() == TaskState::Complete
@@ -157,17 +161,17 @@ pub(crate) fn must_stop(view: &View, service: &Service, task: &Task) -> bool {
         && !view.operations().is_empty()
         && mounts_of(view, service, task)
             .iter()
-            .any(|it| stops(&it.source))
+            .any(|mount| stops(&mount.source))
 }
 
 /// Whether a volume could not leave its drained node.
 pub(super) fn stays(view: &View, name: &str, node_id: &str) -> bool {
-    named_on(view, name, node_id).any(|it| !it.stay_reason.is_empty())
+    named_on(view, name, node_id).any(|volume| !volume.stay_reason.is_empty())
 }
 
 /// Whether a task runs on its node in spite of a drain, because its volumes could not leave.
 pub(crate) fn ignores_drain(view: &View, service: &Service, task: &Task) -> bool {
     mounts_of(view, service, task)
         .iter()
-        .any(|it| stays(view, &it.source, &task.node_id))
+        .any(|mount| stays(view, &mount.source, &task.node_id))
 }

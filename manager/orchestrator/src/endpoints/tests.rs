@@ -144,7 +144,7 @@ fn tasks_of_lost_nodes_are_the_last_resort() {
     let ids: Vec<_> = found
         .endpoints
         .iter()
-        .map(|it| it.task_id.as_str())
+        .map(|endpoint| endpoint.task_id.as_str())
         .collect();
     assert_eq!(ids, ["t1"]);
 }
@@ -158,7 +158,11 @@ fn only_tasks_that_serve_are_endpoints() {
         );
         let web = web();
         let found = of(&state(&web, &[is]), &web).expect("it is on networks");
-        let states: Vec<_> = found.endpoints.iter().map(|it| it.state()).collect();
+        let states: Vec<_> = found
+            .endpoints
+            .iter()
+            .map(|endpoint| endpoint.state())
+            .collect();
         assert_eq!(states, expected.into_iter().collect::<Vec<_>>(), "{told}");
     };
     use EndpointState::{Draining, Ready};
@@ -293,7 +297,7 @@ fn a_service_is_found_by_its_names_and_reached_by_what_it_publishes() {
     let addresses: Vec<_> = endpoint
         .addresses
         .iter()
-        .map(|it| format!("{} {}", it.network_id, it.address))
+        .map(|address| format!("{} {}", address.network_id, address.address))
         .collect();
     assert_eq!(addresses, ["back 10.0.1.241", "front 10.0.0.241"]);
 }

@@ -330,8 +330,9 @@ fn policy(view: &View, service: &Service, task: &Task) -> model::RestartPolicy {
     let policy = view
         .revision(&service.id, task.revision)
         .map_or(service.spec.task.restart, |revision| revision.task.restart);
-    match service.spec.is_job() {
-        true => restart::of_job(policy),
-        false => policy,
+    if service.spec.is_job() {
+        restart::of_job(policy)
+    } else {
+        policy
     }
 }

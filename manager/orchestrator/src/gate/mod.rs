@@ -78,8 +78,11 @@ pub fn status(view: &View, service: &Service, now_ms: i64) -> GateStatus {
             ..GateStatus::default()
         };
     }
-    let closed = statuses.into_iter().filter(|it| !it.opens(wait.expired));
-    let (texts, briefs): (Vec<_>, Vec<_>) = closed.map(|it| (it.text, it.brief)).unzip();
+    let closed = statuses
+        .into_iter()
+        .filter(|status| !status.opens(wait.expired));
+    let (texts, briefs): (Vec<_>, Vec<_>) =
+        closed.map(|status| (status.text, status.brief)).unzip();
     let waiting = is_held(view, service).then(|| GateWait {
         message: texts.join(", "),
         brief: briefs.join(", "),
@@ -120,7 +123,9 @@ fn moves(on: &Service) -> bool {
 /// `00:12`, `1:02:03`.
 pub fn clock(ms: i64) -> String {
     let seconds = Duration::from_millis(u64::try_from(ms).unwrap_or(0)).as_secs();
-    let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let hours = seconds / 3600;
+    let minutes = seconds / 60 % 60;
+    let seconds = seconds % 60;
     match hours {
         0 => format!("{minutes:02}:{seconds:02}"),
         _ => format!("{hours}:{minutes:02}:{seconds:02}"),
@@ -188,9 +193,10 @@ fn latch(
             revision: service.revision,
             dependency_revision: status.revision,
             judged_at: view.version(),
-            warning: match without {
-                true => format!("started without waiting for {}", status.text),
-                false => String::new(),
+            warning: if without {
+                format!("started without waiting for {}", status.text)
+            } else {
+                String::new()
             },
         });
     }

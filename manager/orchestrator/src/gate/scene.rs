@@ -176,7 +176,8 @@ impl Scene {
         let gate = self.gate(name);
         let known = self.service_of(name);
         if known.latches != gate.latches || known.waiting != gate.waiting {
-            let (latches, waiting) = (gate.latches.clone(), gate.waiting.clone());
+            let latches = gate.latches.clone();
+            let waiting = gate.waiting.clone();
             self.edit(name, |service| {
                 service.latches = latches;
                 service.waiting = waiting;

@@ -268,7 +268,8 @@ mod tests {
         ] {
             let holders: &[&str] = if first == node("m") { &["m"] } else { &[] };
             let mut blob = wanted_by(100, &origin, holders);
-            let (mut rounds, mut from_origin) = (Vec::new(), 0);
+            let mut rounds = Vec::new();
+            let mut from_origin = 0;
             while !blob.is_idle() {
                 let running = (1..=100).filter(|number| blob.source(*number).is_some());
                 let running: Vec<u64> = running.collect();

@@ -151,9 +151,10 @@ pub fn remove(view: &View, reference: &str) -> Result<Vec<Change>, ImageInUse> {
             superseded_ms: REMOVED_MS,
             ..ClusterImage::clone(image)
         };
-        changes.push(match is_referenced(view, &nameless) {
-            true => Change::update(nameless),
-            false => Change::remove(&**image),
+        changes.push(if is_referenced(view, &nameless) {
+            Change::update(nameless)
+        } else {
+            Change::remove(&**image)
         });
     }
     Ok(changes)
@@ -228,9 +229,10 @@ pub fn references(view: &View) -> impl Iterator<Item = (&str, ImageUse)> {
         .map(|spec| (&spec.task, ImageUse::Needed));
     let revisions = view.revisions().iter().map(|revision| {
         let mut tasks = view.tasks_of(&revision.service_id);
-        match tasks.any(|task| task.revision == revision.number && task.is_wanted()) {
-            true => (&revision.task, ImageUse::Needed),
-            false => (&revision.task, ImageUse::InHistory),
+        if tasks.any(|task| task.revision == revision.number && task.is_wanted()) {
+            (&revision.task, ImageUse::Needed)
+        } else {
+            (&revision.task, ImageUse::InHistory)
         }
     });
     let deployed = view.deployments().iter().flat_map(|deployment| {
@@ -274,9 +276,10 @@ pub fn next_for(view: &View, node: &Node, inventory: &Inventory) -> NodeWork {
 
 /// Whether a node may download the layers of an image, of the cluster or of a registry.
 pub fn may_download(view: &View, node: &Node, reference: &str) -> bool {
-    match reference.starts_with(CLUSTER_PREFIX) {
-        true => find(view, reference).is_some_and(|image| may_have(view, node, image)),
-        false => task_images(view, node).any(|named| named == reference),
+    if reference.starts_with(CLUSTER_PREFIX) {
+        find(view, reference).is_some_and(|image| may_have(view, node, image))
+    } else {
+        task_images(view, node).any(|named| named == reference)
     }
 }
 

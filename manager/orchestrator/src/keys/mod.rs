@@ -114,11 +114,15 @@ pub fn create(view: &View, mut key: DeployKey) -> Result<DeployKey, KeyError> {
     {
         return Err(KeyError::UnknownQuota(name.clone()));
     }
-    if view.deploy_keys().iter().any(|it| it.name == key.name) {
+    if view
+        .deploy_keys()
+        .iter()
+        .any(|other| other.name == key.name)
+    {
         return Err(KeyError::Exists(key.name));
     }
     stack::check_name(view, &key.stack)?;
-    stack::check_overlap(&key.stack, view.stacks().iter().map(|it| &it.name))?;
+    stack::check_overlap(&key.stack, view.stacks().iter().map(|stack| &stack.name))?;
     for allowance in &key.allowances {
         match allowance.split_once('=') {
             Some((kind, value)) if KINDS.contains(&kind) && !value.is_empty() => {}
@@ -188,11 +192,12 @@ pub fn check_push(view: &View, key: &DeployKey, image: &str) -> Result<(), KeyEr
     check_stack(key, &key.stack, true)?;
     let name = repository(image);
     let allowance = format!("push={name}");
-    match Owner::new(view, &key.stack).has_image(&name) || allows(key, &allowance) {
-        true => Ok(()),
-        false => Err(KeyError::Missing(
+    if Owner::new(view, &key.stack).has_image(&name) || allows(key, &allowance) {
+        Ok(())
+    } else {
+        Err(KeyError::Missing(
             [(allowance, format!("image {image}"))].into(),
-        )),
+        ))
     }
 }
 
@@ -231,5 +236,5 @@ fn allows(key: &DeployKey, allowance: &str) -> bool {
     };
     key.allowances
         .iter()
-        .any(|it| it == allowance || Some(it) == wider.as_ref())
+        .any(|allowed| allowed == allowance || Some(allowed) == wider.as_ref())
 }

@@ -46,7 +46,7 @@ pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
         needs.service(service);
         needs.shared_network(service, networks);
     }
-    networks.iter().for_each(|it| needs.network(it));
+    networks.iter().for_each(|network| needs.network(network));
     for SecretSpec {
         name,
         labels,
@@ -99,7 +99,8 @@ impl Needs<'_> {
                 self.add_unless(value == self.stack.name, "label", name);
             } else if begins("mini.") || begins("com.docker.") {
                 self.add_unless(checked.is_some_and(begins), "label", name);
-            } else if let Some(proxy) = ["traefik", "caddy"].into_iter().find(|it| begins(it)) {
+            } else if let Some(proxy) = ["traefik", "caddy"].into_iter().find(|proxy| begins(proxy))
+            {
                 // These proxies route any host name that a label asks for.
                 self.add("label", proxy);
             }
@@ -119,9 +120,9 @@ impl Needs<'_> {
         } = spec;
         self.object("network", name, self.stack.has_network(name), labels);
         // Nodes route a subnet to its containers, even if it is that of another machine.
-        subnets.iter().for_each(|it| self.add("subnet", it));
+        subnets.iter().for_each(|subnet| self.add("subnet", subnet));
         self.add_unless(
-            options.keys().all(|it| is_in(NETWORK_OPTIONS, it)),
+            options.keys().all(|key| is_in(NETWORK_OPTIONS, key)),
             "option",
             "network_opts",
         );
@@ -238,7 +239,8 @@ impl Needs<'_> {
     /// would send them to a registry that the key's holder has chosen.
     fn credentials(&mut self, service: &str, new: &ContainerSpec) {
         if let Some(known) = self.stack.view.services().named(service) {
-            let (old, name) = (&known.spec.task.container, repository(&new.image));
+            let old = &known.spec.task.container;
+            let name = repository(&new.image);
             let inherits = old.registry_auth.is_some() && new.registry_auth.is_none();
             self.add_unless(!inherits || repository(&old.image) == name, "image", &name);
         }
@@ -378,15 +380,15 @@ impl Needs<'_> {
         }
         self.add_unless(self.stack.may_run(&image), "image", &image);
         self.labels(labels, Some("mini.snapshot."));
-        mounts.iter().for_each(|it| self.mount(it));
-        devices.iter().for_each(|it| self.add("device", it));
+        mounts.iter().for_each(|mount| self.mount(mount));
+        devices.iter().for_each(|device| self.add("device", device));
         for name in secrets.iter().map(source) {
             self.add_unless(self.stack.has_secret(name), "secret", name);
         }
         for name in configs.iter().map(source) {
             self.add_unless(self.stack.has_config(name), "config", name);
         }
-        for name in cap_add.iter().map(|it| it.to_uppercase()) {
+        for name in cap_add.iter().map(|capability| capability.to_uppercase()) {
             let name = name.trim_start_matches("CAP_");
             self.add_unless(is_in(CAPABILITIES, name), "cap", name);
         }
@@ -398,10 +400,15 @@ impl Needs<'_> {
                 matches!(&**ipc, "" | "none" | "private" | "shareable"),
             ),
             ("cgroup_parent", cgroup_parent.is_empty()),
-            ("oom_score_adj", oom_score_adj.is_none_or(|it| it >= 0)),
+            (
+                "oom_score_adj",
+                oom_score_adj.is_none_or(|score| score >= 0),
+            ),
             (
                 "security_opt",
-                security_opt.iter().all(|it| is_in(SECURITY_OPTIONS, it)),
+                security_opt
+                    .iter()
+                    .all(|option| is_in(SECURITY_OPTIONS, option)),
             ),
             ("ulimits", sets_only(ULIMITS, ulimits)),
             // The node's resolver asks these servers from the node's own network.
@@ -491,11 +498,16 @@ fn source(file: &FileReference) -> &str {
 }
 
 fn is_in(words: &str, word: &str) -> bool {
-    words.split(' ').any(|it| it == word)
+    words.split(' ').any(|listed| listed == word)
 }
 
 /// Whether all settings, each `NAME[=VALUE]`, have one of these names.
 fn sets_only(names: &str, settings: &[String]) -> bool {
-    let mut all = settings.iter().flat_map(|it| it.split(','));
-    all.all(|it| is_in(names, it.split_once('=').map_or(it, |(name, _)| name)))
+    let mut all = settings.iter().flat_map(|setting| setting.split(','));
+    all.all(|setting| {
+        is_in(
+            names,
+            setting.split_once('=').map_or(setting, |(name, _)| name),
+        )
+    })
 }

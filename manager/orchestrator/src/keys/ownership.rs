@@ -27,22 +27,30 @@ impl<'a> Owner<'a> {
 
     pub(super) fn has_service(&self, name: &str) -> bool {
         let known = self.view.services().named(name);
-        known.map_or(self.is_prefix(name), |it| Some(&it.stack_id) == self.id)
+        known.map_or(self.is_prefix(name), |object| {
+            Some(&object.stack_id) == self.id
+        })
     }
 
     pub(super) fn has_network(&self, name: &str) -> bool {
         let known = self.view.networks().named(name);
-        known.map_or(self.is_prefix(name), |it| Some(&it.stack_id) == self.id)
+        known.map_or(self.is_prefix(name), |object| {
+            Some(&object.stack_id) == self.id
+        })
     }
 
     pub(super) fn has_secret(&self, name: &str) -> bool {
         let known = self.view.secrets().named(name);
-        known.map_or(self.is_prefix(name), |it| self.is_in(&it.spec.labels))
+        known.map_or(self.is_prefix(name), |object| {
+            self.is_in(&object.spec.labels)
+        })
     }
 
     pub(super) fn has_config(&self, name: &str) -> bool {
         let known = self.view.configs().named(name);
-        known.map_or(self.is_prefix(name), |it| self.is_in(&it.spec.labels))
+        known.map_or(self.is_prefix(name), |object| {
+            self.is_in(&object.spec.labels)
+        })
     }
 
     /// Each node can have another volume with this name, and a placeholder can stand for any text,
@@ -52,11 +60,15 @@ impl<'a> Owner<'a> {
             Some((start, _)) => name.starts_with(start),
             None => name == source,
         };
-        let mut existing = self.view.volumes().iter().filter(|it| may_be(&it.name));
-        let mut mounts = self.others().flat_map(|it| &it.task.container.mounts);
+        let mut existing = self
+            .view
+            .volumes()
+            .iter()
+            .filter(|volume| may_be(&volume.name));
+        let mut mounts = self.others().flat_map(|spec| &spec.task.container.mounts);
         self.is_prefix(source)
-            && existing.all(|it| self.is_in(&it.labels) && !it.has_options)
-            && !mounts.any(|it| may_be(&it.source) && !it.external)
+            && existing.all(|volume| self.is_in(&volume.labels) && !volume.has_options)
+            && !mounts.any(|mount| may_be(&mount.source) && !mount.external)
     }
 
     /// The same for a volume that stands for a directory, which needs an allowance of its own.
@@ -72,11 +84,17 @@ impl<'a> Owner<'a> {
             .id
             .into_iter()
             .flat_map(|id| self.view.deployments_of(id));
-        let mut deployed = deployments.flat_map(|it| &it.spec.services);
-        if self.view.services().named(service).is_some() || deployed.any(|it| it.name == service) {
+        let mut deployed = deployments.flat_map(|deployment| &deployment.spec.services);
+        if self.view.services().named(service).is_some()
+            || deployed.any(|spec| spec.name == service)
+        {
             return Vec::new();
         }
-        let names = self.view.volumes().iter().map(|it| it.name.as_str());
+        let names = self
+            .view
+            .volumes()
+            .iter()
+            .map(|volume| volume.name.as_str());
         names
             .filter(|name| name.rsplitn(3, '.').nth(2) == Some(service))
             .collect()
@@ -87,15 +105,16 @@ impl<'a> Owner<'a> {
     pub(super) fn has_image(&self, name: &str) -> bool {
         let fits =
             |stack: &str| name.starts_with(&format!("{CLUSTER_PREFIX}{}-", stack.to_lowercase()));
-        let stacks = self.view.stacks().iter().map(|it| &it.name);
-        let mut stacks = stacks.chain(self.view.deploy_keys().iter().map(|it| &it.stack));
+        let stacks = self.view.stacks().iter().map(|stack| &stack.name);
+        let mut stacks = stacks.chain(self.view.deploy_keys().iter().map(|key| &key.stack));
         // With a slash, it could stand in for an image of an organisation on Docker Hub.
         fits(self.name)
             && !name[CLUSTER_PREFIX.len()..].contains('/')
-            && !stacks.any(|it| it != self.name && it.len() >= self.name.len() && fits(it))
+            && !stacks
+                .any(|other| other != self.name && other.len() >= self.name.len() && fits(other))
             && !self
                 .others()
-                .any(|it| repository(&it.task.container.image) == name)
+                .any(|spec| repository(&spec.task.container.image) == name)
     }
 
     /// Whether the stack may run images of this repository. Nodes run an image that they already
@@ -110,9 +129,12 @@ impl<'a> Owner<'a> {
         if images.any(|image| repository(&image.id) == pushed) && !self.has_image(&pushed) {
             return false;
         }
-        let is_id = name == "sha256" || name.bytes().all(|it| it.is_ascii_hexdigit());
-        let mut others = self.others().map(|it| &it.task.container);
-        !is_id && !others.any(|it| it.registry_auth.is_some() && repository(&it.image) == name)
+        let is_id = name == "sha256" || name.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let mut others = self.others().map(|spec| &spec.task.container);
+        !is_id
+            && !others.any(|container| {
+                container.registry_auth.is_some() && repository(&container.image) == name
+            })
     }
 
     /// Whether a service outside the stack serves this host name too; `*` is for any name.
@@ -124,8 +146,8 @@ impl<'a> Owner<'a> {
 
     fn others(&self) -> impl Iterator<Item = &ServiceSpec> {
         let all = self.view.services().iter();
-        all.filter(|it| Some(&it.stack_id) != self.id)
-            .map(|it| &it.spec)
+        all.filter(|service| Some(&service.stack_id) != self.id)
+            .map(|service| &service.spec)
     }
 
     fn is_prefix(&self, name: &str) -> bool {
@@ -133,7 +155,9 @@ impl<'a> Owner<'a> {
     }
 
     fn is_in(&self, labels: &Labels) -> bool {
-        labels.get(STACK_LABEL).is_some_and(|it| it == self.name)
+        labels
+            .get(STACK_LABEL)
+            .is_some_and(|stack| stack == self.name)
     }
 }
 

@@ -13,7 +13,7 @@ fn with<T: Default>(change: impl FnOnce(&mut T)) -> T {
 
 /// A stack with one service that has these settings, each `NAME=VALUE`.
 fn spec(stack: &str, settings: &str) -> StackSpec {
-    let mut spec: StackSpec = with(|it: &mut StackSpec| it.name = stack.into());
+    let mut spec: StackSpec = with(|spec: &mut StackSpec| spec.name = stack.into());
     let mut service = ServiceSpec::default();
     let settings = format!("name={stack}_web image=nginx network={stack}_default {settings}");
     for setting in settings.split_whitespace() {
@@ -26,7 +26,8 @@ fn spec(stack: &str, settings: &str) -> StackSpec {
 
 #[rustfmt::skip]
 fn set(stack: &mut StackSpec, service: &mut ServiceSpec, name: &str, value: String) {
-    let (container, ports) = (&mut service.task.container, &mut service.endpoint.ports);
+    let container = &mut service.task.container;
+let ports = &mut service.endpoint.ports;
     let mount = |kind: MountKind, source| MountSpec { kind: kind.into(), source, ..Default::default() };
     let port = |mode: PublishMode| PortSpec { mode: mode.into(), published: value.parse().unwrap(), ..Default::default() };
     match name {
@@ -34,11 +35,11 @@ fn set(stack: &mut StackSpec, service: &mut ServiceSpec, name: &str, value: Stri
         "spelling" => service.spelling = value,
         "image" => container.image = value,
         "auth" => container.registry_auth = Some(RegistryAuth::default()),
-        "network" => service.task.networks = vec![with(|it: &mut NetworkAttachment| it.network = value)],
+        "network" => service.task.networks = vec![with(|attachment: &mut NetworkAttachment| attachment.network = value)],
         "no-network" => service.task.networks.clear(),
-        "depends" => service.depends_on.push(with(|it: &mut Dependency| it.service = value)),
-        "secret" => container.secrets.push(with(|it: &mut FileReference| it.source = value)),
-        "config" => container.configs.push(with(|it: &mut FileReference| it.source = value)),
+        "depends" => service.depends_on.push(with(|dependency: &mut Dependency| dependency.service = value)),
+        "secret" => container.secrets.push(with(|file: &mut FileReference| file.source = value)),
+        "config" => container.configs.push(with(|file: &mut FileReference| file.source = value)),
         "bind" => container.mounts.push(mount(MountKind::Bind, value)),
         "volume" => container.mounts.push(mount(MountKind::Volume, value)),
         "tmpfs" => container.mounts.push(MountSpec { tmpfs_options: vec![value], ..mount(MountKind::Tmpfs, String::new()) }),
@@ -47,7 +48,7 @@ fn set(stack: &mut StackSpec, service: &mut ServiceSpec, name: &str, value: Stri
         "propagation" => container.mounts[0].propagation = value,
         "o" => container.mounts[0].driver_options = [("o".into(), value)].into(),
         "volume-stack" => container.mounts[0].labels = StackSpec::labels(&value),
-        "policy" => service.volumes.push(with(|it: &mut VolumePolicy| it.source = value)),
+        "policy" => service.volumes.push(with(|policy: &mut VolumePolicy| policy.source = value)),
         "backup" => service.volumes[0].backup = Some(BackupPolicy { to: value, secret: "s3".into(), ..Default::default() }),
         "port" => ports.push(port(PublishMode::Ingress)),
         "http" => ports.push(port(PublishMode::Http)),
@@ -64,9 +65,9 @@ fn set(stack: &mut StackSpec, service: &mut ServiceSpec, name: &str, value: Stri
         "pid" => container.pid = value,
         "ipc" => container.ipc = value,
         "cgroup" => container.cgroup_parent = value,
-        "new-secret" => stack.secrets.push(with(|it: &mut SecretSpec| it.name = value)),
-        "new-config" => stack.configs.push(with(|it: &mut ConfigSpec| it.name = value)),
-        "new-network" => stack.networks.push(with(|it: &mut NetworkSpec| it.name = value)),
+        "new-secret" => stack.secrets.push(with(|secret: &mut SecretSpec| secret.name = value)),
+        "new-config" => stack.configs.push(with(|config: &mut ConfigSpec| config.name = value)),
+        "new-network" => stack.networks.push(with(|network: &mut NetworkSpec| network.name = value)),
         "subnet" => stack.networks[0].subnets.push(value),
         "parent" => stack.networks[0].options = [("parent".into(), value)].into(),
         rule => drop(service.labels.insert(format!("mini.http.{rule}"), value)),
@@ -102,10 +103,10 @@ fn cluster() -> View {
     for (name, stack) in [("shop_own", "shop"), ("shop_nfs", "shop"), ("shop_theirs", "blog")] {
         let fields = || (format!("id-{name}"), name.to_owned(), StackSpec::labels(stack));
         changes.extend([
-            Change::create(with(|it: &mut Secret| (it.id, it.spec.name, it.spec.labels) = fields())),
-            Change::create(with(|it: &mut Config| (it.id, it.spec.name, it.spec.labels) = fields())),
-            Change::create(Network { stack_id: stack.into(), ..with(|it: &mut Network| (it.id, it.spec.name, _) = fields()) }),
-            Change::create(Volume { has_options: name == "shop_nfs", ..with(|it: &mut Volume| (it.id, it.name, it.labels) = fields()) }),
+            Change::create(with(|secret: &mut Secret| (secret.id, secret.spec.name, secret.spec.labels) = fields())),
+            Change::create(with(|config: &mut Config| (config.id, config.spec.name, config.spec.labels) = fields())),
+            Change::create(Network { stack_id: stack.into(), ..with(|network: &mut Network| (network.id, network.spec.name, _) = fields()) }),
+            Change::create(Volume { has_options: name == "shop_nfs", ..with(|volume: &mut Volume| (volume.id, volume.name, volume.labels) = fields()) }),
         ]);
     }
     for name in ["shop_api", "shop_eu_db"].map(|service| anonymous_volume(service, 1, "/data")) {
@@ -187,7 +188,9 @@ fn every_way_out_of_a_stack_needs_an_allowance() {
     for case in CASES.lines() {
         let (settings, expected) = case.split_once("->").unwrap();
         let spec = spec("shop", settings);
-        let needed = Vec::from_iter(missing(&view, &key("shop", ""), &spec).into_keys());
+        let needed: Vec<_> = missing(&view, &key("shop", ""), &spec)
+            .into_keys()
+            .collect();
         assert_eq!(needed.join(" "), expected.trim(), "{case}");
         let allowed = create(&view, key("shop", expected)).unwrap();
         assert_eq!(check_spec(&view, &allowed, &spec), Ok(()), "{case}");
@@ -196,12 +199,10 @@ fn every_way_out_of_a_stack_needs_an_allowance() {
 
 #[test]
 fn an_allowance_covers_nothing_wider() {
-    let (view, key) = (
-        cluster(),
-        key(
-            "shop",
-            "bind=/a bind-ro=/b image=cluster.local/a push=cluster.local/b",
-        ),
+    let view = cluster();
+    let key = key(
+        "shop",
+        "bind=/a bind-ro=/b image=cluster.local/a push=cluster.local/b",
     );
     let deploys = |settings| check_spec(&view, &key, &spec("shop", settings)).is_ok();
     assert!(deploys("bind=/a ro image=cluster.local/b"));

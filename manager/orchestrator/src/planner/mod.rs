@@ -200,7 +200,7 @@ impl Planner {
             let waits = *version > programmed;
             // A service that names the slow nodes has to notice each one that catches up.
             let service = view.services().get(id);
-            if !waits || service.is_some_and(|it| !it.holdup.is_empty()) {
+            if !waits || service.is_some_and(|service| !service.holdup.is_empty()) {
                 dirty.insert(id.clone());
             }
             waits
@@ -266,7 +266,10 @@ impl Planner {
         let mut plan = Plan::default();
         leader.measure_placement(|| {
             plan = self.scheduler.place_pending(work, now_ms);
-            plan.changes.iter().filter(|it| is_placed(it)).count()
+            plan.changes
+                .iter()
+                .filter(|change| is_placed(change))
+                .count()
         });
         self.timers.set(Key::Waiting, again(&plan, now_ms));
         plan.changes
@@ -294,7 +297,10 @@ impl Planner {
         if plan.changes.iter().any(is_created_task) {
             leader.measure_placement(|| {
                 self.scheduler.place(work, &mut plan, now_ms);
-                plan.changes.iter().filter(|it| is_placed(it)).count()
+                plan.changes
+                    .iter()
+                    .filter(|change| is_placed(change))
+                    .count()
             });
         } else if !plan.is_empty() {
             self.scheduler.place(work, &mut plan, now_ms);

@@ -58,11 +58,10 @@ impl Comparison {
     /// A sentence if the new rate is higher by more than `margin` percentage points, and chance
     /// doesn't explain that (two-proportion z-test).
     pub fn regression(&self, margin: u32) -> Option<String> {
-        let (old, new) = (self.before + self.old, self.new);
-        let (pooled, excess) = (
-            (old + new).rate(),
-            new.rate() - old.rate().max(self.old.rate()),
-        );
+        let old = self.before + self.old;
+        let new = self.new;
+        let pooled = (old + new).rate();
+        let excess = new.rate() - old.rate().max(self.old.rate());
         let error =
             (pooled * (1.0 - pooled) * (1.0 / old.total as f64 + 1.0 / new.total as f64)).sqrt();
         let is_worse = old.total > 0

@@ -173,7 +173,8 @@ fn try_canaries(context: &RolloutContext<'_>, tally: &Tally<'_>, canary: Canary)
     if let Some(step) = start(context, tally, free) {
         return step;
     }
-    let (mut kind, mut until_ms) = (RolloutWait::Other, tally.until_ms);
+    let mut kind = RolloutWait::Other;
+    let mut until_ms = tally.until_ms;
     let is_watched = started >= most && tally.unready == 0;
     let reason = match (context.gate, tally.slow) {
         (Gate::Closed(what) | Gate::Expired(what), _) if started < most => {

@@ -24,7 +24,7 @@ pub(crate) fn crowded_node(view: &View, revision: &Revision, now_ms: i64) -> Opt
     let location = service.map_or_else(Location::default, |service| {
         Locator::new(view).locate(view, service, &revision.task, 1)
     });
-    if service.is_some_and(|it| data::has_own_data(view, it)) {
+    if service.is_some_and(|service| data::has_own_data(view, service)) {
         return None;
     }
     let node_set = Scheduler::new(view).node_set;

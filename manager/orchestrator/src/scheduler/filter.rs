@@ -239,7 +239,8 @@ impl ResourceFilter {
             .unwrap_or_default();
         let lacks =
             |needs: i64, reserved: i64, has: i64| needs > 0 && reserved.saturating_add(needs) > has;
-        let (needs, reserved) = (&group.needs, &node.reserved);
+        let needs = &group.needs;
+        let reserved = &node.reserved;
         [
             lacks(needs.nano_cpus, reserved.nano_cpus, has.nano_cpus),
             lacks(needs.memory_bytes, reserved.memory_bytes, has.memory_bytes),

@@ -177,7 +177,8 @@ impl NodeSet {
 
     fn hold(&mut self, task: Key, load: TaskLoad) -> bool {
         self.places[load.place()].add(&load);
-        let (place, held) = (load.place, load.held);
+        let place = load.place;
+        let held = load.held;
         match self.loads.insert(task, load) {
             None => held,
             Some(before) => {

@@ -178,9 +178,13 @@ fn renew_credentials(view: &View, service: &mut Service, new: &ContainerSpec) ->
     if let Some(previous) = &mut service.previous {
         renew(&mut previous.task.container);
     }
-    let revisions = view.revisions_of(&service.id).map(|it| (**it).clone());
+    let revisions = view
+        .revisions_of(&service.id)
+        .map(|revision| (**revision).clone());
     revisions
-        .filter_map(|mut it| renew(&mut it.task.container).then(|| Change::update(it)))
+        .filter_map(|mut revision| {
+            renew(&mut revision.task.container).then(|| Change::update(revision))
+        })
         .collect()
 }
 

@@ -89,15 +89,17 @@ impl Lines {
         let added = are.difference(&were).map(|word| format!("+{word}"));
         let gone = were.difference(&are).map(|word| format!("-{word}"));
         let words: Vec<_> = added.chain(gone).collect();
-        match words.is_empty() {
-            false => self.0.push(format!("{what}: {}", words.join(" "))),
-            true => self.differs(what, old != new),
+        if words.is_empty() {
+            self.differs(what, old != new)
+        } else {
+            self.0.push(format!("{what}: {}", words.join(" ")))
         }
     }
 
     /// Like `value`, and also reports a change that `show` leaves out.
     fn described<T: PartialEq>(&mut self, what: &str, old: &T, new: &T, show: fn(&T) -> String) {
-        let (was, is) = (show(old), show(new));
+        let was = show(old);
+        let is = show(new);
         self.value(what, &was, &is);
         self.differs(what, was == is && old != new);
     }
@@ -110,7 +112,8 @@ impl Lines {
         new: &[T],
         show: fn(&[T]) -> Vec<String>,
     ) {
-        let (were, are) = (show(old), show(new));
+        let were = show(old);
+        let are = show(new);
         self.list(what, &were, &are);
         self.differs(what, were == are && old != new);
     }
@@ -299,9 +302,10 @@ impl Lines {
 
 fn shown<'a>(name: &str, value: &'a str) -> &'a str {
     let name = name.to_uppercase();
-    match SECRET.iter().any(|word| name.contains(word)) {
-        true => "***",
-        false => value,
+    if SECRET.iter().any(|word| name.contains(word)) {
+        "***"
+    } else {
+        value
     }
 }
 
@@ -348,9 +352,10 @@ fn mounts(mounts: &[MountSpec]) -> Vec<String> {
             let mode = if mount.read_only { ":ro" } else { "" };
             let option = |name: &str| mount.driver_options.get(name).map_or("", String::as_str);
             // Not `o`: there may be a password in it.
-            let device = match mount.driver_options.is_empty() {
-                true => String::new(),
-                false => format!(" ({} {})", option("type"), option("device")),
+            let device = if mount.driver_options.is_empty() {
+                String::new()
+            } else {
+                format!(" ({} {})", option("type"), option("device"))
             };
             let volume = mount.directory_volume.as_ref();
             let volume = volume.map_or(String::new(), |name| format!(" (as volume {name})"));
@@ -362,9 +367,12 @@ fn mounts(mounts: &[MountSpec]) -> Vec<String> {
 fn files(files: &[FileReference]) -> Vec<String> {
     files
         .iter()
-        .map(|file| match file.target.is_empty() {
-            true => file.source.clone(),
-            false => format!("{}:{}", file.source, file.target),
+        .map(|file| {
+            if file.target.is_empty() {
+                file.source.clone()
+            } else {
+                format!("{}:{}", file.source, file.target)
+            }
         })
         .collect()
 }
@@ -382,9 +390,12 @@ fn spread(preferences: &[SpreadPreference]) -> Vec<String> {
 fn networks(networks: &[NetworkAttachment]) -> Vec<String> {
     networks
         .iter()
-        .map(|network| match network.aliases.is_empty() {
-            true => network.network.clone(),
-            false => format!("{} as {}", network.network, network.aliases.join(",")),
+        .map(|network| {
+            if network.aliases.is_empty() {
+                network.network.clone()
+            } else {
+                format!("{} as {}", network.network, network.aliases.join(","))
+            }
         })
         .collect()
 }

@@ -128,9 +128,10 @@ impl<'a, 'i> Draft<'a, 'i> {
         let revision = self.view.revision(&task.service_id, task.revision);
         let is_balanced = !self.service.spec.is_job()
             && drain::is_balanced(&self.service, revision.map(AsRef::as_ref));
-        let step = match is_balanced {
-            true => drain::next(self.view, self.acks, task, successor),
-            false => Step::End,
+        let step = if is_balanced {
+            drain::next(self.view, self.acks, task, successor)
+        } else {
+            Step::End
         };
         match step {
             Step::End => self.end(task, desired, reason),
@@ -204,9 +205,10 @@ impl<'a, 'i> Draft<'a, 'i> {
                     .get(&task.node_id)
                     .map_or(0, |node| node.meta.updated_ms);
                 let due_ms = down_ms.max(task.meta.updated_ms) + LEASE_MS;
-                match due_ms > self.now_ms {
-                    true => self.recheck_at(due_ms),
-                    false => self.orphan(task),
+                if due_ms > self.now_ms {
+                    self.recheck_at(due_ms)
+                } else {
+                    self.orphan(task)
                 }
             }
             NodeCondition::Active
@@ -220,9 +222,10 @@ impl<'a, 'i> Draft<'a, 'i> {
         let now_ms = self.now_ms;
         let may_run = node_condition(self.view, &task.node_id) == NodeCondition::Down
             && !has_lease(self.view, task);
-        let error = match may_run {
-            true => may_still_run(&self.loss_reason(task)),
-            false => self.loss_reason(task),
+        let error = if may_run {
+            may_still_run(&self.loss_reason(task))
+        } else {
+            self.loss_reason(task)
         };
         let orphan = self.change(task);
         orphan.status.set_state(TaskState::Orphaned);
@@ -290,9 +293,10 @@ impl<'a, 'i> Draft<'a, 'i> {
         let waits: Vec<Wait> = self.waits.values().copied().collect();
         for wait in &waits {
             let due_ms = wait.since_ms + drain::SLOW_ACK_MS;
-            self.recheck_at(match due_ms > self.now_ms {
-                true => due_ms,
-                false => self.now_ms + drain::SLOW_ACK_MS,
+            self.recheck_at(if due_ms > self.now_ms {
+                due_ms
+            } else {
+                self.now_ms + drain::SLOW_ACK_MS
             });
         }
         waits.iter().map(|wait| wait.version).min()

@@ -39,7 +39,9 @@ pub(super) fn replicated<'a>(
 ) {
     let run = draft.service.job_iteration;
     let mut known = BTreeMap::<u64, &[&'a Task]>::new();
-    let (mut used, mut active, mut failed) = (BTreeSet::new(), 0, false);
+    let mut used = BTreeSet::new();
+    let mut active = 0;
+    let mut failed = false;
     for slot in slots.iter() {
         let is_cleared = !end_earlier_runs(draft, slot, run);
         let number = slot[0].slot;
@@ -145,7 +147,9 @@ pub(super) fn is_running(
     if run == 0 {
         return false;
     }
-    let (mut active, mut failed, mut done) = (false, false, 0);
+    let mut active = false;
+    let mut failed = false;
+    let mut done = 0;
     for slot in slots.iter() {
         match slot_result(rules, slot, run, now_ms) {
             SlotResult::Active => active = true,

@@ -93,7 +93,8 @@ fn may_be_uneven(draft: &Draft<'_, '_>, rules: &Rules<'_>, tasks: &[&Task]) -> b
             *count += 1;
         }
     }
-    let (most, least) = (on.values().max(), on.values().min());
+    let most = on.values().max();
+    let least = on.values().min();
     let differ = most
         .zip(least)
         .is_some_and(|(most, least)| *most >= least + 2);

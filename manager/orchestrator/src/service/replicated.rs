@@ -161,9 +161,10 @@ fn revision_of_new(draft: &Draft<'_, '_>, rules: &Rules<'_>, gate: Gate<'_>) -> 
         RolloutState::Updating => gate != Gate::Open || holding(&draft.service).is_some(),
         _ => false,
     };
-    match is_held && rules.has_started(rollout.from) && rules.revision(rollout.from).is_some() {
-        true => rollout.from,
-        false => rules.goal,
+    if is_held && rules.has_started(rollout.from) && rules.revision(rollout.from).is_some() {
+        rollout.from
+    } else {
+        rules.goal
     }
 }
 

@@ -135,9 +135,10 @@ pub(super) fn continue_rollout<'a>(
         }
         RolloutStep::Done => {
             let returned = rollout.state() == RolloutState::RollingBack;
-            rollout.set_state(match returned {
-                true => RolloutState::RolledBack,
-                false => RolloutState::Completed,
+            rollout.set_state(if returned {
+                RolloutState::RolledBack
+            } else {
+                RolloutState::Completed
             });
             rollout.completed_ms = now_ms;
             rollout.message = match (returned, rollout.reason.as_str()) {
@@ -162,9 +163,10 @@ fn failure_details(draft: &Draft<'_, '_>, rollout: &Rollout) -> String {
     let tasks = tasks.filter_map(|id| draft.view.tasks().get(id));
     let known = tasks.filter_map(|task| failure(task));
     let known: BTreeSet<String> = known.filter(|what| what.contains(": ")).collect();
-    match known.is_empty() {
-        true => String::new(),
-        false => format!(" ({})", known.into_iter().collect::<Vec<_>>().join("; ")),
+    if known.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", known.into_iter().collect::<Vec<_>>().join("; "))
     }
 }
 
@@ -253,9 +255,10 @@ fn stage<'a>(
         };
     }
     // The first new task runs beside the old one until it is proven.
-    match serves(draft.view, newest) && (current.older.is_none() || !rules.proven) {
-        true => Stage::Running(newest.meta.updated_ms.min(draft.now_ms)),
-        false => Stage::Begun(newest.meta.created_ms.max(newest.not_before_ms)),
+    if serves(draft.view, newest) && (current.older.is_none() || !rules.proven) {
+        Stage::Running(newest.meta.updated_ms.min(draft.now_ms))
+    } else {
+        Stage::Begun(newest.meta.created_ms.max(newest.not_before_ms))
     }
 }
 
@@ -306,7 +309,8 @@ fn blocker(kept: &KeptSlot<'_, '_>) -> String {
     let Some(newest) = SlotTasks::of(kept.slot).newest else {
         return String::new();
     };
-    let (slot, status) = (slot_name(newest), &newest.status);
+    let slot = slot_name(newest);
+    let status = &newest.status;
     match status.state() {
         TaskState::New | TaskState::Pending if !status.message.is_empty() => {
             format!("{slot} is waiting: {}", status.message)

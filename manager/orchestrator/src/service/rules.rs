@@ -131,9 +131,10 @@ impl<'a> Rules<'a> {
 
     /// The revision for the successor of a task.
     pub(super) fn kept(&self, task: &Task) -> u64 {
-        match self.revisions.contains_key(&task.revision) {
-            true => task.revision,
-            false => self.goal,
+        if self.revisions.contains_key(&task.revision) {
+            task.revision
+        } else {
+            self.goal
         }
     }
 
@@ -142,9 +143,10 @@ impl<'a> Rules<'a> {
         let policy = self
             .revision(revision)
             .map_or_else(RestartPolicy::default, |known| known.task.restart);
-        match self.is_job {
-            true => restart::of_job(policy),
-            false => policy,
+        if self.is_job {
+            restart::of_job(policy)
+        } else {
+            policy
         }
     }
 
@@ -169,8 +171,8 @@ impl<'a> Rules<'a> {
         if self.is_job
             || [old, new]
                 .into_iter()
-                .filter_map(|it| self.revision(it))
-                .any(|it| it.task.placement.at_most_one)
+                .filter_map(|number| self.revision(number))
+                .any(|revision| revision.task.placement.at_most_one)
         {
             return false;
         }
@@ -181,8 +183,9 @@ impl<'a> Rules<'a> {
             // The new task can't go to another node if there is no room beside the old one.
             UpdateOrder::StartFirst => {
                 !self.has_own_data
-                    || !revisions.any(|it| {
-                        !it.ports.is_empty() || it.task.placement.max_replicas_per_node > 0
+                    || !revisions.any(|revision| {
+                        !revision.ports.is_empty()
+                            || revision.task.placement.max_replicas_per_node > 0
                     })
             }
             UpdateOrder::StopFirst => false,

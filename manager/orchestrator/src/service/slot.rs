@@ -100,9 +100,10 @@ fn stop_at_once<'a>(draft: &mut Draft<'a, '_>, current: &SlotTasks<'a>) -> bool 
         } else {
             continue;
         };
-        match drains {
-            true => draft.take_out(task, None, TaskState::Shutdown, &reason),
-            false => draft.end(task, TaskState::Shutdown, &reason),
+        if drains {
+            draft.take_out(task, None, TaskState::Shutdown, &reason)
+        } else {
+            draft.end(task, TaskState::Shutdown, &reason)
         }
         found = true;
     }
@@ -200,9 +201,10 @@ pub(super) fn initial_state<'a>(
             && beside.is_none_or(|beside| beside.id != task.id)
             && (may_live(view, task) || shares_volumes(task))
     };
-    match rules.may_start(next.revision) && !slot.iter().any(in_the_way) {
-        true => TaskState::Running,
-        false => TaskState::Ready,
+    if rules.may_start(next.revision) && !slot.iter().any(in_the_way) {
+        TaskState::Running
+    } else {
+        TaskState::Ready
     }
 }
 

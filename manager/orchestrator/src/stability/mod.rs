@@ -18,10 +18,11 @@ pub fn unproven_ms(task: &Task, monitor_ms: i64, now_ms: i64) -> i64 {
     let is_watched = status.state() == TaskState::Running
         && status.health() != Health::Healthy
         && status.ran_ms() < monitor_ms;
-    match is_watched {
+    if is_watched {
         // This uses the managers' clock, because the node's clock may differ.
-        true => (task.meta.updated_ms.min(now_ms) + monitor_ms - now_ms).max(0),
-        false => 0,
+        (task.meta.updated_ms.min(now_ms) + monitor_ms - now_ms).max(0)
+    } else {
+        0
     }
 }
 

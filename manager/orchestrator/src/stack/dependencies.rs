@@ -51,7 +51,8 @@ fn judge(
     condition: DependencyCondition,
     on: &ServiceSpec,
 ) -> Result<Option<String>, StackError> {
-    let (service, dependency) = (service.name.clone(), on.name.clone());
+    let service = service.name.clone();
+    let dependency = on.name.clone();
     match condition {
         DependencyCondition::Healthy if has_no_health_check(on) => Err(StackError::NoHealthCheck {
             service,

@@ -188,13 +188,14 @@ impl Draft<'_, '_> {
         let is_pruned = |network: &&Arc<Network>| {
             let names = |spec: &StackSpec| {
                 let mut networks = spec.networks.iter();
-                networks.any(|it| it.name == network.spec.name)
+                networks.any(|wanted| wanted.name == network.spec.name)
             };
-            let is_on_its_way = newest.is_some_and(|it| it.spec.prune && !names(&it.spec));
+            let is_on_its_way =
+                newest.is_some_and(|deployment| deployment.spec.prune && !names(&deployment.spec));
             !names(spec) && !is_on_its_way
         };
         let networks = self.view.networks_of(&self.stack_id).filter(is_pruned);
-        let pruned: Vec<String> = networks.map(|it| it.spec.name.clone()).collect();
+        let pruned: Vec<String> = networks.map(|network| network.spec.name.clone()).collect();
         for name in pruned {
             self.change(ChangeKind::Remove, "network", &name, Vec::new());
         }
@@ -347,7 +348,11 @@ fn no_longer_named(
     spec: &StackSpec,
     origin: &Origin,
 ) -> BTreeSet<String> {
-    let named: BTreeSet<&str> = spec.services.iter().map(|it| it.name.as_str()).collect();
+    let named: BTreeSet<&str> = spec
+        .services
+        .iter()
+        .map(|service| service.name.as_str())
+        .collect();
     let goes = |name: &str| match origin {
         _ if spec.prune => true,
         Origin::Asked => false,
@@ -365,18 +370,25 @@ pub(crate) fn check_name(view: &View, name: &str) -> Result<(), StackError> {
     check_overlap(name, view.deploy_keys().iter().map(|key| &key.stack))?;
     let is_inner = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     let begins = name.starts_with(|first: char| first.is_ascii_alphanumeric());
-    match begins && name.chars().all(is_inner) && name.len() <= 63 {
-        true => Ok(()),
-        false => Err(StackError::Name(name.to_owned())),
+    if begins && name.chars().all(is_inner) && name.len() <= 63 {
+        Ok(())
+    } else {
+        Err(StackError::Name(name.to_owned()))
     }
 }
 
 fn check_names(spec: &StackSpec) -> Result<(), StackError> {
     let mut seen = BTreeSet::new();
-    let services = spec.services.iter().map(|it| ("service", &it.name));
-    let networks = spec.networks.iter().map(|it| ("network", &it.name));
-    let secrets = spec.secrets.iter().map(|it| ("secret", &it.name));
-    let configs = spec.configs.iter().map(|it| ("config", &it.name));
+    let services = spec
+        .services
+        .iter()
+        .map(|service| ("service", &service.name));
+    let networks = spec
+        .networks
+        .iter()
+        .map(|network| ("network", &network.name));
+    let secrets = spec.secrets.iter().map(|secret| ("secret", &secret.name));
+    let configs = spec.configs.iter().map(|config| ("config", &config.name));
     for (noun, name) in services.chain(networks).chain(secrets).chain(configs) {
         if !seen.insert((noun, name)) {
             return Err(StackError::Twice {
@@ -422,12 +434,16 @@ fn labelled(spec: &StackSpec) -> StackSpec {
     };
     spec.services
         .iter_mut()
-        .for_each(|it| label(&mut it.labels));
+        .for_each(|service| label(&mut service.labels));
     spec.networks
         .iter_mut()
-        .for_each(|it| label(&mut it.labels));
-    spec.secrets.iter_mut().for_each(|it| label(&mut it.labels));
-    spec.configs.iter_mut().for_each(|it| label(&mut it.labels));
+        .for_each(|network| label(&mut network.labels));
+    spec.secrets
+        .iter_mut()
+        .for_each(|secret| label(&mut secret.labels));
+    spec.configs
+        .iter_mut()
+        .for_each(|config| label(&mut config.labels));
     spec
 }
 

@@ -20,7 +20,10 @@ pub fn join(
 ) -> Result<(String, Vec<Change>), StackError> {
     let mut changes = Vec::new();
     let stack = match (known, spec.labels.get(STACK_LABEL)) {
-        (Some(known), _) => view.stacks().get(&known.stack_id).map(|it| (**it).clone()),
+        (Some(known), _) => view
+            .stacks()
+            .get(&known.stack_id)
+            .map(|stack| (**stack).clone()),
         (None, None) => None,
         (None, Some(name)) => Some(match view.stacks().named(name) {
             Some(stack) if stack.removing => return Err(deploy::removing("stack", name)),
@@ -47,7 +50,9 @@ pub fn join(
     let attached = spec.task.networks.iter();
     let joining = attached
         .filter_map(|attachment| view.networks().named(&attachment.network))
-        .filter(|it| it.stack_id.is_empty() && is_labelled(&it.spec.labels, &stack.name));
+        .filter(|network| {
+            network.stack_id.is_empty() && is_labelled(&network.spec.labels, &stack.name)
+        });
     changes.extend(joining.map(|network| move_to(network, &stack.id)));
     Ok((stack.id, changes))
 }

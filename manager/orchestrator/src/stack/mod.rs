@@ -119,7 +119,8 @@ pub fn roll_back(
     }
     let reason = format!("rollback to {}", target.number);
     let origin = deploy::Origin::Kept { later };
-    let (mut spec, mut warnings) = (target.spec.clone(), Vec::new());
+    let mut spec = target.spec.clone();
+    let mut warnings = Vec::new();
     for service in &mut spec.services {
         if let Some(known) = view.services().named(&service.name)
             && model::http::keep_secrets(&known.spec.labels, &mut service.labels)

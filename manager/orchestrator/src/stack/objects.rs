@@ -194,7 +194,8 @@ pub(super) fn check_uses(ahead: &View, service: &ServiceSpec) -> Result<(), Stac
 
 /// Removes the stack's secrets and configs that no kept deployment, revision or service uses.
 pub(super) fn forget(draft: &mut Draft<'_, '_>, kept: &[&StackSpec]) {
-    let (view, stack) = (draft.view, &draft.stack_name);
+    let view = draft.view;
+    let stack = &draft.stack_name;
     let has_secrets = files_of::<Secret>(view, stack).next().is_some();
     if !has_secrets && files_of::<Config>(view, stack).next().is_none() {
         return;
@@ -240,7 +241,7 @@ impl UsedObjects {
             service
                 .volumes
                 .iter()
-                .filter_map(|it| Some(it.backup.as_ref()?.secret.clone())),
+                .filter_map(|policy| Some(policy.backup.as_ref()?.secret.clone())),
         );
         self.secrets
             .extend(model::http::secrets(&service.labels).map(str::to_owned));
@@ -253,7 +254,8 @@ impl UsedObjects {
         self.secrets.extend(names(&task.container.secrets));
         self.configs.extend(names(&task.container.configs));
         let networks = task.networks.iter();
-        self.networks.extend(networks.map(|it| it.network.clone()));
+        self.networks
+            .extend(networks.map(|attachment| attachment.network.clone()));
     }
 }
 

@@ -296,7 +296,7 @@ fn gate_point_11_a_stack_goes_against_the_order_in_which_it_came() {
     let going = |scene: &Scene| -> Vec<String> {
         let services = scene.state.services_of(&stack.id);
         let going = services.filter(|service| service.removing);
-        let mut names: Vec<String> = going.map(|it| it.spec.name.clone()).collect();
+        let mut names: Vec<String> = going.map(|service| service.spec.name.clone()).collect();
         names.sort();
         names
     };

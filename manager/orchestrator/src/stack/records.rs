@@ -37,7 +37,8 @@ pub fn fallback<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployment> {
 pub(super) fn retain(mut earlier: Vec<&Deployment>) -> (Vec<&Deployment>, Vec<&Deployment>) {
     earlier.sort_by_key(|deployment| Reverse(deployment.number));
     let last_good = earlier.iter().position(|one| one.has_worked());
-    let (mut kept, mut forgotten) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut forgotten = Vec::new();
     for (index, deployment) in earlier.into_iter().enumerate() {
         if index + 1 < KEPT_DEPLOYMENTS || Some(index) == last_good {
             kept.push(deployment);

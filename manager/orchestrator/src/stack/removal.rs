@@ -51,7 +51,13 @@ pub(super) fn prune_networks(view: &View, stack: &Stack) -> Plan {
     let Some(newest) = records::newest(view, &stack.id).filter(|newest| newest.spec.prune) else {
         return plan;
     };
-    let named = |name: &str| newest.spec.networks.iter().any(|it| it.name == name);
+    let named = |name: &str| {
+        newest
+            .spec
+            .networks
+            .iter()
+            .any(|network| network.name == name)
+    };
     let mut pruned = view
         .networks_of(&stack.id)
         .filter(|network| !named(&network.spec.name))
@@ -74,12 +80,13 @@ fn release<'a, T: File>(
     stack: &'a str,
     used: &'a BTreeSet<String>,
 ) -> impl Iterator<Item = Change> {
-    files_of::<T>(view, stack).map(move |file| match used.contains(T::parts(file.spec()).0) {
-        false => Change::remove(file),
-        true => {
+    files_of::<T>(view, stack).map(move |file| {
+        if used.contains(T::parts(file.spec()).0) {
             let mut file = file.clone();
             file.labels_mut().remove(STACK_LABEL);
             Change::update(file)
+        } else {
+            Change::remove(file)
         }
     })
 }
@@ -91,14 +98,13 @@ fn remove_rest(view: &View, stack: &Stack, plan: &mut Plan) {
     for network in view.networks_of(&stack.id) {
         let spec = &network.spec;
         plan.changes.push(
-            match used.networks.contains(&spec.name) || used.networks.contains(&network.id) {
-                false => Change::remove(&**network),
-                true => {
-                    let mut network = (**network).clone();
-                    network.stack_id.clear();
-                    network.spec.labels.remove(STACK_LABEL);
-                    Change::update(network)
-                }
+            if used.networks.contains(&spec.name) || used.networks.contains(&network.id) {
+                let mut network = (**network).clone();
+                network.stack_id.clear();
+                network.spec.labels.remove(STACK_LABEL);
+                Change::update(network)
+            } else {
+                Change::remove(&**network)
             },
         );
     }

@@ -81,7 +81,9 @@ fn told(planned: &[PlannedChange]) -> Vec<String> {
             ChangeKind::Adjust => "adjust",
             ChangeKind::Remove => "remove",
         };
-        let (noun, name, wave) = (change.noun, &change.name, change.wave);
+        let noun = change.noun;
+        let name = &change.name;
+        let wave = change.wave;
         match wave {
             0 => format!("{what} {noun} {name}"),
             _ => format!("{what} {noun} {name} in wave {wave}"),
@@ -266,7 +268,7 @@ fn another_content_is_another_secret_and_old_ones_go_when_nothing_can_come_back_
     let mut kept: Vec<u64> = scene
         .state
         .deployments_of(&id)
-        .map(|it| it.number)
+        .map(|deployment| deployment.number)
         .collect();
     kept.sort_unstable();
     assert_eq!(kept, (2..=11).collect::<Vec<u64>>());
@@ -401,7 +403,10 @@ fn a_stack_returns_to_an_earlier_deployment() {
     );
     scene.apply(deploy.changes);
     let id = known(&scene).id;
-    let newest = scene.state.deployments_of(&id).max_by_key(|it| it.number);
+    let newest = scene
+        .state
+        .deployments_of(&id)
+        .max_by_key(|deployment| deployment.number);
     assert_eq!(newest.expect("a deployment").reason, "rollback to 1");
     let web = scene
         .state
@@ -453,7 +458,10 @@ fn a_rollback_passes_over_what_did_not_work() {
     };
     let newest = |scene: &Scene| {
         let id = known(scene).id;
-        let newest = scene.state.deployments_of(&id).max_by_key(|it| it.number);
+        let newest = scene
+            .state
+            .deployments_of(&id)
+            .max_by_key(|deployment| deployment.number);
         (**newest.expect("a deployment")).clone()
     };
     up(&mut scene, &version(1));
@@ -481,7 +489,7 @@ fn a_rollback_passes_over_what_did_not_work() {
     let mut kept: Vec<(u64, String)> = scene
         .state
         .deployments_of(&shop.id)
-        .map(|it| (it.number, it.trouble.clone()))
+        .map(|deployment| (deployment.number, deployment.trouble.clone()))
         .collect();
     kept.sort_unstable();
     let expected = [(1, ""), (2, told), (3, "")].map(|(number, told)| (number, told.to_owned()));

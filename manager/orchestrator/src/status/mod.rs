@@ -63,13 +63,12 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
     let newest_tasks = newest(view, service, &tasks);
     let serving = serving(view, service, &tasks);
     let is_current = |task: &&&Task| task.revision == service.revision;
-    let completed = match is_job {
-        true => condition::job_done(service, &tasks),
-        false => {
-            let done = newest_tasks.iter().filter(is_current);
-            done.filter(|task| condition::has_done(view, service, task))
-                .count() as u64
-        }
+    let completed = if is_job {
+        condition::job_done(service, &tasks)
+    } else {
+        let done = newest_tasks.iter().filter(is_current);
+        done.filter(|task| condition::has_done(view, service, task))
+            .count() as u64
     };
     let monitor_ms = rollout::monitor_ms(&service.spec.update.unwrap_or_default());
     let unproven = serving
@@ -81,9 +80,10 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
         completed,
         current: serving.iter().filter(is_current).count() as u64,
         images: images(view, &serving),
-        unproven_ms: match is_job {
-            true => 0,
-            false => unproven.max().unwrap_or(0),
+        unproven_ms: if is_job {
+            0
+        } else {
+            unproven.max().unwrap_or(0)
         },
         failing: is_failing(view, service, &remaining_slots, monitor_ms, now_ms),
         ..ServiceStatus::default()
@@ -176,7 +176,8 @@ fn unreachable(view: &View, service: &Service, serving: &[&Task]) -> Vec<String>
     let line = |task: &&Task| {
         let node = view.nodes().get(&task.node_id)?;
         node.status.unreachable.then(|| {
-            let (task, node) = (task.name(&service.spec.name), &node.description.hostname);
+            let task = task.name(&service.spec.name);
+            let node = &node.description.hostname;
             format!("{task} gets no traffic, because {node} doesn't answer")
         })
     };
@@ -197,8 +198,9 @@ fn data_waits(
     let waits = |slot: &[&Task]| {
         let current = SlotTasks::of(slot);
         // A rollout is about to replace a task of another revision that has no node.
-        let is_superseded =
-            |it: &Task| moves(service) && it.revision != service.revision && it.node_id.is_empty();
+        let is_superseded = |task: &Task| {
+            moves(service) && task.revision != service.revision && task.node_id.is_empty()
+        };
         let task = current.newest.filter(|task| !is_superseded(task))?;
         let works = |older: &Task| older.revision == task.revision && runs(view, older);
         let wait = data::wait_of(view, task).filter(|_| !current.older.is_some_and(works))?;
@@ -334,9 +336,10 @@ fn is_failing(
             task.revision == service.revision && condition::is_of_run(service, task)
         };
         let current: Vec<&Task> = slot.iter().filter(is_current).copied().collect();
-        let worked_ms = match service.spec.is_job() {
-            true => i64::MAX,
-            false => monitor_ms,
+        let worked_ms = if service.spec.is_job() {
+            i64::MAX
+        } else {
+            monitor_ms
         };
         stability::keeps_failing(&current, worked_ms, monitor_ms, now_ms)
     };
@@ -411,7 +414,11 @@ fn reasons(
             message => kind.with(format!("{what}: {message}")),
         });
     }
-    if !service.holdup.is_empty() && !reasons.iter().any(|it| it.detail.contains(&service.holdup)) {
+    if !service.holdup.is_empty()
+        && !reasons
+            .iter()
+            .any(|reason| reason.detail.contains(&service.holdup))
+    {
         reasons.push(Obstacle.with(&service.holdup));
     }
     if let Some(wait) = &service.waiting {
@@ -500,10 +507,8 @@ fn gate_reason(wait: &model::GateWait, now_ms: i64) -> Reason {
         let waited = clock(wait.deadline_ms - wait.since_ms);
         return Obstacle.with(format!("gave up waiting after {waited}: {message}"));
     }
-    let (waited, left) = (
-        clock(now_ms - wait.since_ms),
-        clock(wait.deadline_ms - now_ms),
-    );
+    let waited = clock(now_ms - wait.since_ms);
+    let left = clock(wait.deadline_ms - now_ms);
     ReasonKind::Gate.with(format!("{message}, {waited}, deadline {left}"))
 }
 

@@ -34,9 +34,10 @@ pub fn reconcile(view: &View, now_ms: i64, ids: Ids<'_>) -> Plan {
     let mut plan = Plan::default();
     for operation in view.operations().iter() {
         let age_ms = now_ms - operation.phase_ms;
-        plan.changes = match operation.has_ended() {
-            false => advance(view, operation, now_ms),
-            true => Vec::from_iter((age_ms >= KEEP_MS).then(|| Change::remove(&**operation))),
+        plan.changes = if operation.has_ended() {
+            Vec::from_iter((age_ms >= KEEP_MS).then(|| Change::remove(&**operation)))
+        } else {
+            advance(view, operation, now_ms)
         };
         let is_watched = !operation.has_ended() || age_ms < RETRY_MS;
         plan.recheck_at(if is_watched {
@@ -84,7 +85,7 @@ fn next_operation(
     let drained = || {
         view.volumes()
             .iter()
-            .find_map(|it| evacuation(view, policies, it, now_ms)?.ok())
+            .find_map(|volume| evacuation(view, policies, volume, now_ms)?.ok())
     };
     promotion
         .or_else(drained)
@@ -109,14 +110,15 @@ pub(super) fn failover<'a>(
     now_ms: i64,
 ) -> Option<Result<VolumeOperation, String>> {
     let volume = group.volumes[0];
-    let is_needed = is_lost(view, group.node_id) && group.users.iter().any(|it| it.should_run());
+    let is_needed =
+        is_lost(view, group.node_id) && group.users.iter().any(|user| user.should_run());
     if policy.failover_age_ms == 0 || !is_needed || group.relocation(view).is_some() {
         return None;
     }
     let mut promotions =
-        operations_on(view, volume).filter(|it| it.kind() == OperationKind::Promote);
-    if let Some(failed) =
-        promotions.find(|it| !it.error.is_empty() && now_ms - it.phase_ms < RETRY_MS)
+        operations_on(view, volume).filter(|operation| operation.kind() == OperationKind::Promote);
+    if let Some(failed) = promotions
+        .find(|promotion| !promotion.error.is_empty() && now_ms - promotion.phase_ms < RETRY_MS)
     {
         return Some(Err(failed.error.clone()));
     } else if volume.left_behind {
@@ -141,7 +143,7 @@ pub(super) fn failover<'a>(
     } else if view
         .nodes()
         .get(group.node_id)
-        .is_some_and(|it| is_awaited(it))
+        .is_some_and(|node| is_awaited(node))
     {
         // A short outage must not cost data just because a move or an update had stopped the tasks.
         return Some(Err("its node may still come back".to_owned()));
@@ -159,12 +161,13 @@ pub(super) fn failover<'a>(
             now_ms.min(lost_ms + LEASE_MS.cast_signed())
         });
         let age_ms = last_write_ms - group.copy_ms(view, &promotion.to).unwrap_or_default();
-        match age_ms.unsigned_abs() <= policy.failover_age_ms {
-            true => Ok(promotion),
-            false => Err(format!(
+        if age_ms.unsigned_abs() <= policy.failover_age_ms {
+            Ok(promotion)
+        } else {
+            Err(format!(
                 "its newest copy was {} old when its node was lost, which is more than `max-age`",
                 rough(age_ms)
-            )),
+            ))
         }
     }))
 }
@@ -194,7 +197,11 @@ pub(super) fn evacuation(
     }
     // Each attempt stops the tasks, so only a person begins another one.
     Some(
-        match group.volumes.iter().find(|it| !it.stay_reason.is_empty()) {
+        match group
+            .volumes
+            .iter()
+            .find(|volume| !volume.stay_reason.is_empty())
+        {
             Some(staying) => Err(staying.stay_reason.clone()),
             None => plan(
                 view,
@@ -228,16 +235,17 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Ve
     let mut volume = known.clone();
     volume
         .holdings
-        .retain(|it| view.nodes().get(&it.node_id).is_some());
+        .retain(|holding| view.nodes().get(&holding.node_id).is_some());
     // A volume that is lost but still wanted can be restored.
     let is_wanted = || {
         is_claimed(view, &known.name, &known.node_id)
-            && on_node(view, &known.name, &known.node_id).is_some_and(|it| it.id == known.id)
+            && on_node(view, &known.name, &known.node_id)
+                .is_some_and(|current| current.id == known.id)
     };
     if volume.holdings.is_empty()
         && !is_wanted()
         && !recovery::is_for_global_service(view, policies, known)
-        && operations_on(view, known).all(|it| it.has_ended())
+        && operations_on(view, known).all(|operation| operation.has_ended())
     {
         return vec![Change::remove(known)];
     }
@@ -258,7 +266,7 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Ve
     }
     if let Some(policy) = policies
         .backup(known)
-        .filter(|it| it.to != known.backups.to)
+        .filter(|backup| backup.to != known.backups.to)
     {
         volume.backups = BackupHistory::new(policy.to.clone(), History::since(now_ms));
     }

@@ -29,7 +29,7 @@ pub(crate) fn check(
         .nodes()
         .iter()
         .filter(|_| has_lease || !spec.volumes.is_empty());
-    if let Some(old) = nodes.find(|it| it.description.feature_level < VOLUMES_LEVEL) {
+    if let Some(old) = nodes.find(|node| node.description.feature_level < VOLUMES_LEVEL) {
         return Err(format!(
             "node {} runs a version without leases, replication and backups; upgrade or remove it",
             old.description.hostname
@@ -39,14 +39,21 @@ pub(crate) fn check(
         && [spec.update, spec.rollback]
             .iter()
             .flatten()
-            .any(|it| it.order() == UpdateOrder::StartFirst)
+            .any(|config| config.order() == UpdateOrder::StartFirst)
     {
         return Err(
             "its slots may only have one task at a time, so its order can't be start-first"
                 .to_owned(),
         );
     }
-    if has_lease && view.nodes().iter().filter(|it| it.member.is_some()).count() < 3 {
+    if has_lease
+        && view
+            .nodes()
+            .iter()
+            .filter(|node| node.member.is_some())
+            .count()
+            < 3
+    {
         warnings.push(format!(
             "its tasks are killed if the cluster has no leader for {}s; use three managers",
             LEASE_MS / 1000
@@ -62,7 +69,7 @@ pub(crate) fn check(
         policy
             .backup
             .iter()
-            .try_for_each(|it| backup(view, it))
+            .try_for_each(|schedule| backup(view, schedule))
             .map_err(named)?;
     }
     let nodes = view

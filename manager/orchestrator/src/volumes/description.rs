@@ -14,10 +14,8 @@ use crate::service::slots::node_name;
 
 /// What an operation is doing.
 pub fn describe(view: &View, operation: &VolumeOperation) -> String {
-    let (to, group) = (
-        node_name(view, &operation.to),
-        Group::of(view, operation, &operation.from),
-    );
+    let to = node_name(view, &operation.to);
+    let group = Group::of(view, operation, &operation.from);
     let what = match operation.kind() {
         ListBackups => return "listing its backups".to_owned(),
         Backup => return "backing up".to_owned(),
@@ -30,8 +28,11 @@ pub fn describe(view: &View, operation: &VolumeOperation) -> String {
         Promote => format!("promoting the copy on {to}"),
         Restore => format!("restoring on {to}"),
     };
-    let sizes = group.volumes.iter().filter_map(|it| it.on(&operation.from));
-    let size = sizes.fold(0, |sum: u64, it| sum.saturating_add(it.bytes));
+    let sizes = group
+        .volumes
+        .iter()
+        .filter_map(|volume| volume.on(&operation.from));
+    let size = sizes.fold(0, |sum: u64, holding| sum.saturating_add(holding.bytes));
     let how = match (
         operation.phase(),
         group.running_job(view).filter(|_| operation.report.done),

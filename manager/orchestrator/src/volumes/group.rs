@@ -29,7 +29,7 @@ impl<'a> Group<'a> {
         let mut others = data::users_on(view, group.node_id);
         while let Some(at) = others
             .iter()
-            .position(|it| it.sources.iter().any(|(name, _)| group.has(name)))
+            .position(|other| other.sources.iter().any(|(name, _)| group.has(name)))
         {
             let user = others.remove(at);
             for (name, writes) in &user.sources {
@@ -143,8 +143,9 @@ impl<'a> Group<'a> {
     pub(super) fn tasks(&self, view: &'a View) -> impl Iterator<Item = (&User<'a>, &'a Task)> {
         self.users.iter().flat_map(move |user| {
             let tasks = view.tasks_of(&user.service.id).map(AsRef::as_ref);
-            let own = tasks.filter(move |it| it.slot == user.slot && it.node_id == self.node_id);
-            own.filter(|it| !it.status.state().is_final())
+            let own =
+                tasks.filter(move |task| task.slot == user.slot && task.node_id == self.node_id);
+            own.filter(|task| !task.status.state().is_final())
                 .map(move |task| (user, task))
         })
     }
@@ -222,12 +223,12 @@ impl<'a> Group<'a> {
         let is_remote = |name: &str| {
             view.nodes()
                 .get(self.node_id)
-                .is_some_and(|it| it.has_remote_volume(name))
+                .is_some_and(|node| node.has_remote_volume(name))
         };
         for user in &self.users {
             let mut sources = user.sources.iter();
             if let Some((source, _)) =
-                sources.find(|(it, writes)| *writes && !self.has(it) && !is_remote(it))
+                sources.find(|(name, writes)| *writes && !self.has(name) && !is_remote(name))
             {
                 let advice = if data::is_path(source) {
                     "; mount it read-only, or use a volume"
@@ -267,27 +268,35 @@ pub(super) fn is_claimed(view: &View, name: &str, node_id: &str) -> bool {
 
 /// The volume that a name stands for on a node. Others with that name were removed before.
 pub(super) fn on_node<'a>(view: &'a View, name: &str, node_id: &str) -> Option<&'a Volume> {
-    let here = view.volumes_named(name).filter(|it| it.node_id == node_id);
-    here.max_by_key(|it| (it.is_live_on(node_id), it.created_ns))
+    let here = view
+        .volumes_named(name)
+        .filter(|volume| volume.node_id == node_id);
+    here.max_by_key(|volume| (volume.is_live_on(node_id), volume.created_ns))
         .map(AsRef::as_ref)
 }
 
 /// The volumes that a name can stand for: those that slots use, or else those that still exist.
 pub(super) fn named<'a>(view: &'a View, name: &str) -> Vec<&'a Volume> {
-    let nodes: BTreeSet<_> = view.volumes_named(name).map(|it| &it.node_id).collect();
+    let nodes: BTreeSet<_> = view
+        .volumes_named(name)
+        .map(|volume| &volume.node_id)
+        .collect();
     let mut found: Vec<_> = nodes
         .into_iter()
         .filter_map(|id| on_node(view, name, id))
         .collect();
-    let rank = |it: &&Volume| {
+    let rank = |volume: &&Volume| {
         let claims = view
             .claims_to(name)
-            .filter(|claim| data::node_of(view, claim) == it.node_id);
+            .filter(|claim| data::node_of(view, claim) == volume.node_id);
         let is_active = claims.map(|claim| data::is_active(view, claim)).max();
-        (is_active, is_active.is_some() || it.is_live_on(&it.node_id))
+        (
+            is_active,
+            is_active.is_some() || volume.is_live_on(&volume.node_id),
+        )
     };
     let best = found.iter().map(rank).max();
-    found.retain(|it| Some(rank(it)) == best);
+    found.retain(|volume| Some(rank(volume)) == best);
     found
 }
 
@@ -299,10 +308,11 @@ pub(super) fn operations_on<'a>(
     view.operations()
         .iter()
         .map(AsRef::as_ref)
-        .filter(|it| it.volume_ids.contains(&volume.id))
+        .filter(|operation| operation.volume_ids.contains(&volume.id))
 }
 
 /// The move, promotion or restore of a volume that is under way.
 pub fn relocation_of<'a>(view: &'a View, volume: &Volume) -> Option<&'a VolumeOperation> {
-    operations_on(view, volume).find(|it| it.kind().relocates() && !it.has_ended())
+    operations_on(view, volume)
+        .find(|operation| operation.kind().relocates() && !operation.has_ended())
 }

@@ -23,9 +23,10 @@ pub fn may_lease(view: &View, node_id: &str, task_id: &str, is_starting: bool) -
     let task = view
         .tasks()
         .get(task_id)
-        .filter(|it| it.node_id == node_id && is_up(view, node_id));
-    task.is_some_and(|it| {
-        !it.status.state().is_final() && (!is_starting || it.desired_state() == TaskState::Running)
+        .filter(|task| task.node_id == node_id && is_up(view, node_id));
+    task.is_some_and(|task| {
+        !task.status.state().is_final()
+            && (!is_starting || task.desired_state() == TaskState::Running)
     })
 }
 
@@ -78,9 +79,13 @@ impl Fences {
     /// read after the view was taken.
     pub fn check(&mut self, view: &View, clock_ms: u64) -> Vec<Change> {
         let before = std::mem::take(&mut self.down_since_ms);
-        let down = view.nodes().iter().filter(|it| is_awaited(it));
+        let down = view.nodes().iter().filter(|node| is_awaited(node));
         let matters = |node: &&Arc<Node>| {
-            holds_leases(view, &node.id) || view.volumes().iter().any(|it| it.node_id == node.id)
+            holds_leases(view, &node.id)
+                || view
+                    .volumes()
+                    .iter()
+                    .any(|volume| volume.node_id == node.id)
         };
         let mut changes = Vec::new();
         for known in down.filter(matters) {

@@ -28,7 +28,11 @@ pub fn orders(view: &View) -> BTreeMap<String, VolumeOrders> {
         return orders.by_node;
     }
     let policies = Policies::of(view);
-    for operation in view.operations().iter().filter(|it| !it.has_ended()) {
+    for operation in view
+        .operations()
+        .iter()
+        .filter(|operation| !operation.has_ended())
+    {
         orders.operation(&policies, operation);
     }
     for (group, policy) in &policies.replicated {
@@ -60,12 +64,20 @@ pub(crate) fn upcoming_images<'a>(
     view: &'a View,
     node_id: &'a str,
 ) -> impl Iterator<Item = &'a str> {
-    let coming = view
-        .operations()
-        .iter()
-        .filter(move |it| it.to == node_id && it.kind().relocates() && !it.has_ended());
-    let users = coming.flat_map(move |it| {
-        Group::of(view, it, if it.phase() < Start { &it.from } else { &it.to }).users
+    let coming = view.operations().iter().filter(move |operation| {
+        operation.to == node_id && operation.kind().relocates() && !operation.has_ended()
+    });
+    let users = coming.flat_map(move |operation| {
+        Group::of(
+            view,
+            operation,
+            if operation.phase() < Start {
+                &operation.from
+            } else {
+                &operation.to
+            },
+        )
+        .users
     });
     let replicated = Policies::of(view).replicated.into_iter();
     let held = replicated.filter(move |(group, policy)| {
@@ -102,7 +114,7 @@ impl Orders<'_> {
             .view
             .nodes()
             .get(node_id)
-            .map(|it| it.status.address.clone());
+            .map(|node| node.status.address.clone());
         VolumePeer {
             node_id: node_id.to_owned(),
             name: node_name(self.view, node_id),
@@ -118,9 +130,15 @@ impl Orders<'_> {
             request,
             ..
         } = operation;
-        let (view, kind, phase) = (self.view, operation.kind(), operation.phase());
+        let view = self.view;
+        let kind = operation.kind();
+        let phase = operation.phase();
         let group = Group::of(view, operation, from);
-        let volumes = Vec::from_iter(group.volumes.iter().map(|it| it.identity()));
+        let volumes: Vec<_> = group
+            .volumes
+            .iter()
+            .map(|volume| volume.identity())
+            .collect();
         for node in [from, to] {
             self.of(node).operations.push(id.clone());
             self.of(node)
@@ -136,9 +154,10 @@ impl Orders<'_> {
         }
         let is_arriving = phase == Prepare && kind.relocates() && from != to;
         // What the target has from earlier is put aside first.
-        let is_retiring = |it: &&Volume| {
-            it.on(to)
-                .is_some_and(|on| on.error.is_empty() && retirement(view, it, on).is_some())
+        let is_retiring = |volume: &&Volume| {
+            volume
+                .on(to)
+                .is_some_and(|on| on.error.is_empty() && retirement(view, volume, on).is_some())
         };
         let Some(actor) = operation
             .actor()
@@ -200,15 +219,26 @@ impl Orders<'_> {
     fn replication(&mut self, group: &Group<'_>, policy: ReplicationPolicy) {
         let view = self.view;
         // After a restore or a promotion, the replicas stay as they are until the tasks work.
-        if !group.is_available(view) || group.relocation(view).is_some_and(|it| it.phase() >= Stop)
+        if !group.is_available(view)
+            || group
+                .relocation(view)
+                .is_some_and(|operation| operation.phase() >= Stop)
         {
             return;
         }
-        let mut volumes = Vec::from_iter(group.volumes.iter().map(|it| it.identity()));
+        let mut volumes: Vec<_> = group
+            .volumes
+            .iter()
+            .map(|volume| volume.identity())
+            .collect();
         volumes.sort_by(|one, other| one.name.cmp(&other.name));
         let mut peers = Vec::new();
         for node in holders(view, group, policy.copies) {
-            if !group.volumes.iter().any(|it| it.is_live_on(&node.id)) {
+            if !group
+                .volumes
+                .iter()
+                .any(|volume| volume.is_live_on(&node.id))
+            {
                 peers.push(self.peer(&node.id));
                 let from = group.node_id.to_owned();
                 self.of(&node.id).incoming.push(IncomingVolumes {
@@ -285,7 +315,7 @@ fn is_surplus(view: &View, policies: &Policies<'_>, volume: &Volume, holding: &H
     let answers = view
         .nodes()
         .get(&volume.node_id)
-        .is_some_and(|it| !it.status.unreachable);
+        .is_some_and(|node| !node.status.unreachable);
     if !answers
         || has_broken_disk(view, &volume.node_id)
         || newest(view, volume) != Newest::AtHome
@@ -297,10 +327,10 @@ fn is_surplus(view: &View, policies: &Policies<'_>, volume: &Volume, holding: &H
         _ if holding.node_id == volume.node_id => true,
         Some((group, policy)) => {
             let mut others = holders(view, group, policy.copies);
-            others.retain(|it| {
-                it.id != holding.node_id
-                    && group.replica_ms(&it.id).is_some()
-                    && group.freshness(view, &it.id) >= freshness(view, volume, &holding.node_id)
+            others.retain(|other| {
+                other.id != holding.node_id
+                    && group.replica_ms(&other.id).is_some()
+                    && group.freshness(view, &other.id) >= freshness(view, volume, &holding.node_id)
             });
             others.len() >= policy.copies as usize
         }
@@ -315,7 +345,7 @@ fn is_surplus(view: &View, policies: &Policies<'_>, volume: &Volume, holding: &H
                         .spec
                         .volumes
                         .iter()
-                        .all(|it| it.replication.is_none())
+                        .all(|policy| policy.replication.is_none())
             };
             !users.is_empty() && users.iter().all(wants_none)
         }

@@ -36,14 +36,19 @@ impl<'a> Policies<'a> {
         for (service, name, policy) in all {
             let mut found = named(view, &name);
             found.retain(|volume| may_hold(view, service, volume));
-            found.sort_by_key(|it| it.created_ns);
+            found.sort_by_key(|volume| volume.created_ns);
             if let [volume, ref later @ ..] = found[..]
                 && !volume.is_stored_elsewhere()
             {
-                policies.left_out.extend(later.iter().map(|it| &*it.id));
                 policies
-                    .backups
-                    .extend(policy.backup.as_ref().map(|it| (&*volume.id, (volume, it))));
+                    .left_out
+                    .extend(later.iter().map(|volume| &*volume.id));
+                policies.backups.extend(
+                    policy
+                        .backup
+                        .as_ref()
+                        .map(|backup| (&*volume.id, (volume, backup))),
+                );
                 if let Some(replication) = policy.replication {
                     policies.replicate(view, volume, replication);
                 }
@@ -54,7 +59,7 @@ impl<'a> Policies<'a> {
 
     fn replicate(&mut self, view: &'a View, volume: &'a Volume, wanted: ReplicationPolicy) {
         let mut groups = self.replicated.iter_mut();
-        match groups.find(|(group, _)| group.volumes.iter().any(|it| it.id == volume.id)) {
+        match groups.find(|(group, _)| group.volumes.iter().any(|member| member.id == volume.id)) {
             None => self.replicated.push((Group::around(view, volume), wanted)),
             // The stricter one wins, and a volume without failover allows none.
             Some((_, known)) => {
@@ -89,7 +94,7 @@ impl<'a> Policies<'a> {
     pub(super) fn replication(&self, volume: &Volume) -> Option<&(Group<'a>, ReplicationPolicy)> {
         self.replicated
             .iter()
-            .find(|(group, _)| group.volumes.iter().any(|it| it.id == volume.id))
+            .find(|(group, _)| group.volumes.iter().any(|member| member.id == volume.id))
     }
 }
 

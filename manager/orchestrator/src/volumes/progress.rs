@@ -91,8 +91,10 @@ impl<'a> Step<'a> {
     }
 
     fn advance(&mut self) -> Result<(), String> {
-        let (view, known) = (self.view, self.known);
-        let (kind, phase) = (known.kind(), known.phase());
+        let view = self.view;
+        let known = self.known;
+        let kind = known.kind();
+        let phase = known.phase();
         self.check_nodes()?;
         if let Some(actor) = known.actor() {
             if !known.report.done {
@@ -140,8 +142,10 @@ impl<'a> Step<'a> {
     }
 
     fn check_nodes(&self) -> Result<(), String> {
-        let (view, known) = (self.view, self.known);
-        let (from, to) = (node_name(view, &known.from), node_name(view, &known.to));
+        let view = self.view;
+        let known = self.known;
+        let from = node_name(view, &known.from);
+        let to = node_name(view, &known.to);
         Err(match (known.kind(), known.phase()) {
             (_, Start) if !is_up(view, &known.to) => {
                 format!("{to} went down after it had taken over")
@@ -178,7 +182,8 @@ impl<'a> Step<'a> {
     /// Whether a person has asked for this before the source was lost, and so was not warned that
     /// its containers may go on writing.
     fn may_split_unannounced(&self) -> bool {
-        let (view, known) = (self.view, self.known);
+        let view = self.view;
+        let known = self.known;
         !known.automatic
             && known.warnings.is_empty()
             && !is_up(view, &known.from)
@@ -209,7 +214,8 @@ impl<'a> Step<'a> {
     }
 
     fn stop(&mut self) -> Result<(), String> {
-        let (view, group) = (self.view, &self.group);
+        let view = self.view;
+        let group = &self.group;
         // Services may have been changed while the volumes were copied.
         let mut can_start = true;
         match self.known.kind() {
@@ -228,10 +234,10 @@ impl<'a> Step<'a> {
             let slots = group
                 .users
                 .iter()
-                .filter(|it| it.should_run())
+                .filter(|user| user.should_run())
                 .map(data::User::name);
             self.operation.slots = slots
-                .filter(|it| self.known.kind() != Move || works(it))
+                .filter(|slot| self.known.kind() != Move || works(slot))
                 .collect();
         }
         self.enter(Stop);
@@ -277,22 +283,23 @@ impl<'a> Step<'a> {
             .iter_mut()
             .filter(|_| self.known.from != self.known.to)
         {
-            volume.former_nodes.retain(|it| it.name != former.name);
+            volume.former_nodes.retain(|node| node.name != former.name);
             volume.former_nodes.push(former.clone());
         }
     }
 
     fn commit(&mut self) {
-        let (view, known) = (self.view, self.known);
+        let view = self.view;
+        let known = self.known;
         let node_name = node_name(view, &known.to);
         self.mark_former(
             self.volumes
                 .first()
-                .map(|it| it.node_name.clone())
+                .map(|volume| volume.node_name.clone())
                 .unwrap_or_default(),
         );
         for volume in &mut self.volumes {
-            volume.former_nodes.retain(|it| it.name != node_name);
+            volume.former_nodes.retain(|node| node.name != node_name);
             (volume.node_id, volume.node_name) = (known.to.clone(), node_name.clone());
             volume.moved_ms = self.now_ms;
             volume.rewound_to_ms = if known.kind() == Move {
@@ -314,7 +321,9 @@ impl<'a> Step<'a> {
             let claims = volume
                 .sources()
                 .flat_map(|source| view.claims_to(source))
-                .filter(|it| it.node_id == known.from || data::node_of(view, it) == known.from);
+                .filter(|claim| {
+                    claim.node_id == known.from || data::node_of(view, claim) == known.from
+                });
             self.others.extend(claims.map(|claim| {
                 Change::update(DataClaim {
                     node_id: known.to.clone(),
@@ -347,7 +356,7 @@ impl<'a> Step<'a> {
 
     /// Lets the tasks that were stopped for this operation start again, also on a drained node.
     fn stay_if_drained(&mut self) {
-        let error = Some(&*self.operation.error).filter(|it| !it.is_empty());
+        let error = Some(&*self.operation.error).filter(|error| !error.is_empty());
         for volume in &mut self.volumes {
             if must_leave(self.view, &volume.node_id) {
                 error
@@ -390,7 +399,8 @@ impl<'a> Step<'a> {
         let (name, number) = slot.rsplit_once('.').unwrap_or_default();
         let number = number.parse().unwrap_or(0);
         let service = self.view.services().named(name);
-        let Some(service) = service.filter(|it| !it.removing && number <= data::slot_count(it))
+        let Some(service) =
+            service.filter(|service| !service.removing && number <= data::slot_count(service))
         else {
             return Ok(true);
         };
@@ -406,12 +416,15 @@ impl<'a> Step<'a> {
             .filter(is_new)
             .filter_map(|task| failure(task))
             .collect();
-        let has_task = newest.is_some_and(|it| it.is_wanted() && !it.node_id.is_empty());
+        let has_task = newest.is_some_and(|task| task.is_wanted() && !task.node_id.is_empty());
         let monitor_ms = rollout::monitor_ms(&service.spec.update_config());
-        if tasks.iter().any(|it| {
-            is_runnable(it)
-                && stability::unproven_ms(it, monitor_ms, self.now_ms) == 0
-                && matches!(it.status.state(), TaskState::Running | TaskState::Complete)
+        if tasks.iter().any(|task| {
+            is_runnable(task)
+                && stability::unproven_ms(task, monitor_ms, self.now_ms) == 0
+                && matches!(
+                    task.status.state(),
+                    TaskState::Running | TaskState::Complete
+                )
         }) {
             Ok(true)
         } else if failures.len() >= MAX_ATTEMPTS
@@ -424,7 +437,7 @@ impl<'a> Step<'a> {
         {
             Err(failures
                 .last()
-                .or(newest.map(|it| &it.status.message))
+                .or(newest.map(|task| &task.status.message))
                 .cloned()
                 .unwrap_or_default())
         } else {

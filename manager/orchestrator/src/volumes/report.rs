@@ -13,22 +13,22 @@ use crate::service::slots::node_name;
 pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepReport]) -> Vec<Change> {
     if view
         .cluster()
-        .is_none_or(|it| it.feature_level < VOLUMES_LEVEL)
+        .is_none_or(|cluster| cluster.feature_level < VOLUMES_LEVEL)
     {
         return Vec::new();
     }
-    let holding = |it: &Volume| {
+    let holding = |volume: &Volume| {
         Some(Holding {
             node_id: node_id.to_owned(),
-            ..it.holdings.first()?.clone()
+            ..volume.holdings.first()?.clone()
         })
     };
-    let valid = volumes.iter().filter(|it| {
-        [&it.id, &it.name]
+    let valid = volumes.iter().filter(|volume| {
+        [&volume.id, &volume.name]
             .iter()
-            .all(|it| spec::mount::volume_name(it).is_ok())
+            .all(|text| spec::mount::volume_name(text).is_ok())
     });
-    let mut reported: BTreeMap<&str, &Volume> = valid.map(|it| (&*it.id, it)).collect();
+    let mut reported: BTreeMap<&str, &Volume> = valid.map(|volume| (&*volume.id, volume)).collect();
     let mut changes = Vec::new();
     for known in view.volumes().iter() {
         let now = reported.remove(&*known.id).and_then(holding);
@@ -40,7 +40,7 @@ pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepRepor
             if is_confirmed {
                 volume.set_inheritance(Inheritance::None);
             }
-            volume.holdings.retain(|it| it.node_id != node_id);
+            volume.holdings.retain(|holding| holding.node_id != node_id);
             volume.holdings.extend(now);
             volume
                 .holdings
@@ -60,11 +60,11 @@ pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepRepor
     let waiting = view
         .operations()
         .iter()
-        .filter(|it| it.actor() == Some(node_id) && !it.report.done);
+        .filter(|operation| operation.actor() == Some(node_id) && !operation.report.done);
     changes.extend(waiting.filter_map(|known| {
         let report = steps
             .iter()
-            .find(|it| it.operation == known.id && it.phase == known.phase)?;
+            .find(|step| step.operation == known.id && step.phase == known.phase)?;
         (*report != known.report).then(|| {
             Change::update(VolumeOperation {
                 report: report.clone(),

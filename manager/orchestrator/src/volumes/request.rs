@@ -51,7 +51,8 @@ pub fn create(view: &View, operation: VolumeOperation) -> Vec<Change> {
 }
 
 fn find<'a>(view: &'a View, request: &VolumeRequest) -> Result<&'a Volume, Refused> {
-    let (name, on) = (&request.volume, &request.on);
+    let name = &request.volume;
+    let on = &request.on;
     let refused = |why| Err(Refused::Because(name.clone(), why));
     let mut found: Vec<&Volume> = view.volumes_named(name).map(AsRef::as_ref).collect();
     if found.is_empty() {
@@ -62,8 +63,9 @@ fn find<'a>(view: &'a View, request: &VolumeRequest) -> Result<&'a Volume, Refus
             if kind == RemoveSnapshot
                 || (!request.snapshot.is_empty() && request.source.is_empty()) =>
         {
-            found.retain(|it| {
-                it.snapshot(&request.snapshot)
+            found.retain(|volume| {
+                volume
+                    .snapshot(&request.snapshot)
                     .is_some_and(|(_, node)| on.is_empty() || on == node)
             });
             if found.is_empty() {
@@ -76,7 +78,11 @@ fn find<'a>(view: &'a View, request: &VolumeRequest) -> Result<&'a Volume, Refus
         Remove => {
             // What no service needs goes first. Then a replica goes before a volume with the same
             // name, which may be the only copy.
-            found.retain(|it| it.on(on).is_some_and(|it| it.live || it.replica.is_some()));
+            found.retain(|volume| {
+                volume
+                    .on(on)
+                    .is_some_and(|holding| holding.live || holding.replica.is_some())
+            });
             let first = found.into_iter().min_by_key(|volume| {
                 (
                     user_of(view, volume).is_some(),
@@ -93,7 +99,11 @@ fn find<'a>(view: &'a View, request: &VolumeRequest) -> Result<&'a Volume, Refus
         [volume] => Ok(volume),
         [] => refused(format!("{} does not have it", node_name(view, on))),
         _ => {
-            let nodes = Vec::from_iter(found.iter().map(|it| &*it.node_name)).join(" and ");
+            let nodes = found
+                .iter()
+                .map(|volume| &*volume.node_name)
+                .collect::<Vec<_>>()
+                .join(" and ");
             refused(format!(
                 "{nodes} each have their own; choose one with --node"
             ))
@@ -142,16 +152,16 @@ pub(super) fn plan<'a>(
     let to = match kind {
         ListBackups if is_up(view, group.node_id) => group.node_id,
         ListBackups => {
-            let mut managers = view.nodes().iter().filter(|it| it.member.is_some());
+            let mut managers = view.nodes().iter().filter(|node| node.member.is_some());
             managers
-                .find(|it| it.status.gets_traffic())
-                .map_or(group.node_id, |it| &it.id)
+                .find(|manager| manager.status.gets_traffic())
+                .map_or(group.node_id, |manager| &manager.id)
         }
         Snapshot
             if group
                 .volumes
                 .iter()
-                .any(|it| it.snapshot(&request.snapshot).is_some()) =>
+                .any(|volume| volume.snapshot(&request.snapshot).is_some()) =>
         {
             return Err(format!(
                 "the name {} is taken; choose another one",
@@ -181,7 +191,9 @@ pub(super) fn plan<'a>(
     match kind {
         ListBackups | Verify | RemoveSnapshot | Remove => group.volumes.truncate(1),
         Backup if request.only => group.volumes.truncate(1),
-        Backup | Drill => group.volumes.retain(|it| policies.backup(it).is_some()),
+        Backup | Drill => group
+            .volumes
+            .retain(|volume| policies.backup(volume).is_some()),
         Promote | Restore => warnings.extend(split_warning(view, policies, &group)),
         Snapshot | Move => {}
     }
@@ -195,7 +207,11 @@ pub(super) fn plan<'a>(
             .filter(|_| reuses_volumes)
             .unwrap_or_default(),
         request: request.clone(),
-        volume_ids: group.volumes.iter().map(|it| it.id.clone()).collect(),
+        volume_ids: group
+            .volumes
+            .iter()
+            .map(|volume| volume.id.clone())
+            .collect(),
         from: group.node_id.to_owned(),
         to: to.to_owned(),
         phase_ms: now_ms,

@@ -41,7 +41,7 @@ pub struct VolumeStatus {
 /// The state of a volume.
 pub fn status(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64) -> VolumeStatus {
     let is_current =
-        on_node(view, &volume.name, &volume.node_id).is_some_and(|it| it.id == volume.id);
+        on_node(view, &volume.name, &volume.node_id).is_some_and(|current| current.id == volume.id);
     let mut users = data::users_on(view, &volume.node_id);
     users.retain(|user| is_current && user.sources.iter().any(|(name, _)| *name == volume.name));
     users.retain(|user| !user.has_ended(view));
@@ -50,20 +50,20 @@ pub fn status(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64
         volume
             .holdings
             .iter()
-            .flat_map(|it| of_holding(view, policies, volume, &it.node_id, now_ms)),
+            .flat_map(|holding| of_holding(view, policies, volume, &holding.node_id, now_ms)),
     );
     let busy = operations_on(view, volume)
-        .filter(|it| !it.has_ended())
-        .max_by_key(|it| it.kind());
+        .filter(|operation| !operation.has_ended())
+        .max_by_key(|operation| operation.kind());
     let summary = match busy {
         Some(operation) => describe(view, operation),
         None => summary(view, volume, !users.is_empty(), !problems.is_empty()),
     };
     let leaves = match relocation_of(view, volume) {
-        Some(it) => Some(if it.error.is_empty() {
-            &it.from
+        Some(operation) => Some(if operation.error.is_empty() {
+            &operation.from
         } else {
-            &it.to
+            &operation.to
         }),
         None => evacuation(view, policies, volume, now_ms).map(|_| &volume.node_id),
     };
@@ -119,7 +119,7 @@ pub fn service_problems(
 ) -> Vec<String> {
     let is_overdue = || {
         view.tasks_of(&service.id)
-            .any(|it| it.is_live() && now_ms - it.meta.created_ms > PATIENCE_MS)
+            .any(|task| task.is_live() && now_ms - task.meta.created_ms > PATIENCE_MS)
     };
     let problems = of_service(service).into_keys().flat_map(|name| {
         let why = match &named(view, &name)[..] {
@@ -129,7 +129,7 @@ pub fn service_problems(
             found => {
                 return found
                     .iter()
-                    .flat_map(|it| of_policies(view, policies, it, now_ms))
+                    .flat_map(|volume| of_policies(view, policies, volume, now_ms))
                     .collect();
             }
         };
@@ -152,7 +152,7 @@ pub fn node_problems(
 ) -> Vec<String> {
     view.volumes()
         .iter()
-        .flat_map(|it| of_holding(view, policies, it, &node.id, now_ms))
+        .flat_map(|volume| of_holding(view, policies, volume, &node.id, now_ms))
         .collect()
 }
 
@@ -166,15 +166,16 @@ fn of_holding(
     let Some(holding) = volume.on(node_id) else {
         return Vec::new();
     };
-    let (name, node) = (&volume.name, node_name(view, node_id));
+    let name = &volume.name;
+    let node = node_name(view, node_id);
     let diverged = holding
         .snapshots
         .iter()
-        .filter(|it| it.diverged)
-        .map(|it| &it.name);
-    let mut problems = Vec::from_iter(diverged.map(|snapshot| format!(
+        .filter(|snapshot| snapshot.diverged)
+        .map(|snapshot| &snapshot.name);
+    let mut problems: Vec<_> = diverged.map(|snapshot| format!(
         "volume {name}: {node} has changes that its successor did not get, and keeps them as a snapshot; take what you need from it, then run `minictl volume rm-snapshot {name} {snapshot}`"
-    )));
+    )).collect();
     if node_id != volume.node_id && !holding.error.is_empty() {
         problems.push(format!(
             "volume {name}: {node} can't put its old copy away: {}",
@@ -230,7 +231,7 @@ fn of_policies(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i6
     }
     problems
         .iter()
-        .map(|it| format!("volume {}: {it}", volume.name))
+        .map(|problem| format!("volume {}: {problem}", volume.name))
         .collect()
 }
 
@@ -242,11 +243,14 @@ fn of_replication(
     now_ms: i64,
 ) -> Option<String> {
     let holders = holders(view, group, policy.copies);
-    if let Some(holding) = volume.on(group.node_id).filter(|it| !it.error.is_empty()) {
+    if let Some(holding) = volume
+        .on(group.node_id)
+        .filter(|holding| !holding.error.is_empty())
+    {
         return Some(format!("its replication fails: {}", holding.error));
     } else if holders.len() < policy.copies as usize {
         let why = choose(view, group, |node| {
-            holders.iter().all(|it| it.id != node.id)
+            holders.iter().all(|holder| holder.id != node.id)
         })
         .err()?;
         return Some(format!(

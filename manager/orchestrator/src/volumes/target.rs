@@ -16,7 +16,7 @@ pub(super) fn former<'a>(volume: &'a Volume, node: &Node) -> Option<&'a FormerNo
         .former_nodes
         .iter()
         .filter(|_| volume.node_id != node.id);
-    former.find(|it| it.name == node.description.hostname)
+    former.find(|former| former.name == node.description.hostname)
 }
 
 /// Fails if a node can't take over a group now. The error continues a sentence about the node.
@@ -74,7 +74,7 @@ fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
             .map(|(name, _)| name)
             .filter(|name| !group.has(name));
         if let Some(name) =
-            others.find(|name| source.is_some_and(|it| has(it, name)) && !has(node, name))
+            others.find(|name| source.is_some_and(|source| has(source, name)) && !has(node, name))
         {
             return Err(format!("lacks {name}, which {} mounts", user.name()));
         }
@@ -106,7 +106,8 @@ pub(super) fn choose<'a>(
         .iter()
         .map(AsRef::as_ref)
         .filter(|node| node.id != group.node_id && filter(node));
-    let (mut suitable, mut reasons) = (Vec::new(), Vec::new());
+    let mut suitable = Vec::new();
+    let mut reasons = Vec::new();
     for node in others {
         match suits(view, group, node) {
             Ok(()) => suitable.push(node),
@@ -116,17 +117,20 @@ pub(super) fn choose<'a>(
     let bytes = |node: &Node| {
         view.volumes()
             .iter()
-            .filter_map(|it| it.on(&node.id))
-            .fold(0, |sum: u64, it| sum.saturating_add(it.bytes))
+            .filter_map(|volume| volume.on(&node.id))
+            .fold(0, |sum: u64, holding| sum.saturating_add(holding.bytes))
     };
     let best = suitable
         .into_iter()
         .min_by_key(|node| (Reverse(group.freshness(view, &node.id)), bytes(node)));
     reasons.sort();
     reasons.truncate(MAX_NAMED);
-    best.ok_or_else(|| match reasons.is_empty() {
-        true => "there is no other node".to_owned(),
-        false => reasons.join(", "),
+    best.ok_or_else(|| {
+        if reasons.is_empty() {
+            "there is no other node".to_owned()
+        } else {
+            reasons.join(", ")
+        }
     })
 }
 
@@ -136,7 +140,7 @@ pub(super) fn holders<'a>(view: &'a View, group: &Group<'_>, copies: u32) -> Vec
         group
             .volumes
             .iter()
-            .any(|it| it.replica_ms(&node.id).is_some())
+            .any(|volume| volume.replica_ms(&node.id).is_some())
     };
     // It is not worth a whole new copy that a node is silent for a moment, or paused.
     let keeps = |node: &Node| {
@@ -146,18 +150,23 @@ pub(super) fn holders<'a>(view: &'a View, group: &Group<'_>, copies: u32) -> Vec
     };
     let others = view.nodes().iter().map(AsRef::as_ref);
     let mut nodes: Vec<&Node> = others
-        .filter(|it| it.id != group.node_id && is_up(view, &it.id))
+        .filter(|other| other.id != group.node_id && is_up(view, &other.id))
         .collect();
     // Different groups begin at different nodes.
     let id = group
         .volumes
         .iter()
-        .map(|it| it.id.as_str())
+        .map(|volume| volume.id.as_str())
         .min()
         .unwrap_or_default();
     let first = id.bytes().map(usize::from).sum::<usize>() % nodes.len().max(1);
     nodes.rotate_left(first);
-    let is_leaving = |node: &Node| group.volumes.iter().any(|it| it.is_live_on(&node.id));
+    let is_leaving = |node: &Node| {
+        group
+            .volumes
+            .iter()
+            .any(|volume| volume.is_live_on(&node.id))
+    };
     // A copy that can't take over until a name is free is still better than none.
     nodes.sort_by_cached_key(|node| {
         (

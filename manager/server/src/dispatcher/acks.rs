@@ -23,7 +23,8 @@ pub(crate) fn covered(manager: &Manager, view: &View) -> Acks {
             versions.insert(node.id.clone(), u64::MAX);
         }
     }
-    let (mut sessions, now) = (manager.sessions(), Instant::now());
+    let mut sessions = manager.sessions();
+    let now = Instant::now();
     sessions.laggards().note(&versions, looked, now);
     versions.extend(
         sessions

@@ -37,7 +37,8 @@ mod tests {
 
     #[test]
     fn a_node_is_overdue_while_it_is_stuck_but_not_while_it_follows() {
-        let (mut laggards, start) = (Laggards::default(), Instant::now());
+        let mut laggards = Laggards::default();
+        let start = Instant::now();
         let mut overdue = |seconds, busy, stuck, newest| {
             let now = start + Duration::from_secs(seconds);
             laggards.note(
@@ -45,7 +46,7 @@ mod tests {
                 newest,
                 now,
             );
-            Vec::from_iter(laggards.overdue(now).cloned())
+            laggards.overdue(now).cloned().collect::<Vec<_>>()
         };
         assert!(overdue(0, 1, 1, 2).is_empty());
         assert!(overdue(29, 2, 1, 3).is_empty());

@@ -191,7 +191,8 @@ mod tests {
 
     #[test]
     fn some_are_told_at_once_and_the_others_one_after_another() {
-        let (pacer, now) = (SendPacer::default(), Instant::now());
+        let pacer = SendPacer::default();
+        let now = Instant::now();
         for _ in 0..=SendPacer::BURST {
             assert_eq!(pacer.take(now), Duration::ZERO);
         }

@@ -53,10 +53,12 @@ impl RequestCounts {
         if counters.is_empty() {
             return;
         }
-        let waiting = counters.iter().filter(|it| it.waiting > 0);
+        let waiting = counters.iter().filter(|counter| counter.waiting > 0);
         self.waiting.insert(
             node_id.to_owned(),
-            waiting.map(|it| (it.service.clone(), it.waiting)).collect(),
+            waiting
+                .map(|counter| (counter.service.clone(), counter.waiting))
+                .collect(),
         );
         for now in counters {
             let Some(service) = view.services().named(&now.service) else {
@@ -117,7 +119,7 @@ impl RequestCounts {
         self.waiting.retain(|id, _| {
             view.nodes()
                 .get(id)
-                .is_some_and(|it| it.status.gets_traffic())
+                .is_some_and(|node| node.status.gets_traffic())
         });
         self.revisions.prune(view, now_ms);
         self.sites.prune(view);
@@ -185,7 +187,7 @@ mod tests {
             );
             counts.prune(&view, at_s * 1000);
             let found = [counts.recent(), counts.of_update(&web)];
-            let found = found.map(|count| count.map(|it| (it.total, it.failed)));
+            let found = found.map(|count| count.map(|count| (count.total, count.failed)));
             assert_eq!(found, [Some(recent), Some(update)], "at {at_s}");
         };
         // What was answered under an earlier leader doesn't count.

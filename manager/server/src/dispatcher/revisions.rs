@@ -81,12 +81,13 @@ impl RevisionCounts {
 
     /// The old tasks' recent requests are those since the new ones serve, or else their last ones.
     pub(crate) fn compare(&self, service_id: &str, rollout: &Rollout) -> Option<Comparison> {
-        let [old, new] =
-            [rollout.from, rollout.to].map(|it| self.steps.get(&(service_id.to_owned(), it)));
-        let (old, new) = (old?, new?.range(rollout.started_ms - STEP_MS..));
+        let [old, new] = [rollout.from, rollout.to]
+            .map(|revision| self.steps.get(&(service_id.to_owned(), revision)));
+        let old = old?;
+        let new = new?.range(rollout.started_ms - STEP_MS..);
         let split = *new.clone().next()?.0.min(old.last_key_value()?.0);
         let [before, old, new] = [old.range(..split), old.range(split..), new]
-            .map(|steps| steps.fold(Requests::default(), |sum, (_, it)| sum + *it));
+            .map(|steps| steps.fold(Requests::default(), |sum, (_, step)| sum + *step));
         Some(Comparison { before, old, new })
     }
 }

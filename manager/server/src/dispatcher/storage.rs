@@ -44,7 +44,12 @@ impl StorageQueries {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         requested.retain(|_, at| at.elapsed() < KEEP_REQUESTED);
-        requested.extend(request.into_iter().flatten().map(|it| (it, Instant::now())));
+        requested.extend(
+            request
+                .into_iter()
+                .flatten()
+                .map(|request| (request, Instant::now())),
+        );
         paths.extend(requested.keys().cloned());
         self.current.send_if_modified(|query| {
             let is_new = is_request || query.paths.iter().ne(&paths);

@@ -146,9 +146,10 @@ fn message(
 ) -> Option<SessionMessage> {
     let node = view.nodes().get(node_id)?;
     // With a key it could read who else is there.
-    let (gossip_key, next_gossip_key) = match node.pending {
-        true => Default::default(),
-        false => (common.gossip_key.clone(), common.next_gossip_key.clone()),
+    let (gossip_key, next_gossip_key) = if node.pending {
+        Default::default()
+    } else {
+        (common.gossip_key.clone(), common.next_gossip_key.clone())
     };
     Some(SessionMessage {
         session_id: session_id.to_owned(),

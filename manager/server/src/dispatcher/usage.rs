@@ -40,9 +40,10 @@ impl Usages {
                 known.own = Some((usage.clone(), now));
             }
             let rate = usage.requests_per_second;
-            match rate.is_finite() && rate > 0.0 {
-                true => drop(known.requests.insert(node_id.to_owned(), (rate, now))),
-                false => drop(known.requests.remove(node_id)),
+            if rate.is_finite() && rate > 0.0 {
+                drop(known.requests.insert(node_id.to_owned(), (rate, now)))
+            } else {
+                drop(known.requests.remove(node_id))
             }
         }
     }
@@ -150,7 +151,9 @@ mod tests {
             let now = started + Duration::from_secs(at_s);
             usages.put(&view, node, &[usage], now);
             let found = usages.of(&view, "web", now);
-            let found = found.get("t").map(|it| (it.cpus, it.requests_per_second));
+            let found = found
+                .get("t")
+                .map(|usage| (usage.cpus, usage.requests_per_second));
             assert_eq!(found, expected, "{node} at {at_s}");
         };
         check(0, "n2", reported("t", 0.0, 5.0), None);

@@ -177,7 +177,8 @@ mod tests {
 
     #[test]
     fn the_next_line_is_due_when_patience_ends() {
-        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let start = Instant::now();
+        let second = Duration::from_secs(1);
         let mut merge = Merge::new(Some(second));
         merge.open(0);
         merge.open(1);

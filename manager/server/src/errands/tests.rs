@@ -35,7 +35,8 @@ fn what() -> errand::What {
 
 #[test]
 fn only_the_node_that_was_sent_may_call_back_and_once() {
-    let (errands, streams) = (Errands::default(), Arc::new(SessionStreams::default()));
+    let errands = Errands::default();
+    let streams = Arc::new(SessionStreams::default());
     let (ends, _hears) = logs();
     let errand_handle = errands.give("n", streams.clone(), what(), ends);
     assert_eq!(heard(&streams), ["logs"]);
@@ -48,7 +49,8 @@ fn only_the_node_that_was_sent_may_call_back_and_once() {
 
 #[test]
 fn what_nobody_waits_for_is_taken_back() {
-    let (errands, streams) = (Errands::default(), Arc::new(SessionStreams::default()));
+    let errands = Errands::default();
+    let streams = Arc::new(SessionStreams::default());
     drop(errands.give("n", streams.clone(), what(), logs().0));
     assert!(heard(&streams).is_empty(), "the node never heard of it");
     let errand_handle = errands.give("n", streams.clone(), what(), logs().0);

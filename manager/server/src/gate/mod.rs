@@ -136,9 +136,10 @@ pub(crate) fn admit(
         forwarded: false,
     };
     if direct.key.is_some() {
-        return match is_for_people {
-            true => Ok(direct),
-            false => Err(Refusal::Final(not_for_keys(path))),
+        return if is_for_people {
+            Ok(direct)
+        } else {
+            Err(Refusal::Final(not_for_keys(path)))
         };
     }
     if !headers.contains_key(metadata::FORWARDED_BY) {
@@ -174,12 +175,15 @@ const PASSING_ON: &str = "/mini.v1.Membership/PassOn";
 /// for a statement about itself: a node would stop its tasks because a manager was removed.
 fn not_passed_on(refusal: Refusal, caller: Caller) -> Refusal {
     let is_of_node = caller.node.is_some();
-    let reply = |status: Status| match is_of_node {
-        true => Status::failed_precondition(format!(
-            "the manager that was asked may not pass this on: {}",
-            status.message()
-        )),
-        false => status,
+    let reply = |status: Status| {
+        if is_of_node {
+            Status::failed_precondition(format!(
+                "the manager that was asked may not pass this on: {}",
+                status.message()
+            ))
+        } else {
+            status
+        }
     };
     match refusal {
         Refusal::Final(status) => Refusal::Final(reply(status)),

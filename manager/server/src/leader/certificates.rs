@@ -25,17 +25,17 @@ pub(crate) fn state(view: &View) -> acme::State {
     let mut state = acme::State {
         issuer: view
             .cluster()
-            .and_then(|it| it.issuer.as_deref())
+            .and_then(|cluster| cluster.issuer.as_deref())
             .cloned()
             .unwrap_or_default(),
         certificates: view
             .certificates()
             .iter()
-            .map(|it| (it.id.clone(), it.clone()))
+            .map(|certificate| (certificate.id.clone(), certificate.clone()))
             .collect(),
         ..acme::State::default()
     };
-    for service in view.services().iter().filter(|it| !it.removing) {
+    for service in view.services().iter().filter(|service| !service.removing) {
         for site in Site::served(&service.spec) {
             state.want(&service.spec.name, &site.rules);
         }
@@ -45,10 +45,14 @@ pub(crate) fn state(view: &View) -> acme::State {
 
 /// The cluster, if all of its managers can store certificates.
 pub(crate) fn cluster(view: &View) -> Result<Cluster, Status> {
-    let cluster = view.cluster().filter(|it| it.feature_level >= HTTPS_LEVEL);
-    cluster.map(|it| Cluster::clone(it)).ok_or_else(|| {
-        Status::failed_precondition("a manager runs a version without HTTPS; upgrade it")
-    })
+    let cluster = view
+        .cluster()
+        .filter(|cluster| cluster.feature_level >= HTTPS_LEVEL);
+    cluster
+        .map(|cluster| Cluster::clone(cluster))
+        .ok_or_else(|| {
+            Status::failed_precondition("a manager runs a version without HTTPS; upgrade it")
+        })
 }
 
 /// Waits until the nodes serve a version of the store.

@@ -17,9 +17,10 @@ use crate::manager::Manager;
 /// is a next key, the node knows that too. It is used nevertheless, and replaced afterwards.
 /// Otherwise, frequent removals could delay the rotation for ever.
 pub(crate) fn draw_next(cluster: &mut Cluster) {
-    match cluster.next_gossip_key.is_empty() {
-        true => cluster.next_gossip_key = draw(),
-        false => cluster.replace_next_gossip_key = true,
+    if cluster.next_gossip_key.is_empty() {
+        cluster.next_gossip_key = draw()
+    } else {
+        cluster.replace_next_gossip_key = true
     }
 }
 
@@ -85,7 +86,8 @@ mod tests {
 
     #[test]
     fn a_key_is_used_when_every_node_has_been_told_of_it() {
-        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let start = Instant::now();
+        let second = Duration::from_secs(1);
         let mut key_rotation = KeyRotation::default();
         let mut check = |next: &[u8], seconds: u32, expected: Option<&[u8]>| {
             let due = key_rotation.due(next, second * 15, start + second * seconds);

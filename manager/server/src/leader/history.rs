@@ -18,11 +18,9 @@ const INTERVAL: Duration = Duration::from_secs(5);
 pub(super) async fn record(manager: Manager) {
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let (view, state, now) = (
-            manager.replica().view(),
-            manager.dispatcher(),
-            Instant::now(),
-        );
+        let view = manager.replica().view();
+        let state = manager.dispatcher();
+        let now = Instant::now();
         let tasks = state.usages().of_tasks(now);
         let hosts = view.nodes().iter().filter_map(|node| {
             let usage = state.usages().of_node(&node.id, now)?;
@@ -62,7 +60,7 @@ fn counted<'a>(
         let missing = missing.entry(&task.service_id).or_insert_with(|| {
             let tasks = view.tasks_of(&task.service_id);
             tasks
-                .filter(|it| it.is_live() && !reported.contains(it.id.as_str()))
+                .filter(|task| task.is_live() && !reported.contains(task.id.as_str()))
                 .count()
         });
         std::mem::replace(missing, missing.saturating_sub(1)) > 0

@@ -39,7 +39,9 @@ async fn wake_nodes(manager: &Manager) {
         version.borrow_and_update();
         let current = {
             let view = manager.replica().view();
-            let retention = view.cluster().map(|it| it.spec.effective_retention());
+            let retention = view
+                .cluster()
+                .map(|cluster| cluster.spec.effective_retention());
             (causes_of_work(&view), retention)
         };
         if current != known {

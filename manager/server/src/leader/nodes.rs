@@ -90,14 +90,17 @@ pub(crate) async fn set_unreachable(
     let mut has_changed = false;
     let change = |view: &View| {
         let known = view.nodes().get(node_id);
-        let known =
-            known.filter(|it| !it.status.state().is_away() && it.status.unreachable != unreachable);
+        let known = known.filter(|node| {
+            !node.status.state().is_away() && node.status.unreachable != unreachable
+        });
         has_changed = known.is_some();
-        Ok(Vec::from_iter(known.map(|known| {
-            let mut node = Node::clone(known);
-            node.status.unreachable = unreachable;
-            Change::update(node)
-        })))
+        Ok(known
+            .map(|known| {
+                let mut node = Node::clone(known);
+                node.status.unreachable = unreachable;
+                Change::update(node)
+            })
+            .collect::<Vec<_>>())
     };
     manager.change("", change).await?;
     match (has_changed, unreachable) {

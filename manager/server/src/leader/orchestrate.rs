@@ -29,7 +29,8 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
     let mut follower = manager.replica().follow();
     let mut version = manager.replica().version();
     let mut progress = manager.dispatcher().progress().subscribe();
-    let (mut planner, mut leader) = (Planner::default(), LeadingManager::new(&manager));
+    let mut planner = Planner::default();
+    let mut leader = LeadingManager::new(&manager);
     let mut next_scale = Instant::now() + SCALE_INTERVAL;
     loop {
         version.borrow_and_update();
@@ -78,9 +79,10 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
         // Waits for reports that are being written, and then plans again with them.
         join_all(std::mem::take(&mut leader.writes)).await;
         if took > SHORT_ROUND {
-            let rest = match nothing {
-                true => (took * IDLE_REST_FACTOR).min(MAX_IDLE_REST),
-                false => took.min(MAX_REST),
+            let rest = if nothing {
+                (took * IDLE_REST_FACTOR).min(MAX_IDLE_REST)
+            } else {
+                took.min(MAX_REST)
             };
             tokio::time::sleep(rest).await;
         }

@@ -31,7 +31,8 @@ pub(super) async fn judge_updates(manager: Manager) {
                 .requests()
                 .revisions
                 .compare(&service.id, service.rollout.as_ref()?)?;
-            let (regression, mut judged) = (comparison.regression(margin)?, service.clone());
+            let regression = comparison.regression(margin)?;
+            let mut judged = service.clone();
             judged.rollout.as_mut()?.regression = regression;
             Some(Change::update(judged))
         };
@@ -50,10 +51,9 @@ pub(super) async fn judge_updates(manager: Manager) {
 /// The sites that are being updated, each with its error margin.
 fn watched(view: &View) -> impl Iterator<Item = (&Service, u32)> {
     view.services().iter().filter_map(|service| {
-        service
-            .rollout
-            .as_ref()
-            .filter(|it| it.state() == RolloutState::Updating && it.regression.is_empty())?;
+        service.rollout.as_ref().filter(|rollout| {
+            rollout.state() == RolloutState::Updating && rollout.regression.is_empty()
+        })?;
         Some((
             &**service,
             Site::served(&service.spec).first()?.rules.error_margin,
@@ -68,8 +68,10 @@ pub(crate) async fn count(manager: &Manager, stack: &str) -> Result<CountRequest
         .stacks()
         .named(stack)
         .into_iter()
-        .flat_map(|it| view.services_of(&it.id));
-    let sites = Vec::from_iter(services.filter(|service| Site::is_served(&service.spec)));
+        .flat_map(|stack| view.services_of(&stack.id));
+    let sites: Vec<_> = services
+        .filter(|service| Site::is_served(&service.spec))
+        .collect();
     let silent_nodes = if sites.is_empty() {
         Vec::new()
     } else {
@@ -78,11 +80,11 @@ pub(crate) async fn count(manager: &Manager, stack: &str) -> Result<CountRequest
     let counts = manager.dispatcher().requests();
     let services = sites
         .iter()
-        .filter_map(|it| Some((it.id.clone(), *counts.totals.get(&it.id)?)));
+        .filter_map(|site| Some((site.id.clone(), *counts.totals.get(&site.id)?)));
     let waiting = counts
         .waiting
         .values()
-        .flat_map(|node| sites.iter().filter_map(|it| node.get(&it.spec.name)));
+        .flat_map(|node| sites.iter().filter_map(|site| node.get(&site.spec.name)));
     Ok(CountRequestsReply {
         waiting: waiting.copied().fold(0, u64::saturating_add),
         services: services.collect(),
@@ -111,20 +113,19 @@ pub(super) fn site_counts(manager: &Manager, view: &View) -> BTreeMap<String, Si
 
 /// Asks all nodes for their counters. Returns the names of those that have not answered in time.
 pub(super) async fn refresh(manager: &Manager) -> Vec<String> {
-    let (rounds, deadline) = (
-        manager.dispatcher().count_round(),
-        Instant::now() + INTERVAL,
-    );
+    let rounds = manager.dispatcher().count_round();
+    let deadline = Instant::now() + INTERVAL;
     rounds.send_modify(|round| *round += 1);
-    let (round, view) = (*rounds.borrow(), manager.replica().view());
+    let round = *rounds.borrow();
+    let view = manager.replica().view();
     let mut silent: Vec<&Node> = view.nodes().iter().map(AsRef::as_ref).collect();
-    while silent.iter().any(|it| it.status.gets_traffic()) && Instant::now() < deadline {
+    while silent.iter().any(|node| node.status.gets_traffic()) && Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
         let counts = manager.dispatcher().requests();
-        silent.retain(|it| counts.rounds.get(&it.id) < Some(&round));
+        silent.retain(|node| counts.rounds.get(&node.id) < Some(&round));
     }
     silent
         .iter()
-        .map(|it| it.description.hostname.clone())
+        .map(|node| node.description.hostname.clone())
         .collect()
 }

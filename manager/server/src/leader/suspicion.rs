@@ -40,7 +40,8 @@ fn suspect(manager: &Manager, node_id: &str, port: u16) {
     let view = manager.replica().view();
     let node = view.nodes().get(node_id);
     let address = node.map_or_else(String::new, |node| node.status.address.clone());
-    let (manager, node_id) = (manager.clone(), node_id.to_owned());
+    let manager = manager.clone();
+    let node_id = node_id.to_owned();
     tokio::spawn(async move {
         let is_silent = || manager.sessions().awaits_heartbeat(&node_id);
         while is_silent() {

@@ -34,7 +34,8 @@ pub(super) async fn follow(manager: Manager) {
 
 /// Marks lost nodes whose leases have expired.
 pub(super) async fn fence(manager: Manager, term: u64) {
-    let (mut fences, began) = (Fences::default(), Instant::now());
+    let mut fences = Fences::default();
+    let began = Instant::now();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let view = manager.replica().view();

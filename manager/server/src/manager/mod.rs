@@ -405,9 +405,10 @@ impl Manager {
             }
             // The other manager may be wrong, or this one may have been elected just now and is
             // about to be ready.
-            let patience = match forwarded && !now.is_self {
-                true => patience.min(FORWARD_TIMEOUT),
-                false => patience,
+            let patience = if forwarded && !now.is_self {
+                patience.min(FORWARD_TIMEOUT)
+            } else {
+                patience
             };
             tokio::select! {
                 changed = leadership.changed() => if changed.is_err() {
@@ -465,10 +466,13 @@ fn start_raft(
     replica: &Replica,
     peers: &Peers,
 ) -> impl Future<Output = Result<Consensus<Machine, RealDisk>, ManagerError>> + Send + use<> {
-    let (directory, key) = (setup.directory.clone(), setup.data_key.clone());
-    let (id, group) = (setup.raft_id, setup.tls.peer().cluster_id);
+    let directory = setup.directory.clone();
+    let key = setup.data_key.clone();
+    let id = setup.raft_id;
+    let group = setup.tls.peer().cluster_id;
     let transport = peers.for_raft();
-    let (timings, snapshot_every) = (setup.timings, setup.snapshot_every);
+    let timings = setup.timings;
+    let snapshot_every = setup.snapshot_every;
     let machine = replica.machine();
     async move {
         let storage = Storage::open(&directory, key).await?;

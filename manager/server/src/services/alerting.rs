@@ -13,7 +13,7 @@ pub(super) async fn get(manager: &Manager) -> Result<Alerting, Status> {
     let view = manager.read().await?;
     Ok(view
         .alerting()
-        .map(|it| Alerting::clone(it))
+        .map(|alerting| Alerting::clone(alerting))
         .unwrap_or_default())
 }
 
@@ -26,7 +26,7 @@ pub(super) async fn update(
     let build = |view: &View| {
         if view
             .cluster()
-            .is_none_or(|it| it.feature_level < ALERTING_LEVEL)
+            .is_none_or(|cluster| cluster.feature_level < ALERTING_LEVEL)
         {
             return Err(Status::failed_precondition(
                 "a manager runs a version without alerts; upgrade it",

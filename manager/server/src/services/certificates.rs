@@ -36,7 +36,7 @@ pub(super) async fn manage(
         manager,
         view.certificates()
             .iter()
-            .map(|it| it.meta.version)
+            .map(|certificate| certificate.meta.version)
             .max()
             .unwrap_or(0),
     )

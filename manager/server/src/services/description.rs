@@ -124,7 +124,8 @@ fn holders(view: &View, node_id: &str, own: UniqueValue<'_>, takes_over: bool) -
 }
 
 fn refusal(own: UniqueValue<'_>, holder: &Node) -> String {
-    let (id, name) = (&holder.id, &holder.description.hostname);
+    let id = &holder.id;
+    let name = &holder.description.hostname;
     let (taken, instead) = match own {
         UniqueValue::Name(name) => (
             format!("the name {name} belongs to node {id}"),
@@ -135,11 +136,12 @@ fn refusal(own: UniqueValue<'_>, holder: &Node) -> String {
             "give this host another address",
         ),
     };
-    match holder.status.state().is_away() {
-        true => format!(
+    if holder.status.state().is_away() {
+        format!(
             "{taken}, which is down: remove it with `minictl node rm {id}` if it is gone for good, or {instead}"
-        ),
-        false => format!("{taken}: {instead}"),
+        )
+    } else {
+        format!("{taken}: {instead}")
     }
 }
 

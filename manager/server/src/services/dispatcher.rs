@@ -84,7 +84,8 @@ impl Service for Dispatcher {
         let caller = caller(&request)?;
         let node_id = caller.node_id()?.to_owned();
         let from = caller.address.clone().unwrap_or_default();
-        let (info, now) = (request.get_ref(), Instant::now());
+        let info = request.get_ref();
+        let now = Instant::now();
         let period = {
             let mut sessions = self.0.sessions();
             if !sessions.heartbeat(&node_id, &info.session_id, &from, now) {
@@ -92,7 +93,8 @@ impl Service for Dispatcher {
             }
             sessions.period()
         };
-        let (view, state) = (self.0.replica().view(), self.0.dispatcher());
+        let view = self.0.replica().view();
+        let state = self.0.dispatcher();
         state.usages().put(&view, &node_id, &info.usage, now);
         state.measurements().put(&node_id, info);
         if let Some(host) = info.host {
@@ -151,12 +153,13 @@ impl Service for Dispatcher {
             left_running,
             join_failed,
         } = *request.get_ref();
-        let (state, message) = match left_running {
-            false => (NodeState::Disconnected, "it has left the cluster"),
-            true => (
+        let (state, message) = if left_running {
+            (
                 NodeState::Down,
                 "it has left the cluster, and some of its tasks could not be ended",
-            ),
+            )
+        } else {
+            (NodeState::Disconnected, "it has left the cluster")
         };
         self.0.sessions().close(&node_id);
         self.0
@@ -254,7 +257,8 @@ impl Service for Dispatcher {
         let CallerChannels::Logs(tx) = self.0.errands().take(&errand, &node_id)? else {
             return Err(Status::invalid_argument("this errand is not for logs"));
         };
-        let (mut message, mut is_complete) = (Some(first), false);
+        let mut message = Some(first);
+        let mut is_complete = false;
         while let Some(part) = message {
             is_complete = !part.more;
             if !part.error.is_empty() && tx.send(LogMessage::Error(part.error)).await.is_err() {

@@ -34,12 +34,15 @@ pub(super) async fn list(
         after_version,
         since_ms,
     } = request;
-    let mut records = with_journal(manager, move |it| it.read(after_version, since_ms)).await?;
+    let mut records = with_journal(manager, move |journal| {
+        journal.read(after_version, since_ms)
+    })
+    .await?;
     if records.is_empty() {
         records = from_memory(manager, after_version);
     }
     Ok(ListEventsReply {
-        has_more: records.last().is_some_and(|it| it.version < newest),
+        has_more: records.last().is_some_and(|record| record.version < newest),
         records,
     })
 }
@@ -62,20 +65,22 @@ async fn follow(manager: &Manager) -> Result<(), Status> {
     loop {
         version.borrow_and_update();
         let mut records = from_memory(manager, written);
-        if records.first().is_some_and(|it| it.after_version > written)
+        if records
+            .first()
+            .is_some_and(|record| record.after_version > written)
             && let Some(missed) = from_leader(manager, written).await?
         {
             records = missed;
         }
         if let Some(last) = records.last() {
             written = last.version;
-            with_journal(manager, move |it| it.append(&records, now_ms())).await?;
+            with_journal(manager, move |journal| journal.append(&records, now_ms())).await?;
             continue;
         }
         match timeout(PRUNE_INTERVAL, version.changed()).await {
             Ok(Ok(())) => sleep(WRITE_PAUSE).await,
             Ok(Err(_)) => return Ok(()),
-            Err(_) => with_journal(manager, |it| it.prune(now_ms())).await?,
+            Err(_) => with_journal(manager, |journal| journal.prune(now_ms())).await?,
         }
     }
 }
@@ -90,7 +95,8 @@ async fn from_leader(
         return Ok(None);
     };
     let channel = manager.peers().channel(&leader);
-    let mut control = api::control(channel.map_err(|it| Status::unavailable(it.to_string()))?);
+    let mut control =
+        api::control(channel.map_err(|error| Status::unavailable(error.to_string()))?);
     let request = ListEventsRequest {
         after_version,
         since_ms: 0,
@@ -117,15 +123,15 @@ fn from_memory(manager: &Manager, asked: u64) -> Vec<EventRecord> {
     };
     let changed: HashMap<&String, &String> = events
         .iter()
-        .filter_map(|it| match &it.object {
+        .filter_map(|event| match &event.object {
             EventObject::Service(service) => Some((&service.id, &service.spec.name)),
             EventObject::Node(node) => Some((&node.id, &node.description.hostname)),
             _ => None,
         })
         .collect();
     let name = |id: &String| {
-        let of_service = view.services().get(id).map(|it| &it.spec.name);
-        let of_node = view.nodes().get(id).map(|it| &it.description.hostname);
+        let of_service = view.services().get(id).map(|service| &service.spec.name);
+        let of_node = view.nodes().get(id).map(|node| &node.description.hostname);
         of_service
             .or(of_node)
             .or(changed.get(id).copied())
@@ -140,7 +146,8 @@ fn from_memory(manager: &Manager, asked: u64) -> Vec<EventRecord> {
         Some(shown)
     };
 
-    let (mut records, mut bytes) = (Vec::new(), 0);
+    let mut records = Vec::new();
+    let mut bytes = 0;
     for of_entry in events.chunk_by(|one, next| one.version == next.version) {
         let record = EventRecord {
             after_version,

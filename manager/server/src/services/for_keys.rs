@@ -44,7 +44,8 @@ pub(crate) async fn answer(
 ) -> Result<http::Response<Body>, Status> {
     let view = manager.replica().view();
     let key = valid(&view, key_id)?.clone();
-    let (actor, manager) = (format!("key {}", key.name), manager.clone());
+    let actor = format!("key {}", key.name);
+    let manager = manager.clone();
     actor::scope(
         actor,
         KeyApi {
@@ -82,7 +83,8 @@ impl KeyApi {
             "Control/CountRequests" => self.unary(request, Self::count_requests).await,
             "Control/Certificates" => self.unary(request, Self::certificates).await,
             "Control/Logs" => {
-                let logs = service_fn(move |it| self.clone().logs(it).map_ok(Response::new));
+                let logs =
+                    service_fn(move |request| self.clone().logs(request).map_ok(Response::new));
                 Grpc::new(SmallCodec::default())
                     .max_decoding_message_size(MAX_QUESTION_BYTES)
                     .server_streaming(logs, request)
@@ -128,7 +130,8 @@ impl KeyApi {
         self,
         request: Request<DeployStackRequest>,
     ) -> Result<DeployStackReply, Status> {
-        let (id, request) = (request_id(&request)?, request.into_inner());
+        let id = request_id(&request)?;
+        let request = request.into_inner();
         let DeployStackRequest { spec, plan } = &request;
         let name = spec.as_ref().map_or("", |spec| &spec.name);
         keys::check_stack(&self.key, name, !plan).map_err(status)?;
@@ -178,7 +181,7 @@ impl KeyApi {
 
     async fn stacks(self, _: Request<ListStacksRequest>) -> Result<ListStacksReply, Status> {
         let ListStacksReply { mut stacks } = stacks::list(&self.manager).await?;
-        stacks.retain(|it| it.stack.iter().any(|it| it.name == self.key.stack));
+        stacks.retain(|view| view.stack.iter().any(|stack| stack.name == self.key.stack));
         stacks.iter_mut().for_each(strip::stack_for_key);
         Ok(ListStacksReply { stacks })
     }
@@ -236,7 +239,7 @@ impl KeyApi {
             shown
                 .image
                 .iter()
-                .any(|it| keys::may_use_image(&self.view, &self.key, &it.id))
+                .any(|image| keys::may_use_image(&self.view, &self.key, &image.id))
         });
         Ok(ListImagesReply { images })
     }
@@ -259,9 +262,11 @@ impl KeyApi {
             ));
         }
         let mut all = certificates::manage(&self.manager, "", request.into_inner()).await?;
-        all.certificates.retain_mut(|it| {
-            it.services.retain(|name| self.service_id(name).is_ok());
-            !it.services.is_empty()
+        all.certificates.retain_mut(|certificate| {
+            certificate
+                .services
+                .retain(|name| self.service_id(name).is_ok());
+            !certificate.services.is_empty()
         });
         Ok(CertificatesReply {
             certificates: all.certificates,
@@ -295,7 +300,8 @@ impl KeyApi {
                 _ => return Err(self.not_found("task", task)),
             };
         }
-        let (manager, id) = (self.manager, self.key.id);
+        let manager = self.manager;
+        let id = self.key.id;
         let replies = while_leading(&manager, logs::logs(&manager, request).await?);
         Ok(replies.map(move |reply| valid(&manager.replica().view(), &id).and(reply)))
     }

@@ -82,7 +82,8 @@ pub fn join(data: &[u8]) -> bool {
     assert!(said.encoded_len() < TOO_MUCH);
     assert!(!said.hostname.contains(char::is_control));
 
-    let (cluster, role) = (&known.cluster, NodeRole::Worker);
+    let cluster = &known.cluster;
+    let role = NodeRole::Worker;
     assert_eq!(node.spec.role(), role, "the manager's token is a secret");
     let Ok(issued) = issue_for(cluster, &request.request_pem, &node.id, role, known.now) else {
         return false;

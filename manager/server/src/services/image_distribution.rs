@@ -128,7 +128,10 @@ impl Service for Images {
         if let Some(result) = last_clean_up {
             periodic::note_clean_up(&self.0, node_id, result);
         }
-        let retention = |view: View| view.cluster().map(|it| it.spec.effective_retention());
+        let retention = |view: View| {
+            view.cluster()
+                .map(|cluster| cluster.spec.effective_retention())
+        };
         let mut changes = self.0.images().work().subscribe();
         let changed = changes.wait_for(|()| retention(self.0.replica().view()) != known);
         tokio::select! {
@@ -145,7 +148,7 @@ impl Service for Images {
         let (needed, older): (Vec<_>, Vec<_>) =
             images::references(&view).partition(|(_, why)| *why == ImageUse::Needed);
         let asked_for = |references: Vec<(&str, ImageUse)>| {
-            let used = BTreeSet::from_iter(references.into_iter().map(|(name, _)| name));
+            let used: BTreeSet<_> = references.into_iter().map(|(name, _)| name).collect();
             let names = request.get_ref().names.iter();
             names
                 .filter(|name| used.contains(name.as_str()))
@@ -199,11 +202,12 @@ impl Service for Images {
         let sender = caller(&request)?.node_id()?.to_owned();
         let CheckDownloadRequest { blob, node_id } = request.into_inner();
         let tracker = self.0.images();
-        match tracker.is_sending(blob.unwrap_or_default(), &sender, &node_id) {
-            true => Ok(Response::new(CheckDownloadReply {})),
-            false => Err(Status::permission_denied(
+        if tracker.is_sending(blob.unwrap_or_default(), &sender, &node_id) {
+            Ok(Response::new(CheckDownloadReply {}))
+        } else {
+            Err(Status::permission_denied(
                 "the leader has not allowed this download",
-            )),
+            ))
         }
     }
 }
@@ -262,11 +266,12 @@ fn calling_node<T>(view: &View, request: &Request<T>) -> Result<Arc<Node>, Statu
 }
 
 fn check_access(view: &View, node: &Node, image: &str) -> Result<(), Status> {
-    match images::may_download(view, node, image) {
-        true => Ok(()),
-        false => Err(Status::permission_denied(format!(
+    if images::may_download(view, node, image) {
+        Ok(())
+    } else {
+        Err(Status::permission_denied(format!(
             "this node has no task with the image {image}"
-        ))),
+        )))
     }
 }
 

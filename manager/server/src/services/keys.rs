@@ -44,7 +44,8 @@ pub(super) async fn create(
     manager.change(request_id, add).await?;
     // If the request was repeated, the key has the ID from the first time.
     let view = manager.replica().view();
-    let (key, root) = (named(&view, &key.name)?, &cluster(&view)?.root);
+    let key = named(&view, &key.name)?;
+    let root = &cluster(&view)?.root;
     let certificate_pem = RootCa::from_pem(&root.certificate_pem, &root.key_pem)
         .and_then(|root| {
             root.issue_deploy_key(

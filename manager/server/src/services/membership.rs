@@ -70,7 +70,10 @@ impl Service for Membership {
             .await?;
         let consensus = self.0.consensus();
         let places = consensus.status().members;
-        if let Some(place) = places.iter().find(|it| it.id == raft_id && it.voter) {
+        if let Some(place) = places
+            .iter()
+            .find(|member| member.id == raft_id && member.voter)
+        {
             if place.member != member {
                 let moved = consensus.move_member(raft_id, member).await;
                 moved.map_err(failure::membership)?;

@@ -90,7 +90,7 @@ fn services(view: &View, network: &Network) -> Vec<ServiceEndpoints> {
     let all = view.services().iter();
     let is_on = |found: &ServiceEndpoints| {
         let mut networks = found.networks.iter();
-        networks.any(|it| it.network_id == network.id)
+        networks.any(|attached| attached.network_id == network.id)
     };
     let mut services: Vec<_> = all
         .filter_map(|service| endpoints::of(view, service))

@@ -288,7 +288,7 @@ fn affected(view: &View, about: &[String]) -> Vec<String> {
         about.iter().any(|about| match view.networks().get(about) {
             Some(network) => {
                 let names = [about.as_str(), network.spec.name.as_str()];
-                allocator::attached_networks(&service.spec.task).any(|it| names.contains(&it))
+                allocator::attached_networks(&service.spec.task).any(|name| names.contains(&name))
             }
             None => service.id == *about || service.spec.name == *about,
         })
@@ -321,9 +321,11 @@ pub(super) fn status_of(
         // Nothing else is missing, so a person has to repair the node.
         status.failed |= status.converged && are_current;
         status.converged = false;
-        status
-            .reasons
-            .extend(problems.iter().map(|it| model::ReasonKind::Node.with(it)));
+        status.reasons.extend(
+            problems
+                .iter()
+                .map(|problem| model::ReasonKind::Node.with(problem)),
+        );
     }
     status
 }

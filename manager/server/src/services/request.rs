@@ -76,10 +76,11 @@ pub(super) fn check_file_update(
     }
     let keeps_name = request.name.is_empty() || request.name == name;
     let keeps_data = request.data.is_empty() || request.data == data;
-    match keeps_name && keeps_data {
-        true => Ok(()),
-        false => Err(Status::invalid_argument(format!(
+    if keeps_name && keeps_data {
+        Ok(())
+    } else {
+        Err(Status::invalid_argument(format!(
             "only the labels of {noun} `{name}` can be changed; create a {noun} with another name"
-        ))),
+        )))
     }
 }

@@ -109,8 +109,8 @@ fn is_shown(service: &ServiceSpec, secret: &Secret) -> bool {
         || service
             .volumes
             .iter()
-            .flat_map(|it| &it.backup)
-            .any(|it| it.secret == secret.spec.name)
+            .flat_map(|policy| &policy.backup)
+            .any(|backup| backup.secret == secret.spec.name)
 }
 
 fn show(secret: &Secret) -> Result<SecretReply, Status> {

@@ -140,7 +140,8 @@ pub(crate) async fn move_slot(
     let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {
-            let (known, node) = (changeable(view, name)?, find_node(view, &request.node)?);
+            let known = changeable(view, name)?;
+            let node = find_node(view, &request.node)?;
             let moved = data::move_slot(view, known, slot, node)
                 .map_err(|error| Status::failed_precondition(error.to_string()))?;
             warnings = moved.warnings;
@@ -168,16 +169,17 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<ServiceRe
         service: Some(show(&view, known, now_ms(), &Problems::of(&view, manager))),
         warnings: Vec::new(),
         // Only nodes get the private keys of certificates.
-        endpoints: endpoints::of(&view, known).map(|it| model::ServiceEndpoints {
+        endpoints: endpoints::of(&view, known).map(|endpoints| model::ServiceEndpoints {
             site_keys: None,
-            ..it
+            ..endpoints
         }),
     })
 }
 
 pub(crate) async fn list(manager: &Manager, stack: &str) -> Result<ListServicesReply, Status> {
     let view = manager.read().await?;
-    let (now, problems) = (now_ms(), Problems::of(&view, manager));
+    let now = now_ms();
+    let problems = Problems::of(&view, manager);
     let show = |service: &Service| show(&view, service, now, &problems);
     let services = if stack.is_empty() {
         let all = view.services().iter();

@@ -110,7 +110,8 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<StackView
 
 pub(crate) async fn list(manager: &Manager) -> Result<ListStacksReply, Status> {
     let view = manager.read().await?;
-    let (now, problems) = (now_ms(), Problems::of(&view, manager));
+    let now = now_ms();
+    let problems = Problems::of(&view, manager);
     let stacks = view.stacks().iter();
     let stacks = stacks.map(|stack| show(&view, stack, now, &problems));
     Ok(ListStacksReply {

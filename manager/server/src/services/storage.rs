@@ -24,7 +24,9 @@ pub(super) async fn store(
     node_id: &str,
     report: StorageReport,
 ) -> Result<(), Status> {
-    let storage = report.storage.filter(|it| it.encoded_len() <= MAX_BYTES);
+    let storage = report
+        .storage
+        .filter(|storage| storage.encoded_len() <= MAX_BYTES);
     let storage = storage.map(model::NodeStorage::sorted);
     let change = |view: &View| Ok(data::report(view, node_id, storage.clone()));
     manager.change("", change).await?;
@@ -53,7 +55,9 @@ pub(super) async fn refresh_for(manager: &Manager, specs: &[ServiceSpec]) -> Res
     }
     refresh(
         manager,
-        new.into_iter().filter(|it| data::is_path(it)).collect(),
+        new.into_iter()
+            .filter(|source| data::is_path(source))
+            .collect(),
     )
     .await
 }
@@ -70,17 +74,22 @@ pub(super) async fn refresh(manager: &Manager, paths: Vec<String>) -> Result<(),
         let streams = manager.sessions().streams(&node.id);
         node.status.gets_traffic()
             && !node.pending
-            && !streams.is_some_and(|it| it.has_answered_storage(number))
+            && !streams.is_some_and(|streams| streams.has_answered_storage(number))
     };
     let deadline = Instant::now() + TIMEOUT;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let view = manager.replica().view();
-        let mut awaited = view.nodes().iter().filter(|it| is_awaited(it)).peekable();
+        let mut awaited = view
+            .nodes()
+            .iter()
+            .filter(|node| is_awaited(node))
+            .peekable();
         if awaited.peek().is_some() && Instant::now() < deadline {
             continue;
         }
-        let Some(node) = awaited.find(|it| it.spec.availability() == Availability::Active) else {
+        let Some(node) = awaited.find(|node| node.spec.availability() == Availability::Active)
+        else {
             return Ok(());
         };
         let name = &node.description.hostname;

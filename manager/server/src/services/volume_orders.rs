@@ -46,7 +46,8 @@ impl Service for Volumes {
     }
 
     async fn report(&self, request: Request<VolumeReport>) -> Answer<VolumeReportReply> {
-        let (caller, report) = (caller(&request)?, request.into_inner());
+        let caller = caller(&request)?;
+        let report = request.into_inner();
         let node_id = caller.node_id()?;
         let store = |view: &View| {
             if view.nodes().get(node_id).is_none_or(|node| node.pending) {
@@ -60,8 +61,10 @@ impl Service for Volumes {
     }
 
     async fn get_leases(&self, request: Request<Leases>) -> Answer<Leases> {
-        let (caller, mut leases) = (caller(&request)?, request.into_inner());
-        let (node_id, view) = (caller.node_id()?, self.0.read().await?);
+        let caller = caller(&request)?;
+        let mut leases = request.into_inner();
+        let node_id = caller.node_id()?;
+        let view = self.0.read().await?;
         leases
             .task_ids
             .retain(|id| volumes::may_lease(&view, node_id, id, leases.starting));

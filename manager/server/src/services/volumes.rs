@@ -31,7 +31,7 @@ pub(super) async fn begin(
         let mut request = request.clone();
         for node in [&mut request.on, &mut request.to]
             .into_iter()
-            .filter(|it| !it.is_empty())
+            .filter(|name| !name.is_empty())
         {
             *node = find_node(view, node)?.id.clone();
         }
@@ -114,12 +114,13 @@ pub(super) fn summaries(view: &View) -> Vec<VolumeSummary> {
 }
 
 fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSummary {
-    let (mut copies, mut snapshots) = (Vec::new(), Vec::new());
+    let mut copies = Vec::new();
+    let mut snapshots = Vec::new();
     for holding in &volume.holdings {
         let is_down = view
             .nodes()
             .get(&holding.node_id)
-            .is_none_or(|it| it.status.state().is_away());
+            .is_none_or(|node| node.status.state().is_away());
         let copy = |name: &str, taken_ms, is_damaged| CopySummary {
             node: node_name(view, &holding.node_id),
             name: name.to_owned(),
@@ -132,12 +133,16 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
             }
             .to_owned(),
         };
-        copies.extend(holding.replica.map(|it| copy("", it.taken_ms, it.damaged)));
+        copies.extend(
+            holding
+                .replica
+                .map(|replica| copy("", replica.taken_ms, replica.damaged)),
+        );
         snapshots.extend(
             holding
                 .snapshots
                 .iter()
-                .map(|it| copy(&it.name, it.taken_ms, true)),
+                .map(|snapshot| copy(&snapshot.name, snapshot.taken_ms, true)),
         );
     }
     copies.sort_by(|one, other| one.node.cmp(&other.node));
@@ -147,7 +152,9 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
         name: volume.name.clone(),
         node: volume.node_name.clone(),
         node_id: volume.node_id.clone(),
-        bytes: volume.on(&volume.node_id).map_or(0, |it| it.bytes),
+        bytes: volume
+            .on(&volume.node_id)
+            .map_or(0, |holding| holding.bytes),
         users: status.users,
         leaves_node_id: status.leaves,
         copies,
@@ -170,7 +177,7 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
         status: status.summary,
         problems: status.problems,
         relocation: volumes::relocation_of(view, volume)
-            .map(|it| it.id.clone())
+            .map(|operation| operation.id.clone())
             .unwrap_or_default(),
         rewound_to_ms: if now_ms() - volume.moved_ms < NEWS_MS {
             volume.rewound_to_ms

@@ -33,7 +33,11 @@ async fn a_node_and_a_person_are_told_of_all_that_there_is() {
     place.running("web", 1).await;
     {
         let told = node.told();
-        let bytes: usize = told.configs.values().map(|it| it.spec.data.len()).sum();
+        let bytes: usize = told
+            .configs
+            .values()
+            .map(|config| config.spec.data.len())
+            .sum();
         assert_eq!((told.configs.len(), bytes), (CONFIGS, CONFIGS * BYTES));
         assert!(bytes > 4 << 20);
     }

@@ -38,9 +38,12 @@ fn on(name: &str, replicas: u64, network: &str) -> ServiceSpec {
 }
 
 fn ready(told: &Told) -> Vec<String> {
-    let endpoints = told.endpoints.values().flat_map(|it| &it.endpoints);
-    let ready = endpoints.filter(|it| it.state() == EndpointState::Ready);
-    ready.map(|it| it.task_id.clone()).collect()
+    let endpoints = told
+        .endpoints
+        .values()
+        .flat_map(|endpoint| &endpoint.endpoints);
+    let ready = endpoints.filter(|endpoint| endpoint.state() == EndpointState::Ready);
+    ready.map(|endpoint| endpoint.task_id.clone()).collect()
 }
 
 /// Where nobody listens.
@@ -92,7 +95,7 @@ async fn nodes_are_told_of_each_other_when_they_share_a_network() {
     let peers: Vec<_> = shown
         .peers
         .iter()
-        .filter_map(|it| it.peer.as_ref())
+        .filter_map(|peer| peer.peer.as_ref())
         .collect();
     assert_eq!(peers.len(), 2);
     assert!(shown.peers.iter().all(|peer| peer.slices.len() == 1));
@@ -110,7 +113,7 @@ async fn nodes_are_told_of_each_other_when_they_share_a_network() {
     for node in &nodes {
         node.until("every node answers on the port", |told| {
             let mut open = told.endpoints.values();
-            open.any(|it| it.published_by == "ingress" && it.endpoints.len() == 1)
+            open.any(|endpoint| endpoint.published_by == "ingress" && endpoint.endpoints.len() == 1)
         })
         .await;
     }
@@ -140,7 +143,9 @@ async fn a_task_is_ended_when_every_node_has_programmed_that_another_serves() {
     let before = place.running("web", 2).await;
     for node in &nodes {
         node.until("both serve", |told| {
-            told.endpoints.values().any(|it| it.endpoints.len() == 2)
+            told.endpoints
+                .values()
+                .any(|endpoint| endpoint.endpoints.len() == 2)
         })
         .await;
     }

@@ -10,7 +10,8 @@ use crate::services::{create, spec};
 
 /// Tells, as long as it is not dropped, that each task of the node uses so many processors.
 fn busy(node: &Hollow, cpus: f64) -> tokio::task::JoinHandle<()> {
-    let (mut dispatcher, told) = (node.dispatcher.clone(), node.told.clone());
+    let mut dispatcher = node.dispatcher.clone();
+    let told = node.told.clone();
     let session_id = node.session_id.clone();
     tokio::spawn(async move {
         loop {

@@ -238,7 +238,8 @@ async fn a_secret_goes_only_where_it_is_needed_and_is_never_shown() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_speaks_for_its_own_tasks_alone() {
     let mut place = Place::new(&["w1", "w2"]).await;
-    let (_one, mut other) = (place.worker("w1").await, place.worker("w2").await);
+    let _one = place.worker("w1").await;
+    let mut other = place.worker("w2").await;
     let mut only = spec("web", 1);
     only.task
         .placement

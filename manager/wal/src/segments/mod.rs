@@ -342,7 +342,8 @@ impl Start {
                     .first()
                     .zip(entries.last())
                     .map(|((first, _), (last, _))| (*first, *last));
-                let (before, ends) = (self.ends, ends.or(self.ends));
+                let before = self.ends;
+                let ends = ends.or(self.ends);
                 ends.map(|(first, last)| (before.map_or(first, |(first, _)| first), last))
             }
             Change::Vote(vote) => {

@@ -71,9 +71,10 @@ fn next_health(check: &Check, health: Health, exit_code: i32, since_start: Durat
     }
     let failing_streak = health.failing_streak.saturating_add(1);
     Health {
-        status: match failing_streak >= check.retries {
-            true => Status::Unhealthy,
-            false => health.status,
+        status: if failing_streak >= check.retries {
+            Status::Unhealthy
+        } else {
+            health.status
         },
         failing_streak,
     }
@@ -81,8 +82,9 @@ fn next_health(check: &Check, health: Health, exit_code: i32, since_start: Durat
 
 /// The delay before the next probe; `age` is the time since the container's start.
 fn probe_delay(check: &Check, health: Health, age: Duration) -> Duration {
-    match health.status == Status::Starting && age < check.start_period {
-        true => check.start_interval,
-        false => check.interval,
+    if health.status == Status::Starting && age < check.start_period {
+        check.start_interval
+    } else {
+        check.interval
     }
 }

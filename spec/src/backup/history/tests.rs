@@ -74,7 +74,8 @@ fn missed_and_failed_backups_are_due_and_are_problems() {
 fn every_duty_goes_on_after_the_clock_was_ahead() {
     let mut plan = nightly();
     plan.drill.schedule = Some("@weekly".to_owned());
-    let (year, now_ms) = (365 * DAY_MS, 5 * HOUR);
+    let year = 365 * DAY_MS;
+    let now_ms = 5 * HOUR;
     let mut history = History::since(year);
     for duty in [Duty::BackUp, Duty::ReadBack, Duty::Drill] {
         history.record(duty, &success(year), year);

@@ -141,7 +141,8 @@ impl Agent {
         let [.., high, low] = (self.number as u32).to_be_bytes();
         let own = SocketAddr::from((Ipv4Addr::new(127, 1, high, low), 0));
         api::connect::through(move || {
-            let (config, tally) = (config.clone(), tally.clone());
+            let config = config.clone();
+            let tally = tally.clone();
             async move {
                 let late = |_| io::Error::new(io::ErrorKind::TimedOut, "no answer");
                 let socket = TcpSocket::new_v4()?;
@@ -198,8 +199,11 @@ impl Agent {
         let speak = tokio::time::sleep(period.mul_f64(self.draw()));
         tokio::pin!(speak);
         let mut calls = FuturesUnordered::<BoxFuture<'_, Result<Done, Status>>>::new();
-        let (mut news, mut telling, mut speaking) = (BTreeMap::new(), false, false);
-        let (mut programmed, mut acknowledged) = (0, 0);
+        let mut news = BTreeMap::new();
+        let mut telling = false;
+        let mut speaking = false;
+        let mut programmed = 0;
+        let mut acknowledged = 0;
         loop {
             let over = tokio::select! {
                 message = messages.message() => match message {

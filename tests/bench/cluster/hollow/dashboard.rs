@@ -225,7 +225,8 @@ async fn keep_scaling(mut control: ControlClient<Channel>, scene: Scene) {
 
 async fn task_changes_per_second(mut control: ControlClient<Channel>) -> f64 {
     let events = control.watch(WatchRequest::default()).await;
-    let (mut events, mut count) = (events.expect("events").into_inner(), 0);
+    let mut events = events.expect("events").into_inner();
+    let mut count = 0;
     let end = tokio::time::Instant::now() + BASELINE;
     while let Ok(event) = timeout_at(end, events.message()).await {
         let object = event.expect("an event").and_then(|event| event.object);
@@ -266,7 +267,7 @@ impl Script {
             .expect("bench.js answers");
         let numbers: Vec<f64> = line
             .split(' ')
-            .map(|it| it.parse().expect("a number"))
+            .map(|word| word.parse().expect("a number"))
             .collect();
         numbers.try_into().expect("as many numbers")
     }

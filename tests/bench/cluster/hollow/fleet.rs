@@ -105,7 +105,9 @@ pub(crate) async fn fleet(plan: &str) {
         let address = plan.managers[number % plan.managers.len()].clone();
         let trusting = trusting.clone();
         let authority = api::connect::tls(&address, move || trusting.clone(), server_name());
-        let (agent, joining, token) = (agent.clone(), joining.clone(), plan.token.clone());
+        let agent = agent.clone();
+        let joining = joining.clone();
+        let token = plan.token.clone();
         tokio::spawn(async move {
             let permit = joining.acquire_owned().await.expect("a turn");
             let config = agent.join(AuthorityClient::new(authority), &token).await;
@@ -174,7 +176,8 @@ impl Fleets {
             command.stdin(Stdio::piped()).stdout(Stdio::piped());
             let mut process = command.spawn().expect("a fleet starts");
             let said = BufReader::new(process.stdout.take().expect("its output"));
-            let (seen, tells) = (seen.clone(), tells.clone());
+            let seen = seen.clone();
+            let tells = tells.clone();
             std::thread::spawn(move || {
                 for line in said.lines().map_while(Result::ok) {
                     match line.strip_prefix("seen ").and_then(parse) {
@@ -225,7 +228,8 @@ impl Fleets {
             let mut asks = process.stdin.as_ref().expect("its input");
             asks.write_all(b"tell\n").expect("asked");
         }
-        let (mut ids, mut ended) = (Vec::new(), 0);
+        let mut ids = Vec::new();
+        let mut ended = 0;
         while ended < self.processes.len() {
             let line = self.lines.recv_timeout(Duration::from_secs(30));
             let line = line.expect("an answer of each fleet");

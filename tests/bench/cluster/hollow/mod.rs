@@ -72,7 +72,9 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     tokio::time::sleep(SETTLE).await;
     let before = memories(&mut ours);
 
-    let (mut quiet, mut disturbed, mut removed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut quiet = Vec::new();
+    let mut disturbed = Vec::new();
+    let mut removed = Vec::new();
     let mut each = 0.0f64;
     for round in 0..ROUNDS.get() {
         let started = fleets.seen().starts;
@@ -105,7 +107,8 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         }
     }
     eprintln!("bench: undisturbed {quiet:.2?} s, with the leader killed {disturbed:.2?} s");
-    let (quiet, disturbed) = (median(quiet), median(disturbed));
+    let quiet = median(quiet);
+    let disturbed = median(disturbed);
 
     let at = format!("{agents} hollow agents, {tasks} tasks, three managers with fsync");
     let row = |work: String, ours, unit, bar| Row {

@@ -190,7 +190,8 @@ COPY --from=slow /etc/passwd /
 #[test]
 fn a_foreign_platform_is_built_as_far_as_nothing_has_to_run() {
     let mut host = tests::host!();
-    let (own, foreign) = (Image::busybox(), Image::busybox().architecture("mips64le"));
+    let own = Image::busybox();
+    let foreign = Image::busybox().architecture("mips64le");
     let both = Image::index(&[("linux/amd64", &own), ("linux/mips64le", &foreign)]);
     let base = host.registry().push("both", "latest", &both);
     let path = context(

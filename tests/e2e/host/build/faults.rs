@@ -40,8 +40,10 @@ fn a_build_or_a_load_on_a_full_disk_works_once_there_is_room() {
     );
     host.sh(&format!("head -c 600k /dev/urandom > {path}/noise"))
         .ok();
-    let (data, archive) = (host.data_root(), host.path("app.tar"));
-    let (data, archive) = (data.display(), archive.display());
+    let data = host.data_root();
+    let archive = host.path("app.tar");
+    let data = data.display();
+    let archive = archive.display();
     // With more and more room, the command fails in each of its phases.
     let until_it_fits = |command: &str| {
         let mut sizes = (0..30).map(|step| step * 400);

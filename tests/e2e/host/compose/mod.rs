@@ -35,7 +35,8 @@ impl Shop {
 
     /// The same for a file with another name.
     fn write_as(&self, name: &str, text: &str) {
-        let (image, probe) = (&self.image, binary("probe"));
+        let image = &self.image;
+        let probe = binary("probe");
         let base = format!(
             "x-probe: &probe '{}:/probe:ro'\n\
              x-base: &base {{image: '{image}', init: true, command: sleep 1000, volumes: [*probe]}}\n",
@@ -47,7 +48,8 @@ impl Shop {
     /// Starts `minictl` with words as a shell reads them.
     fn spawn(&self, words: &str) -> Running {
         let mut command = self.host.command("/bin/sh");
-        let (directory, minictl) = (self.host.path("shop"), binary("minictl"));
+        let directory = self.host.path("shop");
+        let minictl = binary("minictl");
         let line = format!(
             "cd {}; exec {} {words}",
             directory.display(),
@@ -182,7 +184,9 @@ fn a_project_comes_up_from_nothing_and_goes_down_to_nothing() {
     assert_eq!(policy, "unless-stopped");
 
     // Only what has changed is replaced, and what shares its namespaces.
-    let (db, web, sidecar) = (shop.id("db"), shop.id("web"), shop.id("sidecar"));
+    let db = shop.id("db");
+    let web = shop.id("web");
+    let sidecar = shop.id("sidecar");
     shop.run("up -d").ok();
     assert_eq!(shop.id("web"), web);
     shop.host.write_file("shop/key", "second");
@@ -290,7 +294,8 @@ fn an_up_that_is_killed_or_run_twice_at_once_ends_in_the_same_state() {
     };
     let all = "shop-store-1 running, shop-web-1 running";
     write(0);
-    let (first, second) = (shop.spawn("up -d"), shop.spawn("up -d"));
+    let first = shop.spawn("up -d");
+    let second = shop.spawn("up -d");
     first.wait().ok();
     second.wait().ok();
     assert_eq!(

@@ -80,7 +80,8 @@ fn scaling_a_service_leaves_its_dependencies_alone() {
         shop.containers(),
         "shop-db-1 running, shop-db-2 running, shop-web-1 running"
     );
-    let (db, web) = (shop.id("db"), shop.id("web"));
+    let db = shop.id("db");
+    let web = shop.id("web");
     shop.run("up -d --always-recreate-deps web").ok();
     assert!(!db.contains(&shop.id("db")) && shop.id("web") == web);
     shop.run("down").ok();

@@ -57,7 +57,7 @@ fn the_read_only_socket_changes_nothing_and_gives_no_files() {
         eventually("the log says who has asked", || {
             let log = socket.server.stderr().replace("/v1.45", "");
             log.lines()
-                .any(|it| it.contains("uid 0 (pid ") && it.ends_with(line))
+                .any(|entry| entry.contains("uid 0 (pid ") && entry.ends_with(line))
                 .then_some(())
         });
     }
@@ -93,7 +93,7 @@ fn tcp_answers_only_clients_with_a_certificate() {
     let connect = |_| std::net::TcpStream::connect("127.0.0.1:2376").unwrap();
     let silent = host
         .namespaces()
-        .enter(|| Vec::from_iter((0..200).map(connect)));
+        .enter(|| (0..200).map(connect).collect::<Vec<_>>());
     socket
         .docker(format!("{} volume create data", as_user("ada")))
         .ok();
@@ -208,7 +208,9 @@ fn a_client_with_too_many_connections_loses_its_oldest() {
     let path = host.path("read-only.sock").display().to_string();
     let socket = DockerSocket::start_with(&host, &["--read-only-socket", &path]);
     socket.get("/_ping").is(200);
-    let mut silent = Vec::from_iter((0..520).map(|_| UnixStream::connect(&path).unwrap()));
+    let mut silent: Vec<_> = (0..520)
+        .map(|_| UnixStream::connect(&path).unwrap())
+        .collect();
     silent[0]
         .set_read_timeout(Some(tests::wait::timeout()))
         .unwrap();

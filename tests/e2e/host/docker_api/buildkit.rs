@@ -11,7 +11,7 @@ fn script(host: &Host, image: &str, text: &str) -> Running {
         client("docker-buildx"),
         images::repository().join("tests/compat/clients"),
     ]
-    .map(|it| it.display().to_string());
+    .map(|path| path.display().to_string());
     host.write_file("script", format!("mkdir -p config/cli-plugins; ln -sf $(dirname {buildx})/* config/cli-plugins
         export DOCKER_CONFIG=$PWD/config DOCKER_HOST=unix://$PWD/docker.sock PATH=$(dirname {docker}):$PATH IMAGE={image}
         JOBS={clients}/jobs; . {clients}/checks; {text}"));

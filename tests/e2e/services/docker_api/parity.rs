@@ -117,7 +117,11 @@ fn minictl_shows_what_docker_shows() {
         if !matches!(*kind, "volume" | "image") {
             filters += &format!(" id={} id=none", &ids[0][..6]);
         }
-        commands.extend(filters.split(' ').map(|it| format!("{list} -f {it}")));
+        commands.extend(
+            filters
+                .split(' ')
+                .map(|filter| format!("{list} -f {filter}")),
+        );
         commands.push(list);
     }
     for words in commands {

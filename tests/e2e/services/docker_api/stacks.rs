@@ -30,7 +30,8 @@ configs:
 "#;
 
 pub(super) fn are_shared_with_minictl(swarm: &Swarm) {
-    let (api, host) = (&swarm.manager, swarm.cluster.host());
+    let api = &swarm.manager;
+    let host = swarm.cluster.host();
     let minictl = |words: &str| swarm.cluster.on("node1", words).ok();
     let file = host.path("stack.yaml").display().to_string();
     fs::write(&file, STACK.replace("IMAGE", BUSYBOX)).expect("write the stack");
@@ -72,7 +73,7 @@ pub(super) fn are_shared_with_minictl(swarm: &Swarm) {
     assert!(
         attached["Addresses"][0]
             .as_str()
-            .is_some_and(|it| it.ends_with("/20"))
+            .is_some_and(|address| address.ends_with("/20"))
     );
 
     api.docker("stack rm shop")

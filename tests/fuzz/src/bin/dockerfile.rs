@@ -10,7 +10,8 @@ libfuzzer_sys::fuzz_target!(|data: &str| {
     let Ok(file) = Dockerfile::parse(data) else {
         return;
     };
-    let (options, mut images) = (Options::default(), BTreeMap::new());
+    let options = Options::default();
+let mut images = BTreeMap::new();
     while let Ok(Planned::NeedsImages(missing)) = dockerfile::plan(&file, &options, &images) {
         images.extend(missing.into_keys().map(|name| (name, Config::default())));
     }

@@ -187,7 +187,8 @@ impl Client {
         let believed = self.believed.filter(|member| members.contains(member));
         let member = believed.unwrap_or_else(|| self.rng.pick(members));
         let id = outbox.number();
-        let (client, sequence) = (self.id, self.sequence);
+        let client = self.id;
+        let sequence = self.sequence;
         let body = match action {
             Action::Get => Body::Read(key),
             _ => Body::Write(Command {

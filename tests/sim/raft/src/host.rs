@@ -208,7 +208,9 @@ async fn serve(
     mut arrivals: mpsc::UnboundedReceiver<Message>,
 ) {
     while let Some(message) = arrivals.recv().await {
-        let (node, wire, window) = (node.clone(), wire.clone(), window.clone());
+        let node = node.clone();
+        let wire = wire.clone();
+        let window = window.clone();
         let pace = rng.between(0, 3);
         tokio::spawn(async move {
             let body = match message.body.clone() {

@@ -97,7 +97,8 @@ impl Journal {
         view.show(&change);
         view.waiting.push((change, done));
         if !std::mem::replace(&mut view.busy, true) {
-            let (least, most) = (millis(slow.0), millis(slow.1));
+            let least = millis(slow.0);
+            let most = millis(slow.1);
             let pause = Duration::from_millis(view.rng.between(least, most));
             let me = self.me.clone();
             tokio::spawn(async move {
@@ -156,7 +157,8 @@ impl Journal {
         match Submit::read(self, further..=further, 1) {
             Ok(found) if !found.is_empty() => match LogEntry::decode(found[0].1.clone()) {
                 Ok(entry) => {
-                    let (term, index) = (entry.term, entry.index);
+                    let term = entry.term;
+                    let index = entry.index;
                     let marker = LogIdRecord { term, index }.encode_to_vec().into();
                     Change::Purge {
                         to: further,

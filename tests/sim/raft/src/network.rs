@@ -197,7 +197,8 @@ pub(crate) fn partition(rng: &mut Rng, members: &[u64]) -> (&'static str, BTreeS
             ("a bridge", pairs)
         }
         3 => {
-            let (from, to) = (order[0], order[1]);
+            let from = order[0];
+            let to = order[1];
             pairs.insert((from, to));
             ("one way, one pair", pairs)
         }

@@ -100,7 +100,8 @@ mod tests {
 
     #[test]
     fn the_same_seed_rolls_the_same_and_stays_in_bounds() {
-        let (mut one, mut two) = (Rng::new(7), Rng::new(7));
+        let mut one = Rng::new(7);
+        let mut two = Rng::new(7);
         let mut other = Rng::new(8);
         let rolls: Vec<u64> = (0..100).map(|_| one.roll()).collect();
         assert!(rolls.iter().all(|roll| *roll == two.roll()));

@@ -22,14 +22,18 @@ impl Disk {
         revision: &Revision,
         anonymous: &[String],
     ) -> bool {
-        if !task.existing_data.iter().all(|it| self.data.contains(it)) {
+        if !task
+            .existing_data
+            .iter()
+            .all(|source| self.data.contains(source))
+        {
             return false;
         }
         let mounts = revision.task.container.mounts.iter();
         let named = mounts.filter_map(|mount| mount.local_source());
         let slot = task.slot.to_string();
         self.data
-            .extend(named.map(|it| it.replace("{{.Task.Slot}}", &slot)));
+            .extend(named.map(|source| source.replace("{{.Task.Slot}}", &slot)));
         let name = |target: &String| anonymous_volume(&revision.service_name, task.slot, target);
         self.data.extend(anonymous.iter().map(name));
         true

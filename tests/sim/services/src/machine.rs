@@ -142,22 +142,24 @@ impl Machine {
     /// volumes that the others write to.
     pub(crate) fn writing(&mut self, view: Option<&View>, now_ms: i64) -> BTreeSet<String> {
         let mut written = BTreeSet::new();
-        for (id, it) in self
+        for (id, container) in self
             .containers
             .iter_mut()
-            .filter(|(_, it)| is_live(&it.status))
+            .filter(|(_, container)| is_live(&container.status))
         {
-            if view.is_some_and(|view| may_lease(view, &self.id, id, it.lease_ms.is_none())) {
-                it.lease_ms = Some(now_ms + LEASE_MS.cast_signed());
+            if view.is_some_and(|view| may_lease(view, &self.id, id, container.lease_ms.is_none()))
+            {
+                container.lease_ms = Some(now_ms + LEASE_MS.cast_signed());
             }
-            it.lost |= it.revision.task.placement.at_most_one && it.lease_ms < Some(now_ms);
-            let mounts = it
+            container.lost |=
+                container.revision.task.placement.at_most_one && container.lease_ms < Some(now_ms);
+            let mounts = container
                 .revision
                 .task
                 .container
                 .mounts
                 .iter()
-                .filter(|mount| !mount.read_only && !it.lost);
+                .filter(|mount| !mount.read_only && !container.lost);
             written.extend(mounts.map(|mount| mount.source.clone()));
         }
         written
@@ -239,7 +241,8 @@ impl Machine {
             let Some(known) = view.tasks().get(id) else {
                 continue;
             };
-            let (told, state) = (known.status.state(), container.status.state());
+            let told = known.status.state();
+            let state = container.status.state();
             if told.is_final() || state < told || known.status == container.status {
                 continue;
             }

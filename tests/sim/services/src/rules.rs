@@ -63,7 +63,8 @@ impl Rules {
         task: &Task,
         machines: &Machines,
     ) -> Result<bool, String> {
-        let (state, desired) = (task.status.state(), task.desired_state());
+        let state = task.status.state();
+        let desired = task.desired_state();
         let before = self.tasks.insert(
             task.id.clone(),
             Seen {
@@ -241,9 +242,9 @@ fn stays(view: &View, task: &Task) -> bool {
         .unwrap_or_default();
     node.status.state() == NodeState::Ready
         && node.spec.availability() != Availability::Drain
-        && constraints
-            .iter()
-            .all(|expression| Constraint::parse(expression).is_ok_and(|it| it.matches(node)))
+        && constraints.iter().all(|expression| {
+            Constraint::parse(expression).is_ok_and(|constraint| constraint.matches(node))
+        })
 }
 
 /// A newly assigned task fits on its node.
@@ -260,13 +261,15 @@ fn fits(view: &View, task: &Task) -> Result<(), String> {
     let keeps_volume = view
         .volumes()
         .iter()
-        .any(|it| it.node_id == node.id && !it.stay_reason.is_empty());
+        .any(|volume| volume.node_id == node.id && !volume.stay_reason.is_empty());
     if (node.spec.availability() != Availability::Active && !keeps_volume)
         || node.status.state() != NodeState::Ready
     {
         return told("it takes no tasks".to_owned());
     }
-    let (mut memory_bytes, mut nano_cpus, mut of_service) = (0, 0, 0);
+    let mut memory_bytes = 0;
+    let mut nano_cpus = 0;
+    let mut of_service = 0;
     let mut ports = BTreeSet::new();
     for other in view.tasks_on(&node.id) {
         if other.status.state().is_final() || other.status.state() < TaskState::Assigned {

@@ -62,7 +62,7 @@ impl NodeVolumes {
         for Retirement { volume, former } in orders
             .retirements
             .iter()
-            .filter(|it| !in_use.contains(&it.volume.name))
+            .filter(|retirement| !in_use.contains(&retirement.volume.name))
         {
             match (
                 self.live.remove(&volume.name),
@@ -78,22 +78,21 @@ impl NodeVolumes {
         }
         self.copies
             .retain(|(operation, name), _| match operation.as_str() {
-                "" => orders.surplus.iter().all(|it| it.name != *name),
+                "" => orders.surplus.iter().all(|volume| volume.name != *name),
                 _ => orders.operations.contains(operation),
             });
         self.steps.retain(|done| {
             orders
                 .steps
                 .iter()
-                .any(|it| it.operation == done.operation && it.phase == done.phase)
+                .any(|step| step.operation == done.operation && step.phase == done.phase)
         });
     }
 
     pub(crate) fn accepts(&self, from: &str, operation: &str, volumes: &[Volume]) -> bool {
-        self.orders
-            .incoming
-            .iter()
-            .any(|it| it.from == from && it.operation == operation && it.volumes == volumes)
+        self.orders.incoming.iter().any(|permit| {
+            permit.from == from && permit.operation == operation && permit.volumes == volumes
+        })
     }
 
     pub(crate) fn send(
@@ -103,10 +102,10 @@ impl NodeVolumes {
         volumes: &[Volume],
         now_ms: i64,
     ) -> Option<()> {
-        let copies = volumes.iter().map(|it| {
+        let copies = volumes.iter().map(|volume| {
             Some((
-                key(operation, it),
-                (self.live.get(&it.name)?.clone(), now_ms),
+                key(operation, volume),
+                (self.live.get(&volume.name)?.clone(), now_ms),
             ))
         });
         to.copies.extend(copies.collect::<Option<Vec<_>>>()?);
@@ -125,7 +124,7 @@ impl NodeVolumes {
         let keys = order
             .volumes
             .iter()
-            .map(|it| key(if is_promotion { "" } else { &order.operation }, it));
+            .map(|volume| key(if is_promotion { "" } else { &order.operation }, volume));
         match order.phase() {
             _ if order.reuses_volumes => {
                 let mut volumes = order.volumes.iter();
@@ -134,7 +133,7 @@ impl NodeVolumes {
             }
             OperationPhase::Finish if order.request.kind() != OperationKind::Move => Some(0),
             OperationPhase::Prepare if is_promotion => {
-                keys.map(|it| Some(self.copies.get(&it)?.1)).min()?
+                keys.map(|key| Some(self.copies.get(&key)?.1)).min()?
             }
             OperationPhase::Prepare => Some(now_ms),
             OperationPhase::Activate => {
@@ -144,7 +143,9 @@ impl NodeVolumes {
                     {
                         continue;
                     }
-                    self.copies.get(&key).filter(|it| it.1 == order.taken_ms)?;
+                    self.copies
+                        .get(&key)
+                        .filter(|copy| copy.1 == order.taken_ms)?;
                     let copy = self.copies.remove(&key)?;
                     self.live.insert(key.1.clone(), copy.0.clone());
                     self.unchanged.insert(key.1, copy);

@@ -34,7 +34,7 @@ impl Host<'_> {
                 ));
             }
         }
-        for container in containers.iter().filter(|it| it.is_active()) {
+        for container in containers.iter().filter(|container| container.is_active()) {
             engine.stop(container.id(), None)?;
         }
         Ok(())
@@ -49,7 +49,7 @@ impl Host<'_> {
             if let Err(error) = self.wait_in_docker(&awaited, Duration::ZERO) {
                 say(format!("  {}", sys::error::chain(&error)));
             }
-            started.extend(wave.iter().map(|it| self.start_docker(journal, it)));
+            started.extend(wave.iter().map(|member| self.start_docker(journal, member)));
         }
         started.into_iter().collect()
     }

@@ -42,18 +42,21 @@ impl Host<'_> {
         if self.0.options.accept.contains(&Loss::Files) {
             return Ok(());
         }
-        let checks = in_parallel(group.running().filter(|it| !it.is_temporary()), |member| {
-            let mut changes = files::changes(&self.0.docker, member.id())?;
-            changes.retain(|it| !member.changes.contains(it));
-            match &own_files(&changes, &mount_points(&member.inspect))[..] {
-                [] => Ok(()),
-                files => fail!(
-                    "{} has written outside its volumes after the plan was made: {}; use a volume, or add --accept files",
-                    member.name,
-                    sample(files)
-                ),
-            }
-        });
+        let checks = in_parallel(
+            group.running().filter(|member| !member.is_temporary()),
+            |member| {
+                let mut changes = files::changes(&self.0.docker, member.id())?;
+                changes.retain(|path| !member.changes.contains(path));
+                match &own_files(&changes, &mount_points(&member.inspect))[..] {
+                    [] => Ok(()),
+                    files => fail!(
+                        "{} has written outside its volumes after the plan was made: {}; use a volume, or add --accept files",
+                        member.name,
+                        sample(files)
+                    ),
+                }
+            },
+        );
         checks.into_iter().collect()
     }
 }

@@ -41,7 +41,7 @@ impl Containers<'_> {
             let name = format!("{}{}", network.name, self.suffix);
             if !existing
                 .iter()
-                .any(|it| it.name == name && is_from(&it.labels, id))
+                .any(|other| other.name == name && is_from(&other.labels, id))
             {
                 self.engine.create_network(&NetworkSpec {
                     name,
@@ -67,7 +67,7 @@ impl Containers<'_> {
         let theirs = member.inspect["Image"].text();
         let id = load_image(self.engine, theirs, || docker.save(theirs))?;
         match &member.tag {
-            Some(tag) if self.engine.image_id(tag)?.is_none_or(|it| it == id) => {
+            Some(tag) if self.engine.image_id(tag)?.is_none_or(|tagged| tagged == id) => {
                 self.engine.tag_image(&id, tag)?;
                 Ok(tag.clone())
             }
@@ -121,8 +121,9 @@ impl Containers<'_> {
         let mut all = self.engine.containers(true)?.into_iter();
         // After an interruption, `minictl up` may have replaced it.
         let may_be_replaced = self.suffix.is_empty() && self.journal.phase >= Phase::Starting;
-        Ok(all.find(|it| {
-            it.name() == name && (may_be_replaced || is_from(&it.record.labels, &self.journal.id))
+        Ok(all.find(|found| {
+            found.name() == name
+                && (may_be_replaced || is_from(&found.record.labels, &self.journal.id))
         }))
     }
 
@@ -139,9 +140,10 @@ impl Containers<'_> {
 
     /// Starts those that ran in Docker, and waits until they are as ready as they were there.
     pub(super) fn start(&self, timeout: Duration) -> Result<()> {
-        let (group, mut restarts) = (&self.journal.group, BTreeMap::new());
+        let group = &self.journal.group;
+        let mut restarts = BTreeMap::new();
         for mut wave in group.waves() {
-            wave.retain(|it| it.was_running());
+            wave.retain(|member| member.was_running());
             // The first health check may be half a minute away, which would lengthen the pause.
             wait(timeout, Duration::ZERO, || {
                 self.pending(group.awaited_by(&wave), false, &mut restarts)
@@ -150,9 +152,11 @@ impl Containers<'_> {
             started.into_iter().collect::<Result<()>>()?;
         }
         say("  waiting until they are ready");
-        let checks = group.running().flat_map(|it| &it.spec.container.health);
+        let checks = group
+            .running()
+            .flat_map(|member| &member.spec.container.health);
         let first_check = checks
-            .map(|it| it.interval.unwrap_or(HEALTH_INTERVAL))
+            .map(|check| check.interval.unwrap_or(HEALTH_INTERVAL))
             .max();
         wait(timeout + first_check.unwrap_or_default(), SETTLING, || {
             self.pending(group.running(), true, &mut restarts)
@@ -175,12 +179,13 @@ impl Containers<'_> {
     ) -> Result<Option<String>> {
         let mut pending = None;
         for member in members {
-            let (name, container) = (&member.name, self.get(member)?);
+            let name = &member.name;
+            let container = self.get(member)?;
             let state = &container.state;
             let needs_health = with_health
                 && ["healthy", "starting"]
                     .contains(&member.inspect["State"]["Health"]["Status"].text());
-            let health = state.health.as_ref().map(|it| it.status);
+            let health = state.health.as_ref().map(|health| health.status);
             if !container.is_alive() {
                 let why = format!("{name} exits with code {}", state.exit_code.unwrap_or(-1));
                 let count = restarts.entry(name.clone()).or_default();
@@ -203,13 +208,11 @@ impl Containers<'_> {
     }
 
     fn last_lines(&self, container: &Container) -> Result<String> {
-        let (options, mut text) = (
-            LogOptions {
-                tail: Some(10),
-                ..LogOptions::default()
-            },
-            String::new(),
-        );
+        let options = LogOptions {
+            tail: Some(10),
+            ..LogOptions::default()
+        };
+        let mut text = String::new();
         self.engine.logs(container.id(), &options, &mut |entry| {
             text += &format!("\n  | {}", String::from_utf8_lossy(entry.bytes).trim_end());
             true
@@ -224,13 +227,15 @@ impl Containers<'_> {
             if !is_from(&network.labels, &self.journal.id) || !network.name.ends_with(self.suffix) {
                 continue;
             }
-            let mut attachments = containers.iter().flat_map(|it| &it.record.spec.networks);
-            match attachments
-                .any(|it| matches!(it, NetworkAttach::Network(on) if on.network == network.name))
-            {
-                true => say(format!("  mini keeps its network {}", network.name)),
-                false => self.engine.remove_network(&network.name)?,
-            }
+            let mut attachments = containers
+                .iter()
+                .flat_map(|container| &container.record.spec.networks);
+            if attachments
+                .any(|attachment| matches!(attachment, NetworkAttach::Network(on) if on.network == network.name)) {
+say(format!("  mini keeps its network {}", network.name))
+} else {
+self.engine.remove_network(&network.name)?
+}
         }
         Ok(())
     }

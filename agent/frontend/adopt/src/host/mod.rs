@@ -44,10 +44,10 @@ impl Mover for Host<'_> {
         let plans = survey.plans(self.0.options.stop_first);
         let groups = plans
             .iter()
-            .map(|it| &it.group)
-            .chain(begun.iter().map(|it| &it.group));
+            .map(|plan| &plan.group)
+            .chain(begun.iter().map(|journal| &journal.group));
         let mut others = survey.volumes;
-        for volume in groups.flat_map(|it| &it.volumes) {
+        for volume in groups.flat_map(|group| &group.volumes) {
             others.remove(&volume.name);
         }
         if !others.is_empty() {
@@ -120,7 +120,7 @@ impl Mover for Host<'_> {
                 let is_member = running["Id"] == member.id()
                     || running["Names"]
                         .items()
-                        .any(|it| *it == member.inspect["Name"]);
+                        .any(|name| *name == member.inspect["Name"]);
                 if is_member && self.0.docker.is_running(running)? {
                     fail!(
                         "{name} was started again in Docker; it must not run on both sides, so run `docker stop {name}`, and turn off what starts it there"
@@ -132,12 +132,13 @@ impl Mover for Host<'_> {
     }
 
     fn missing(&self, journal: &Journal<Group>) -> Result<Option<String>> {
-        let (docker, group) = (&self.0.docker, &journal.group);
+        let docker = &self.0.docker;
+        let group = &journal.group;
         let is_idle = group.running().next().is_none();
         for member in group
             .members
             .iter()
-            .filter(|it| is_idle || it.was_running())
+            .filter(|member| is_idle || member.was_running())
         {
             if docker.container(member.id())?.is_none() && self.holder(journal, member)?.is_none() {
                 return Ok(Some(format!(
@@ -147,7 +148,7 @@ impl Mover for Host<'_> {
                 )));
             }
             // A stopped container doesn't keep its network from being pruned.
-            for name in group.networks.iter().map(|it| &it.name) {
+            for name in group.networks.iter().map(|network| &network.name) {
                 let id = member.inspect["NetworkSettings"]["Networks"][name]["NetworkID"].text();
                 if !id.is_empty() && docker.find(&format!("/networks/{id}"))?.is_none() {
                     return Ok(Some(format!("the network {name}")));
@@ -210,8 +211,8 @@ impl<'a> Host<'a> {
             let id = listed["Id"].text();
             let is_begun = begun
                 .iter()
-                .flat_map(|it| &it.group.members)
-                .any(|it| it.id() == id);
+                .flat_map(|journal| &journal.group.members)
+                .any(|member| member.id() == id);
             if !is_begun
                 && !listed["Names"][0].text().ends_with(HOLDER_SUFFIX)
                 && let Some(inspect) = docker.container(id)?
@@ -230,15 +231,15 @@ impl<'a> Host<'a> {
         let mounts = survey
             .containers
             .iter()
-            .flat_map(|it| it.inspect["Mounts"].items());
+            .flat_map(|container| container.inspect["Mounts"].items());
         let devices = survey
             .volumes
             .values()
-            .filter_map(|it| it.options.get("device").cloned());
+            .filter_map(|volume| volume.options.get("device").cloned());
         for path in mounts
-            .map(|it| it["Source"].string())
+            .map(|mount| mount["Source"].string())
             .chain(devices)
-            .filter(|it| !spec::mount::is_system_path(it.as_ref()))
+            .filter(|path| !spec::mount::is_system_path(path.as_ref()))
         {
             let real =
                 if_there(std::fs::canonicalize(&path)).map_err(Error::io("resolve", &path))?;
@@ -250,19 +251,20 @@ impl<'a> Host<'a> {
                 .insert(("container", container.name().to_owned()));
             survey
                 .taken
-                .extend(project_of(&container.record.spec).map(|it| ("project", it.clone())));
+                .extend(project_of(&container.record.spec).map(|name| ("project", name.clone())));
         }
         survey.taken.extend(
             engine
                 .networks()?
                 .into_iter()
-                .map(|it| ("network", it.name)),
+                .map(|network| ("network", network.name)),
         );
         Ok(survey)
     }
 
     fn observe(&self, inspect: Value) -> Result<Observed> {
-        let (docker, name) = (&self.0.docker, inspect["Config"]["Image"].string());
+        let docker = &self.0.docker;
+        let name = inspect["Config"]["Image"].string();
         let is_tag = !name.contains('@')
             && !inspect["Image"]
                 .text()
@@ -271,7 +273,7 @@ impl<'a> Host<'a> {
         let is_current = is_tag
             && docker
                 .find(&format!("/images/{name}/json"))?
-                .is_some_and(|it| it["Id"] == inspect["Image"]);
+                .is_some_and(|image| image["Id"] == inspect["Image"]);
         Ok(Observed {
             files: Files::of(docker, &inspect)?,
             listens: listening(&inspect),
@@ -286,24 +288,26 @@ impl<'a> Host<'a> {
             journal
                 .group
                 .running()
-                .filter(|it| !it.spec.ports.is_empty())
+                .filter(|member| !member.spec.ports.is_empty())
         };
         for member in publishers() {
             let stand_in = self.containers(journal, STAND_IN).get(member)?;
             let Some(endpoint) = stand_in
                 .endpoints
                 .iter()
-                .filter(|it| !it.internal)
-                .min_by_key(|it| it.connected)
+                .filter(|endpoint| !endpoint.internal)
+                .min_by_key(|endpoint| endpoint.connected)
             else {
                 fail!("{} has ended", stand_in.name());
             };
             targets.extend(member.spec.ports.iter().map(|port| (port, endpoint.ip)));
         }
         redirect::install(&targets)?;
-        drain(&Vec::from_iter(
-            publishers().filter_map(|it| pid_of(&it.inspect)),
-        ));
+        drain(
+            &publishers()
+                .filter_map(|member| pid_of(&member.inspect))
+                .collect::<Vec<_>>(),
+        );
         Ok(())
     }
 
@@ -311,11 +315,16 @@ impl<'a> Host<'a> {
         if !journal.group.overlaps {
             return Ok(());
         }
-        redirect::remove(journal.group.running().flat_map(|it| &it.spec.ports))?;
+        redirect::remove(
+            journal
+                .group
+                .running()
+                .flat_map(|member| &member.spec.ports),
+        )?;
         let stand_ins = self.containers(journal, STAND_IN);
         let mut members = journal.group.waves().concat();
         // Those with ports end first, because their last requests may need the others.
-        members.sort_by_key(|it| !it.spec.ports.is_empty());
+        members.sort_by_key(|member| !member.spec.ports.is_empty());
         for member in members.iter().rev() {
             if let Some(stand_in) = stand_ins.find(member)? {
                 drain(
@@ -334,7 +343,8 @@ impl<'a> Host<'a> {
 
     /// Removes a stopped container of mini, unless it has written files of its own.
     fn remove_unless_written(&self, container: &Container) -> Result<()> {
-        let (engine, name) = (&self.0.engine, container.name());
+        let engine = &self.0.engine;
+        let name = container.name();
         match &written_in_mini(engine, container)?[..] {
             [] => engine.remove(container.id(), false, false)?,
             files => say(format!(
@@ -365,7 +375,7 @@ impl<'a> Host<'a> {
         }
         say("  stopping Docker's containers");
         for wave in journal.group.waves().into_iter().rev() {
-            in_parallel(wave, |it| self.stop_one(it))
+            in_parallel(wave, |member| self.stop_one(member))
                 .into_iter()
                 .collect::<Result<()>>()?;
         }
@@ -390,20 +400,22 @@ impl<'a> Host<'a> {
         let all = self.0.docker.get("/containers/json?all=1")?;
         Ok(all
             .items()
-            .find(|it| {
-                it["Labels"][LABEL] == journal.id
-                    && it["Names"].items().any(|name| names.contains(name))
+            .find(|container| {
+                container["Labels"][LABEL] == journal.id
+                    && container["Names"].items().any(|name| names.contains(name))
             })
             .cloned())
     }
 
     fn start_docker(&self, journal: &Journal<Group>, member: &Member) -> Result<()> {
-        let (docker, name) = (&self.0.docker, &member.name);
-        let (mut id, now) = (member.id().to_owned(), docker.container(member.id())?);
+        let docker = &self.0.docker;
+        let name = &member.name;
+        let mut id = member.id().to_owned();
+        let now = docker.container(member.id())?;
         // dockerd goes on with a stop whose client was killed, and would end the container later.
-        let is_first_run = now
-            .as_ref()
-            .is_some_and(|it| it["State"]["StartedAt"] == member.inspect["State"]["StartedAt"]);
+        let is_first_run = now.as_ref().is_some_and(|container| {
+            container["State"]["StartedAt"] == member.inspect["State"]["StartedAt"]
+        });
         if let Some(holder) = self.holder(journal, member)? {
             self.stop_one(member)?;
             wait(self.0.options.wait_timeout, Duration::ZERO, || {
@@ -437,15 +449,15 @@ impl<'a> Host<'a> {
     /// may have replaced the adopted ones.
     fn successors(&self, journal: &Journal<Group>) -> Result<Vec<Container>> {
         let mut all = self.0.engine.containers(true)?;
-        all.retain(|it| {
-            let project = project_of(&it.record.spec);
+        all.retain(|container| {
+            let project = project_of(&container.record.spec);
             let is_newer = journal
                 .group
                 .completed
-                .is_some_and(|time| it.record.created > time);
+                .is_some_and(|time| container.record.created > time);
             let replaces = |member: &Member| {
-                member.name == it.name()
-                    || (is_newer && writes_to_binds_of(it, member))
+                member.name == container.name()
+                    || (is_newer && writes_to_binds_of(container, member))
                     || (project.is_some() && project == project_of(&member.spec))
             };
             let is_replacement = journal.group.members.iter().any(replaces)
@@ -453,10 +465,11 @@ impl<'a> Host<'a> {
                     .group
                     .volumes
                     .iter()
-                    .any(|volume| writes_to(it, &volume.name));
-            match is_from(&it.record.labels, &journal.id) {
-                true => !it.name().ends_with(STAND_IN),
-                false => journal.phase > Phase::Preparing && is_replacement,
+                    .any(|volume| writes_to(container, &volume.name));
+            if is_from(&container.record.labels, &journal.id) {
+                !container.name().ends_with(STAND_IN)
+            } else {
+                journal.phase > Phase::Preparing && is_replacement
             }
         });
         Ok(all)
@@ -464,12 +477,16 @@ impl<'a> Host<'a> {
 }
 
 fn writes_to_binds_of(container: &Container, member: &Member) -> bool {
-    let mut writable = container.record.mounts.iter().filter(|it| !it.read_only);
+    let mut writable = container
+        .record
+        .mounts
+        .iter()
+        .filter(|mount| !mount.read_only);
     writable.any(|ours| match &ours.kind {
         MountKind::Bind { source, .. } => member.inspect["Mounts"]
             .items()
-            .filter(|it| it["RW"] == true && it["Type"] == "bind")
-            .any(|it| share_data(source, it["Source"].text().as_ref())),
+            .filter(|mount| mount["RW"] == true && mount["Type"] == "bind")
+            .any(|mount| share_data(source, mount["Source"].text().as_ref())),
         _ => false,
     })
 }

@@ -89,7 +89,7 @@ impl Group {
     pub(super) fn awaited_by(&self, wave: &[&Member]) -> impl Iterator<Item = &Member> {
         self.running().filter(move |other| {
             wave.iter()
-                .any(|it| it.needs.get(&other.name) == Some(&true))
+                .any(|waiting| waiting.needs.get(&other.name) == Some(&true))
         })
     }
 
@@ -101,7 +101,7 @@ impl Group {
     }
 
     pub(super) fn running(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|it| it.was_running())
+        self.members.iter().filter(|member| member.was_running())
     }
 }
 
@@ -155,8 +155,8 @@ impl Observed {
 
 impl Survey {
     pub(super) fn plans(&self, stop_first: bool) -> Vec<Plan<Group>> {
-        let mut groups = groups(&self.containers, |it| self.ties(it));
-        groups.retain(|group| !group.iter().all(|it| it.is_task()));
+        let mut groups = groups(&self.containers, |container| self.ties(container));
+        groups.retain(|group| !group.iter().all(|container| container.is_task()));
         groups
             .iter()
             .map(|group| self.plan(group, stop_first))
@@ -175,21 +175,21 @@ impl Survey {
         let networks = container.inspect["NetworkSettings"]["Networks"].entries();
         ties.objects.extend(
             networks
-                .filter(|it| self.networks.contains_key(it.0))
-                .map(|it| ("network", it.0.clone())),
+                .filter(|entry| self.networks.contains_key(entry.0))
+                .map(|entry| ("network", entry.0.clone())),
         );
         for mount in container.inspect["Mounts"]
             .items()
-            .filter(|it| it["Type"] != "tmpfs")
+            .filter(|mount| mount["Type"] != "tmpfs")
         {
             let volume = self.volumes.get(mount["Name"].text());
             ties.objects
-                .extend(volume.map(|it| ("volume", it.name.clone())));
+                .extend(volume.map(|volume| ("volume", volume.name.clone())));
             let device = volume
-                .and_then(|it| it.options.get("device"))
-                .filter(|it| it.contains('/'));
+                .and_then(|volume| volume.options.get("device"))
+                .filter(|device| device.contains('/'));
             ties.paths.push((
-                self.real_path(device.map_or(mount["Source"].text(), |it| it)),
+                self.real_path(device.map_or(mount["Source"].text(), |device| device)),
                 mount["RW"] == true,
             ));
         }
@@ -205,7 +205,7 @@ impl Survey {
     fn name_of(&self, id: &str) -> String {
         self.containers
             .iter()
-            .find(|it| it.inspect["Id"] == id)
+            .find(|container| container.inspect["Id"] == id)
             .map_or(id, Observed::name)
             .to_owned()
     }
@@ -218,11 +218,14 @@ impl Survey {
             .filter_map(|field| host[field].text().strip_prefix("container:"));
         let linked = host["Links"]
             .items()
-            .filter_map(|it| it.text().trim_start_matches('/').split(':').next());
-        let mut needs =
-            BTreeMap::from_iter(owners.chain(linked).map(|it| (self.name_of(it), false)));
+            .filter_map(|link| link.text().trim_start_matches('/').split(':').next());
+        let mut needs: BTreeMap<_, _> = owners
+            .chain(linked)
+            .map(|id| (self.name_of(id), false))
+            .collect();
         let dependencies = container.label("com.docker.compose.depends_on").split(',');
-        for (service, condition) in dependencies.filter_map(|it| it.split_once(':')) {
+        for (service, condition) in dependencies.filter_map(|dependency| dependency.split_once(':'))
+        {
             for other in &self.containers {
                 if other.selector() == container.selector()
                     && other.label(COMPOSE_SERVICE_LABEL) == service
@@ -238,13 +241,14 @@ impl Survey {
     }
 
     fn plan(&self, containers: &[&Observed], stop_first: bool) -> Plan<Group> {
-        let (mut report, mut group) = (Report::default(), Group::default());
+        let mut report = Report::default();
+        let mut group = Group::default();
         let mut objects = BTreeSet::new();
         for container in containers {
             group.members.extend(self.member(container, &mut report));
             objects.extend(self.ties(container).objects);
             objects.insert(("container", container.name().to_owned()));
-            objects.extend(project(&container.inspect).map(|it| ("project", it.to_owned())));
+            objects.extend(project(&container.inspect).map(|name| ("project", name.to_owned())));
         }
         for (kind, name) in objects.intersection(&self.taken) {
             report.refuse_taken(kind, name);
@@ -261,8 +265,8 @@ impl Survey {
         }
         let is_idle = containers
             .iter()
-            .all(|it| it.inspect["State"]["Running"] != true);
-        let publishes = group.running().any(|it| !it.spec.ports.is_empty());
+            .all(|container| container.inspect["State"]["Running"] != true);
+        let publishes = group.running().any(|member| !member.spec.ports.is_empty());
         let overlaps = !stop_first && publishes && group.running().all(Member::can_run_twice);
         if overlaps {
             report.no_pause();
@@ -271,7 +275,7 @@ impl Survey {
         }
         let names = containers
             .iter()
-            .map(|it| it.selector().to_owned())
+            .map(|container| container.selector().to_owned())
             .collect();
         Plan {
             names,
@@ -282,7 +286,8 @@ impl Survey {
     }
 
     fn member(&self, container: &Observed, report: &mut Report) -> Option<Member> {
-        let (name, inspect) = (container.name(), &container.inspect);
+        let name = container.name();
+        let inspect = &container.inspect;
         let status = inspect["State"]["Status"].text();
         if container.is_task() {
             report.refuse(format!("{name} is a task of a Swarm; see --swarm"));
@@ -308,7 +313,7 @@ impl Survey {
             "{name}: {status}, image {image}, restart {}",
             spec.restart
         )];
-        let published = Vec::from_iter(spec.ports.iter().flat_map(|it| it.pairs()));
+        let published: Vec<_> = spec.ports.iter().flat_map(|port| port.pairs()).collect();
         facts.extend(
             published
                 .iter()
@@ -335,8 +340,9 @@ impl Survey {
         for (network, endpoint) in inspect["NetworkSettings"]["Networks"].entries() {
             // Link-local addresses are a list.
             let fixed = endpoint["IPAMConfig"].entries();
-            let fixed = fixed.flat_map(|it| it.1.items().chain([it.1]).map(Json::text));
-            for address in fixed.filter(|it| !it.is_empty()) {
+            let fixed =
+                fixed.flat_map(|setting| setting.1.items().chain([setting.1]).map(Json::text));
+            for address in fixed.filter(|address| !address.is_empty()) {
                 report.lose(Loss::Addresses, format!("{name} loses its fixed address {address} in {network}, whose subnet stays Docker's"));
             }
         }
@@ -346,7 +352,8 @@ impl Survey {
             report.lose(Loss::Files, format!("{name} starts without what it has written outside its volumes: {} (see `docker diff {name}`)", sample(&files)));
         }
         let mut listens = container.listens.clone();
-        listens.retain(|port| *port < EPHEMERAL_PORTS || published.iter().any(|it| it.1 == *port));
+        listens
+            .retain(|port| *port < EPHEMERAL_PORTS || published.iter().any(|pair| pair.1 == *port));
         let member = Member {
             name: name.to_owned(),
             inspect: inspect.clone(),
@@ -375,13 +382,14 @@ fn network(inspect: &Value, report: &mut Report) -> Network {
     let subnets = list(
         inspect["IPAM"]["Config"]
             .items()
-            .map(|it| it["Subnet"].text()),
+            .map(|config| config["Subnet"].text()),
     );
     report.line(
         "network",
         format!("{name}: the same names, but another subnet than {subnets}"),
     );
-    let (mut options, mut labels) = (inspect["Options"].strings(), inspect["Labels"].strings());
+    let mut options = inspect["Options"].strings();
+    let mut labels = inspect["Labels"].strings();
     options.retain(|key, value| {
         // Docker's bridge keeps its name.
         let is_kept = !key.ends_with(".bridge.name")

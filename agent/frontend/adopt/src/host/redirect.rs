@@ -72,7 +72,7 @@ pub(super) fn install(targets: &[(&PortSpec, Ipv4Addr)]) -> Result<()> {
         chains: chains.into(),
     };
     Nft::open()?.replace(&table)?;
-    forget_udp(targets.iter().map(|it| it.0))
+    forget_udp(targets.iter().map(|target| target.0))
 }
 
 /// Removes the table, if it exists.
@@ -82,6 +82,10 @@ pub(super) fn remove<'a>(ports: impl Iterator<Item = &'a PortSpec>) -> Result<()
 }
 
 fn forget_udp<'a>(ports: impl Iterator<Item = &'a PortSpec>) -> Result<()> {
-    let udp = ports.filter(|it| it.protocol == spec::port::Protocol::Udp);
-    forget_udp_flows(&udp.flat_map(|it| it.pairs()).map(|it| it.0).collect())
+    let udp = ports.filter(|port| port.protocol == spec::port::Protocol::Udp);
+    forget_udp_flows(
+        &udp.flat_map(|port| port.pairs())
+            .map(|pair| pair.0)
+            .collect(),
+    )
 }

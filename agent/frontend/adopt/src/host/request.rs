@@ -22,7 +22,8 @@ pub(super) fn project(inspect: &Value) -> Option<&str> {
 
 /// The body of `POST /containers/create`. `name_of` finds the name of another container.
 pub(super) fn of(inspect: &Value, name_of: impl Fn(&str) -> String) -> Value {
-    let (mut body, mut host) = (inspect["Config"].clone(), inspect["HostConfig"].clone());
+    let mut body = inspect["Config"].clone();
+    let mut host = inspect["HostConfig"].clone();
     // The tag may have moved on.
     body["Image"] = inspect["Image"].clone();
     // `--entrypoint ''` is reported as null, which would bring back the image's entrypoint.
@@ -64,8 +65,8 @@ pub(super) fn of(inspect: &Value, name_of: impl Fn(&str) -> String) -> Value {
         let networks = &inspect["NetworkSettings"]["Networks"];
         let primary = networks
             .entries()
-            .min_by_key(|(name, it)| **name != mode && it["NetworkID"] != mode);
-        host["NetworkMode"] = json!(primary.map_or("none", |it| it.0));
+            .min_by_key(|(name, endpoint)| **name != mode && endpoint["NetworkID"] != mode);
+        host["NetworkMode"] = json!(primary.map_or("none", |entry| entry.0));
         for (name, endpoint) in networks.entries() {
             for field in ["Aliases", "Links", "DriverOpts", "GwPriority"] {
                 body["NetworkingConfig"]["EndpointsConfig"][name][field] = endpoint[field].clone();
@@ -76,7 +77,13 @@ pub(super) fn of(inspect: &Value, name_of: impl Fn(&str) -> String) -> Value {
     let last = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
     host["Links"] = host["Links"]
         .items()
-        .map(|it| Vec::from_iter(it.text().split(':').map(last)).join(":"))
+        .map(|link| {
+            link.text()
+                .split(':')
+                .map(last)
+                .collect::<Vec<_>>()
+                .join(":")
+        })
         .collect();
     if inspect["State"]["Running"] == true {
         host["PortBindings"] = ports(&inspect["NetworkSettings"]["Ports"]);
@@ -88,16 +95,21 @@ pub(super) fn of(inspect: &Value, name_of: impl Fn(&str) -> String) -> Value {
 
 fn mounts(inspect: &Value) -> Value {
     let given = || inspect["HostConfig"]["Mounts"].items();
-    let mut mounts = Vec::from_iter(given().filter(|it| it["Type"] == "tmpfs").cloned());
-    for actual in inspect["Mounts"].items().filter(|it| it["Type"] != "tmpfs") {
+    let mut mounts: Vec<_> = given()
+        .filter(|mount| mount["Type"] == "tmpfs")
+        .cloned()
+        .collect();
+    for actual in inspect["Mounts"]
+        .items()
+        .filter(|mount| mount["Type"] != "tmpfs")
+    {
         let target = Path::new(actual["Destination"].text());
-        let given = given().find(|it| Path::new(it["Target"].text()) == target);
+        let given = given().find(|mount| Path::new(mount["Target"].text()) == target);
         let mut mount =
             json!({"Type": actual["Type"], "Target": target, "ReadOnly": actual["RW"] == false});
         if actual["Type"] == "volume" {
             mount["Source"] = actual["Name"].clone();
-            mount["VolumeOptions"] =
-                json!({"NoCopy": true, "Subpath": given.map(|it| &it["VolumeOptions"]["Subpath"])});
+            mount["VolumeOptions"] = json!({"NoCopy": true, "Subpath": given.map(|mount| &mount["VolumeOptions"]["Subpath"])});
         } else {
             mount["Source"] = actual["Source"].clone();
             mount["BindOptions"] = match given {
@@ -113,11 +125,12 @@ fn mounts(inspect: &Value) -> Value {
 /// Docker reports a port of all addresses twice: for `0.0.0.0` and for `::`.
 fn ports(actual: &Value) -> Value {
     let mut bindings = Map::new();
-    for (port, all) in actual.entries().filter(|it| !it.1[0].is_null()) {
+    for (port, all) in actual.entries().filter(|entry| !entry.1[0].is_null()) {
         let merged = all.items().filter_map(|one| {
             let has = |address: &str| {
-                all.items()
-                    .any(|it| it["HostIp"] == address && it["HostPort"] == one["HostPort"])
+                all.items().any(|binding| {
+                    binding["HostIp"] == address && binding["HostPort"] == one["HostPort"]
+                })
             };
             match one["HostIp"].text() {
                 "::" if has("0.0.0.0") => None,

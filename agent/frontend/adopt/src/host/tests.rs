@@ -18,7 +18,9 @@ use crate::volumes::Volume;
 fn web(changes: &Value) -> Value {
     let mut inspect: Value = serde_json::from_str(include_str!("inspect.json")).unwrap();
     for (path, value) in changes.entries() {
-        *path.split('/').fold(&mut inspect, |it, key| &mut it[key]) = value.clone();
+        *path
+            .split('/')
+            .fold(&mut inspect, |object, key| &mut object[key]) = value.clone();
     }
     inspect
 }
@@ -44,7 +46,7 @@ fn survey(containers: &[Value]) -> Survey {
     for inspect in containers {
         for name in inspect["Mounts"]
             .items()
-            .filter_map(|it| it["Name"].as_str())
+            .filter_map(|mount| mount["Name"].as_str())
         {
             survey.volumes.insert(
                 name.into(),
@@ -70,7 +72,8 @@ fn bind(source: &str, is_writable: bool) -> Value {
 #[test]
 #[rustfmt::skip]
 fn the_request_has_what_runs() {
-    let (none, real) = (json!({}), web(&json!({})));
+    let none = json!({});
+let real = web(&json!({}));
     let shared = json!({"HostConfig/NetworkMode": "container:1234"});
     for (changes, pointer, expected) in [
         (&none, "/Entrypoint", json!([""])),
@@ -163,15 +166,15 @@ fn what_is_not_carried_over_is_named() {
         check(changes, |_| {}, expected);
     }
     fn data(survey: &mut Survey) -> &mut Volume { survey.volumes.get_mut("data").unwrap() }
-    check(json!({}), |it| it.containers[0].files.changes.push("/tmp/db".into()), "volumes: /tmp/db (see");
+    check(json!({}), |survey| survey.containers[0].files.changes.push("/tmp/db".into()), "volumes: /tmp/db (see");
     check(json!({}), |survey| survey.containers[0].files.changes.push("/run/secrets/pw".into()), "volumes: /run/secrets/pw (see");
     check(json!({}), |survey| survey.containers[0].files.changes.push("/run/app/token".into()), "volumes: /run/app/token (see");
     check(json!({}), |survey| survey.containers[0].files.changes.push("/run/nginx.pid".into()), "");
     check(json!({}), |survey| survey.containers[0].files.changes.push("/run/postgresql/.s.PGSQL.5432".into()), "");
-    check(json!({}), |it| data(it).driver = "s3".into(), "can't move: volume data");
-    check(json!({}), |it| data(it).options = [("type".into(), "nfs".into())].into(), "--accept volumes");
-    check(json!({}), |it| data(it).is_taken = true, "already has the volume data");
-    check(json!({}), |it| data(it).options = [("device".into(), "/var/lib/docker/volumes/a".into())].into(), "leads to Docker's own");
-    check(json!({}), |it| it.taken = [("network", "back".into())].into(), "already has the network");
-    check(json!({}), |it| it.taken = [("container", "web".into())].into(), "already has the container");
+    check(json!({}), |survey| data(survey).driver = "s3".into(), "can't move: volume data");
+    check(json!({}), |survey| data(survey).options = [("type".into(), "nfs".into())].into(), "--accept volumes");
+    check(json!({}), |survey| data(survey).is_taken = true, "already has the volume data");
+    check(json!({}), |survey| data(survey).options = [("device".into(), "/var/lib/docker/volumes/a".into())].into(), "leads to Docker's own");
+    check(json!({}), |survey| survey.taken = [("network", "back".into())].into(), "already has the network");
+    check(json!({}), |survey| survey.taken = [("container", "web".into())].into(), "already has the container");
 }

@@ -57,8 +57,8 @@ impl Swarm<'_> {
         for stack in self
             .rows(&["stack", "ls"])?
             .iter()
-            .map(|it| it["Name"].text())
-            .filter(|it| journal.names.contains(*it))
+            .map(|row| row["Name"].text())
+            .filter(|name| journal.names.contains(*name))
         {
             self.minictl(&["stack", "down", "--quiet", &timeout, stack], &[])?;
         }

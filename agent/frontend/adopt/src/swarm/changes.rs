@@ -25,8 +25,11 @@ impl Swarm<'_> {
                 self.check_late_files(service)?;
             }
         }
-        let planned = BTreeSet::from_iter(services.iter().flat_map(|it| it.tasks.keys().cloned()));
-        let now = BTreeSet::from_iter(self.tasks_of_stacks(journal)?.into_keys());
+        let planned: BTreeSet<_> = services
+            .iter()
+            .flat_map(|service| service.tasks.keys().cloned())
+            .collect();
+        let now: BTreeSet<_> = self.tasks_of_stacks(journal)?.into_keys().collect();
         if !now.is_subset(&planned) || (journal.phase == Phase::Preparing && now != planned) {
             fail!(
                 "Swarm has started or stopped tasks after the plan was made, so a new plan is needed"
@@ -43,14 +46,14 @@ impl Swarm<'_> {
         let all = self.context.docker.get("/services")?;
         let current = all
             .items()
-            .filter(|it| journal.names.contains(stack_of(it)));
-        let current = Vec::from_iter(current.map(|it| it["ID"].string()));
+            .filter(|service| journal.names.contains(stack_of(service)));
+        let current: Vec<_> = current.map(|service| service["ID"].string()).collect();
         self.tasks(
             journal
                 .group
                 .services
                 .iter()
-                .map(|it| &it.id)
+                .map(|service| &service.id)
                 .chain(&current),
         )
     }
@@ -67,7 +70,9 @@ impl Swarm<'_> {
                 known: service.changes.clone(),
             };
             match self.node(node)?.1.ask::<Option<Vec<String>>>(&request)? {
-                Some(lines) => lines.iter().for_each(|it| say(format!("  {node}: {it}"))),
+                Some(lines) => lines
+                    .iter()
+                    .for_each(|line| say(format!("  {node}: {line}"))),
                 // The end of the move has examined it.
                 None if phase == Phase::Done => {}
                 None => say(format!(
@@ -86,7 +91,7 @@ impl Swarm<'_> {
                 .1
                 .ask(&Request::Observe(container.clone()))?;
             let written = task.map(|(inspect, files)| task_files(&service.spec, &inspect, &files));
-            if let Some(files) = written.filter(|it| !it.is_empty()) {
+            if let Some(files) = written.filter(|files| !files.is_empty()) {
                 fail!(
                     "{} has written outside its volumes on {node} after the plan was made: {}; use a volume, or add --accept files",
                     service.spec["Name"].text(),

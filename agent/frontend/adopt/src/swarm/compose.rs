@@ -10,12 +10,17 @@ type Convert = fn(Value) -> Value;
 /// The path in the spec, the path in the compose file, and the conversion of the value.
 type Field = (&'static str, &'static str, Convert);
 
-const SAME: Convert = |it| it;
-const DURATION: Convert = |it| json!(format!("{}ms", it.as_u64().unwrap_or_default() / 1_000_000));
-const CPUS: Convert = |it| json!(it.as_f64().map(|nanos| nanos / 1e9));
-const OCTAL: Convert = |it| json!(format!("0{:o}", it.as_u64().unwrap_or_default()));
-const LABELS: Convert = |it| {
-    let own = it
+const SAME: Convert = |value| value;
+const DURATION: Convert = |nanos| {
+    json!(format!(
+        "{}ms",
+        nanos.as_u64().unwrap_or_default() / 1_000_000
+    ))
+};
+const CPUS: Convert = |value| json!(value.as_f64().map(|nanos| nanos / 1e9));
+const OCTAL: Convert = |mode| json!(format!("0{:o}", mode.as_u64().unwrap_or_default()));
+const LABELS: Convert = |labels| {
+    let own = labels
         .strings()
         .into_iter()
         .filter(|(key, _)| !key.starts_with("com.docker.stack."));
@@ -135,8 +140,8 @@ pub(super) fn add_service(file: &mut Value, key: &str, mut spec: Value) -> Vec<S
     let container = &mut spec["TaskTemplate"]["ContainerSpec"];
     translate(container, &mut service, CONTAINER);
     for (theirs, ours) in [("Secrets", "secrets"), ("Configs", "configs")] {
-        service[ours] = each(&mut container[theirs], FILE, |_, it| {
-            file[ours][it["source"].text()] = json!({"external": true})
+        service[ours] = each(&mut container[theirs], FILE, |_, reference| {
+            file[ours][reference["source"].text()] = json!({"external": true})
         });
     }
     service["volumes"] = each(&mut container["Mounts"], MOUNT, |rest, mount| {
@@ -163,7 +168,7 @@ pub(super) fn add_service(file: &mut Value, key: &str, mut spec: Value) -> Vec<S
 fn translate(from: &mut Value, to: &mut Value, fields: &[Field]) {
     for (source, target, convert) in fields {
         let value = from.pointer_mut(&format!("/{source}")).map(Value::take);
-        if let Some(value) = value.filter(|it| !it.is_null() && *it != false) {
+        if let Some(value) = value.filter(|value| !value.is_null() && *value != false) {
             *target
                 .split('/')
                 .fold(&mut *to, |parent, key| &mut parent[key]) = convert(value);
@@ -188,7 +193,7 @@ fn each(
 
 /// Swarm has the lines of `/etc/hosts`.
 fn hosts(lines: Value) -> Value {
-    let lines = lines.items().filter_map(|it| it.text().split_once(' '));
+    let lines = lines.items().filter_map(|line| line.text().split_once(' '));
     lines
         .flat_map(|(address, names)| {
             names
@@ -201,10 +206,10 @@ fn hosts(lines: Value) -> Value {
 fn ulimits(limits: Value) -> Value {
     limits
         .items()
-        .map(|it| {
+        .map(|limit| {
             (
-                it["Name"].text(),
-                json!({"soft": it["Soft"], "hard": it["Hard"]}),
+                limit["Name"].text(),
+                json!({"soft": limit["Soft"], "hard": limit["Hard"]}),
             )
         })
         .collect()
@@ -212,17 +217,20 @@ fn ulimits(limits: Value) -> Value {
 
 fn preferences(all: Value) -> Value {
     all.items()
-        .map(|it| json!({"spread": it["Spread"]["SpreadDescriptor"]}))
+        .map(|preference| json!({"spread": preference["Spread"]["SpreadDescriptor"]}))
         .collect()
 }
 
 fn left_over(path: &str, value: &Value) -> Vec<String> {
     match value {
-        Value::Array(items) => items.iter().flat_map(|it| left_over(path, it)).collect(),
+        Value::Array(items) => items
+            .iter()
+            .flat_map(|item| left_over(path, item))
+            .collect(),
         Value::Object(fields) => fields
             .iter()
-            .filter(|it| !IGNORED.contains(&it.0.as_str()))
-            .flat_map(|(key, it)| left_over(&format!("{path}.{key}"), it))
+            .filter(|field| !IGNORED.contains(&field.0.as_str()))
+            .flat_map(|(key, value)| left_over(&format!("{path}.{key}"), value))
             .collect(),
         _ if value.is_null() || *value == false || *value == 0 || *value == "" => Vec::new(),
         _ => vec![path.to_owned()],
@@ -241,13 +249,15 @@ pub(super) fn render(mapping: &Value, indent: usize) -> String {
                 '\n',
                 items
                     .iter()
-                    .map(|it| format!("{:indent$}  - {}\n", "", inline(it)))
+                    .map(|item| format!("{:indent$}  - {}\n", "", inline(item)))
                     .collect(),
             ),
             _ => (' ', inline(value) + "\n"),
         };
         if !body.is_empty() {
-            let is_plain = key.bytes().all(|it| it.is_ascii_lowercase() || it == b'_');
+            let is_plain = key
+                .bytes()
+                .all(|byte| byte.is_ascii_lowercase() || byte == b'_');
             let key = if is_plain {
                 key.clone()
             } else {

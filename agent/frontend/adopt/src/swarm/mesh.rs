@@ -26,7 +26,7 @@ pub(super) fn can_bypass() -> Result<bool> {
 fn has_chain(rules: &str) -> bool {
     rules
         .lines()
-        .any(|it| it.strip_prefix("-N ") == Some(CHAIN))
+        .any(|line| line.strip_prefix("-N ") == Some(CHAIN))
 }
 
 /// Lets mini's node prepare its rules for these ports while dockerd holds them, or ends that.
@@ -49,7 +49,7 @@ pub(super) fn not_forwarded(ports: &Ports) -> Result<Option<u16>> {
 /// Leaves these ports of this node to mini, or gives them back. It can be repeated.
 pub(super) fn set_bypass(ports: &Ports, is_wanted: bool) -> Result<()> {
     let listed = iptables("-S")?;
-    let has = |line: String| listed.lines().any(|it| it == line);
+    let has = |line: String| listed.lines().any(|listed_line| listed_line == line);
     // After a reboot, the chain is gone if no service has ports any more.
     if !has_chain(&listed) {
         return Ok(());
@@ -60,8 +60,8 @@ pub(super) fn set_bypass(ports: &Ports, is_wanted: bool) -> Result<()> {
             iptables(&format!("{} {rule}", if is_wanted { "-I" } else { "-D" }))?;
         }
     }
-    let udp = ports.iter().filter(|it| it.0 == Protocol::Udp);
-    forget_udp_flows(&udp.map(|it| it.1).collect())
+    let udp = ports.iter().filter(|port| port.0 == Protocol::Udp);
+    forget_udp_flows(&udp.map(|port| port.1).collect())
 }
 
 /// Uses the same program as dockerd, which may be for nftables or for the legacy tables.

@@ -60,7 +60,7 @@ impl Mover for Swarm<'_> {
             let name = service["Spec"]["Name"].text();
             if begun
                 .iter()
-                .any(|it| it.names.contains(plan::stack_of(service)))
+                .any(|journal| journal.names.contains(plan::stack_of(service)))
             {
                 continue;
             } else if service["Spec"]["Labels"].get(LABEL).is_some() {
@@ -70,7 +70,9 @@ impl Mover for Swarm<'_> {
                 continue;
             }
             // The list of networks has other IDs for those that are not overlays.
-            for id in plan::attachments(&service["Spec"]).map(|it| it["Target"].string()) {
+            for id in
+                plan::attachments(&service["Spec"]).map(|attachment| attachment["Target"].string())
+            {
                 survey
                     .objects
                     .insert(id.clone(), docker.get(&format!("/networks/{id}"))?);
@@ -79,18 +81,23 @@ impl Mover for Swarm<'_> {
         }
         survey
             .services
-            .sort_by_key(|it| it["Spec"]["Name"].string());
-        let all_specs = String::from_iter(services.items().map(|it| it["Spec"].to_string()));
+            .sort_by_key(|service| service["Spec"]["Name"].string());
+        let all_specs: String = services
+            .items()
+            .map(|service| service["Spec"].to_string())
+            .collect();
         for kind in ["secret", "config"] {
             for file in docker.get(&format!("/{kind}s"))?.items() {
-                let (id, name) = (file["ID"].string(), file["Spec"]["Name"].string());
+                let id = file["ID"].string();
+                let name = file["Spec"]["Name"].string();
                 let ours = survey.taken.get(&(kind, name.clone()));
                 if !all_specs.contains(&id) && ours != Some(&id) {
-                    match ours.is_none() && plan::is_plain(&file["Spec"]) {
-                        true => survey.unused.push((kind, id)),
-                        false => say(format!(
+                    if ours.is_none() && plan::is_plain(&file["Spec"]) {
+                        survey.unused.push((kind, id))
+                    } else {
+                        say(format!(
                             "The unused {kind} {name} stays in the Swarm: mini has that name, or it has a template or a driver."
-                        )),
+                        ))
                     }
                 }
                 survey.objects.insert(file["ID"].string(), file.clone());
@@ -99,23 +106,21 @@ impl Mover for Swarm<'_> {
         let tasks = docker.get("/tasks")?;
         survey.completed = tasks
             .items()
-            .filter(|it| it["Status"]["State"] == "complete")
-            .map(|it| it["ServiceID"].string())
+            .filter(|task| task["Status"]["State"] == "complete")
+            .map(|task| task["ServiceID"].string())
             .collect();
         survey.restarting = tasks
             .items()
-            .filter(|it| it["DesiredState"] == "ready")
-            .map(|it| it["ServiceID"].string())
+            .filter(|task| task["DesiredState"] == "ready")
+            .map(|task| task["ServiceID"].string())
             .collect();
         let ours = self.rows(&["node", "ls"])?;
         for (name, inventory) in self.ask_all(|_| Request::Survey)? {
-            let in_mini = match ours.iter().any(|it| it["Hostname"] == name) {
-                true => {
-                    serde_json::from_str::<Value>(&self.minictl(&["node", "inspect", &name], &[])?)?
-                        [0]
+            let in_mini = if ours.iter().any(|known| known["Hostname"] == name) {
+                serde_json::from_str::<Value>(&self.minictl(&["node", "inspect", &name], &[])?)?[0]
                     .take()
-                }
-                false => Value::Null,
+            } else {
+                Value::Null
             };
             survey.nodes.push(Node {
                 in_swarm: self.nodes[&name].0.clone(),
@@ -126,7 +131,10 @@ impl Mover for Swarm<'_> {
         }
         let plans = survey.plans(self.context.options.stop_first);
         for (kind, id) in &survey.unused {
-            if !plans.iter().any(|it| it.group.external.contains_key(id)) {
+            if !plans
+                .iter()
+                .any(|plan| plan.group.external.contains_key(id))
+            {
                 let name = survey.objects[id]["Spec"]["Name"].text();
                 say(format!(
                     "The unused {kind} {name} stays in the Swarm: no running service is left to move."
@@ -174,12 +182,11 @@ impl Mover for Swarm<'_> {
             self.check_unchanged(journal)?;
             say("  leading new connections to them");
             self.set_bypass(group, true)?;
-            let tasks = Vec::from_iter(
-                group
-                    .services
-                    .iter()
-                    .flat_map(|it| it.tasks.keys().cloned()),
-            );
+            let tasks: Vec<_> = group
+                .services
+                .iter()
+                .flat_map(|service| service.tasks.keys().cloned())
+                .collect();
             self.ask_all::<()>(|_| Request::Drain(tasks.clone()))?;
             // Their last requests may have written files.
             self.check_unchanged(journal)?;
@@ -225,13 +232,13 @@ impl Mover for Swarm<'_> {
             .group
             .work
             .iter()
-            .filter(|it| !it.1.volumes.is_empty())
+            .filter(|entry| !entry.1.volumes.is_empty())
         {
             let inventory: node::Inventory = self.node(node)?.1.ask(&Request::Survey)?;
             if let Some(volume) = work
                 .volumes
                 .iter()
-                .find(|it| !inventory.volumes.contains_key(&it.name))
+                .find(|volume| !inventory.volumes.contains_key(&volume.name))
             {
                 return Ok(Some(format!("the volume {} on {node}", volume.name)));
             }
@@ -243,7 +250,7 @@ impl Mover for Swarm<'_> {
         wait(self.context.options.wait_timeout, SETTLING, || {
             let mut services = journal.group.services.iter();
             services
-                .find_map(|it| self.pending_in_swarm(it).transpose())
+                .find_map(|service| self.pending_in_swarm(service).transpose())
                 .transpose()
         })
     }
@@ -253,7 +260,11 @@ impl Mover for Swarm<'_> {
             id, group, phase, ..
         } = journal;
         self.switch_back(journal)?;
-        for (secret, _) in group.external.iter().filter(|it| it.1.kind == "secret") {
+        for (secret, _) in group
+            .external
+            .iter()
+            .filter(|entry| entry.1.kind == "secret")
+        {
             self.remove_reader(secret)?;
         }
         if *phase >= Phase::Starting {
@@ -304,8 +315,8 @@ impl<'a> Swarm<'a> {
         if node["ID"] != self.context.docker.info["Swarm"]["NodeID"] {
             // The status of a manager may have the address 0.0.0.0.
             let manager = node["ManagerStatus"]["Addr"].text().rsplit_once(':');
-            let address = manager.map_or(node["Status"]["Addr"].text(), |it| {
-                it.0.trim_matches(['[', ']'])
+            let address = manager.map_or(node["Status"]["Addr"].text(), |parts| {
+                parts.0.trim_matches(['[', ']'])
             });
             command = Command::new("ssh");
             command.args([
@@ -347,7 +358,7 @@ impl<'a> Swarm<'a> {
         &self,
         services: impl IntoIterator<Item = &'s String>,
     ) -> Result<BTreeMap<String, String>> {
-        let services = BTreeSet::from_iter(services.into_iter().cloned());
+        let services: BTreeSet<_> = services.into_iter().cloned().collect();
         let by_node = self.ask_all::<Vec<String>>(|_| Request::Tasks(services.clone()))?;
         Ok(by_node
             .iter()
@@ -370,7 +381,7 @@ impl<'a> Swarm<'a> {
         }: &Group,
     ) -> Result<Option<String>> {
         let tasks = self.rows(&["task", "ls", "--no-trunc"])?;
-        if let Some(why) = services.iter().find_map(|it| pending(it, &tasks)) {
+        if let Some(why) = services.iter().find_map(|service| pending(service, &tasks)) {
             return Ok(Some(why));
         }
         for (node, port) in
@@ -382,11 +393,10 @@ impl<'a> Swarm<'a> {
                 )));
             }
         }
-        let ports = BTreeMap::from_iter(
-            services
-                .iter()
-                .map(|it| (it.name.clone(), it.listens.clone())),
-        );
+        let ports: BTreeMap<_, _> = services
+            .iter()
+            .map(|service| (service.name.clone(), service.listens.clone()))
+            .collect();
         let by_node = self.ask_all::<Option<String>>(|_| Request::NotListening(ports.clone()))?;
         Ok(by_node.into_values().flatten().next())
     }
@@ -396,7 +406,12 @@ impl<'a> Swarm<'a> {
     }
 
     fn deploy(&self, group: &Group, option: &str) -> Result<()> {
-        for stack in BTreeSet::from_iter(group.services.iter().map(|it| &it.stack)) {
+        for stack in group
+            .services
+            .iter()
+            .map(|service| &service.stack)
+            .collect::<BTreeSet<_>>()
+        {
             let file = format!("--compose-file={}", self.file(stack).display());
             self.minictl(
                 &["stack", "up", "--with-registry-auth", option, &file, stack],
@@ -414,7 +429,7 @@ impl<'a> Swarm<'a> {
                 let label = row["Labels"]
                     .text()
                     .split(',')
-                    .find_map(|it| it.strip_prefix(LABEL)?.strip_prefix('='));
+                    .find_map(|label| label.strip_prefix(LABEL)?.strip_prefix('='));
                 taken.insert(
                     (kind, row["Name"].string()),
                     label.unwrap_or_default().to_owned(),
@@ -479,21 +494,23 @@ impl<'a> Swarm<'a> {
 /// Says why a service is not ready in mini yet. `tasks` are the rows of `minictl task ls`.
 fn pending(service: &Service, tasks: &[Value]) -> Option<String> {
     let Service { name, has_data, .. } = service;
-    let own = || tasks.iter().filter(|it| it["Service"] == *name);
-    let ready = own().filter(|it| {
-        it["CurrentState"].text().starts_with("Running")
-            && !["starting", "unhealthy"].contains(&it["Health"].text())
+    let own = || tasks.iter().filter(|task| task["Service"] == *name);
+    let ready = own().filter(|task| {
+        task["CurrentState"].text().starts_with("Running")
+            && !["starting", "unhealthy"].contains(&task["Health"].text())
     });
-    let nodes = Vec::from_iter(ready.map(|it| it["Node"].text()));
+    let nodes: Vec<_> = ready.map(|task| task["Node"].text()).collect();
     if nodes.len() < service.tasks.len() {
-        let states = BTreeSet::from_iter(own().map(|it| {
-            it[if it["Error"] == "" {
-                "CurrentState"
-            } else {
-                "Error"
-            }]
-            .text()
-        }));
+        let states: BTreeSet<_> = own()
+            .map(|task| {
+                task[if task["Error"] == "" {
+                    "CurrentState"
+                } else {
+                    "Error"
+                }]
+                .text()
+            })
+            .collect();
         return Some(format!(
             "{name} has {} of {} tasks ({})",
             nodes.len(),
@@ -504,6 +521,6 @@ fn pending(service: &Service, tasks: &[Value]) -> Option<String> {
     let left = service
         .tasks
         .values()
-        .find(|it| *has_data && !nodes.contains(&it.as_str()))?;
+        .find(|node| *has_data && !nodes.contains(&node.as_str()))?;
     Some(format!("{name} has no task with its data on {left}"))
 }

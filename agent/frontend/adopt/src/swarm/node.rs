@@ -141,7 +141,8 @@ impl Session {
 
     pub(super) fn ask<T: DeserializeOwned>(&self, request: &Request) -> Result<T> {
         self.send(request)?;
-        let (node, mut line) = (&self.node, String::new());
+        let node = &self.node;
+        let mut line = String::new();
         let mut process = self.process.lock().unwrap_or_else(PoisonError::into_inner);
         if process
             .1
@@ -215,18 +216,24 @@ impl Server<'_> {
                 for id in docker
                     .get("/containers/json")?
                     .items()
-                    .map(|it| it["Id"].text())
+                    .map(|container| container["Id"].text())
                 {
                     containers.extend(self.observe(id)?);
                 }
                 serde_json::to_value(Inventory {
                     listens: containers
                         .iter()
-                        .map(|(it, _)| (it["Id"].string(), ports::listening(it)))
+                        .map(|(container, _)| {
+                            (container["Id"].string(), ports::listening(container))
+                        })
                         .collect(),
                     containers,
                     volumes: volumes::survey(docker, engine)?,
-                    volumes_in_mini: engine.volumes()?.into_iter().map(|it| it.name).collect(),
+                    volumes_in_mini: engine
+                        .volumes()?
+                        .into_iter()
+                        .map(|volume| volume.name)
+                        .collect(),
                     docker: self.context.docker_paths(),
                     can_bypass_mesh: mesh::can_bypass()?,
                 })?
@@ -235,8 +242,8 @@ impl Server<'_> {
                 let running = docker.get("/containers/json")?;
                 running
                     .items()
-                    .filter(|it| services.contains(it["Labels"][SERVICE_ID].text()))
-                    .map(|it| it["Id"].text())
+                    .filter(|container| services.contains(container["Labels"][SERVICE_ID].text()))
+                    .map(|container| container["Id"].text())
                     .collect()
             }
             Request::Observe(id) => serde_json::to_value(self.observe(&id)?)?,
@@ -261,7 +268,9 @@ impl Server<'_> {
                 let running = engine.containers(false)?;
                 running
                     .iter()
-                    .find_map(|it| ports::missing(it, services.get(service_of(it)?)?))
+                    .find_map(|container| {
+                        ports::missing(container, services.get(service_of(container)?)?)
+                    })
                     .into()
             }
             Request::Share(ports, is_wanted) => {
@@ -316,13 +325,13 @@ impl Server<'_> {
             }
             Request::Writer { attempt, stacks } => {
                 let mut copies = engine.volumes()?;
-                copies.retain(|it| is_from(&it.labels, &attempt));
+                copies.retain(|copy| is_from(&copy.labels, &attempt));
                 let running = engine.containers(false)?;
-                let writer = running.iter().find(|it| {
-                    written::is_task_of(&stacks, it)
-                        || copies.iter().any(|copy| writes_to(it, &copy.name))
+                let writer = running.iter().find(|container| {
+                    written::is_task_of(&stacks, container)
+                        || copies.iter().any(|copy| writes_to(container, &copy.name))
                 });
-                json!(writer.map(|it| it.name()))
+                json!(writer.map(|container| container.name()))
             }
             Request::Release {
                 attempt,
@@ -334,7 +343,7 @@ impl Server<'_> {
                 for volume in engine.volumes()? {
                     let is_of_stack = stacks
                         .iter()
-                        .any(|it| volume.name.starts_with(&format!("{it}_")));
+                        .any(|stack| volume.name.starts_with(&format!("{stack}_")));
                     if let Some(time) = completed
                         && is_of_stack
                         && !is_from(&volume.labels, &attempt)

@@ -17,7 +17,8 @@ use crate::{LABEL, say};
 
 impl Swarm<'_> {
     pub(super) fn prepare(&self, journal: &Journal<Group>) -> Result<()> {
-        let (Journal { id, group, .. }, engine) = (journal, &self.context.engine);
+        let Journal { id, group, .. } = journal;
+        let engine = &self.context.engine;
         say("  copying labels, secrets, configs and images");
         for (name, (node, _)) in &self.nodes {
             for (key, value) in node["Spec"]["Labels"].strings() {
@@ -36,7 +37,7 @@ impl Swarm<'_> {
         for (id, external) in group
             .external
             .iter()
-            .filter(|it| !taken.values().any(|label| label == it.0))
+            .filter(|entry| !taken.values().any(|label| label == entry.0))
         {
             self.create(id, external, group)?;
         }
@@ -68,7 +69,7 @@ impl Swarm<'_> {
         match self
             .rows(&["stack", "ls"])?
             .iter()
-            .find(|it| journal.names.contains(it["Name"].text()))
+            .find(|row| journal.names.contains(row["Name"].text()))
         {
             Some(stack) => fail!("mini already has the stack {}", stack["Name"].text()),
             None => Ok(()),
@@ -115,7 +116,7 @@ impl Swarm<'_> {
         for service in &group.services {
             let reference = container_of(&service.spec)["Secrets"]
                 .items()
-                .find(|it| it["SecretID"] == id);
+                .find(|secret| secret["SecretID"] == id);
             if let Some((task, reference)) = service.tasks.first_key_value().zip(reference) {
                 return read(task, reference);
             }
@@ -124,13 +125,11 @@ impl Swarm<'_> {
             fail!("no task is running; start one");
         };
         let reference = json!({"SecretID": id, "SecretName": name, "File": {"Name": "secret", "UID": "0", "GID": "0", "Mode": 0o400}});
-        let (reader, container) = (
-            reader_name(id),
-            json!({
-                "Image": image, "Command": ["sleep", "3600"], "StopSignal": "SIGKILL",
-                "Healthcheck": {"Test": ["NONE"]}, "Secrets": [reference],
-            }),
-        );
+        let reader = reader_name(id);
+        let container = json!({
+            "Image": image, "Command": ["sleep", "3600"], "StopSignal": "SIGKILL",
+            "Healthcheck": {"Test": ["NONE"]}, "Secrets": [reference],
+        });
         let task = json!({"ContainerSpec": container, "Placement": {"Constraints": [format!("node.hostname=={node}")]}});
         let path = format!("/services/{reader}");
         self.remove_reader(id)?;
@@ -138,7 +137,8 @@ impl Swarm<'_> {
             "/services/create",
             &json!({"Name": reader, "Labels": {LABEL: id}, "TaskTemplate": task}),
         )?;
-        let (service, mut content) = (docker.get(&path)?["ID"].string(), Vec::new());
+        let service = docker.get(&path)?["ID"].string();
+        let mut content = Vec::new();
         let waited = wait(self.context.options.wait_timeout, Duration::ZERO, || {
             match self.tasks([&service])?.first_key_value() {
                 Some(task) => content = read(task, &reference)?,

@@ -23,7 +23,7 @@ impl Swarm<'_> {
         group
             .services
             .iter()
-            .try_for_each(|it| self.wait_until_stopped(it))
+            .try_for_each(|service| self.wait_until_stopped(service))
     }
 
     /// Makes the tasks of a service stop. Fails if someone else has updated it.
@@ -37,10 +37,8 @@ impl Swarm<'_> {
     pub(super) fn wait_until_stopped(&self, service: &Service) -> Result<()> {
         let timeout = self.context.options.wait_timeout + service.grace_period();
         wait(timeout, Duration::ZERO, || {
-            let (running, name) = (
-                self.tasks([&service.id])?.len(),
-                service.spec["Name"].text(),
-            );
+            let running = self.tasks([&service.id])?.len();
+            let name = service.spec["Name"].text();
             Ok((running > 0).then(|| format!("Swarm still runs {running} tasks of {name}")))
         })
     }
@@ -55,9 +53,9 @@ impl Swarm<'_> {
         self.update(service, |_| Ok(empty.clone()))?;
         wait(self.context.options.wait_timeout, Duration::ZERO, || {
             let tasks = self.context.docker.get("/tasks")?;
-            let is_left = tasks.items().any(|it| {
-                it["ServiceID"] == service.id
-                    && ["ready", "running"].contains(&it["DesiredState"].text())
+            let is_left = tasks.items().any(|task| {
+                task["ServiceID"] == service.id
+                    && ["ready", "running"].contains(&task["DesiredState"].text())
             });
             let name = service.spec["Name"].text();
             Ok(is_left.then(|| format!("Swarm has not scaled {name} to 0")))
@@ -84,7 +82,7 @@ impl Swarm<'_> {
         let name = spec["Name"].text();
         let wanted = spec["Mode"]["Replicated"]["Replicas"]
             .as_u64()
-            .map_or(service.tasks.len(), |it| it as usize);
+            .map_or(service.tasks.len(), |replicas| replicas as usize);
         let tasks = self.tasks([&service.id])?;
         if tasks.len() < wanted {
             return Ok(Some(format!(

@@ -55,7 +55,7 @@ fn tasks_find_their_data_again_or_the_plan_says_why_not() {
     let check = |nodes, change, expected: &[&str]| {
         let plan = survey(nodes, change).plans(false).remove(0);
         let text = format!("{}{}", plan.report, plan.group.files["shop"]);
-        expected.iter().for_each(|it| assert!(text.contains(it), "{it}\n{text}"));
+        expected.iter().for_each(|part| assert!(text.contains(part), "{part}\n{text}"));
     };
     check("b", |_| {}, &[
         "node.hostname==b", "shop_data on b: 0B", "f00d on b: 0B", "shop_data on a, c: not in use",
@@ -63,10 +63,10 @@ fn tasks_find_their_data_again_or_the_plan_says_why_not() {
     ]);
     check("ab", |_| {}, &["node.hostname!=c", "--accept volumes: the tasks of shop_db start with other"]);
     check("", |_| {}, &["--accept volumes: volume shop_data on a, b, c"]);
-    check("", |it| it["Mode"] = json!({"GlobalJob": {}}), &["not run again", "profiles:"]);
-    check("a", |it| it["Mode"] = json!({"GlobalJob": {}}), &["can't move: shop_db is a running job"]);
-    check("a", |it| it["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.id==old-a"]), &["node.id==new-a"]);
-    check("ab", |it| it["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] = json!("v{{.Task.Slot}}"), &["can't move: new tasks"]);
+    check("", |spec| spec["Mode"] = json!({"GlobalJob": {}}), &["not run again", "profiles:"]);
+    check("a", |spec| spec["Mode"] = json!({"GlobalJob": {}}), &["can't move: shop_db is a running job"]);
+    check("a", |spec| spec["TaskTemplate"]["Placement"]["Constraints"] = json!(["node.id==old-a"]), &["node.id==new-a"]);
+    check("ab", |spec| spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Source"] = json!("v{{.Task.Slot}}"), &["can't move: new tasks"]);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn volumes_that_mini_has_kept_are_not_used_again() {
 
 #[test]
 fn a_global_service_between_two_crashes_is_refused() {
-    let mut survey = survey("", |it| it["Mode"] = json!({"Global": {}}));
+    let mut survey = survey("", |spec| spec["Mode"] = json!({"Global": {}}));
     survey.restarting.insert(survey.services[0]["ID"].string());
     let report = survey.plans(false).remove(0).report.to_string();
     assert!(report.contains("lacks tasks"), "{report}");
@@ -147,7 +147,10 @@ fn each_field_is_translated_or_named() {
         "ContainerSpec.Privileges.Seccomp.Mode",
         "Resources.SwapBytes",
     ];
-    assert_eq!(left, expected.map(|it| format!("Spec.TaskTemplate.{it}")));
+    assert_eq!(
+        left,
+        expected.map(|field| format!("Spec.TaskTemplate.{field}"))
+    );
     let text = render(&file, 0);
     for part in [
         "parallelism: 0\n",

@@ -22,12 +22,14 @@ use crate::plan::{mount_points, own_files, sample};
 pub(super) fn is_task_of(stacks: &BTreeSet<String>, container: &Container) -> bool {
     let labels = &container.record.labels;
     labels.contains_key(engine::TASK_LABEL)
-        && labels.get(STACK).is_some_and(|it| stacks.contains(it))
+        && labels
+            .get(STACK)
+            .is_some_and(|stack| stacks.contains(stack))
 }
 
 fn tasks(engine: &Engine, stacks: &BTreeSet<String>) -> Result<Vec<Container>> {
     let mut all = engine.containers(true)?;
-    all.retain(|it| is_task_of(stacks, it));
+    all.retain(|container| is_task_of(stacks, container));
     Ok(all)
 }
 
@@ -56,7 +58,8 @@ pub(super) fn in_mini(
     stacks: &BTreeSet<String>,
     save: bool,
 ) -> Result<Vec<String>> {
-    let (engine, mut lines) = (&context.engine, Vec::new());
+    let engine = &context.engine;
+    let mut lines = Vec::new();
     for task in tasks(engine, stacks)? {
         let files = if_found(files::written_in_mini(engine, &task))?.unwrap_or_default();
         if files.is_empty() {
@@ -87,7 +90,7 @@ pub(super) fn in_swarm(
         return Ok(None);
     };
     let mut changes = files::changes(docker, id)?;
-    changes.retain(|it| !known.contains(it));
+    changes.retain(|path| !known.contains(path));
     let files = own_files(&changes, &mount_points(&inspect));
     if files.is_empty() {
         return Ok(Some(Vec::new()));

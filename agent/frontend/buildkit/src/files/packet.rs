@@ -27,14 +27,14 @@ pub(super) fn kind(mode: u32) -> u32 {
     KINDS
         .iter()
         .find(|(go, _)| mode & go == *go)
-        .map_or(libc::S_IFREG, |it| it.1)
+        .map_or(libc::S_IFREG, |pair| pair.1)
 }
 
 pub(super) fn permissions(mode: u32) -> u32 {
     FLAGS
         .iter()
         .filter(|(go, _)| mode & go != 0)
-        .fold(mode & 0o777, |all, it| all | it.1)
+        .fold(mode & 0o777, |all, pair| all | pair.1)
 }
 
 /// Converts an `st_mode` to the bits of Go's `fs.FileMode`.
@@ -43,7 +43,7 @@ pub fn go_mode(mode: u32) -> u32 {
         .iter()
         .filter(|(_, ours)| mode & libc::S_IFMT == *ours);
     kind.chain(FLAGS.iter().filter(|(_, ours)| mode & ours != 0))
-        .fold(mode & 0o777, |all, it| all | it.0)
+        .fold(mode & 0o777, |all, pair| all | pair.0)
 }
 
 pub(super) fn packet(kind: PacketType, id: u32) -> Packet {

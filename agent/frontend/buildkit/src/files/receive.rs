@@ -51,22 +51,33 @@ impl Transfer {
         paths: &[String],
         ignore: &Ignore,
     ) -> io::Result<(Transfer, Vec<Stat>)> {
-        let paths = Vec::from_iter(paths.iter().map(|it| dockerfile::path::clean(it)));
+        let paths: Vec<_> = paths
+            .iter()
+            .map(|path| dockerfile::path::clean(path))
+            .collect();
         // The client would take a leading `!` for an exception, and leave the file out.
-        let is_all = paths.iter().any(|it| it.is_empty() || it.starts_with('!'));
+        let is_all = paths
+            .iter()
+            .any(|path| path.is_empty() || path.starts_with('!'));
         let values = (paths
             .iter()
             .filter(|_| !is_all)
-            .map(|it| ("followpaths", &**it)))
-        .chain(ignore.patterns().map(|it| ("exclude-patterns", it)))
+            .map(|path| ("followpaths", &**path)))
+        .chain(
+            ignore
+                .patterns()
+                .map(|pattern| ("exclude-patterns", pattern)),
+        )
         .chain([("dir-name", directory)]);
-        let values = Vec::from_iter(values.map(|(key, it)| {
-            (
-                key,
-                String::from_iter(form_urlencoded::byte_serialize(it.as_bytes())),
-            )
-        }));
-        let mut metadata = Vec::from_iter(values.iter().map(|(key, it)| (*key, &**it)));
+        let values: Vec<_> = values
+            .map(|(key, value)| {
+                (
+                    key,
+                    String::from_iter(form_urlencoded::byte_serialize(value.as_bytes())),
+                )
+            })
+            .collect();
+        let mut metadata: Vec<_> = values.iter().map(|(key, value)| (*key, &**value)).collect();
         metadata.extend(
             [
                 "followpaths-encoded",
@@ -98,7 +109,7 @@ impl Transfer {
             Ok(())
         };
         let responses = both(ask, move || {
-            let mut open = HashSet::<_>::from_iter(wanted.iter().copied());
+            let mut open: HashSet<_> = wanted.iter().copied().collect();
             while !open.is_empty() {
                 let Packet { id, data, .. } = expect(&mut responses, &[PacketData])?;
                 let id = *open.get(&(id as usize)).ok_or_else(unexpected)?;
@@ -122,9 +133,9 @@ pub(crate) fn read<const N: usize>(
 ) -> io::Result<[Option<String>; N]> {
     let (transfer, entries) = Transfer::start(session, directory, &names, &Ignore::default())?;
     let found = names.map(|name| resolve(&entries, &name));
-    let mut texts =
-        HashMap::<_, Vec<u8>>::from_iter(found.iter().flatten().map(|id| (*id, Vec::new())));
-    transfer.finish(&Vec::from_iter(texts.keys().copied()), |id, data| {
+    let mut texts: HashMap<_, Vec<u8>> =
+        found.iter().flatten().map(|id| (*id, Vec::new())).collect();
+    transfer.finish(&texts.keys().copied().collect::<Vec<_>>(), |id, data| {
         let text = texts.entry(id).or_default();
         text.extend(data);
         match text.len() {
@@ -145,11 +156,11 @@ fn resolve(entries: &[Stat], path: &str) -> Option<usize> {
     for _ in 0..MAX_LINKS {
         let Some(link) = entries
             .iter()
-            .find(|it| !it.linkname.is_empty() && Path::new(&path).starts_with(&it.path))
+            .find(|entry| !entry.linkname.is_empty() && Path::new(&path).starts_with(&entry.path))
         else {
             return entries
                 .iter()
-                .position(|it| it.path == path && has_content(it));
+                .position(|entry| entry.path == path && has_content(entry));
         };
         let start = if is_hard_link(link) || link.linkname.starts_with('/') {
             ""
@@ -192,12 +203,13 @@ fn update(
     entries: Vec<Stat>,
     fetch: impl FnOnce(&[usize], Writer<'_>) -> io::Result<()>,
 ) -> io::Result<PathBuf> {
-    let (root, index) = (cache.join("files"), cache.join(INDEX));
+    let root = cache.join("files");
+    let index = cache.join(INDEX);
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
     let old = if_there(fs::read(&index))?
-        .and_then(|it| Index::decode(&it[..]).ok())
-        .filter(|it| it.boot == boot);
-    let old = old.map_or(Vec::new(), |it| it.entries);
+        .and_then(|bytes| Index::decode(&bytes[..]).ok())
+        .filter(|index| index.boot == boot);
+    let old = old.map_or(Vec::new(), |index| index.entries);
     let kept = kept(&old, &entries);
     if !old.is_empty() && old == entries && kept.len() == entries.len() {
         return fetch(&[], &mut |_, _| Ok(())).map(|()| root);
@@ -208,10 +220,16 @@ fn update(
         fs::create_dir(&root)?;
         fs::set_permissions(&root, Permissions::from_mode(0o755))?;
     }
-    for entry in old.iter().rev().filter(|it| !kept.contains(&*it.path)) {
+    for entry in old
+        .iter()
+        .rev()
+        .filter(|entry| !kept.contains(&*entry.path))
+    {
         files::remove_tree(&root.join(&entry.path))?;
     }
-    let new = Vec::from_iter((0..entries.len()).filter(|id| !kept.contains(&*entries[*id].path)));
+    let new: Vec<_> = (0..entries.len())
+        .filter(|id| !kept.contains(&*entries[*id].path))
+        .collect();
     let on_each = |entries: &mut dyn Iterator<Item = &Stat>,
                    act: &dyn Fn(&Stat, &Path) -> io::Result<()>| {
         for entry in entries {
@@ -223,12 +241,15 @@ fn update(
     on_each(
         &mut added
             .clone()
-            .filter(|it| !has_content(it) && !is_hard_link(it)),
+            .filter(|entry| !has_content(entry) && !is_hard_link(entry)),
         &create,
     )?;
     let mut open = HashMap::new();
     fetch(
-        &Vec::from_iter(new.iter().copied().filter(|id| has_content(&entries[*id]))),
+        &new.iter()
+            .copied()
+            .filter(|id| has_content(&entries[*id]))
+            .collect::<Vec<_>>(),
         &mut |id, data| {
             let (file, size) = match open.entry(id) {
                 hash_map::Entry::Occupied(file) => file.into_mut(),
@@ -243,16 +264,17 @@ fn update(
             }
         },
     )?;
-    on_each(&mut added.filter(|it| is_hard_link(it)), &|entry, path| {
-        fs::hard_link(root.join(&entry.linkname), path)
-    })?;
-    let changed = |it: &&Stat| kind(it.mode) == libc::S_IFDIR || !kept.contains(&*it.path);
+    on_each(
+        &mut added.filter(|entry| is_hard_link(entry)),
+        &|entry, path| fs::hard_link(root.join(&entry.linkname), path),
+    )?;
+    let changed = |entry: &&Stat| kind(entry.mode) == libc::S_IFDIR || !kept.contains(&*entry.path);
     on_each(
         &mut entries
             .iter()
             .rev()
             .filter(changed)
-            .filter(|it| !is_hard_link(it)),
+            .filter(|entry| !is_hard_link(entry)),
         &set_attributes,
     )?;
     files::replace(
@@ -287,7 +309,7 @@ fn check(entries: &[Stat]) -> io::Result<()> {
 
 /// The paths that can stay as they are.
 fn kept<'a>(old: &[Stat], new: &'a [Stat]) -> HashSet<&'a str> {
-    let old = HashMap::<_, _>::from_iter(old.iter().map(|it| (&*it.path, it)));
+    let old: HashMap<_, _> = old.iter().map(|entry| (&*entry.path, entry)).collect();
     let mut kept = HashSet::new();
     for entry in new {
         let is_same = old
@@ -309,12 +331,13 @@ fn kept<'a>(old: &[Stat], new: &'a [Stat]) -> HashSet<&'a str> {
 
 /// A client sends a file that it can't open as an empty one.
 fn complete(entry: &Stat, size: usize) -> io::Result<()> {
-    match size == 0 && entry.size > 0 {
-        true => Err(io::Error::other(format!(
+    if size == 0 && entry.size > 0 {
+        Err(io::Error::other(format!(
             "the client can't read {}; check its permissions, or add it to .dockerignore",
             entry.path
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 
@@ -416,7 +439,7 @@ mod tests {
     fn links_to_a_dockerfile_are_followed() {
         let list = entries("d/ d/f@1 d/l>../h h=d/f e>/d round>round");
         assert_eq!(
-            ["e/l", "round", "d"].map(|it| resolve(&list, it)),
+            ["e/l", "round", "d"].map(|path| resolve(&list, path)),
             [Some(1), None, None]
         );
     }
@@ -446,8 +469,8 @@ mod tests {
             let Ok(root) = updated else { continue };
             let top = all
                 .iter()
-                .map(|it| &*it.path)
-                .filter(|it| !it.contains('/'));
+                .map(|entry| &*entry.path)
+                .filter(|path| !path.contains('/'));
             assert_eq!(files::names(&root).unwrap(), Vec::from_iter(top));
             if let Ok(linked) = fs::read(root.join("h")) {
                 assert_eq!(linked, fs::read(root.join("g")).unwrap());

@@ -43,7 +43,7 @@ pub(crate) fn send_directory(session: &Session, output: usize, root: &Path) -> i
         let sent = wanted.iter().try_for_each(|id: u32| {
             let entry = entries
                 .get(id as usize)
-                .filter(|it| kind(it.mode) == libc::S_IFREG)
+                .filter(|entry| kind(entry.mode) == libc::S_IFREG)
                 .ok_or_else(unexpected)?;
             in_chunks(File::open(root.join(&entry.path))?, |data| {
                 requests.send(Packet {
@@ -79,15 +79,18 @@ fn list(root: &Path) -> io::Result<Vec<Stat>> {
     };
     let children = |directory: &str| -> io::Result<Vec<String>> {
         let names = fs::read_dir(root.join(directory))?
-            .map(|it| text(Path::new(directory).join(it?.file_name()).into()));
+            .map(|entry| text(Path::new(directory).join(entry?.file_name()).into()));
         let mut names = names.collect::<io::Result<Vec<_>>>()?;
         names.sort_unstable_by(|a, b| b.cmp(a));
         Ok(names)
     };
-    let (mut pending, mut first_names, mut entries) = (children("")?, HashMap::new(), Vec::new());
+    let mut pending = children("")?;
+    let mut first_names = HashMap::new();
+    let mut entries = Vec::new();
     while let Some(path) = pending.pop() {
         let whole = root.join(&path);
-        let (metadata, mut linkname) = (whole.symlink_metadata()?, String::new());
+        let metadata = whole.symlink_metadata()?;
+        let mut linkname = String::new();
         if metadata.is_dir() {
             pending.extend(children(&path)?);
         } else if metadata.is_symlink() {

@@ -26,7 +26,7 @@ impl Host {
         let starts = |containers: &[Container]| -> Vec<_> {
             containers
                 .iter()
-                .map(|it| (it.record.id.clone(), it.state.started_at))
+                .map(|container| (container.record.id.clone(), container.state.started_at))
                 .collect()
         };
         let mut listed = self.0.containers.subscribe();
@@ -36,7 +36,9 @@ impl Host {
         let stop = Arc::new(stop);
         for container in containers.iter().take(MAX_CONTAINERS) {
             let container = container.clone();
-            let (host, stop, replies) = (self.clone(), Arc::clone(&stop), replies.clone());
+            let host = self.clone();
+            let stop = Arc::clone(&stop);
+            let replies = replies.clone();
             std::thread::Builder::new()
                 .spawn(move || host.read_log(&container, tail, &stop, &replies))?;
         }

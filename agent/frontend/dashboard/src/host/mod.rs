@@ -104,7 +104,8 @@ impl Host {
         let written = crate::register(descriptor).map_err(Error::Events)?;
         let mut measurement = Instant::now();
         loop {
-            let (host, is_due) = (self.clone(), measurement <= Instant::now());
+            let host = self.clone();
+            let is_due = measurement <= Instant::now();
             if is_due {
                 measurement = Instant::now() + MEASURE_INTERVAL;
             }
@@ -143,24 +144,31 @@ impl Host {
     }
 
     fn measure(&self, containers: &[Container]) {
-        let (engine, mut meters) = (&self.0.engine, lock(&self.0.meters));
+        let engine = &self.0.engine;
+        let mut meters = lock(&self.0.meters);
         meters.usage = meters.host.read(&engine.config().data_root);
         let host = Subject::Node(summaries::HOST_ID.to_owned());
-        let mut samples = Vec::from_iter(meters.usage.map(|usage| {
-            let sample = UsageSample {
-                cpus: usage.cpu_percent as f32 / 100.0,
-                memory_bytes: usage.memory_bytes as f32,
-                ..UsageSample::default()
-            };
-            (host.clone(), sample)
-        }));
+        let mut samples: Vec<_> = meters
+            .usage
+            .map(|usage| {
+                let sample = UsageSample {
+                    cpus: usage.cpu_percent as f32 / 100.0,
+                    memory_bytes: usage.memory_bytes as f32,
+                    ..UsageSample::default()
+                };
+                (host.clone(), sample)
+            })
+            .collect();
         let earlier = std::mem::take(&mut meters.containers);
-        for container in containers.iter().filter(|it| it.state.pid.is_some()) {
+        for container in containers
+            .iter()
+            .filter(|container| container.state.pid.is_some())
+        {
             let id = &container.record.id;
             // It may have ended meanwhile.
             let Ok(now) = engine.stats(id) else { continue };
             if let Some(sample) = earlier.get(id).map(|before| sample(before, &now)) {
-                samples.extend(summaries::subjects(container).map(|it| (it, sample)));
+                samples.extend(summaries::subjects(container).map(|subject| (subject, sample)));
                 let network = UsageSample {
                     network_bytes_per_second: sample.network_bytes_per_second,
                     ..UsageSample::default()
@@ -174,14 +182,14 @@ impl Host {
             .flat_map(summaries::subjects)
             .chain([host])
             .collect();
-        lock(&self.0.histories).record(now_ms(), samples, |it| existing.contains(it));
+        lock(&self.0.histories).record(now_ms(), samples, |subject| existing.contains(subject));
     }
 
     /// The containers of a subject, as they were listed last.
     fn containers_of(&self, subject: &Subject) -> Vec<Container> {
         let containers = self.0.containers.borrow().clone();
         let is_part =
-            |container: &&Container| summaries::subjects(container).any(|it| it == *subject);
+            |container: &&Container| summaries::subjects(container).any(|own| own == *subject);
         containers.iter().filter(is_part).cloned().collect()
     }
 

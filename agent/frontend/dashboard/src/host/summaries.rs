@@ -102,7 +102,8 @@ fn sentences(problems: &[Problem], is_wanted: impl Fn(&diagnosis::Subject) -> bo
 }
 
 fn summary(container: &Container, problems: &[Problem]) -> TaskSummary {
-    let (record, state) = (&container.record, &container.state);
+    let record = &container.record;
+    let state = &container.state;
     let is_own =
         |problem: &&Problem| problem.needs_action() && problem.subject.id() == Some(container.id());
     let (phase, detail) = match problems.iter().find(is_own) {
@@ -159,10 +160,10 @@ pub(super) fn details(
         title: title.clone(),
         links: containers
             .iter()
-            .map(|it| {
+            .map(|container| {
                 Link::new(
-                    Subject::Task(it.record.id.clone()),
-                    format!("Container {}", it.record.name),
+                    Subject::Task(container.record.id.clone()),
+                    format!("Container {}", container.record.name),
                 )
             })
             .collect(),
@@ -188,11 +189,9 @@ pub(super) fn details(
 }
 
 fn of_container(container: &Container, problems: &[Problem]) -> Details {
-    let (record, state, summary) = (
-        &container.record,
-        &container.state,
-        summary(container, problems),
-    );
+    let record = &container.record;
+    let state = &container.state;
+    let summary = summary(container, problems);
     let ports = container
         .endpoints
         .iter()

@@ -80,7 +80,7 @@ fn upgrade<B>(request: &Request<B>) -> Response<Full<Bytes>> {
         request
             .headers()
             .get(name)
-            .map(|it| it.to_str().unwrap_or_default())
+            .map(|value| value.to_str().unwrap_or_default())
     };
     let is_own =
         |origin: &str| origin.split_once("://").map(|(_, host)| host) == value(header::HOST);

@@ -163,7 +163,8 @@ async fn serve_connection(
 ) {
     let (open, displaced) = oneshot::channel();
     let number = {
-        let (mut anonymous, client) = (lock(&server.anonymous), Client::from(peer.ip()));
+        let mut anonymous = lock(&server.anonymous);
+        let client = Client::from(peer.ip());
         if let Some(oldest) = anonymous.surplus(&client, MAX_OF_CLIENT, MAX_ANONYMOUS) {
             anonymous.remove(oldest);
         }

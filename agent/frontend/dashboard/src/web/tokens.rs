@@ -43,7 +43,7 @@ impl TokenKey {
         hmac::verify(&self.key(), expires.as_bytes(), &signature).map_err(|_| INVALID)?;
         let expires_ms = expires.parse().map_err(|_| INVALID)?;
         Some(expires_ms)
-            .filter(|it| *it > now_ms)
+            .filter(|end_ms| *end_ms > now_ms)
             .ok_or("this token has expired")
     }
 

@@ -37,7 +37,8 @@ async fn grpc(call: Call) -> Result<Response> {
 }
 
 async fn session(call: Call) -> Result<Response> {
-    let (state, headers) = (call.state, call.headers.clone());
+    let state = call.state;
+    let headers = call.headers.clone();
     hijack::http2(&call.headers, |connection| async move {
         state.buildkit.session(&headers, connection).await
     })
@@ -49,7 +50,8 @@ async fn build(mut call: Call) -> Result<Response> {
             "version=2 is not supported; install buildx, or use version=1, which here understands current Dockerfiles",
         ));
     }
-    let (mut request, remote) = (request::parse(&call.query)?, request::remote(&call.query)?);
+    let mut request = request::parse(&call.query)?;
+    let remote = request::remote(&call.query)?;
     let quiet = call.query.flag("q");
     let credentials = registry_auth::by_registry(&call.headers);
     let mut body = call.reader();

@@ -90,7 +90,8 @@ fn json<T: DeserializeOwned + Default>(query: &Query, name: &str) -> Result<T> {
 }
 
 fn ulimit(limit: ResourcesUlimits) -> Result<Ulimit> {
-    let (soft, hard) = (limit.soft.unwrap_or(0), limit.hard.unwrap_or(0));
+    let soft = limit.soft.unwrap_or(0);
+    let hard = limit.hard.unwrap_or(0);
     Ok(format!("{}={soft}:{hard}", limit.name.unwrap_or_default()).parse()?)
 }
 

@@ -32,7 +32,7 @@ async fn inspect(call: Call) -> Result<Response> {
     let found = found.await?;
     let platforms = found.image.platforms.iter();
     let platforms = platforms
-        .map(|it| json!({ "architecture": it.architecture, "os": it.os, "variant": it.variant }));
+        .map(|platform| json!({ "architecture": platform.architecture, "os": platform.os, "variant": platform.variant }));
     Ok(response::json(&json!({
         "Descriptor": { "mediaType": found.media_type, "digest": found.image.digest.to_string(), "size": found.size },
         "Platforms": platforms.collect::<Vec<_>>(),

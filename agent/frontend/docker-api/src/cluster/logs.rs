@@ -43,7 +43,8 @@ async fn of_task(call: Call) -> Result<Response> {
 
 async fn send(call: Call, managers: Managers, request: LogsRequest, tty: bool) -> Result<Response> {
     let query = &call.query;
-    let (stdout, stderr) = (query.flag("stdout"), query.flag("stderr"));
+    let stdout = query.flag("stdout");
+    let stderr = query.flag("stderr");
     if !stdout && !stderr {
         return Err(ApiError::invalid(
             "must specify at least one of 'stdout' or 'stderr'",
@@ -61,7 +62,8 @@ async fn send(call: Call, managers: Managers, request: LogsRequest, tty: bool) -
         stdout,
         stderr,
     };
-    let (has_timestamps, has_details) = (query.flag("timestamps"), query.flag("details"));
+    let has_timestamps = query.flag("timestamps");
+    let has_details = query.flag("details");
     let mut replies = ask!(managers, logs, request).await?;
     let content_type = framing.content_type(call.version);
     Ok(response::stream(content_type, move |sender| async move {

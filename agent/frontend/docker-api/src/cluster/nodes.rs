@@ -78,7 +78,7 @@ fn read(spec: docker::NodeSpec) -> Result<NodeSpec> {
     let role: model::NodeRole = role.parse().map_err(ApiError::invalid)?;
     let availability = spec
         .availability
-        .map(|it| it.to_string())
+        .map(|availability| availability.to_string())
         .unwrap_or_default();
     let availability: model::Availability = availability.parse().map_err(ApiError::invalid)?;
     Ok(NodeSpec {

@@ -253,11 +253,11 @@ fn read(requested: docker::SwarmSpec, mut spec: ClusterSpec) -> Result<ClusterSp
         ),
         (
             "changing Raft's snapshots",
-            snapshots.iter().any(|it| *it > Some(0)),
+            snapshots.iter().any(|count| *count > Some(0)),
         ),
         (
             "changing Raft's ticks",
-            ticks.iter().any(|it| *it > Some(0)),
+            ticks.iter().any(|count| *count > Some(0)),
         ),
         ("ExternalCAs", ca.external_cas.and_then(some).is_some()),
         ("SigningCACert", ca.signing_ca_cert.and_then(some).is_some()),

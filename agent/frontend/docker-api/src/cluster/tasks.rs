@@ -73,12 +73,14 @@ async fn find(managers: &Managers, mut filters: Vec<Filter>) -> Result<Vec<Value
     }
     let reply = ask!(managers, list_tasks, request).await?;
     let names = load_names(managers).await?;
-    let services: BTreeMap<&str, &Service> =
-        services.iter().map(|it| (it.id.as_str(), it)).collect();
+    let services: BTreeMap<&str, &Service> = services
+        .iter()
+        .map(|service| (service.id.as_str(), service))
+        .collect();
     let revisions: BTreeMap<&str, &Revision> = reply
         .revisions
         .iter()
-        .map(|it| (it.id.as_str(), it))
+        .map(|revision| (revision.id.as_str(), revision))
         .collect();
     let entries = reply.tasks.iter().filter_map(|view| {
         let task = view.task.as_ref()?;

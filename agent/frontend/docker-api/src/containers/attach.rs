@@ -42,7 +42,8 @@ pub(super) async fn attach(call: Call) -> Result<Response> {
 
 async fn accept(call: Call) -> Result<Response> {
     let keys = client_input::detach_keys(call.query.text("detachKeys"))?;
-    let (with_stream, with_logs) = (call.query.flag("stream"), call.query.flag("logs"));
+    let with_stream = call.query.flag("stream");
+    let with_logs = call.query.flag("logs");
     let events = call.state.events.subscribe(&call.state.engine)?;
     let state = Arc::clone(&call.state);
     let opened = call.blocking(move |engine, name| {
@@ -106,7 +107,8 @@ fn check_state(container: &Container) -> Result<()> {
         Status::Restarting => "wait until it runs",
         _ => return Ok(()),
     };
-    let (name, status) = (container.name(), container.state.status);
+    let name = container.name();
+    let status = container.state.status;
     Err(ApiError::conflict(format!(
         "container {name} is {status}; {advice}"
     )))
@@ -150,7 +152,8 @@ impl Session {
             };
             if event.id == *id && matches!(event.action.as_str(), "start" | "destroy") {
                 // Nothing is pending any more if the start was ours.
-                let (state, id) = (Arc::clone(&self.state), id.clone());
+                let state = Arc::clone(&self.state);
+                let id = id.clone();
                 let connected = self.state.blocking(move |engine| {
                     pending_attach::connect(engine, &id, state.pending_attaches.take(&id));
                     Ok(())
@@ -191,9 +194,10 @@ impl Session {
         let _ = client.output.shutdown().await;
         drop((input, client.output, client.hangup));
         let keeps_stdin_open = is_first && self.record.process.stdin && !tty && !closes_stdin;
-        match keeps_stdin_open {
-            true => discard_output(socket).await,
-            false => drop(timeout(DELIVERY_TIME, discard_output(socket)).await),
+        if keeps_stdin_open {
+            discard_output(socket).await
+        } else {
+            drop(timeout(DELIVERY_TIME, discard_output(socket)).await)
         }
     }
 }
@@ -204,7 +208,8 @@ async fn send_output(
     framing: Framing,
     output: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<()> {
-    let (mut packet, mut frame) = (Vec::with_capacity(PACKET_SIZE), Vec::new());
+    let mut packet = Vec::with_capacity(PACKET_SIZE);
+    let mut frame = Vec::new();
     loop {
         packet.clear();
         frame.clear();
@@ -241,7 +246,8 @@ pub(super) async fn resize(call: Call) -> Result<Response> {
     let streams =
         call.blocking(move |engine, name| Ok(engine.attach_to_resize(name, rows, columns)?));
     let socket = register(streams.await?)?;
-    let ([a, b], [c, d]) = (rows.to_le_bytes(), columns.to_le_bytes());
+    let [a, b] = rows.to_le_bytes();
+    let [c, d] = columns.to_le_bytes();
     socket.send(&[RESIZE, a, b, c, d]).await?;
     // The monitor forgets a client to which it can't send, with all that it has not read from it.
     tokio::spawn(async move { timeout(DELIVERY_TIME, discard_output(&socket)).await });

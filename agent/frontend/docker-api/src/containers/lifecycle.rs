@@ -124,7 +124,8 @@ pub(super) async fn remove(call: Call) -> Result<Response> {
             "a link can't be removed; create the container again without it",
         ));
     }
-    let (force, volumes) = (call.query.flag("force"), call.query.flag("v"));
+    let force = call.query.flag("force");
+    let volumes = call.query.flag("v");
     change(&call, move |engine, name| {
         engine.remove(name, force, volumes)
     })

@@ -23,7 +23,8 @@ pub(super) async fn list(call: Call) -> Result<Response> {
     }
     let limit = call.query.number::<i64>("limit")?;
     let limit = limit.and_then(|limit| usize::try_from(limit).ok().filter(|limit| *limit > 0));
-    let (all, with_size) = (call.query.flag("all"), call.query.flag("size"));
+    let all = call.query.flag("all");
+    let with_size = call.query.flag("size");
     let state = Arc::clone(&call.state);
     call.blocking(move |engine, _| {
         let filter = ContainerFilter::new(
@@ -38,7 +39,8 @@ pub(super) async fn list(call: Call) -> Result<Response> {
         }
         chosen.retain(|one| filter.matches(&one.container));
         chosen.truncate(limit.unwrap_or(usize::MAX));
-        let (now, mut items) = (Timestamp::now(), Vec::new());
+        let now = Timestamp::now();
+        let mut items = Vec::new();
         for one in chosen {
             let mut changing = json!({ "Status": status::status(&one.container, now) });
             if with_size {
@@ -64,7 +66,8 @@ fn keep_serving(listed: &mut Vec<Arc<Listed>>) {
 }
 
 pub(super) async fn inspect(call: Call) -> Result<Response> {
-    let (with_size, version) = (call.query.flag("size"), call.version);
+    let with_size = call.query.flag("size");
+    let version = call.version;
     call.blocking(move |engine, name| {
         let container = engine.container(name)?;
         let mut object = inspect::with_network_ids(&container, engine);

@@ -16,7 +16,8 @@ use crate::state::State;
 const BATCH_SIZE: usize = 32 << 10;
 
 pub(super) async fn logs(call: Call) -> Result<Response> {
-    let (stdout, stderr) = (call.query.flag("stdout"), call.query.flag("stderr"));
+    let stdout = call.query.flag("stdout");
+    let stderr = call.query.flag("stderr");
     if !stdout && !stderr {
         return Err(ApiError::invalid(
             "must specify at least one of 'stdout' or 'stderr'",
@@ -29,7 +30,8 @@ pub(super) async fn logs(call: Call) -> Result<Response> {
         since: call.query.time("since")?,
         until: call.query.time("until")?,
     };
-    let (follow, until) = (options.follow, options.until);
+    let follow = options.follow;
+    let until = options.until;
     let opened = call.blocking(move |engine, name| {
         let record = engine.container(name)?.record;
         Ok((engine.open_log(&record, &options)?, record))
@@ -44,7 +46,8 @@ pub(super) async fn logs(call: Call) -> Result<Response> {
         },
         timestamps: call.query.flag("timestamps"),
     };
-    let (state, content_type) = (call.state, format.framing.content_type(call.version));
+    let state = call.state;
+    let content_type = format.framing.content_type(call.version);
     Ok(response::stream(content_type, move |body| async move {
         let mut log = Some(Log { cursor, format });
         log = send_stored(&state, log, &body).await?;
@@ -127,7 +130,8 @@ pub(super) struct Log {
 
 impl Log {
     pub(super) fn next_batch(&mut self) -> Result<(Vec<u8>, LogProgress)> {
-        let (mut batch, mut read) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut read = 0;
         let progress = self.cursor.read(&mut |entry| {
             self.format.append(&mut batch, entry);
             read += entry.bytes.len();

@@ -17,18 +17,18 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const NEVER: &str = "0001-01-01T00:00:00Z";
 
 pub(super) async fn stats(call: Call) -> Result<Response> {
-    let (is_stream, is_one_shot) = (
-        call.query.flag_or("stream", true),
-        call.query.flag("one-shot"),
-    );
+    let is_stream = call.query.flag_or("stream", true);
+    let is_one_shot = call.query.flag("one-shot");
     if is_stream && is_one_shot {
         return Err(ApiError::invalid("one-shot needs stream=false"));
     }
     let first = call.blocking(|engine, name| sample(engine, name, &Value::Null));
-    let (state, mut latest) = (call.state, first.await?);
+    let state = call.state;
+    let mut latest = first.await?;
     let id = latest["id"].as_str().unwrap_or_default().to_owned();
     let next = move |before: Value| {
-        let (state, id) = (state.clone(), id.clone());
+        let state = state.clone();
+        let id = id.clone();
         async move {
             tokio::time::sleep(INTERVAL).await;
             state
@@ -72,8 +72,10 @@ fn sample(engine: &Engine, name: &str, before: &Value) -> Result<Value> {
 }
 
 fn object(container: &Container, stats: &Stats, time: Value) -> Value {
-    let (memory, pids) = (&stats.cgroup.memory, &stats.cgroup.pids);
-    let (mut bytes, mut operations) = (Vec::new(), Vec::new());
+    let memory = &stats.cgroup.memory;
+    let pids = &stats.cgroup.pids;
+    let mut bytes = Vec::new();
+    let mut operations = Vec::new();
     for device in &stats.cgroup.io {
         let entry = |op, value| json!({ "major": device.major, "minor": device.minor, "op": op, "value": value });
         bytes.extend([
@@ -180,18 +182,24 @@ fn with_ps(processes: &ProcessTable, arguments: &str) -> Result<ProcessTable> {
         ))
     })?;
     let text = String::from_utf8_lossy(&output.stdout);
-    let mut lines = text
-        .lines()
-        .map(|line| Vec::from_iter(line.split_whitespace().map(str::to_owned)));
+    let mut lines = text.lines().map(|line| {
+        line.split_whitespace()
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
+    });
     let titles = lines.next().unwrap_or_default();
-    let column = |titles: &[String]| titles.iter().position(|it| it == "PID");
+    let column = |titles: &[String]| titles.iter().position(|title| title == "PID");
     let Some((theirs, ours)) = column(&titles).zip(column(&processes.titles)) else {
         return Err(ApiError::invalid(format!(
             "invalid ps_args: `ps {arguments}` prints no column PID"
         )));
     };
     let own = lines.filter(|row| {
-        row.len() >= titles.len() && processes.rows.iter().any(|it| it[ours] == row[theirs])
+        row.len() >= titles.len()
+            && processes
+                .rows
+                .iter()
+                .any(|process| process[ours] == row[theirs])
     });
     let rows = own.map(|mut row| {
         let command = row.split_off(titles.len() - 1).join(" ");

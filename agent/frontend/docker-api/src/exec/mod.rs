@@ -95,13 +95,14 @@ async fn start(mut call: Call) -> Result<Response> {
         progress.size = size.unwrap_or(progress.size);
     }
     let streams = process::start(call.state, exec, detach).await?;
-    Ok(match detach {
-        true => response::empty(StatusCode::OK),
-        false => hijack::response(
+    Ok(if detach {
+        response::empty(StatusCode::OK)
+    } else {
+        hijack::response(
             &call.headers,
             framing.content_type(call.version),
             move |client| streams.relay(client, framing),
-        ),
+        )
     })
 }
 
@@ -113,7 +114,8 @@ async fn resize(call: Call) -> Result<Response> {
 
 async fn inspect(call: Call) -> Result<Response> {
     let exec = call.state.execs.get(&call.name)?;
-    let (progress, spec) = (lock(&exec.progress), &exec.spec);
+    let progress = lock(&exec.progress);
+    let spec = &exec.spec;
     Ok(response::json(&json!({
         "ID": exec.id,
         "ContainerID": exec.container.id,

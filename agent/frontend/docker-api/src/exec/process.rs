@@ -58,7 +58,8 @@ pub(super) async fn start(state: Arc<State>, exec: Arc<Exec>, detach: bool) -> R
         let (output, receiver) = mpsc::channel(2);
         let (code, failure) = match spawn(&state, &exec, detach, receiver).await {
             Ok((mut process, streams, false)) if detach => {
-                let (mut text, code) = (String::new(), process.exit_code().await);
+                let mut text = String::new();
+                let code = process.exit_code().await;
                 if let Some(stderr) = &mut process.stderr {
                     let _ = stderr.read_to_string(&mut text).await;
                 }
@@ -99,13 +100,11 @@ async fn spawn(
 ) -> Result<(Process, Streams, bool)> {
     let tty = exec.spec.tty && !detach;
     let stdin = exec.spec.stdin && !detach;
-    let (spec, asked) = (
-        ExecSpec {
-            detach,
-            ..exec.spec.clone()
-        },
-        Arc::clone(exec),
-    );
+    let spec = ExecSpec {
+        detach,
+        ..exec.spec.clone()
+    };
+    let asked = Arc::clone(exec);
     let tracked = state
         .blocking(move |engine| Ok(engine.tracked_exec(&asked.container, &spec, &asked.id)?));
     let TrackedExec {

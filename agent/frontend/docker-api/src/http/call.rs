@@ -64,12 +64,14 @@ impl Call {
         T: Send + 'static,
         Work: FnOnce(&Engine, &str) -> Result<T> + Send + 'static,
     {
-        let (state, name) = (Arc::clone(&self.state), self.name.clone());
+        let state = Arc::clone(&self.state);
+        let name = self.name.clone();
         let read_only = self.read_only;
         async move {
-            let turn = match read_only {
-                true => READ_ONLY_THREADS.acquire().await.ok(),
-                false => None,
+            let turn = if read_only {
+                READ_ONLY_THREADS.acquire().await.ok()
+            } else {
+                None
             };
             let work = move |engine: &Engine| {
                 let _turn = turn;

@@ -22,9 +22,10 @@ pub(crate) struct Framing {
 
 impl Framing {
     pub(crate) fn content_type(self, version: ApiVersion) -> &'static str {
-        match self.tty || version < ApiVersion(42) {
-            true => RAW_STREAM,
-            false => MULTIPLEXED_STREAM,
+        if self.tty || version < ApiVersion(42) {
+            RAW_STREAM
+        } else {
+            MULTIPLEXED_STREAM
         }
     }
 

@@ -85,11 +85,12 @@ pub(crate) fn response<Served>(
 where
     Served: Future<Output = ()> + Send + 'static,
 {
-    let head = match request.contains_key(UPGRADE) {
-        true => format!(
+    let head = if request.contains_key(UPGRADE) {
+        format!(
             "HTTP/1.1 101 UPGRADED\r\nContent-Type: {content_type}\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n"
-        ),
-        false => format!("HTTP/1.1 200 OK\r\nContent-Type: {RAW_STREAM}\r\n\r\n"),
+        )
+    } else {
+        format!("HTTP/1.1 200 OK\r\nContent-Type: {RAW_STREAM}\r\n\r\n")
     };
     with_head(head, session)
 }
@@ -102,14 +103,20 @@ pub(crate) fn http2<Served>(
 where
     Served: Future<Output = ()> + Send + 'static,
 {
-    if request.get(UPGRADE).is_none_or(|it| it != "h2c") {
+    if request
+        .get(UPGRADE)
+        .is_none_or(|protocol| protocol != "h2c")
+    {
         return Err(ApiError::invalid(
             "this request needs the header Upgrade: h2c",
         ));
     }
     let head = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n";
-    Ok(with_head(head.to_owned(), |it| {
-        serve(Box::new(tokio::io::join(it.input, it.output)))
+    Ok(with_head(head.to_owned(), |connection| {
+        serve(Box::new(tokio::io::join(
+            connection.input,
+            connection.output,
+        )))
     }))
 }
 

@@ -100,7 +100,8 @@ impl Router {
     }
 
     pub(crate) async fn answer(&self, caller: &Caller, request: Request<Body>) -> Response {
-        let (method, uri) = (request.method().clone(), request.uri().clone());
+        let method = request.method().clone();
+        let uri = request.uri().clone();
         let answered = self.dispatch(caller, request).await;
         let mut response = answered.unwrap_or_else(|error| response::error(&error));
         if !method.is_safe() || response.status() == StatusCode::FORBIDDEN {

@@ -103,9 +103,12 @@ async fn prune(call: Call) -> Result<Response> {
         })?)
     });
     let report = report.await?;
-    let item = |name: &String| match name.starts_with("sha256:") {
-        true => json!({ "Deleted": name }),
-        false => untagged(name),
+    let item = |name: &String| {
+        if name.starts_with("sha256:") {
+            json!({ "Deleted": name })
+        } else {
+            untagged(name)
+        }
     };
     let deleted = report.removed.iter().map(item).collect();
     Ok(response::json(&json!({

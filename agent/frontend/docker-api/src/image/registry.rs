@@ -35,9 +35,10 @@ pub(super) async fn pull(call: Call, name: String) -> Result<Response> {
             let progress = PullProgress::new(&reference, messages);
             let digest = engine.pull(&name, &options, &progress)?.digest;
             messages.send(json!({ "status": format!("Digest: {digest}") }));
-            let status = match before == Some(digest) {
-                true => format!("Status: Image is up to date for {reference}"),
-                false => format!("Status: Downloaded newer image for {reference}"),
+            let status = if before == Some(digest) {
+                format!("Status: Image is up to date for {reference}")
+            } else {
+                format!("Status: Downloaded newer image for {reference}")
             };
             messages.send(json!({ "status": status }));
         }
@@ -69,11 +70,9 @@ pub(super) async fn push(call: Call) -> Result<Response> {
 fn push_tag(engine: &Engine, name: &Reference, messages: &Messages) -> Result<()> {
     let throttle = Throttle::new(messages);
     let pushed = engine.push(name, &|event| throttle.offer(push_message(&event)))?;
-    let (tag, digest, size) = (
-        name.tag().unwrap_or_default(),
-        pushed.digest.to_string(),
-        pushed.size,
-    );
+    let tag = name.tag().unwrap_or_default();
+    let digest = pushed.digest.to_string();
+    let size = pushed.size;
     messages.send(json!({ "status": format!("{tag}: digest: {digest} size: {size}") }));
     let summary = json!({ "Tag": tag, "Digest": digest, "Size": size });
     messages.send(json!({ "progressDetail": {}, "aux": summary }));
@@ -100,7 +99,9 @@ pub(super) async fn search(call: Call) -> Result<Response> {
         Ok(engine::search(&term, limit, &options)?)
     });
     let mut found = found.await?;
-    found.retain(|found| found.stars >= stars && official.is_none_or(|it| it == found.is_official));
+    found.retain(|found| {
+        found.stars >= stars && official.is_none_or(|wanted| wanted == found.is_official)
+    });
     let item = |found: engine::Repository| {
         json!({
             "name": found.name,

@@ -34,10 +34,11 @@ fn of_host(engine: &Engine) -> Result<Value> {
     let count = |status| {
         containers
             .iter()
-            .filter(|it| it.state.status == status)
+            .filter(|container| container.state.status == status)
             .count()
     };
-    let (running, paused) = (count(Status::Running), count(Status::Paused));
+    let running = count(Status::Running);
+    let paused = count(Status::Paused);
     let config = engine.config();
     let has_cgroups = rootless::has_cgroups(config);
     let mut security = vec!["name=seccomp,profile=builtin"];
@@ -99,13 +100,12 @@ fn registries(mut options: images::PullOptions) -> Value {
         .insecure
         .iter()
         .map(String::as_str)
-        .partition(|it| it.contains('/'));
+        .partition(|registry| registry.contains('/'));
     networks.extend(["::1/128", "127.0.0.0/8"]);
-    let hosts = serde_json::Map::from_iter(
-        hosts
-            .into_iter()
-            .map(|it| (it.to_owned(), json!({ "Name": it, "Secure": false }))),
-    );
+    let hosts: serde_json::Map<_, _> = hosts
+        .into_iter()
+        .map(|host| (host.to_owned(), json!({ "Name": host, "Secure": false })))
+        .collect();
     let mirrors = options
         .mirrors
         .remove(images::DEFAULT_REGISTRY)

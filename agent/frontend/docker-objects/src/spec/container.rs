@@ -42,10 +42,10 @@ pub(super) fn read(spec: docker::TaskSpecContainerSpec, names: &Names) -> Result
         open_stdin: spec.open_stdin.unwrap_or_default(),
         healthcheck: spec.health_check.map(read_health).transpose()?,
         secrets: secrets
-            .map(|it| mounts::read_secret(it, names))
+            .map(|secret| mounts::read_secret(secret, names))
             .collect::<Result<_>>()?,
         configs: configs
-            .map(|it| mounts::read_config(it, names))
+            .map(|config| mounts::read_config(config, names))
             .collect::<Result<_>>()?,
         read_only: spec.read_only.unwrap_or_default(),
         init: spec.init.unwrap_or_default(),
@@ -91,7 +91,7 @@ pub(super) fn show(spec: &ContainerSpec, names: &Names) -> docker::TaskSpecConta
         hosts: some(
             spec.extra_hosts
                 .iter()
-                .filter_map(|it| show_host(it))
+                .filter_map(|host| show_host(host))
                 .collect(),
         ),
         dns_config: some(docker::TaskSpecContainerSpecDnsConfig {
@@ -102,13 +102,13 @@ pub(super) fn show(spec: &ContainerSpec, names: &Names) -> docker::TaskSpecConta
         secrets: some(
             spec.secrets
                 .iter()
-                .map(|it| mounts::show_secret(it, names))
+                .map(|secret| mounts::show_secret(secret, names))
                 .collect(),
         ),
         configs: some(
             spec.configs
                 .iter()
-                .map(|it| mounts::show_config(it, names))
+                .map(|config| mounts::show_config(config, names))
                 .collect(),
         ),
         oom_score_adj: spec.oom_score_adj.map(i64::from),
@@ -120,7 +120,7 @@ pub(super) fn show(spec: &ContainerSpec, names: &Names) -> docker::TaskSpecConta
         ulimits: some(
             spec.ulimits
                 .iter()
-                .filter_map(|it| show_ulimit(it))
+                .filter_map(|ulimit| show_ulimit(ulimit))
                 .collect(),
         ),
     }
@@ -149,7 +149,8 @@ fn show_health(check: &HealthCheck) -> docker::HealthConfig {
 }
 
 fn read_ulimit(limit: docker::ResourcesUlimits) -> String {
-    let (soft, hard) = (limit.soft.unwrap_or(0), limit.hard.unwrap_or(0));
+    let soft = limit.soft.unwrap_or(0);
+    let hard = limit.hard.unwrap_or(0);
     format!("{}={soft}:{hard}", limit.name.unwrap_or_default())
 }
 

@@ -54,7 +54,7 @@ fn security_options(requested: &mut Vec<String>, seen: &[String], current: &[Str
     if requested == seen {
         *requested = current.to_vec();
     } else {
-        let hidden = current.iter().filter(|it| !container::is_shown(it));
+        let hidden = current.iter().filter(|entry| !container::is_shown(entry));
         requested.extend(hidden.cloned());
     }
 }

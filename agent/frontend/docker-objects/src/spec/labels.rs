@@ -181,7 +181,7 @@ fn show_dependencies(spec: &ServiceSpec) -> Option<String> {
     let items: Vec<String> = spec
         .depends_on
         .iter()
-        .map(|it| short(it.to_string()))
+        .map(|dependency| short(dependency.to_string()))
         .collect();
     some(items.join(","))
 }

@@ -50,7 +50,7 @@ pub(super) fn read(mount: docker::Mount) -> Result<MountSpec> {
         read_only: mount.read_only.unwrap_or_default(),
         propagation: bind
             .propagation
-            .map(|it| it.to_string())
+            .map(|propagation| propagation.to_string())
             .unwrap_or_default(),
         no_copy: volume.no_copy.unwrap_or_default(),
         tmpfs_bytes: number("TmpfsOptions.SizeBytes", tmpfs.size_bytes)?,
@@ -79,7 +79,7 @@ pub(super) fn show(mount: &MountSpec) -> docker::Mount {
         target: Some(mount.target.clone()),
         read_only: some(mount.read_only),
         bind_options: some(docker::MountBindOptions {
-            propagation: some(mount.propagation.as_str()).and_then(|it| it.parse().ok()),
+            propagation: some(mount.propagation.as_str()).and_then(|text| text.parse().ok()),
             non_recursive: some(mount.not_recursive),
             create_mountpoint: some(mount.create_source),
             ..docker::MountBindOptions::default()

@@ -96,7 +96,8 @@ fn read_resources(
     limits: Option<docker::Limit>,
     reservations: Option<docker::ResourceObject>,
 ) -> Result<ResourceSpec> {
-    let (limits, reservations) = (limits.unwrap_or_default(), reservations.unwrap_or_default());
+    let limits = limits.unwrap_or_default();
+    let reservations = reservations.unwrap_or_default();
     let generic = reservations.generic_resources.and_then(some);
     refuse(&[("GenericResources", generic.is_some())])?;
     Ok(ResourceSpec {

@@ -65,7 +65,7 @@ fn fields_and_labels_become_settings() {
     let waits_for: Vec<&str> = spec
         .depends_on
         .iter()
-        .map(|it| it.service.as_str())
+        .map(|dependency| dependency.service.as_str())
         .collect();
     assert_eq!(waits_for, ["blog_db", "proxy"]);
     assert_eq!(spec.endpoint.ports[0].mode(), PublishMode::Http);

@@ -370,7 +370,8 @@ fn two_labs_live_side_by_side_and_each_name_once() {
     let (Some(labs), Some(other)) = (TestLabs::new(), TestLabs::new()) else {
         return;
     };
-    let (one, two) = (labs.up(1, 1), other.up(1, 1));
+    let one = labs.up(1, 1);
+    let two = other.up(1, 1);
     assert_refused(
         labs.labs().up(&labs.spec(1, 0), Some(&UnusedCluster)),
         &format!(

@@ -72,9 +72,10 @@ impl FromStr for Chmod {
     type Err = ChmodError;
 
     fn from_str(text: &str) -> Result<Chmod, ChmodError> {
-        let chmod = match text.starts_with(|letter: char| letter.is_ascii_digit()) {
-            true => octal(text).map(Chmod::Octal),
-            false => symbolic(text).map(Chmod::Symbolic),
+        let chmod = if text.starts_with(|letter: char| letter.is_ascii_digit()) {
+            octal(text).map(Chmod::Octal)
+        } else {
+            symbolic(text).map(Chmod::Symbolic)
         };
         chmod.ok_or_else(|| ChmodError {
             text: text.to_owned(),

@@ -159,9 +159,12 @@ impl Expander<'_> {
             return special.to_string();
         }
         let is_number = self.letters.peek().is_some_and(char::is_ascii_digit);
-        let belongs = |next: &char| match is_number {
-            true => next.is_ascii_digit(),
-            false => next.is_alphanumeric() || *next == '_',
+        let belongs = |next: &char| {
+            if is_number {
+                next.is_ascii_digit()
+            } else {
+                next.is_alphanumeric() || *next == '_'
+            }
         };
         std::iter::from_fn(|| self.letters.next_if(belongs)).collect()
     }
@@ -216,9 +219,10 @@ fn trim<'t>(text: &'t str, pattern: &Pattern, prefix: bool, longest: bool) -> &'
         (removed, kept) if prefix => pattern.matches(removed).then_some(kept),
         (kept, removed) => pattern.matches(removed).then_some(kept),
     });
-    let found = match prefix == longest {
-        true => results.next_back(),
-        false => results.next(),
+    let found = if prefix == longest {
+        results.next_back()
+    } else {
+        results.next()
     };
     found.unwrap_or(text)
 }

@@ -69,11 +69,12 @@ pub(crate) fn read(text: &str) -> Result<(Directives, Vec<Statement>), Error> {
 /// # Errors
 /// It would give the file another meaning.
 pub fn check_frontend(image: &str) -> Result<(), Error> {
-    match image.contains("docker/dockerfile") {
-        true => Ok(()),
-        false => Err(Error::new(format!(
+    if image.contains("docker/dockerfile") {
+        Ok(())
+    } else {
+        Err(Error::new(format!(
             "the frontend {image} can't be run here; only the syntax of docker/dockerfile is understood"
-        ))),
+        )))
     }
 }
 
@@ -187,9 +188,10 @@ fn heredoc(word: &str, lines: &mut Numbered<'_>) -> Result<(Heredoc, usize), Str
     let name = words::unquote(quoted);
     let mut body = String::new();
     for (number, line) in lines {
-        let line = match word.starts_with('-') {
-            true => line.trim_start_matches('\t'),
-            false => line,
+        let line = if word.starts_with('-') {
+            line.trim_start_matches('\t')
+        } else {
+            line
         };
         if line.trim_end_matches(['\r', '\n']) == name {
             let expand = name == quoted;

@@ -207,7 +207,8 @@ impl Options<'_> {
                 .map_err(|_| format!("{name}={text} is not a number; use one such as 1000")),
             None => Ok(0),
         };
-        let (uid, gid) = (id("uid")?, id("gid")?);
+        let uid = id("uid")?;
+        let gid = id("gid")?;
         let mode = match self.text(&["mode"])? {
             Some(text) => chmod::octal(&text)
                 .ok_or_else(|| format!("mode={text} is not octal; use one such as 0400"))?,

@@ -97,11 +97,12 @@ impl Dockerfile {
                 }
             }
         }
-        match file.stages.is_empty() {
-            true => Err(Error::new(
+        if file.stages.is_empty() {
+            Err(Error::new(
                 "it has no FROM instruction; begin with a line such as FROM debian:13",
-            )),
-            false => Ok(file),
+            ))
+        } else {
+            Ok(file)
         }
     }
 }

@@ -16,8 +16,9 @@ pub fn clean(path: &str) -> String {
 
 /// The absolute path of `path` in the working directory `directory`.
 pub fn absolute(directory: &str, path: &str) -> String {
-    match path.starts_with('/') {
-        true => format!("/{}", clean(path)),
-        false => format!("/{}", clean(&format!("{directory}/{path}"))),
+    if path.starts_with('/') {
+        format!("/{}", clean(path))
+    } else {
+        format!("/{}", clean(&format!("{directory}/{path}")))
     }
 }

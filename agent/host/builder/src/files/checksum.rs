@@ -130,9 +130,10 @@ impl Checksums {
             }
             return Ok(known.hash);
         }
-        let state = match entry.stat.changed.0 + SETTLED_AFTER < Timestamp::now().as_second() {
-            true => State::New,
-            false => State::Unsettled,
+        let state = if entry.stat.changed.0 + SETTLED_AFTER < Timestamp::now().as_second() {
+            State::New
+        } else {
+            State::Unsettled
         };
         let hash = read_and_hash(tree, entry)?;
         self.known().insert(version, Known { hash, state });

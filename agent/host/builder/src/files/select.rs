@@ -63,18 +63,18 @@ pub(crate) fn select(tree: &Tree, query: Query<'_>) -> Result<Vec<Selected>> {
     let base = Path::new(&base);
     let has_wildcards = query.wildcards && Pattern::has_wildcards(&path);
     let mut matches = Vec::new();
-    match has_wildcards {
-        true => {
-            let names: Vec<&str> = path.split('/').collect();
-            selector.expand(base, Path::new(""), &names, query.parents, &mut matches)?;
-        }
-        false => matches.push(PathBuf::from(path)),
+    if has_wildcards {
+        let names: Vec<&str> = path.split('/').collect();
+        selector.expand(base, Path::new(""), &names, query.parents, &mut matches)?;
+    } else {
+        matches.push(PathBuf::from(path))
     }
     let mut selected = Vec::new();
     for name in &matches {
-        selected.extend(match query.parents {
-            true => selector.with_parents(base, name)?,
-            false => selector.follow(name)?,
+        selected.extend(if query.parents {
+            selector.with_parents(base, name)?
+        } else {
+            selector.follow(name)?
         });
     }
     if selected.is_empty() && !has_wildcards {

@@ -34,7 +34,8 @@ fn words(root: &Path, below: &Path) -> Vec<String> {
     let mut found = Vec::new();
     for name in sys::files::names(&root.join(below)).unwrap() {
         let name = below.join(name);
-        let (path, shown) = (root.join(&name), name.display());
+        let path = root.join(&name);
+        let shown = name.display();
         if let Ok(target) = fs::read_link(&path) {
             found.push(format!("{shown}->{}", target.display()));
         } else if !path.is_dir() {
@@ -133,7 +134,8 @@ fn files_arrive_where_docker_puts_them() {
             "d/e/a.txt=d/e/a.txt",
         ),
     ] {
-        let (context, image) = (tree(context), tree(image));
+        let context = tree(context);
+        let image = tree(image);
         copy(context.path(), image.path(), line).unwrap();
         assert_eq!(
             words(image.path(), Path::new("")).join(" "),
@@ -178,7 +180,8 @@ fn what_cannot_be_copied_is_explained() {
 #[test]
 fn modes_times_and_hard_links_are_kept() {
     let long = "n".repeat(255);
-    let (context, image) = (tree(&format!("d/k/f d/{long}")), tree("o/k/"));
+    let context = tree(&format!("d/k/f d/{long}"));
+    let image = tree("o/k/");
     let set_mode = |path: PathBuf, mode| fs::set_permissions(path, PermissionsExt::from_mode(mode));
     let source = context.path().join("d");
     fs::hard_link(source.join("k/f"), source.join("g")).unwrap();
@@ -205,7 +208,8 @@ fn modes_times_and_hard_links_are_kept() {
 
 #[test]
 fn checksums_depend_on_content_and_modes_but_not_on_times() {
-    let (context, kept) = (tree("d/f ignored"), tree(""));
+    let context = tree("d/f ignored");
+    let kept = tree("");
     let file = context.path().join("d/f");
     let checksum = || {
         let mut tree = Tree::of_directory(context.path()).unwrap();

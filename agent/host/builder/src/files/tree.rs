@@ -129,9 +129,10 @@ impl Tree {
     /// Opens a regular file for reading.
     pub(crate) fn content(&self, path: &Path) -> io::Result<File> {
         let file = self.open(path, OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_NOCTTY)?;
-        match file.metadata()?.is_file() {
-            true => Ok(file),
-            false => Err(io::Error::other("it is not a regular file")),
+        if file.metadata()?.is_file() {
+            Ok(file)
+        } else {
+            Err(io::Error::other("it is not a regular file"))
         }
     }
 
@@ -153,9 +154,10 @@ impl Tree {
     fn describe(&self, metadata: &Metadata) -> Stat {
         Stat {
             mode: metadata.mode(),
-            owner: match self.has_owners {
-                true => (metadata.uid(), metadata.gid()),
-                false => (0, 0),
+            owner: if self.has_owners {
+                (metadata.uid(), metadata.gid())
+            } else {
+                (0, 0)
             },
             size: metadata.size(),
             identity: (metadata.dev(), metadata.ino()),

@@ -126,7 +126,8 @@ impl Writer<'_> {
     /// Fails if anything is at `path`, even a link.
     fn create(&self, source: &Tree, entry: &Entry, top: &Path, path: &Path) -> io::Result<()> {
         let place = Place::of(self.target, path)?;
-        let (directory, name) = (&place.directory, place.name);
+        let directory = &place.directory;
+        let name = place.name;
         if let Some(first) = &entry.hard_link {
             let first = top.join(first);
             let (from, first) = self.target.locate(&first)?;
@@ -168,7 +169,8 @@ impl Writer<'_> {
 
     /// The owner comes first, because changing it clears the setuid bit and capabilities.
     fn set_attributes(&self, source: &Tree, entry: &Entry, place: &Place<'_>) -> io::Result<()> {
-        let (directory, stat) = (&place.directory, &entry.stat);
+        let directory = &place.directory;
+        let stat = &entry.stat;
         place.set_owner(self.owner.unwrap_or(stat.owner))?;
         if stat.kind() != libc::S_IFLNK {
             place.set_mode(self.mode(entry))?;
@@ -176,7 +178,8 @@ impl Writer<'_> {
                 sys::attributes::set(&beneath(directory, place.name), &name, &value)?;
             }
         }
-        let (time, flags) = (time(entry), UtimensatFlags::NoFollowSymlink);
+        let time = time(entry);
+        let flags = UtimensatFlags::NoFollowSymlink;
         Ok(utimensat(directory, place.name, &time, &time, flags)?)
     }
 }
@@ -194,14 +197,16 @@ impl<'a> Place<'a> {
     }
 
     fn set_owner(&self, (uid, gid): (u32, u32)) -> io::Result<()> {
-        let (uid, gid) = (Some(uid.into()), Some(gid.into()));
+        let uid = Some(uid.into());
+        let gid = Some(gid.into());
         let flags = AtFlags::AT_SYMLINK_NOFOLLOW;
         Ok(fchownat(&self.directory, self.name, uid, gid, flags)?)
     }
 
     /// It must not be a link.
     fn set_mode(&self, mode: u32) -> io::Result<()> {
-        let (mode, flags) = (Mode::from_bits_truncate(mode), FchmodatFlags::FollowSymlink);
+        let mode = Mode::from_bits_truncate(mode);
+        let flags = FchmodatFlags::FollowSymlink;
         Ok(fchmodat(&self.directory, self.name, mode, flags)?)
     }
 

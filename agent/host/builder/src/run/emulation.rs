@@ -33,11 +33,12 @@ pub(super) fn check(platform: &Platform) -> Result<()> {
         let mut handlers = entries.filter_map(|entry| fs::read_to_string(entry.path()).ok());
         handlers.any(|handler| runs(&handler, &platform.architecture))
     };
-    match platform.os == host.os && (is_native || is_emulated()) {
-        true => Ok(()),
-        false => Err(Error::Invalid(format!(
+    if platform.os == host.os && (is_native || is_emulated()) {
+        Ok(())
+    } else {
+        Err(Error::Invalid(format!(
             "this host is {host}, and can't run programs for {platform}; register an emulator with binfmt_misc (apt install qemu-user-static), or cross-compile in a stage with FROM --platform=$BUILDPLATFORM"
-        ))),
+        )))
     }
 }
 

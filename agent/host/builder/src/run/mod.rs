@@ -119,7 +119,8 @@ pub(crate) fn run(
         code => return Err(Error::Command(code)),
     }
     drop(mounts);
-    let (store, lease) = (session.store, &session.lease);
+    let store = session.store;
+    let lease = &session.lease;
     let draft = store.draft_from_snapshot(&id, &below.layers, lease)?;
     Ok(draft.commit(&options, lease)?)
 }

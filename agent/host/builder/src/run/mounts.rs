@@ -129,7 +129,8 @@ impl Preparer<'_> {
                         }
                         set_permissions(path, permissions)
                     };
-                    let (session, step) = (self.session, self.step);
+                    let session = self.session;
+                    let step = self.step;
                     let locked = cache_directory::lock(
                         session.engine,
                         &session.cache.mounts(),
@@ -186,7 +187,8 @@ impl Preparer<'_> {
                 if let Selected::Directory(_) = selected
                     && let Some(stat) = tree.stat(&tree.resolve(source)?)?
                 {
-                    let ((uid, gid), mode) = (stat.owner, stat.mode & 0o7777);
+                    let (uid, gid) = stat.owner;
+                    let mode = stat.mode & 0o7777;
                     set_permissions(path, &Permissions { uid, gid, mode })?;
                 }
             }

@@ -124,7 +124,8 @@ fn unfinished_update(container: &Container) -> Problem {
 }
 
 fn never_started(container: &Container) -> Problem {
-    let (name, state) = (container.name(), &container.state);
+    let name = container.name();
+    let state = &container.state;
     if let Some(error) = &state.error {
         let kind = if state.stopped {
             Kind::Stopped
@@ -233,7 +234,8 @@ fn keeps_exiting(container: &Container, exit: &ExitStatus) -> Problem {
 }
 
 fn running(container: &Container, now: Timestamp) -> Option<Problem> {
-    let (name, state) = (container.name(), &container.state);
+    let name = container.name();
+    let state = &container.state;
     let recent_restart = state
         .backoff
         .as_ref()

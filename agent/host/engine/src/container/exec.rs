@@ -151,9 +151,10 @@ fn process(
         }
         config.workdir = workdir.into();
     }
-    let capabilities = match requested.privileged {
-        true => host.capabilities.clone(),
-        false => capabilities::effective(&record.spec, &host.capabilities),
+    let capabilities = if requested.privileged {
+        host.capabilities.clone()
+    } else {
+        capabilities::effective(&record.spec, &host.capabilities)
     };
     let mut process = Process::default();
     process.set_terminal(Some(config.tty));

@@ -58,9 +58,10 @@ pub(crate) fn merge(
         requested.filter(|requested| !requested.is_zero()).or(image)
     };
     Ok(Some(HealthCheck {
-        test: match requested.test.is_empty() {
-            true => image.test,
-            false => requested.test.clone(),
+        test: if requested.test.is_empty() {
+            image.test
+        } else {
+            requested.test.clone()
         },
         interval: longer(requested.interval, image.interval),
         timeout: longer(requested.timeout, image.timeout),
@@ -233,7 +234,8 @@ mod tests {
                 .unwrap()
                 .and_then(|merged| runtime_check(&merged));
             let found = merged.as_ref().map(|check| {
-                let (program, interval) = (check.args[0].as_str(), check.interval.as_secs());
+                let program = check.args[0].as_str();
+                let interval = check.interval.as_secs();
                 (program, interval, check.retries)
             });
             assert_eq!(found, expected, "{requested:?}");

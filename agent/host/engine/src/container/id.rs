@@ -89,7 +89,8 @@ mod tests {
 
     #[test]
     fn ids_are_whole_and_differ() {
-        let (a, b) = (random_id().unwrap(), random_id().unwrap());
+        let a = random_id().unwrap();
+        let b = random_id().unwrap();
         assert!(is_id(&a) && is_id(&b) && a != b);
     }
 

@@ -65,7 +65,9 @@ impl Engine {
                 &self.layout.task_logs().join(id::check_name(service)?),
             )?);
         }
-        let since = options.since.and_then(|it| SystemTime::try_from(it).ok());
+        let since = options
+            .since
+            .and_then(|time| SystemTime::try_from(time).ok());
         // The times of files come from a coarser clock than those of lines.
         logs.retain(|log| {
             is_wanted(&log.task) && Some(log.written + Duration::from_secs(1)) >= since
@@ -78,8 +80,14 @@ impl Engine {
     pub fn trim_archived_logs(&self, max_age: Duration, max_bytes: u64) -> Result<()> {
         let all = self.layout.task_logs();
         let _lock = Lock::wait(&all)?;
-        let services = Vec::from_iter(json::names(&all)?.iter().map(|name| all.join(name)));
-        let logs = services.iter().map(|it| list(it)).collect::<Result<_>>()?;
+        let services: Vec<_> = json::names(&all)?
+            .iter()
+            .map(|name| all.join(name))
+            .collect();
+        let logs = services
+            .iter()
+            .map(|directory| list(directory))
+            .collect::<Result<_>>()?;
         for log in expired(logs, SystemTime::now().checked_sub(max_age), max_bytes) {
             json::remove_tree(&log.directory)?;
         }
@@ -104,7 +112,8 @@ fn list(service: &Path) -> Result<Vec<ArchivedLog>> {
     let mut logs = Vec::new();
     for task in json::names(service)? {
         let directory = service.join(&task);
-        let (mut written, mut bytes) = (SystemTime::UNIX_EPOCH, 0);
+        let mut written = SystemTime::UNIX_EPOCH;
+        let mut bytes = 0;
         for name in json::names(&directory)? {
             let path = directory.join(name);
             let file = if_there(path.metadata()).map_err(Error::io("examine", &path))?;
@@ -252,7 +261,7 @@ mod tests {
             ];
             let removed = expired(services, Some(at(oldest)), max_bytes);
             assert_eq!(
-                String::from_iter(removed.into_iter().map(|log| log.task)),
+                removed.into_iter().map(|log| log.task).collect::<String>(),
                 expected
             );
         }
@@ -266,12 +275,13 @@ mod tests {
             ("a", "log", "5", 'P'),
             ("b", "log", "246", 'F'),
         ] {
-            let line = |it| format!("2020-01-01T00:00:0{it}.000000000Z stdout {kind} {it}\n");
+            let line =
+                |second| format!("2020-01-01T00:00:0{second}.000000000Z stdout {kind} {second}\n");
             let directory = service.path().join(task);
             fs::create_dir_all(&directory).unwrap();
             fs::write(
                 directory.join(file),
-                String::from_iter(seconds.chars().map(line)),
+                seconds.chars().map(line).collect::<String>(),
             )
             .unwrap();
         }

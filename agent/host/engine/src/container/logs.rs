@@ -47,9 +47,10 @@ pub(crate) fn logs(
 ) -> Result<()> {
     let record = records::find(&engine.layout, name)?;
     // Watch first, so that no write is missed.
-    let mut watch = match options.follow {
-        true => Watch::new(engine, &record)?,
-        false => None,
+    let mut watch = if options.follow {
+        Watch::new(engine, &record)?
+    } else {
+        None
     };
     if options.follow && watch.is_none() {
         // It has just ended, perhaps, and its last lines are still being written.

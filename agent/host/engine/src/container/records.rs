@@ -53,7 +53,8 @@ pub(crate) fn all(layout: &Layout) -> Result<Vec<Record>> {
 
 /// All readable records, and an error for each damaged one.
 pub(crate) fn readable(layout: &Layout) -> Result<(Vec<Record>, Vec<Error>)> {
-    let (mut records, mut damaged) = (Vec::new(), Vec::new());
+    let mut records = Vec::new();
+    let mut damaged = Vec::new();
     for id in ids(layout)? {
         match read(layout, &id) {
             Err(error @ Error::DamagedContainer { .. }) => damaged.push(error),
@@ -146,9 +147,10 @@ pub(crate) fn take_name(layout: &Layout, name: &str, id: &str) -> Result<()> {
 /// removed.
 pub(crate) fn drop_name(layout: &Layout, name: &str, id: &str) -> Result<()> {
     let _lock = Lock::wait(&layout.names())?;
-    match owner(layout, name)?.as_deref() == Some(id) {
-        true => json::remove(&layout.name(name)),
-        false => Ok(()),
+    if owner(layout, name)?.as_deref() == Some(id) {
+        json::remove(&layout.name(name))
+    } else {
+        Ok(())
     }
 }
 
@@ -346,7 +348,8 @@ mod tests {
     fn containers_are_found_by_name_id_and_prefix() {
         let dir = tempfile::tempdir().unwrap();
         let layout = layout(dir.path());
-        let (first, second) = (format!("ab{:062}", 1), format!("ac{:062}", 2));
+        let first = format!("ab{:062}", 1);
+        let second = format!("ac{:062}", 2);
         add(&layout, &first, "web");
         add(&layout, &second, "ab");
         let check = |name: &str, expected: Result<&str, &str>| match (find(&layout, name), expected)

@@ -106,7 +106,8 @@ fn interfaces(text: &str) -> BTreeMap<String, InterfaceStats> {
             .map_while(|n| n.parse().ok())
             .collect();
         if let ([received, _, sent, ..], _) = numbers.as_chunks() {
-            let (received, sent) = (*received, *sent);
+            let received = *received;
+            let sent = *sent;
             interfaces.insert(name.trim().to_owned(), InterfaceStats { received, sent });
         }
     }
@@ -231,7 +232,7 @@ fn start_time(started: i64, now: i64) -> String {
     };
     jiff::Timestamp::from_second(started)
         .map(|time| {
-            time.to_zoned_datetime(jiff::tz::TimeZone::system())
+            time.to_zoned(jiff::tz::TimeZone::system())
                 .strftime(format)
                 .to_string()
         })

@@ -66,7 +66,9 @@ pub fn fields(event: &Event) -> Value {
 /// Whether an event matches the filters. `event` has the shape of [`fields`].
 pub fn matches(filters: &[Filter], event: &Value) -> bool {
     let text = |field: &str| event[field].as_str().unwrap_or_default();
-    let (kind, action, name) = (text("Type"), text("Action"), text("Name"));
+    let kind = text("Type");
+    let action = text("Action");
+    let name = text("Name");
     let attribute = |name: &str| event["Actor"]["Attributes"][name].as_str();
     let is_named = |value: &str| name == value || text("ID").starts_with(value);
     passes(filters, |key, value| match key {

@@ -51,12 +51,15 @@ impl ContainerFilter {
         let mut created = BTreeMap::new();
         let mut images = Vec::new();
         for Filter { key, value } in &filters {
-            let one_of = |known: &[&str]| match known.contains(&value.as_str()) {
-                true => Ok(()),
-                false => Err(Error::Invalid(format!(
-                    "invalid {key} {value:?}: use one of {}",
-                    known.join(", ")
-                ))),
+            let one_of = |known: &[&str]| {
+                if known.contains(&value.as_str()) {
+                    Ok(())
+                } else {
+                    Err(Error::Invalid(format!(
+                        "invalid {key} {value:?}: use one of {}",
+                        known.join(", ")
+                    )))
+                }
             };
             match key.as_str() {
                 "ancestor" => images.extend(image_id(value)?),

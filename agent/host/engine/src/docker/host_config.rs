@@ -23,9 +23,10 @@ use crate::networking::links;
 const SHM_SIZE: u64 = 64 << 20;
 
 pub(super) fn host_config(container: &Container) -> Value {
-    let (record, spec) = (&container.record, &container.record.spec);
+    let record = &container.record;
+    let spec = &container.record.spec;
     let request = &spec.container;
-    let link = |it: ContainerLink| format!("/{}:/{}/{}", it.container, record.name, it.alias);
+    let link = |link: ContainerLink| format!("/{}:/{}/{}", link.container, record.name, link.alias);
     let links: Vec<String> = links::of(record).map(link).collect();
     let general = json!({
         "AutoRemove": spec.remove,
@@ -47,7 +48,7 @@ pub(super) fn host_config(container: &Container) -> Value {
         "ShmSize": request.shm_size.map_or(SHM_SIZE, |size| size.0),
         "Binds": null,
         "Isolation": "",
-        "Annotations": BTreeMap::from_iter(spec.annotations.iter().filter_map(|it| it.split_once('='))),
+        "Annotations": BTreeMap::from_iter(spec.annotations.iter().filter_map(|annotation| annotation.split_once('='))),
         "Mounts": each(&request.mounts, mount),
         "VolumesFrom": each(&spec.volumes_from, |from| match from.read_only {
             Some(read_only) => json!(format!("{}:{}", from.container, if read_only { "ro" } else { "rw" })),
@@ -74,7 +75,8 @@ fn log_config(spec: &RunSpec) -> Value {
         return json!({ "Type": log.driver, "Config": log.options });
     }
     // Records of earlier versions have only the parsed values.
-    let (size, files) = (spec.container.log_max_size, spec.container.log_max_files);
+    let size = spec.container.log_max_size;
+    let files = spec.container.log_max_files;
     let mut options = BTreeMap::new();
     options.extend(size.map(|size| ("max-size", size.to_string())));
     options.extend(files.map(|files| ("max-file", files.to_string())));
@@ -99,7 +101,8 @@ fn mount(mount: &MountSpec) -> Value {
 }
 
 fn isolation(record: &Record) -> Value {
-    let (spec, request) = (&record.spec, &record.spec.container);
+    let spec = &record.spec;
+    let request = &record.spec.container;
     let capability = |name: &CapabilityName| match name {
         CapabilityName::All => json!("ALL"),
         CapabilityName::One(capability) => json!(capability),
@@ -135,7 +138,8 @@ fn id_mappings(range: IdRange) -> Value {
 }
 
 fn devices(spec: &RunSpec) -> Value {
-    let (mut paths, mut requests) = (Vec::new(), Vec::new());
+    let mut paths = Vec::new();
+    let mut requests = Vec::new();
     for device in &spec.container.devices {
         match device {
             DeviceSpec::Path { source, target, access } => paths.push(

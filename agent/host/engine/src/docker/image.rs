@@ -55,7 +55,8 @@ fn period(engine: &Engine, filters: &[Filter]) -> Result<(Timestamp, Timestamp)>
         };
         created(&find(engine, name)?).ok_or_else(unknown)
     };
-    let (mut since, mut before) = (Timestamp::MIN, Timestamp::MAX);
+    let mut since = Timestamp::MIN;
+    let mut before = Timestamp::MAX;
     for Filter { key, value } in filters {
         match key.as_str() {
             "since" => since = since.max(time_of(value)?),

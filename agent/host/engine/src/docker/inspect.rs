@@ -33,7 +33,8 @@ pub fn with_network_ids(container: &Container, engine: &Engine) -> Value {
 
 /// Everything about a container. Pure.
 pub fn object(container: &Container, engine: &Config) -> Value {
-    let (record, layout) = (&container.record, Layout::new(engine));
+    let record = &container.record;
+    let layout = Layout::new(engine);
     let args = record.process.args();
     json!({
         "Id": record.id,
@@ -104,7 +105,8 @@ fn time(time: Option<jiff::Timestamp>) -> String {
 }
 
 fn config(container: &Container) -> Value {
-    let (record, process) = (&container.record, &container.record.process);
+    let record = &container.record;
+    let process = &container.record.process;
     let request = &record.spec.container;
     let client = record.spec.docker.clone().unwrap_or_default();
     let exposed: BTreeMap<String, Value> = record
@@ -243,7 +245,7 @@ fn network_settings(container: &Container) -> Value {
 pub fn networks(container: &Container) -> Map<String, Value> {
     let attached = &container.record.spec.networks;
     let planned = endpoints_of(&container.record);
-    let requested = |name: &str| planned.iter().find(|it| it.network == name);
+    let requested = |name: &str| planned.iter().find(|attachment| attachment.network == name);
     let mut networks = Map::new();
     if matches!(attached.first(), Some(NetworkAttach::Container(_))) {
         return networks;
@@ -263,9 +265,9 @@ pub fn networks(container: &Container) -> Map<String, Value> {
             let is_alias = |alias: &&String| {
                 (container.record.spec.container.hostname.as_ref() != Some(alias)
                     && *alias != container.short_id())
-                    || requested(&name).is_some_and(|it| it.aliases.contains(alias))
+                    || requested(&name).is_some_and(|attachment| attachment.aliases.contains(alias))
             };
-            object["Aliases"] = json!(Vec::from_iter(endpoint.aliases.iter().filter(is_alias)));
+            object["Aliases"] = json!(endpoint.aliases.iter().filter(is_alias).collect::<Vec<_>>());
             object["DNSNames"] = json!(names.collect::<Vec<_>>());
             object["Interface"] = json!(endpoint.ifname);
             if let Some((gateway, length)) = endpoint.ipv6_route() {
@@ -281,7 +283,8 @@ pub fn networks(container: &Container) -> Map<String, Value> {
 
 /// A network of a container that doesn't run.
 fn unconnected(requested: Option<&NetworkEndpoint>) -> Value {
-    let (mut addresses, mut links) = (Value::Null, Vec::new());
+    let mut addresses = Value::Null;
+    let mut links = Vec::new();
     if let Some(endpoint) = requested {
         if let Some(address) = endpoint.ip {
             addresses["IPv4Address"] = json!(address);
@@ -293,12 +296,12 @@ fn unconnected(requested: Option<&NetworkEndpoint>) -> Value {
             addresses["LinkLocalIPs"] = json!(endpoint.link_local_ips);
         }
         let all = endpoint.links.iter();
-        links.extend(all.map(|it| format!("{}:{}", it.container, it.alias)));
+        links.extend(all.map(|link| format!("{}:{}", link.container, link.alias)));
     }
     json!({
         "IPAMConfig": addresses,
         "Links": (!links.is_empty()).then_some(links),
-        "DriverOpts": requested.map(|it| &it.options).filter(|it| !it.is_empty()),
+        "DriverOpts": requested.map(|attachment| &attachment.options).filter(|options| !options.is_empty()),
         "IPv6Gateway": "",
         "NetworkID": "",
         "EndpointID": "",
@@ -307,7 +310,7 @@ fn unconnected(requested: Option<&NetworkEndpoint>) -> Value {
         "Gateway": "",
         "GlobalIPv6Address": "",
         "GlobalIPv6PrefixLen": 0,
-        "MacAddress": requested.and_then(|it| it.mac).map(|mac| mac.0.map(|byte| format!("{byte:02x}")).join(":")).unwrap_or_default(),
+        "MacAddress": requested.and_then(|attachment| attachment.mac).map(|mac| mac.0.map(|byte| format!("{byte:02x}")).join(":")).unwrap_or_default(),
         "Aliases": requested.map_or(&[][..], |endpoint| &endpoint.aliases),
         "Interface": "",
     })

@@ -19,9 +19,10 @@ pub const FILTERS: &[&str] = &["name", "id", "label", "driver", "scope", "type",
 
 /// The networks of this host. As in Docker, a list has no containers unless a filter needs them.
 pub fn of_host(engine: &Engine, filters: &[Filter]) -> Result<Vec<Value>> {
-    let containers = match filters.iter().any(|it| it.key == "dangling") {
-        true => engine.containers_without_doubt(false)?,
-        false => Vec::new(),
+    let containers = if filters.iter().any(|filter| filter.key == "dangling") {
+        engine.containers_without_doubt(false)?
+    } else {
+        Vec::new()
     };
     let networks = engine.networks()?;
     let networks = networks
@@ -31,7 +32,7 @@ pub fn of_host(engine: &Engine, filters: &[Filter]) -> Result<Vec<Value>> {
         .chain(
             predefined::ALL
                 .iter()
-                .map(|it| describe_predefined(it, &[])),
+                .map(|network| describe_predefined(network, &[])),
         )
         .collect())
 }
@@ -118,7 +119,7 @@ pub fn describe_predefined(network: &Predefined, containers: &[Container]) -> Va
     let mut object = skeleton(network.name, network.id, network.driver);
     for user in containers
         .iter()
-        .filter(|it| networks(it) == [network.name])
+        .filter(|container| networks(container) == [network.name])
     {
         object["Containers"][user.id()] = json!({
             "Name": user.name(), "EndpointID": "", "MacAddress": "", "IPv4Address": "", "IPv6Address": "",

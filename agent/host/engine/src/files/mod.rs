@@ -46,9 +46,10 @@ pub struct CopyOptions {
 
 impl CopyOptions {
     fn owner_on_host(self) -> Owner {
-        match self.archive {
-            true => Owner::Original,
-            false => Owner::Caller,
+        if self.archive {
+            Owner::Original
+        } else {
+            Owner::Caller
         }
     }
 }
@@ -209,12 +210,11 @@ impl ContainerFiles {
             )));
         }
         let user = &self.record.process.user;
-        let owner = match options.archive && !user.is_empty() {
-            true => {
-                let identity = rootfs::identity(self.view.root(), user, &[])?;
-                Owner::Fixed(identity.uid, identity.gid)
-            }
-            false => Owner::Original,
+        let owner = if options.archive && !user.is_empty() {
+            let identity = rootfs::identity(self.view.root(), user, &[])?;
+            Owner::Fixed(identity.uid, identity.gid)
+        } else {
+            Owner::Original
         };
         let shift_in = self.shift_out().map(|out| IdShift {
             from: out.to,
@@ -260,10 +260,8 @@ impl ContainerFiles {
 /// # Errors
 /// I/O errors.
 pub fn archive_directory(path: &Path, out: impl Write) -> Result<()> {
-    let (directory, here) = (
-        File::open(path).map_err(Error::io("open", path))?,
-        OsStr::new("."),
-    );
+    let directory = File::open(path).map_err(Error::io("open", path))?;
+    let here = OsStr::new(".");
     Ok(write_tar_of(directory.as_fd(), here, here, None, out)?)
 }
 
@@ -320,9 +318,10 @@ impl<'a> Side<'a> {
         let find = || -> io::Result<Source> {
             let ending = Ending::of(given);
             let path = self.absolute(given)?;
-            let resolved = match follow_link || ending != Ending::Name {
-                true => in_root::resolve(self.root, &path)?,
-                false => in_root::resolve_parent(self.root, &path)?,
+            let resolved = if follow_link || ending != Ending::Name {
+                in_root::resolve(self.root, &path)?
+            } else {
+                in_root::resolve_parent(self.root, &path)?
             };
             let here = OsStr::new(".");
             let name = resolved.file_name().unwrap_or(here);

@@ -64,9 +64,10 @@ pub(crate) fn resolve(
         groups.push(group_id(name, group)?);
     }
     let mut seen = Vec::new();
-    groups.retain(|gid| match seen.contains(gid) {
-        true => false,
-        false => {
+    groups.retain(|gid| {
+        if seen.contains(gid) {
+            false
+        } else {
             seen.push(*gid);
             true
         }

@@ -156,7 +156,8 @@ fn detached_mounts(
         }
     }
     for requested in &record.mounts {
-        let (target, read_only) = (&requested.target, requested.read_only);
+        let target = &requested.target;
+        let read_only = requested.read_only;
         mounts.push(match &requested.kind {
             MountKind::Bind { source, recursive } => bind(source, target, *recursive, read_only)?,
             MountKind::Volume { name, .. } => {

@@ -232,16 +232,17 @@ pub(crate) fn block_devices(resources: &Resources) -> Result<BlockDevices> {
             .map(|rate| {
                 let meta = fs::metadata(&rate.device)
                     .map_err(Error::io("look up device", &rate.device))?;
-                match meta.file_type().is_block_device() {
-                    true => Ok(Rate {
+                if meta.file_type().is_block_device() {
+                    Ok(Rate {
                         major: major(meta.rdev()) as u32,
                         minor: minor(meta.rdev()) as u32,
                         rate: rate.rate,
-                    }),
-                    false => Err(Error::Invalid(format!(
+                    })
+                } else {
+                    Err(Error::Invalid(format!(
                         "{} is not a block device",
                         rate.device.display()
-                    ))),
+                    )))
                 }
             })
             .collect()

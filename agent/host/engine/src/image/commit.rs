@@ -135,7 +135,8 @@ fn inherit(config: &mut Value, record: &Record) {
     if !config.is_object() {
         *config = json!({});
     }
-    let (process, request) = (&record.process, &record.spec.container);
+    let process = &record.process;
+    let request = &record.spec.container;
     config["Entrypoint"] = json!(process.entrypoint);
     config["Cmd"] = json!(process.command);
     config["Env"] = json!(process.env);

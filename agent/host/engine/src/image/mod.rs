@@ -98,7 +98,7 @@ impl Engine {
                     && self
                         .containers(false)?
                         .iter()
-                        .all(|it| it.record.image_id != id) =>
+                        .all(|container| container.record.image_id != id) =>
             {
                 let each = names.iter().map(|name| self.remove_image(name, true));
                 return Ok(each.collect::<Result<Vec<_>>>()?.concat());
@@ -171,9 +171,10 @@ impl Engine {
             return Ok(Some(image));
         }
         let hex = name.strip_prefix("sha256:").unwrap_or(name);
-        match id::is_hex(hex) && hex.len() <= 64 {
-            true => Ok(store.find_by_id(hex)?),
-            false => Ok(None),
+        if id::is_hex(hex) && hex.len() <= 64 {
+            Ok(store.find_by_id(hex)?)
+        } else {
+            Ok(None)
         }
     }
 }

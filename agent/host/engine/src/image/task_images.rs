@@ -61,10 +61,13 @@ impl Engine {
         let path = self.pull_record(&self.image(name)?.id);
         match json::read::<PullRecord>(&path)? {
             None => Ok(()),
-            Some(mut record) => match record.requested.insert(name.to_owned()) {
-                true => json::write(&path, &record, Durable::Yes),
-                false => touch(&path),
-            },
+            Some(mut record) => {
+                if record.requested.insert(name.to_owned()) {
+                    json::write(&path, &record, Durable::Yes)
+                } else {
+                    touch(&path)
+                }
+            }
         }
     }
 
@@ -77,7 +80,8 @@ impl Engine {
     ) -> Result<()> {
         let before = self.images()?;
         let Image { id, reference, .. } = self.pull(name, options, progress)?;
-        let (all, path) = (self.layout.task_images(), self.pull_record(&id));
+        let all = self.layout.task_images();
+        let path = self.pull_record(&id);
         private_directory(&all).map_err(Error::io("make", &all))?;
         let _lock = Lock::wait(&all)?;
         let is_new = before.iter().all(|image| image.id != id);
@@ -132,11 +136,10 @@ impl Engine {
         let Some(_lock) = Lock::wait(&all)? else {
             return Ok(Vec::new());
         };
-        let used = BTreeSet::from_iter(
-            records::all(&self.layout)?
-                .into_iter()
-                .map(|it| it.image_id),
-        );
+        let used: BTreeSet<_> = records::all(&self.layout)?
+            .into_iter()
+            .map(|record| record.image_id)
+            .collect();
         let images = self.images()?;
         let mut unused = Vec::new();
         for file in json::names(&all)? {
@@ -154,8 +157,11 @@ impl Engine {
     /// or renamed since they were listed.
     fn remove_task_image(&self, image: &TaskImage) -> Result<bool> {
         let _lock = Lock::wait(&self.layout.task_images())?;
-        let found = self.images()?.into_iter().find(|it| it.id == image.id);
-        let current = found.map(|it| self.task_image(&it)).transpose()?;
+        let found = self
+            .images()?
+            .into_iter()
+            .find(|stored| stored.id == image.id);
+        let current = found.map(|stored| self.task_image(&stored)).transpose()?;
         if current.flatten().as_ref() != Some(image) {
             return Ok(false);
         }
@@ -188,7 +194,7 @@ impl Engine {
                 names.push(name);
             }
         }
-        let last_used = path.metadata().and_then(|it| it.modified());
+        let last_used = path.metadata().and_then(|metadata| metadata.modified());
         Ok(Some(TaskImage {
             id: image.id.clone(),
             names,

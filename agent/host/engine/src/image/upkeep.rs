@@ -128,7 +128,7 @@ impl Engine {
         let records = records::all(&self.layout).ok()?;
         let names = records
             .iter()
-            .filter_map(|it| it.image.parse::<Reference>().ok());
+            .filter_map(|record| record.image.parse::<Reference>().ok());
         Some(names.map(|name| name.canonical()).collect())
     }
 

@@ -107,9 +107,10 @@ fn run_parser() -> io::Result<Output> {
         .stderr(Stdio::piped())
         .spawn()?;
     if let Some(mut input) = parser.stdin.take() {
-        let abi = match Path::new("/etc/apparmor.d").join(ABI).exists() {
-            true => format!("abi <{ABI}>,\n"),
-            false => String::new(),
+        let abi = if Path::new("/etc/apparmor.d").join(ABI).exists() {
+            format!("abi <{ABI}>,\n")
+        } else {
+            String::new()
         };
         // If the parser exits before it has read everything, its output says why.
         let _ = input.write_all((abi + PROFILE).as_bytes());

@@ -22,8 +22,10 @@ pub(crate) fn set_up(
     record: &Record,
     inherited: &mut Vec<OwnedFd>,
 ) -> Result<(ContainerNetwork, Namespaces)> {
-    let (mut user, mut own_network) = (None, None);
-    let (mut idmapped, mut warnings) = (BTreeMap::new(), Vec::new());
+    let mut user = None;
+    let mut own_network = None;
+    let mut idmapped = BTreeMap::new();
+    let mut warnings = Vec::new();
     if let Some(created) = userns::create(record)? {
         idmapped = userns::mount_options(&engine.layout, record, &created, &mut warnings);
         user = Some(hand_over(created.user, inherited));

@@ -105,11 +105,12 @@ fn check_host(kernel: Option<(u32, u32)>, own_map: &str) -> Result<(), String> {
              upgrade the kernel, or use --user to run as an ordinary user"
         ));
     }
-    match own_map.split_whitespace().eq(["0", "0", "4294967295"]) {
-        true => Ok(()),
-        false => Err(
+    if own_map.split_whitespace().eq(["0", "0", "4294967295"]) {
+        Ok(())
+    } else {
+        Err(
             "--userns auto needs root of the host; omit it: these containers run in a user namespace already".to_owned(),
-        ),
+        )
     }
 }
 
@@ -134,7 +135,8 @@ pub(crate) fn allocate(layout: &Layout) -> Result<(IdRange, Option<Lock>)> {
         let text = if_there(fs::read_to_string(path)).map_err(Error::io("read", path))?;
         Ok::<_, Error>(text.unwrap_or_default())
     };
-    let (subuid, subgid) = (read("/etc/subuid")?, read("/etc/subgid")?);
+    let subuid = read("/etc/subuid")?;
+    let subgid = read("/etc/subgid")?;
     let lock = Lock::wait(&layout.containers())?;
     let (records, _) = records::readable(layout)?;
     let taken: Vec<IdRange> = records
@@ -212,7 +214,8 @@ fn entry(line: &str) -> Option<(&str, Span)> {
     let mut fields = line.trim().split(':');
     let user = fields.next().filter(|user| !user.starts_with('#'))?;
     let mut number = || fields.next()?.parse::<u32>().ok().map(u64::from);
-    let (first, count) = (number()?, number()?);
+    let first = number()?;
+    let count = number()?;
     Some((user, Span { first, count }))
 }
 

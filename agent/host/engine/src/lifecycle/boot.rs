@@ -24,7 +24,12 @@ impl Engine {
     pub fn start_at_boot(&self) -> Result<Vec<(String, Result<()>)>> {
         let mut containers = self.containers(true)?;
         containers.retain(starts_at_boot);
-        let waves = waves(containers.into_iter().map(|it| it.record).collect());
+        let waves = waves(
+            containers
+                .into_iter()
+                .map(|container| container.record)
+                .collect(),
+        );
         let start = |record: &Record| (record.name.clone(), start::at_boot(self, &record.id));
         Ok(waves
             .iter()
@@ -37,7 +42,12 @@ impl Engine {
     pub fn stop_at_shutdown(&self) -> Result<Vec<(String, Result<()>)>> {
         let mut containers = self.containers(false)?;
         containers.retain(|container| !container.record.spec.of_cluster);
-        let waves = waves(containers.into_iter().map(|it| it.record).collect());
+        let waves = waves(
+            containers
+                .into_iter()
+                .map(|container| container.record)
+                .collect(),
+        );
         let stop = |record: &Record| {
             let stopped = stop::stop_by(self, record, None, StoppedBy::Shutdown);
             (record.name.clone(), stopped)
@@ -107,7 +117,7 @@ mod tests {
                 record.spec.container.pid.0 = Sharing::Container((*pid).to_owned());
                 record
             });
-            let ids = |wave: Vec<Record>| wave.into_iter().map(|it| it.id).collect::<String>();
+            let ids = |wave: Vec<Record>| wave.into_iter().map(|wave| wave.id).collect::<String>();
             let waves: Vec<String> = waves(records.collect()).into_iter().map(ids).collect();
             assert_eq!(waves.join(" "), expected);
         }

@@ -140,13 +140,12 @@ fn labels(spec: &RunSpec) -> Result<BTreeMap<String, String>> {
 
 fn health_check(engine: &Engine, spec: &RunSpec, image: &Image) -> Result<Option<HealthCheck>> {
     let requested = spec.container.health.as_ref();
-    let of_image = match requested.is_some_and(HealthCheck::is_disabled) {
+    let of_image = if requested.is_some_and(HealthCheck::is_disabled) {
         // This allows running an image whose health check is invalid.
-        true => None,
-        false => {
-            let config = engine.store()?.read_blob(&image.id)?;
-            health::of_image(&config, &spec.container.image)?
-        }
+        None
+    } else {
+        let config = engine.store()?.read_blob(&image.id)?;
+        health::of_image(&config, &spec.container.image)?
     };
     health::merge(requested, of_image)
 }
@@ -223,7 +222,8 @@ fn make(
 
 /// Writes the first record, after everything that it refers to is on the disk.
 fn save(engine: &Engine, record: &Record) -> Result<()> {
-    let (layout, id) = (&engine.layout, &record.id);
+    let layout = &engine.layout;
+    let id = &record.id;
     if record.spec.is_temporary() {
         let mark = layout.temporary_mark(id);
         fs::write(&mark, "").map_err(Error::io("create", &mark))?;

@@ -59,12 +59,15 @@ pub(crate) fn heal(engine: &Engine) -> Result<HealReport> {
         }
     }
     restarts(engine, &mut report)?;
+    report.problems.extend(
+        engine
+            .revive_log_forwarders()
+            .err()
+            .map(|error| chain(&error)),
+    );
     report
         .problems
-        .extend(engine.revive_log_forwarders().err().map(|it| chain(&it)));
-    report
-        .problems
-        .extend(engine.revive_sites().err().map(|it| chain(&it)));
+        .extend(engine.revive_sites().err().map(|error| chain(&error)));
     Ok(report)
 }
 

@@ -119,9 +119,10 @@ fn arguments(command: &mut Command, launch: &Launch<'_>) -> Result<()> {
     let record = launch.record;
     let id = &record.id;
     let spec = &record.spec;
-    let log = match spec.container.discard_logs {
-        true => PathBuf::from("/dev/null"),
-        false => layout.log(id, spec.container.log.driver),
+    let log = if spec.container.discard_logs {
+        PathBuf::from("/dev/null")
+    } else {
+        layout.log(id, spec.container.log.driver)
     };
     let (log_size, log_files) = rotation(&spec.container)?;
     command
@@ -279,10 +280,8 @@ mod tests {
             ("none", "max-size", "1m", (0, 3)),
         ] {
             let mut container = ContainerConfig::default();
-            let (driver, options) = (
-                driver.parse().unwrap(),
-                [(name.into(), value.into())].into(),
-            );
+            let driver = driver.parse().unwrap();
+            let options = [(name.into(), value.into())].into();
             container
                 .set_log(spec::log::LogConfig { driver, options })
                 .unwrap();

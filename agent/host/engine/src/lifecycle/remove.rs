@@ -163,7 +163,8 @@ pub(crate) fn locked(engine: &Engine, record: &Record, volumes: bool) -> Result<
 /// From here on the container doesn't exist. If its removal is interrupted, the next command
 /// finishes it.
 fn begin_removal(engine: &Engine, id: &str) -> Result<()> {
-    let (from, to) = (engine.layout.record(id), engine.layout.removed_record(id));
+    let from = engine.layout.record(id);
+    let to = engine.layout.removed_record(id);
     let renamed = if_there(fs::rename(&from, &to)).map_err(Error::io("remove", &from))?;
     if renamed.is_some() && !engine.layout.temporary_mark(id).exists() {
         json::sync_parent(&to)?;
@@ -192,9 +193,10 @@ pub(crate) fn remove_if_torn(engine: &Engine, id: &str) -> Result<()> {
 /// done. The caller holds its lock.
 pub(crate) fn end_run(engine: &Engine, record: &Record) -> Result<()> {
     let layout = &engine.layout;
-    let exit = match layout.started_mark(&record.id).exists() {
-        true => records::exit(layout, &record.id)?,
-        false => None,
+    let exit = if layout.started_mark(&record.id).exists() {
+        records::exit(layout, &record.id)?
+    } else {
+        None
     };
     if orphan::has_lost_its_files(layout, &record.id)? {
         runtime::cgroup::destroy(&record.cgroup_path())

@@ -293,7 +293,7 @@ fn run_once(
         engine
             .update_site(record)
             .err()
-            .map(|it| sys::error::chain(&it)),
+            .map(|error| sys::error::chain(&error)),
     );
     Ok((attach, network.warnings))
 }
@@ -328,21 +328,19 @@ fn write_files(engine: &Engine, record: &Record, network: &ContainerNetwork) -> 
     }
     let spec = &record.spec;
     let invalid = Error::Invalid;
-    let hosts = match network.on_host {
-        true => {
-            let extra =
-                etc_files::extra_hosts(&spec.container.extra_hosts, Some(Ipv4Addr::LOCALHOST))
-                    .map_err(invalid)?;
-            fs::read_to_string("/etc/hosts").unwrap_or_default() + &extra
-        }
-        false => etc_files::hosts(
+    let hosts = if network.on_host {
+        let extra = etc_files::extra_hosts(&spec.container.extra_hosts, Some(Ipv4Addr::LOCALHOST))
+            .map_err(invalid)?;
+        fs::read_to_string("/etc/hosts").unwrap_or_default() + &extra
+    } else {
+        etc_files::hosts(
             &spec.container.extra_hosts,
             network.gateway,
             &network.addresses,
             &network.hostname,
             spec.container.domainname.as_deref(),
         )
-        .map_err(invalid)?,
+        .map_err(invalid)?
     };
     let resolv_conf = resolv_conf(spec, network.on_host, network.resolver);
     let hostname = format!("{}\n", network.hostname);
@@ -387,9 +385,10 @@ pub(crate) fn write_resolv_conf(engine: &Engine, record: &Record, text: &str) ->
 
 /// The text of resolv.conf(5); `resolver` is that of a user-made network.
 pub(crate) fn resolv_conf(spec: &RunSpec, on_host: bool, resolver: Option<Ipv4Addr>) -> String {
-    let host = match on_host {
-        true => fs::read_to_string("/etc/resolv.conf").unwrap_or_default(),
-        false => host::resolv_conf(),
+    let host = if on_host {
+        fs::read_to_string("/etc/resolv.conf").unwrap_or_default()
+    } else {
+        host::resolv_conf()
     };
     etc_files::resolv_conf(&Resolver {
         host: &host,
@@ -418,9 +417,10 @@ fn write_spec(
     mount_points::clear(&snapshot, &root, request.build_step)?;
     drop(root);
     let edits = cdi::edits(&request.container.devices)?;
-    let mut devices = match request.container.privileged {
-        true => host::all_devices(),
-        false => Vec::new(),
+    let mut devices = if request.container.privileged {
+        host::all_devices()
+    } else {
+        Vec::new()
     };
     for own in [host::devices(&request.container.devices)?, edits.devices()?] {
         devices.retain(|device| own.iter().all(|own| own.path != device.path));

@@ -69,7 +69,8 @@ pub(crate) fn stop_by(
 /// Waits for a monitor that is still starting the container, although its client was killed. The
 /// caller holds the container's lock.
 pub(crate) fn wait_while_starting(engine: &Engine, record: &Record) -> Result<()> {
-    let (layout, id) = (&engine.layout, &record.id);
+    let layout = &engine.layout;
+    let id = &record.id;
     let deadline = Instant::now() + remove::START_TIMEOUT;
     while lock::is_held(&layout.monitor_lock(id))?
         && !layout.exit(id).exists()
@@ -106,9 +107,10 @@ fn terminate(
         // A frozen process can't heed the signal.
         run::resume(engine, record)?;
     }
-    match process.wait(timeout)? {
-        true => wait_for_cleanup(engine, record),
-        false => end(engine, record),
+    if process.wait(timeout)? {
+        wait_for_cleanup(engine, record)
+    } else {
+        end(engine, record)
     }
 }
 

@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
-use jiff::ZonedDateTime;
+use jiff::Zoned;
 use runtime::log::{LogEntry, LogReader, Stream};
 use spec::log::{LogDriver, Syslog, SyslogAddress};
 use sys::background;
@@ -103,7 +103,7 @@ fn forward(engine: &Engine, id: &str) -> Result<()> {
 fn last_write(path: &Path) -> io::Result<Option<(u64, SystemTime)>> {
     let metadata = sys::files::if_there(path.metadata())?;
     metadata
-        .map(|it| Ok((it.len(), it.modified()?)))
+        .map(|metadata| Ok((metadata.len(), metadata.modified()?)))
         .transpose()
 }
 
@@ -244,7 +244,7 @@ impl<'a> Sender<'a> {
         let encode = |start: usize| {
             let end = length.min(start + MAX_MESSAGE);
             let message = Message {
-                time: ZonedDateTime::try_from(entry.time).unwrap_or_else(|_| ZonedDateTime::now()),
+                time: Zoned::try_from(entry.time).unwrap_or_else(|_| Zoned::now()),
                 stream: entry.stream,
                 text: &entry.bytes[start..end],
                 partial: entry.partial || end < length,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jiff::ZonedDateTime;
+use jiff::Zoned;
 use runtime::log::Stream;
 use serde::{Deserialize, Serialize};
 use spec::log::{LogConfig, Syslog, SyslogAddress, SyslogFormat, TagValues};
@@ -42,7 +42,7 @@ impl Job {
             .process
             .env
             .iter()
-            .filter_map(|it| it.split_once('='));
+            .filter_map(|variable| variable.split_once('='));
         let env = env.filter(|(name, _)| settings.env.contains(name));
         let own: [(&str, &str); 6] = [
             ("CONTAINER_ID", short(&record.id)),
@@ -75,7 +75,7 @@ fn field_name(name: &str) -> Option<String> {
 
 /// A line of output, or a part of a long one.
 pub(super) struct Message<'a> {
-    pub(super) time: ZonedDateTime,
+    pub(super) time: Zoned,
     pub(super) stream: Stream,
     pub(super) text: &'a [u8],
     /// Whether the line continues in the next message.
@@ -134,9 +134,10 @@ impl Message<'_> {
             ),
         };
         let message = [header.as_bytes(), self.text, b"\n"].concat();
-        match is_counted {
-            true => [format!("{} ", message.len()).into_bytes(), message].concat(),
-            false => message,
+        if is_counted {
+            [format!("{} ", message.len()).into_bytes(), message].concat()
+        } else {
+            message
         }
     }
 }

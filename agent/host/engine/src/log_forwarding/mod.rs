@@ -89,7 +89,7 @@ impl Engine {
             let _lock = Lock::wait(&all)?;
             revive(self, id)
         };
-        let results = Vec::from_iter(json::names(&all)?.iter().map(|id| attend(id)));
+        let results: Vec<_> = json::names(&all)?.iter().map(|id| attend(id)).collect();
         results.into_iter().collect()
     }
 

@@ -95,10 +95,15 @@ pub(crate) fn set_up(
             network.files_of = Some(owner.id);
         }
         NetworkPlan::Networks(endpoints) => {
-            let joined = endpoints.iter().map(|it| engine.networks.get(&it.network));
+            let joined = endpoints
+                .iter()
+                .map(|endpoint| engine.networks.get(&endpoint.network));
             let joined = joined.collect::<network::Result<Vec<_>>>()?;
             // Ports are published on the first network that can have them. If none can, it warns.
-            let publisher = joined.iter().position(|it| it.publishes()).unwrap_or(0);
+            let publisher = joined
+                .iter()
+                .position(|network| network.publishes())
+                .unwrap_or(0);
             let host_ip = joined[publisher].settings.host_binding;
             let ports = reserve(engine, record, host_ip, inherited)?;
             let namespace = new_namespace(own)?;
@@ -183,7 +188,7 @@ pub(crate) fn join(
 /// The first `ethN` that the container neither has nor asks for.
 fn free_ifname(engine: &Engine, record: &Record) -> Result<String> {
     let present = engine.networks.endpoints_of(&record.id)?.into_iter();
-    let mut taken: Vec<String> = present.map(|it| it.ifname).collect();
+    let mut taken: Vec<String> = present.map(|endpoint| endpoint.ifname).collect();
     for endpoint in endpoints_of(record) {
         taken.extend(InterfaceOptions::new(&endpoint.options)?.name);
     }

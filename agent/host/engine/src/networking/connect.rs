@@ -145,7 +145,8 @@ fn locked(engine: &Engine, name: &str) -> Result<(Lock, Record)> {
 /// Reads a file that the container can write to.
 fn read_small(path: &Path) -> io::Result<Vec<u8>> {
     const MAX_SIZE: u64 = 16 << 20;
-    let (mut bytes, mut file) = (Vec::new(), fs::File::open(path)?.take(MAX_SIZE));
+    let mut bytes = Vec::new();
+    let mut file = fs::File::open(path)?.take(MAX_SIZE);
     file.read_to_end(&mut bytes)?;
     if file.limit() == 0 {
         return Err(io::ErrorKind::FileTooLarge.into());
@@ -271,7 +272,8 @@ fn update_files(
             .filter_map(|endpoint| engine.networks.resolver_conf(endpoint));
         start::resolv_conf(&record.spec, false, resolvers.next())
     };
-    let (former, new) = (resolv_conf(before), resolv_conf(now));
+    let former = resolv_conf(before);
+    let new = resolv_conf(now);
     let present = read_small(&engine.layout.file(&record.id, "resolv.conf"));
     let given = fs::read(engine.layout.given_resolv_conf(&record.id));
     if let (Ok(present), Ok(given)) = (present, given) {

@@ -224,7 +224,8 @@ mod tests {
             "nameserver 8.8.8.8\nnameserver 8.8.4.4\n",
         );
         let dns = [NameServer(IpAddr::V4(Ipv4Addr::new(9, 9, 9, 9)))];
-        let (search, options) = ([".".to_owned()], ["ndots:2".to_owned()]);
+        let search = [".".to_owned()];
+        let options = ["ndots:2".to_owned()];
         check(
             &Resolver {
                 host,

@@ -15,8 +15,8 @@ use crate::networking::plan::endpoints_of;
 pub(crate) fn of(record: &Record) -> impl Iterator<Item = ContainerLink> {
     let endpoints = endpoints_of(record).into_iter();
     endpoints
-        .filter(|it| it.network == DEFAULT_NETWORK)
-        .flat_map(|it| it.links)
+        .filter(|endpoint| endpoint.network == DEFAULT_NETWORK)
+        .flat_map(|endpoint| endpoint.links)
 }
 
 /// A copy of the record with the hosts and variables of its links, for one start.
@@ -25,7 +25,10 @@ pub(crate) fn apply(engine: &Engine, record: &Record) -> Result<Record> {
     for ContainerLink { container, alias } in of(record) {
         let other = target(engine, &container)?;
         let endpoints = engine.networks.endpoints_of(&other.id)?;
-        let Some(endpoint) = endpoints.iter().find(|it| it.network == DEFAULT_NETWORK) else {
+        let Some(endpoint) = endpoints
+            .iter()
+            .find(|endpoint| endpoint.network == DEFAULT_NETWORK)
+        else {
             return Err(Error::State {
                 operation: "link to",
                 object: format!("container {}", other.name),
@@ -58,10 +61,14 @@ pub(crate) fn target(engine: &Engine, name: &str) -> Result<Record> {
 fn variables(other: &Record, ip: Ipv4Addr) -> Vec<String> {
     let mut ports = Vec::new();
     for exposed in &other.exposed {
-        ports.extend((exposed.first..=exposed.last).map(|it| (exposed.protocol.to_string(), it)));
+        ports.extend(
+            (exposed.first..=exposed.last).map(|port| (exposed.protocol.to_string(), port)),
+        );
     }
     let lowest = ports.iter().min();
-    let mut all = Vec::from_iter(lowest.map(|(kind, port)| format!("PORT={kind}://{ip}:{port}")));
+    let mut all: Vec<_> = lowest
+        .map(|(kind, port)| format!("PORT={kind}://{ip}:{port}"))
+        .collect();
     for (protocol, port) in ports {
         let name = format!("PORT_{port}_{}", protocol.to_uppercase());
         all.extend([
@@ -72,7 +79,8 @@ fn variables(other: &Record, ip: Ipv4Addr) -> Vec<String> {
         ]);
     }
     let env = other.process.env.iter();
-    let env = env.filter(|it| !it.starts_with("HOME=") && !it.starts_with("PATH="));
+    let env =
+        env.filter(|variable| !variable.starts_with("HOME=") && !variable.starts_with("PATH="));
     all.extend(env.map(|variable| format!("ENV_{variable}")));
     all
 }

@@ -117,12 +117,13 @@ fn without_endpoints(spec: &RunSpec, plan: NetworkPlan) -> Result<NetworkPlan> {
             "--ip6, --link and --link-local-ip can't be combined with --network none, host or container:NAME".to_owned(),
         ));
     }
-    match spec.network_aliases.is_empty() && spec.ip.is_none() {
-        true => Ok(plan),
-        false => Err(Error::Invalid(
+    if spec.network_aliases.is_empty() && spec.ip.is_none() {
+        Ok(plan)
+    } else {
+        Err(Error::Invalid(
             "--network-alias and --ip need a user-defined network; set it with --network"
                 .to_owned(),
-        )),
+        ))
     }
 }
 

@@ -135,10 +135,8 @@ impl Engine {
             let replies: Vec<Reply> = serde_json::from_reader(BufReader::new(stream))?;
             Ok(replies.into_iter().map(Problem::from).collect())
         };
-        let (deadline, words) = (
-            Instant::now() + TIMEOUT,
-            [self.launcher(), self.internal_command("sites")].concat(),
-        );
+        let deadline = Instant::now() + TIMEOUT;
+        let words = [self.launcher(), self.internal_command("sites")].concat();
         loop {
             match ask() {
                 Err(_) if Instant::now() < deadline => {}

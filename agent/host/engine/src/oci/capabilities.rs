@@ -29,7 +29,8 @@ pub(crate) fn effective(spec: &RunSpec, ours: &[Capability]) -> Vec<Capability> 
     if spec.container.privileged {
         return ours.to_vec();
     }
-    let (add, drop) = (&spec.container.cap_add, &spec.container.cap_drop);
+    let add = &spec.container.cap_add;
+    let drop = &spec.container.cap_drop;
     let named = |list: &[CapabilityName]| -> Vec<Capability> {
         let names = list.iter().filter_map(|name| match name {
             CapabilityName::All => None,

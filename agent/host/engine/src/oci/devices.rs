@@ -56,7 +56,8 @@ pub(crate) fn rules(
     ];
     result.extend(USUAL.map(|(major, minor)| character(Some(major), minor, "rwm")));
     for device in devices {
-        let (major, minor) = (device.major.into(), device.minor.into());
+        let major = device.major.into();
+        let minor = device.minor.into();
         result.push(rule(
             true,
             kind(device.block),
@@ -135,9 +136,10 @@ fn rule(
 }
 
 fn kind(block: bool) -> LinuxDeviceType {
-    match block {
-        true => LinuxDeviceType::B,
-        false => LinuxDeviceType::C,
+    if block {
+        LinuxDeviceType::B
+    } else {
+        LinuxDeviceType::C
     }
 }
 

@@ -29,12 +29,13 @@ pub(crate) fn find(spec: &RunSpec) -> Result<Option<PathBuf>> {
             "runtime {name} can't be combined with {option}: that needs mounts that only {OWN} can make; omit one of the two"
         )));
     }
-    let candidates: Vec<PathBuf> = match name.contains('/') {
-        true => std::path::absolute(name).into_iter().collect(),
+    let candidates: Vec<PathBuf> = if name.contains('/') {
+        std::path::absolute(name).into_iter().collect()
+    } else {
         // Not the caller's PATH: a container may be started by other callers, or at boot.
-        false => std::env::split_paths(runtime::detach::PATH)
+        std::env::split_paths(runtime::detach::PATH)
             .map(|directory| directory.join(name))
-            .collect(),
+            .collect()
     };
     let found = candidates.into_iter().find(|path| is_program(path));
     found.map(Some).ok_or_else(|| {

@@ -269,9 +269,10 @@ fn linux(input: &Input<'_>) -> Result<Linux> {
             .container
             .security_opt
             .contains(&SecurityOption::SystemPathsUnconfined);
-    let (masked, read_only) = match bare {
-        true => (Vec::new(), Vec::new()),
-        false => (input.host.masked.clone(), system_paths::read_only()),
+    let (masked, read_only) = if bare {
+        (Vec::new(), Vec::new())
+    } else {
+        (input.host.masked.clone(), system_paths::read_only())
     };
     linux.set_masked_paths(Some(masked));
     linux.set_readonly_paths(Some(read_only));

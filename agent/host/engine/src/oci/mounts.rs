@@ -188,9 +188,10 @@ fn requested_mount(requested: &Mount, input: &Input<'_>) -> OciMount {
         let kind = if recursive { "rbind" } else { "bind" }.to_owned();
         // Not all other runtimes know the option.
         let knows_rro = input.host.read_only_trees && input.record.spec.runtime.is_none();
-        let access = match read_only && recursive && knows_rro {
-            true => "rro".to_owned(),
-            false => access.clone(),
+        let access = if read_only && recursive && knows_rro {
+            "rro".to_owned()
+        } else {
+            access.clone()
         };
         let mut options = vec![kind, requested.propagation.clone(), access];
         let idmap = input.namespaces.idmapped.get(&requested.target);

@@ -48,7 +48,8 @@ pub fn is_rootless() -> bool {
 /// [`Error::Environment`] says what the host lacks and how to add it, or that the directories of
 /// `config` are another user's.
 pub fn enter(config: &Config) -> Result<()> {
-    let (uid, gid) = (geteuid(), getegid());
+    let uid = geteuid();
+    let gid = getegid();
     if uid.is_root() {
         return Ok(());
     }

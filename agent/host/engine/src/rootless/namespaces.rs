@@ -48,7 +48,8 @@ pub(super) fn enter(run_root: &Path, mappings: impl FnOnce() -> Result<Mappings>
     let _lock = lock::open(&path)
         .and_then(Lock::wait)
         .map_err(Error::io("lock", &path))?;
-    let (record, netns) = (directory.join("namespaces.json"), mount_point(run_root));
+    let record = directory.join("namespaces.json");
+    let netns = mount_point(run_root);
     if let Some(inodes) = json::read::<Inodes>(&record).ok().flatten()
         // Twice, because one pass can miss a process that forks and exits meanwhile.
         && let Some((user, mount)) = find(&inodes, &netns).or_else(|| find(&inodes, &netns))

@@ -28,8 +28,9 @@ impl Defaults {
     pub(crate) fn of_user(uid: u32) -> Defaults {
         let data = variable("XDG_DATA_HOME").unwrap_or_else(|| home(uid).join(".local/share"));
         // `su` keeps the variable of the previous user.
-        let is_own =
-            |path: &PathBuf| fs::metadata(path).is_ok_and(|it| it.uid() == geteuid().as_raw());
+        let is_own = |path: &PathBuf| {
+            fs::metadata(path).is_ok_and(|metadata| metadata.uid() == geteuid().as_raw())
+        };
         let run = variable("XDG_RUNTIME_DIR").filter(is_own);
         Defaults {
             data_root: data.join("mini"),
@@ -43,7 +44,8 @@ impl Defaults {
 /// belongs to root, so from there no process could be put into a container's cgroup. If this fails,
 /// containers run without cgroups.
 pub(super) fn join_user_manager(uid: u32, cgroup_parent: &str) {
-    let (manager, runtime) = (manager_cgroup(uid), runtime_directory(uid));
+    let manager = manager_cgroup(uid);
+    let runtime = runtime_directory(uid);
     let has_joined = || {
         let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
         own.contains(&format!(":/{manager}/"))

@@ -136,9 +136,10 @@ impl Layout {
 
     /// A forwarded log is kept apart, because it may have to outlive its container.
     pub(crate) fn log(&self, id: &str, driver: LogDriver) -> PathBuf {
-        match driver.forwards() {
-            true => self.forwarded_log(id).log,
-            false => self.container(id).join(LOG),
+        if driver.forwards() {
+            self.forwarded_log(id).log
+        } else {
+            self.container(id).join(LOG)
         }
     }
 

@@ -58,7 +58,8 @@ pub(crate) fn copy_up(source: &OwnedFd, target: &Path, volume: &Path) -> Result<
 /// Moves the entries that `to` lacks, and the attributes. The directory itself must stay, because
 /// another container may have mounted it.
 fn move_content(from: &Path, to: &Path) -> io::Result<()> {
-    let (source, target) = (File::open(from)?, File::open(to)?);
+    let source = File::open(from)?;
+    let target = File::open(to)?;
     let modified = source.metadata()?.modified()?;
     for entry in fs::read_dir(from)? {
         let name = entry?.file_name();
@@ -77,9 +78,10 @@ fn move_content(from: &Path, to: &Path) -> io::Result<()> {
 /// The same for a mounted volume, at `data`. Others may write there too, so nothing is removed: an
 /// interrupted copy stays as it is.
 pub(crate) fn copy_up_shared(source: &OwnedFd, target: &Path, data: &Path) -> Result<()> {
-    match is_empty(data)? {
-        true => copy(source, target, data),
-        false => Ok(()),
+    if is_empty(data)? {
+        copy(source, target, data)
+    } else {
+        Ok(())
     }
 }
 

@@ -197,7 +197,8 @@ pub(crate) fn get(volumes: &Path, name: &str) -> Result<Option<Volume>> {
 
 /// All volumes with a readable record, by name, and an error for each damaged one.
 pub(crate) fn readable(volumes: &Path) -> Result<(Vec<Volume>, Vec<Error>)> {
-    let (mut result, mut damaged) = (Vec::new(), Vec::new());
+    let mut result = Vec::new();
+    let mut damaged = Vec::new();
     for name in json::names(volumes)? {
         match get(volumes, &name) {
             Err(error @ Error::DamagedVolume { .. }) => damaged.push(error),

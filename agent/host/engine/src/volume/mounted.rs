@@ -73,7 +73,10 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         volume.check_options(&made.options)?;
         by_name.insert(name, volume);
     }
-    if let Some((name, _)) = by_name.iter().find(|(_, it)| !it.options.is_empty()) {
+    if let Some((name, _)) = by_name
+        .iter()
+        .find(|(_, volume)| !volume.options.is_empty())
+    {
         check_shareable(record, name, "has mount options")?;
     }
     let mut mounted = PreparedVolumes {

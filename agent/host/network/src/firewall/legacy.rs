@@ -33,7 +33,8 @@ const PATIENCE: &str = "5";
 
 /// What is to be changed, and a sentence for each family whose tables can't be looked at.
 pub(super) fn changes(needs: &Needs) -> (Vec<Change>, Vec<String>) {
-    let (mut changes, mut warnings) = (Vec::new(), Vec::new());
+    let mut changes = Vec::new();
+    let mut warnings = Vec::new();
     for (family, program, names) in PROGRAMS {
         let tables = fs::read_to_string(names).unwrap_or_default();
         if !tables.lines().any(|table| table == "filter") {
@@ -109,12 +110,11 @@ fn run(program: &str, arguments: &[String]) -> Result<String> {
         .args(arguments)
         .output()
         .map_err(failed)?;
-    match output.status.success() {
-        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        false => {
-            let message = String::from_utf8_lossy(&output.stderr);
-            Err(failed(io::Error::other(message.trim().to_owned())))
-        }
+    if output.status.success() {
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    } else {
+        let message = String::from_utf8_lossy(&output.stderr);
+        Err(failed(io::Error::other(message.trim().to_owned())))
     }
 }
 
@@ -129,7 +129,8 @@ fn find(program: &str) -> io::Result<PathBuf> {
 
 /// Rules as `iptables -S` lists them, and the chains whose policy is to drop.
 fn read(listing: &str) -> (Vec<Rule>, Vec<String>) {
-    let (mut rules, mut dropping) = (Vec::new(), Vec::new());
+    let mut rules = Vec::new();
+    let mut dropping = Vec::new();
     let mut lengths = BTreeMap::<&str, u64>::new();
     for line in listing.lines() {
         if let Some(policy) = line.strip_prefix("-P ") {

@@ -144,7 +144,11 @@ impl Networks {
 
     /// The problem if another program has turned off IP forwarding while endpoints need it.
     pub(crate) fn forwarding_problem(&self) -> Result<Option<String>> {
-        let is_needed = self.state.endpoints()?.iter().any(|it| it.publishes());
+        let is_needed = self
+            .state
+            .endpoints()?
+            .iter()
+            .any(|endpoint| endpoint.publishes());
         Ok((is_needed && !sysctl::forwards()).then(|| {
             "IP forwarding was turned off, so containers and other hosts can't reach each other: run `sysctl net.ipv4.ip_forward=1`"
                 .to_owned()
@@ -154,8 +158,12 @@ impl Networks {
     fn needs(&self) -> Result<Needs> {
         let mut route = Route::open()?;
         let transport = transport::is_up(&mut route)?;
-        let (networks, mut bridges) = (self.state.networks()?, Vec::new());
-        for name in networks.iter().flat_map(|it| &it.settings.bridge_name) {
+        let networks = self.state.networks()?;
+        let mut bridges = Vec::new();
+        for name in networks
+            .iter()
+            .flat_map(|network| &network.settings.bridge_name)
+        {
             let ours = route.link(name)?.filter(names::is_our_bridge);
             bridges.extend(ours.map(|link| link.name));
         }
@@ -195,7 +203,8 @@ impl Networks {
 fn changes(nft: &mut Nft, needs: &Needs) -> Result<(Vec<Change>, Vec<String>)> {
     let mut changes = Vec::new();
     // Caches the rules of the last table: the chains of a table are listed together.
-    let (mut rules, mut read) = (Vec::new(), None);
+    let mut rules = Vec::new();
+    let mut read = None;
     for chain in nft.base_chains()? {
         let hook = match chain.hook {
             NF_INET_LOCAL_IN => Hook::Input,
@@ -248,7 +257,8 @@ impl Change {
     /// Explains to a person that the change was refused. Newer versions of firewalld don't let
     /// other programs change their table.
     fn failure(&self, error: &Error) -> String {
-        let (chain, openings) = (&self.chain, &self.edit.add);
+        let chain = &self.chain;
+        let openings = &self.edit.add;
         let (what, then) = match self.hook {
             Hook::Forward => (
                 "forwarded packets",
@@ -264,9 +274,10 @@ impl Change {
         let remedy = match &self.place {
             Place::Nftables(_, table) if table == "firewalld" => {
                 let ports: Vec<String> = openings.iter().filter_map(Opening::added_port).collect();
-                let ports = match ports.is_empty() {
-                    true => String::new(),
-                    false => format!("firewall-cmd --permanent {} && ", ports.join(" ")),
+                let ports = if ports.is_empty() {
+                    String::new()
+                } else {
+                    format!("firewall-cmd --permanent {} && ", ports.join(" "))
                 };
                 format!(
                     "run: firewall-cmd --permanent --zone=trusted --add-interface=mini+ && {ports}firewall-cmd --reload"

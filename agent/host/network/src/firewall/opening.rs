@@ -87,7 +87,9 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
         }
     }
     let mut by_link = wanted.clone();
-    by_link.retain(|it| it.link != Link::Any && it.port != Some((Protocol::Udp, INNER_PORT)));
+    by_link.retain(|opening| {
+        opening.link != Link::Any && opening.port != Some((Protocol::Udp, INNER_PORT))
+    });
     for bridge in &needs.bridges {
         wanted.extend(by_link.iter().map(|usual| Opening {
             note: format!("{} on {bridge}", usual.note).into(),

@@ -38,7 +38,8 @@ impl Host {
         if !testkit::is_root() {
             return None;
         }
-        let (netns, outside) = (Netns::create().unwrap(), Netns::create().unwrap());
+        let netns = Netns::create().unwrap();
+        let outside = Netns::create().unwrap();
         inside(&netns, || {
             let mut route = Route::open().unwrap();
             let mac = crate::names::mac_of(Ipv4Addr::new(192, 0, 2, 20));

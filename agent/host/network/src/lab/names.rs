@@ -115,7 +115,8 @@ fn names_on_a_user_made_network() {
         };
         host.on(|networks| networks.create(&spec)).unwrap()
     };
-    let (red, vault) = (make("red", false), make("vault", true));
+    let red = make("red", false);
+    let vault = make("vault", true);
     let (web, attached) = host.connect("web", "red", &[port("", 53, 53, Protocol::Udp)]);
     assert_eq!(
         host.networks.resolver_conf(&attached.endpoint),

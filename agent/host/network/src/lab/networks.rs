@@ -92,7 +92,8 @@ fn the_way_out_and_the_walls() {
         };
         host.on(|networks| networks.create(&spec)).unwrap()
     };
-    let (red, vault) = (make("red", false), make("vault", true));
+    let red = make("red", false);
+    let vault = make("vault", true);
     let (one, a1) = host.connect("one", "bridge", &[]);
     let (two, a2) = host.connect("two", "red", &[]);
     let (three, a3) = host.connect("three", "vault", &[port("", 9000, 80, Protocol::Tcp)]);
@@ -339,10 +340,13 @@ fn networks_are_made_and_refused() {
     let create = |name: &str, subnet: &str, gateway: &str| {
         let spec = NetworkSpec {
             name: name.into(),
-            subnets: Vec::from_iter(subnet.parse::<ipnet::IpNet>().map(|cidr| Subnet {
-                gateway: gateway.parse().ok(),
-                ..Subnet::new(cidr)
-            })),
+            subnets: subnet
+                .parse::<ipnet::IpNet>()
+                .map(|cidr| Subnet {
+                    gateway: gateway.parse().ok(),
+                    ..Subnet::new(cidr)
+                })
+                .collect(),
             ..NetworkSpec::default()
         };
         host.on(|networks| networks.create(&spec))

@@ -91,7 +91,8 @@ mod tests {
     #[test]
     fn changes_are_noticed_whoever_makes_them() {
         in_own_netns(|| {
-            let (tables, links) = (Monitor::tables().unwrap(), Monitor::links().unwrap());
+            let tables = Monitor::tables().unwrap();
+            let links = Monitor::links().unwrap();
             let addresses = Monitor::addresses().unwrap();
             let check = |program: &str, words: &str, changed: (bool, bool)| {
                 let done = Command::new(program).args(words.split(' ')).output();

@@ -185,7 +185,9 @@ fn read(answer: RouteNetlinkMessage, link: u32, over: Option<u32>) -> Option<Nei
     if message.header.ifindex != link || message.header.state != NeighbourState::Permanent {
         return None;
     }
-    let (mut mac, mut address, mut leaves_by) = (None, None::<IpAddr>, None);
+    let mut mac = None;
+    let mut address = None::<IpAddr>;
+    let mut leaves_by = None;
     for attribute in &message.attributes {
         match attribute {
             NeighbourAttribute::LinkLayerAddress(bytes) => {

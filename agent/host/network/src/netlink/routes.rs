@@ -396,7 +396,8 @@ fn read_route(message: RouteNetlinkMessage) -> Option<HostRoute> {
         return None;
     }
     let mut destination = everywhere(message.header.address_family);
-    let (mut link, mut metric) = (None, 0);
+    let mut link = None;
+    let mut metric = 0;
     for attribute in &message.attributes {
         match attribute {
             RouteAttribute::Destination(to) => destination = read_ip(to)?,
@@ -422,7 +423,8 @@ fn read_onlink(message: RouteNetlinkMessage, link: u32) -> Option<OnlinkRoute> {
         return None;
     }
     let mut destination = everywhere(message.header.address_family);
-    let (mut gateway, mut by) = (None, None);
+    let mut gateway = None;
+    let mut by = None;
     let mut table = u32::from(message.header.table);
     for attribute in &message.attributes {
         match attribute {

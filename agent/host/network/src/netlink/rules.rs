@@ -143,9 +143,10 @@ impl Route {
 }
 
 fn family(ipv6: bool) -> AddressFamily {
-    match ipv6 {
-        true => AddressFamily::Inet6,
-        false => AddressFamily::Inet,
+    if ipv6 {
+        AddressFamily::Inet6
+    } else {
+        AddressFamily::Inet
     }
 }
 
@@ -161,7 +162,11 @@ fn read(answer: RouteNetlinkMessage) -> Option<Rule> {
         invert: message.header.flags.contains(RuleFlags::Invert),
         action: Action::Nop,
     };
-    let (mut ours, mut mark, mut mask, mut table, mut target) = (false, None, u32::MAX, 0, 0);
+    let mut ours = false;
+    let mut mark = None;
+    let mut mask = u32::MAX;
+    let mut table = 0;
+    let mut target = 0;
     for attribute in &message.attributes {
         match attribute {
             RuleAttribute::Priority(priority) => rule.priority = *priority,

@@ -68,7 +68,8 @@ fn read(answer: RouteNetlinkMessage) -> Option<Vxlan> {
     let RouteNetlinkMessage::NewLink(message) = answer else {
         return None;
     };
-    let (mut mac, mut data) = (None, None);
+    let mut mac = None;
+    let mut data = None;
     for attribute in message.attributes {
         match attribute {
             LinkAttribute::Address(bytes) => mac = bytes.try_into().ok().map(MacAddr),

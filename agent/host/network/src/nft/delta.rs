@@ -73,7 +73,8 @@ impl<'a> Difference<'a> {
             let named = chains.iter().map(|chain| (&*chain.name, chain));
             named.collect::<BTreeMap<_, _>>()
         };
-        let (old, new) = (by_name(from), by_name(to));
+        let old = by_name(from);
+        let new = by_name(to);
         let mut difference = Difference {
             new: Vec::new(),
             changed: Vec::new(),

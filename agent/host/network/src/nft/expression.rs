@@ -297,7 +297,8 @@ impl Expressions {
 
     /// To the address in the first register and the port behind it.
     pub(super) fn translate_destination_and_port(&mut self) -> &mut Self {
-        let (family, port) = (self.family as u32, REGISTERS + self.family.registers());
+        let family = self.family as u32;
+        let port = REGISTERS + self.family.registers();
         self.add("nat", |a| {
             a.put_u32(1, NAT_DNAT).put_u32(2, family);
             a.put_u32(3, REGISTERS).put_u32(5, port);

@@ -277,8 +277,11 @@ pub(crate) struct BaseChain {
 
 fn read_chain(message: &[u8]) -> Option<BaseChain> {
     let family = *message.get(16)?;
-    let (mut table, mut name, mut kind) = (String::new(), String::new(), String::new());
-    let (mut hook, mut policy) = (None, 1);
+    let mut table = String::new();
+    let mut name = String::new();
+    let mut kind = String::new();
+    let mut hook = None;
+    let mut policy = 1;
     for (attribute, value) in wire::attributes(message.get(wire::PAYLOAD.start..)?) {
         match attribute {
             1 => table = text(value),

@@ -66,7 +66,8 @@ impl Ruleset {
                 .map(|n| element(vec![Datum::Link(n.bridge.clone())], vec![]))
                 .collect()
         };
-        let (mut of_address, mut of_any) = (PortMaps::default(), PortMaps::default());
+        let mut of_address = PortMaps::default();
+        let mut of_any = PortMaps::default();
         for (key, targets) in targets(endpoints, port_key) {
             let maps = match key[0] {
                 Datum::Address(_) => &mut of_address,
@@ -254,7 +255,7 @@ impl Ruleset {
         let mut table = Ruleset::of(&[], &[]);
         table
             .chains
-            .retain(|it| matches!(&*it.name, "publish" | "output"));
+            .retain(|chain| matches!(&*chain.name, "publish" | "output"));
         for set in table.sets.iter_mut().filter(|set| set.name == PORTS) {
             set.elements.extend(resolver_ports_at(address));
         }
@@ -378,7 +379,7 @@ fn outgoing(network: &Network, family: Family) -> Vec<Vec<Clause>> {
     }
     let bridge = |is| Clause::OutLink(is, network.bridge.clone());
     let cidrs = network.cidrs().into_iter();
-    for cidr in cidrs.filter(|it| it.addr().is_ipv4() == (family == Family::Ip)) {
+    for cidr in cidrs.filter(|cidr| cidr.addr().is_ipv4() == (family == Family::Ip)) {
         if !network.settings.no_masquerade {
             rules.push(vec![Clause::Source(cidr), bridge(Is::Other)]);
         }
@@ -411,7 +412,9 @@ fn encrypted(network: &Network) -> Vec<Clause> {
 
 fn resolver_ports(network: &Network) -> Vec<Element> {
     let gateways = network.ranges().into_iter();
-    gateways.flat_map(|it| resolver_ports_at(it.1)).collect()
+    gateways
+        .flat_map(|range| resolver_ports_at(range.1))
+        .collect()
 }
 
 fn resolver_ports_at(gateway: Ipv4Addr) -> [Element; 2] {

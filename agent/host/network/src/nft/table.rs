@@ -163,7 +163,8 @@ impl Table {
     /// refuses it. With the sequence number of each such message: the index of the set and the
     /// element.
     pub(super) fn replace_one_by_one(&self) -> (Batch<'static>, BTreeMap<u32, (usize, &Element)>) {
-        let (mut singles, mut index) = (BTreeMap::new(), 0..);
+        let mut singles = BTreeMap::new();
+        let mut index = 0..;
         let batch = self.replace_with(|batch, set| {
             let index = index.next().unwrap_or_default();
             for element in &set.elements {
@@ -405,7 +406,8 @@ impl Set {
     const ROOM: u32 = 65535;
 
     pub(super) fn create(&self, batch: &mut Batch<'_>, index: usize) {
-        let (table, family) = (batch.table, batch.family);
+        let table = batch.table;
+        let family = batch.family;
         let ranges = self.key == [Type::Range];
         let flag = |set: bool, flag: u32| if set { flag } else { 0 };
         let flags = flag(ranges, Set::INTERVAL)
@@ -471,7 +473,8 @@ impl Chain {
 
     /// Appends all rules. Each carries its own text, which identifies it.
     pub(super) fn fill(&self, batch: &mut Batch<'_>) {
-        let (table, family) = (batch.table, batch.family);
+        let table = batch.table;
+        let family = batch.family;
         for rule in &self.rules {
             batch.push(
                 Kind::NewRule,

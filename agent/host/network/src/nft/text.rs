@@ -34,9 +34,10 @@ impl fmt::Display for Table {
         };
         for set in &self.sets {
             gap(f)?;
-            let (way, name): (_, fn(Type, Family) -> &'static str) = match set.is_by_expression() {
-                true => ("typeof", Type::expression),
-                false => ("type", Type::name),
+            let (way, name): (_, fn(Type, Family) -> &'static str) = if set.is_by_expression() {
+                ("typeof", Type::expression)
+            } else {
+                ("type", Type::name)
             };
             let concat = |types: &[Type]| {
                 let names: Vec<&str> = types.iter().map(|t| name(*t, self.family)).collect();

@@ -37,7 +37,8 @@ pub fn question(data: &[u8]) -> bool {
 }
 
 fn zone() -> Zone {
-    let (web, other) = (Ipv4Addr::new(10, 1, 0, 3), Ipv4Addr::new(10, 1, 0, 4));
+    let web = Ipv4Addr::new(10, 1, 0, 3);
+    let other = Ipv4Addr::new(10, 1, 0, 4);
     let beside = Ipv6Addr::new(0xfd00, 1, 0, 0, 0, 0, 0x0a01, 3);
     let subnet = Ipv4Net::new(Ipv4Addr::new(10, 1, 0, 0), 24);
     Zone {

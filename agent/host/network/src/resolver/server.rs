@@ -116,7 +116,8 @@ impl Server {
 
     /// Reloads the files that have changed.
     fn follow(&mut self) {
-        let (mut records, mut names) = (false, false);
+        let mut records = false;
+        let mut names = false;
         while let Ok(events) = self.watch.read_events()
             && !events.is_empty()
         {
@@ -156,7 +157,7 @@ impl Server {
         self.set_directory(directory);
         self.listeners.retain(|gateway, listener| {
             let place = places.get(gateway);
-            place.is_some_and(|inside| inside.as_ref().map(|it| it.netns) == listener.netns)
+            place.is_some_and(|inside| inside.as_ref().map(|inside| inside.netns) == listener.netns)
         });
         let mut outcome = Ok(());
         for (gateway, inside) in places {

@@ -115,10 +115,11 @@ fn knows(endpoint: &Endpoint, patience: Duration) -> bool {
             answer.metadata.response_code == ResponseCode::NoError && !answer.answers.is_empty()
         })
     };
-    match endpoint.is_direct() {
+    if endpoint.is_direct() {
         // An endpoint whose namespace is gone needs no resolver.
-        true => upstream::inside(endpoint, || Ok(answers())).is_ok_and(|it| it != Some(false)),
-        false => answers(),
+        upstream::inside(endpoint, || Ok(answers())).is_ok_and(|answers| answers != Some(false))
+    } else {
+        answers()
     }
 }
 

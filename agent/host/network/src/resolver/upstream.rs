@@ -112,9 +112,10 @@ pub(super) fn inside<T: Send>(
 ) -> io::Result<Option<T>> {
     // No process is in it yet while it is being connected. Later, the path may lead anywhere.
     let name = PathBuf::from(format!("net:[{}]", endpoint.netns));
-    let path = Some(&endpoint.netns_path).filter(|it| it.read_link().is_ok_and(|to| to == name));
+    let path =
+        Some(&endpoint.netns_path).filter(|path| path.read_link().is_ok_and(|to| to == name));
     let found = match path.map(File::open) {
-        Some(Ok(file)) if number_of(&file).is_ok_and(|it| it == endpoint.netns) => {
+        Some(Ok(file)) if number_of(&file).is_ok_and(|number| number == endpoint.netns) => {
             Some(file.into())
         }
         _ => if_there(namespace(endpoint.netns))?,

@@ -153,7 +153,8 @@ impl Daemons {
     }
 
     pub(crate) async fn init(&self, name: &str, spec: ClusterSpec) -> InitReply {
-        let (advertise_address, listen_address) = (self.address(name), self.address(name));
+        let advertise_address = self.address(name);
+        let listen_address = self.address(name);
         let asked = InitRequest {
             advertise_address,
             listen_address,
@@ -292,7 +293,8 @@ impl Daemons {
     }
 
     pub(crate) async fn restore(&self, name: &str, backup: &[u8]) -> Result<RestoreReply, Status> {
-        let (advertise_address, listen_address) = (self.address(name), self.address(name));
+        let advertise_address = self.address(name);
+        let listen_address = self.address(name);
         let init = InitRequest {
             advertise_address,
             listen_address,

@@ -57,7 +57,8 @@ async fn what_works_behind_caddy_and_nginx_works_behind_us() {
     let proxies = start(&mut servers).await;
     let mut running = JoinSet::new();
     for some in seeds.chunks(seeds.len().div_ceil(AT_ONCE)) {
-        let (some, proxies) = (some.to_vec(), proxies.clone());
+        let some = some.to_vec();
+        let proxies = proxies.clone();
         running.spawn(async move {
             let mut found = Vec::new();
             for seed in some {
@@ -176,8 +177,10 @@ async fn compare([ours, caddy, nginx]: &[Proxy; 3], seed: u64) -> Vec<String> {
         let theirs = nginx.remove(&name);
         if caddy.get(&name) == theirs.as_ref() && ours.get(&name) != theirs.as_ref() {
             let show = |value: Option<&String>| value.cloned().unwrap_or("none".to_owned());
-            let (ours, theirs) = (show(ours.get(&name)), show(theirs.as_ref()));
-            let (request, response) = (head(&case.request), head(&case.response));
+            let ours = show(ours.get(&name));
+            let theirs = show(theirs.as_ref());
+            let request = head(&case.request);
+            let response = head(&case.response);
             differences.push(format!(
                 "{name}: {ours:.80} / {theirs:.80}; {request}; {:?} {response}",
                 case.pace

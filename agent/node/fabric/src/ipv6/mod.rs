@@ -116,7 +116,8 @@ impl Mirror {
         });
         let chains = table.chains.into_iter().map(|chain| {
             let rules = chain.rules.into_iter();
-            let rule = |rule: Vec<Clause>| rule.into_iter().map(|it| self.clause(it)).collect();
+            let rule =
+                |rule: Vec<Clause>| rule.into_iter().map(|clause| self.clause(clause)).collect();
             Chain {
                 rules: rules.map(rule).collect(),
                 ..chain

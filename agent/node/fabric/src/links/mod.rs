@@ -162,7 +162,10 @@ impl Links {
                 ),
             }));
         let refused = programmed.refused.iter().map(|(_, reason)| reason.clone());
-        let problems = programmed.problems.iter().map(|it| it.reason.clone());
+        let problems = programmed
+            .problems
+            .iter()
+            .map(|problem| problem.reason.clone());
         let mut warnings: Vec<String> = refused.chain(problems).collect();
         if programmed.ipv6 == Ipv6::TooSmall {
             warnings.push(format!(

@@ -121,10 +121,8 @@ fn entries_of(fabric: &Fabric, transport: Transport, without: &BTreeSet<&str>) -
     let peers = peers(fabric, transport);
     let mut entries = BTreeSet::new();
     for (number, peer) in &peers {
-        let (mac, mark) = (
-            transport.mac_of(peer.address),
-            return_mark(transport, *number),
-        );
+        let mac = transport.mac_of(peer.address);
+        let mark = return_mark(transport, *number);
         let forwarding = Neighbour::Fdb(mac, peer.address);
         entries.extend([
             if transport == Transport::Plain && peer.tunnelled {

@@ -76,14 +76,12 @@ fn entries_of_hosts_and_slices() {
         "192.0.2.2 with 02:4d:c0:00:02:02 by mini-vx",
         "to 0.0.0.0/0 via 192.0.2.2 in table 1828716546 by mini-vx",
     ];
-    let (slices, route) = (
-        [
-            ("10.20.1.0/24", 1),
-            ("10.20.2.0/24", 2),
-            ("10.20.3.0/24", 3),
-        ],
-        "to 10.20.2.0/24 via 192.0.2.2 by mini-vx",
-    );
+    let slices = [
+        ("10.20.1.0/24", 1),
+        ("10.20.2.0/24", 2),
+        ("10.20.3.0/24", 3),
+    ];
+    let route = "to 10.20.2.0/24 via 192.0.2.2 by mini-vx";
     let fabric = fabric(&slices, &[2]);
     check(&fabric, &[], &[&host[..], &[route], &rules[..]].concat());
     check(&fabric, &["front"], &[&host[..], &rules[..]].concat());

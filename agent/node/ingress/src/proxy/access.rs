@@ -70,11 +70,11 @@ pub(super) fn screen(target: &Target, asked: &Asked<'_>, visitor: &Visitor) -> R
 /// The answer only satisfies a challenge of our own account. Tokens are base64url, so it can't be
 /// made to contain markup.
 fn challenge(rest: &str, thumbprint: &str) -> Reply {
-    let is_token = |it: &&str| {
-        (22..=256).contains(&it.len())
-            && it
+    let is_token = |text: &&str| {
+        (22..=256).contains(&text.len())
+            && text
                 .bytes()
-                .all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it))
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
     };
     match rest.strip_prefix('/').filter(is_token) {
         Some(token) => Reply::new(StatusCode::OK, format!("{token}.{thumbprint}")),
@@ -84,26 +84,24 @@ fn challenge(rest: &str, thumbprint: &str) -> Reply {
 
 /// Leads to TLS and to the site's first name, in one step.
 fn redirect(target: &Target, asked: &Asked<'_>, is_secure: bool) -> Option<String> {
-    let parent = || asked.name.split_once('.').map_or("", |it| it.1);
-    let matches = |it: &String| it == asked.name || it.strip_prefix("*.") == Some(parent());
+    let parent = || asked.name.split_once('.').map_or("", |parts| parts.1);
+    let matches = |name: &String| name == asked.name || name.strip_prefix("*.") == Some(parent());
     let is_alias = target.site.options.redirect_from.iter().any(matches)
-        && !target.site.hosts.iter().any(|it| it == asked.name);
+        && !target.site.hosts.iter().any(|host| host == asked.name);
     let name = if is_alias {
         target.site.hosts.first()?
     } else {
         asked.name
     };
     let path = Some(asked.path.as_str())
-        .filter(|it| it.starts_with('/'))
+        .filter(|path| path.starts_with('/'))
         .unwrap_or("/");
     Some(match target.tls_port.filter(|_| !is_secure) {
         Some(TLS_PORT) => format!("https://{name}{path}"),
         Some(port) => format!("https://{name}:{port}{path}"),
         None if is_alias => {
-            let (host, scheme) = (
-                asked.host.to_str().ok()?,
-                if is_secure { "https" } else { "http" },
-            );
+            let host = asked.host.to_str().ok()?;
+            let scheme = if is_secure { "https" } else { "http" };
             format!(
                 "{scheme}://{name}{}{path}",
                 host.find(':').map_or("", |at| &host[at..])
@@ -163,7 +161,7 @@ pub(super) async fn authenticate(
             .options
             .forward_auth_headers
             .iter()
-            .any(|it| it == name.as_str())
+            .any(|header| header == name.as_str())
         {
             parts.headers.append(name, value.clone());
         }
@@ -207,7 +205,8 @@ async fn ask(
             ),
         )
     })?;
-    let (mut request, host) = (Request::new(Upload::Empty), text(&url.host)?);
+    let mut request = Request::new(Upload::Empty);
+    let host = text(&url.host)?;
     *request.uri_mut() = uri(target.protocol, &host, path.clone())?;
     let headers = request.headers_mut();
     headers.clone_from(&parts.headers);
@@ -221,7 +220,7 @@ async fn ask(
     headers.insert("x-forwarded-uri", text(asked.path.as_str())?);
     let mut record = Box::new(Record::new(outer.client.clone(), &request));
     (record.host, record.target) = (Some(host), Some(target.clone()));
-    let next_target = |_: &mut Record| find().filter(|it| it.continues(&target));
+    let next_target = |_: &mut Record| find().filter(|found| found.continues(&target));
     let mut verdict = match exchange(&target, next_target, request, &mut record).await {
         Ok(answer) => Reply(pass_on(answer).into()),
         Err(failure) => failed(&target, &failure),
@@ -235,9 +234,9 @@ async fn ask(
 /// everything.
 fn authenticator(table: &Table<Arc<Target>>, host: &String, path: &str) -> Option<Arc<Target>> {
     let find = |path| {
-        table
-            .find(host, path)
-            .filter(|it| it.site.hosts.contains(host) && it.site.options.forward_auth.is_none())
+        table.find(host, path).filter(|found| {
+            found.site.hosts.contains(host) && found.site.options.forward_auth.is_none()
+        })
     };
     let found = find(path)?;
     let stand_in = found

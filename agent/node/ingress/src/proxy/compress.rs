@@ -27,9 +27,10 @@ pub(super) fn is_accepted(request: &HeaderMap) -> bool {
         .get_all(ACCEPT_ENCODING)
         .into_iter()
         .flat_map(HeaderValue::to_str);
-    lines.flat_map(|it| it.split(',')).any(|item| {
+    lines.flat_map(|line| line.split(',')).any(|item| {
         let (coding, weight) = item.split_once(';').unwrap_or((item, "q=1"));
-        coding.trim().eq_ignore_ascii_case("gzip") && weight.contains(|it| matches!(it, '1'..='9'))
+        coding.trim().eq_ignore_ascii_case("gzip")
+            && weight.contains(|digit| matches!(digit, '1'..='9'))
     })
 }
 
@@ -39,7 +40,7 @@ pub(super) fn negotiate(status: StatusCode, headers: &mut HeaderMap, is_accepted
     let text = |name| {
         headers
             .get(name)
-            .and_then(|it| it.to_str().ok())
+            .and_then(|value| value.to_str().ok())
             .unwrap_or_default()
     };
     let kind = text(CONTENT_TYPE)
@@ -51,7 +52,7 @@ pub(super) fn negotiate(status: StatusCode, headers: &mut HeaderMap, is_accepted
     let is_text = kind.starts_with("text/")
         || ["json", "xml", "javascript", "wasm"]
             .iter()
-            .any(|it| kind.ends_with(it));
+            .any(|suffix| kind.ends_with(suffix));
     if !is_text
         || kind == "text/event-stream"
         || kind.starts_with("application/grpc")
@@ -60,14 +61,14 @@ pub(super) fn negotiate(status: StatusCode, headers: &mut HeaderMap, is_accepted
         || headers.get_all(CACHE_CONTROL).iter().any(forbids_changes)
         || text(CONTENT_LENGTH)
             .parse()
-            .is_ok_and(|it: u64| it < MIN_LENGTH)
+            .is_ok_and(|length: u64| length < MIN_LENGTH)
     {
         return false;
     }
     // A weak tag still matches in `If-None-Match`, but never in `If-Range`.
     let tag = Some(text(ETAG))
-        .filter(|it| it.starts_with('"'))
-        .and_then(|it| HeaderValue::try_from(format!("W/{it}")).ok());
+        .filter(|tag| tag.starts_with('"'))
+        .and_then(|tag| HeaderValue::try_from(format!("W/{tag}")).ok());
     headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
     if is_accepted {
         if let Some(tag) = tag {
@@ -123,7 +124,7 @@ impl Compressor {
                 .take()
                 .map(|encoder| encoder.finish().expect(IN_MEMORY)),
         };
-        Poll::Ready(output.map(|it| Ok(Frame::data(it.into()))))
+        Poll::Ready(output.map(|bytes| Ok(Frame::data(bytes.into()))))
     }
 }
 
@@ -172,7 +173,7 @@ mod tests {
         }
         assert_eq!(
             ["br, GZIP", "gzip; q=0.5", "gzip;q=0.0", "br"]
-                .map(|it| is_accepted(&headers(&[("accept-encoding", it)]))),
+                .map(|value| is_accepted(&headers(&[("accept-encoding", value)]))),
             [true, true, false, false]
         );
     }

@@ -102,8 +102,10 @@ async fn attempts(
     record: &mut Record,
     waits_until: &AtomicU64,
 ) -> Result<Delivered, Failure> {
-    let (mut retries_left, mut current, mut tried, mut deadline) =
-        (target.retries, None, Vec::new(), None);
+    let mut retries_left = target.retries;
+    let mut current = None;
+    let mut tried = Vec::new();
+    let mut deadline = None;
     let mut held = None;
     loop {
         let target = current.as_ref().unwrap_or(target);
@@ -115,7 +117,8 @@ async fn attempts(
                         .saturating_sub(1)
                 })
         };
-        let chosen = choose(target, &request, &tried).filter(|it| !(it.is_leaving() && may_wait()));
+        let chosen =
+            choose(target, &request, &tried).filter(|lease| !(lease.is_leaving() && may_wait()));
         let mut reason = Failure::NoTask;
         if let Some(backend) = chosen {
             (record.tries, record.lease, record.at_fault) =
@@ -139,7 +142,7 @@ async fn attempts(
         let has_tried_all = target
             .backends
             .iter()
-            .all(|it| tried.iter().any(|other| Arc::ptr_eq(it, other)));
+            .all(|backend| tried.iter().any(|other| Arc::ptr_eq(backend, other)));
         // A request that no task has seen waits without using up its retries.
         let is_waiting = !matches!(reason, Failure::Broken) && may_wait();
         if !is_waiting {
@@ -173,7 +176,7 @@ fn choose<'a>(
         && let Some(own) = target
             .backends
             .iter()
-            .find(|it| it.cookie.as_bytes() == value && it.keeps_clients())
+            .find(|backend| backend.cookie.as_bytes() == value && backend.keeps_clients())
     {
         return Some(own);
     }
@@ -196,7 +199,8 @@ async fn deliver(
     may_repeat: bool,
     mut held: Option<Arc<()>>,
 ) -> Result<Delivered, (Failure, Option<Box<Request<Upload>>>)> {
-    let (upload, is_repeatable) = (request.body().progress(), is_idempotent(request.method()));
+    let upload = request.body().progress();
+    let is_repeatable = is_idempotent(request.method());
     loop {
         let only_fresh = !is_repeatable || upload.is_some();
         let Ok((mut sender, used)) = upstream::open(backend, thread, target, only_fresh).await
@@ -223,7 +227,7 @@ async fn deliver(
             (Ok(response), Sender::Http2(_)) => return Ok((response, None)),
             (Err(failure), _) => failure,
         };
-        if let Some(error) = upload.as_ref().and_then(|it| it.error()) {
+        if let Some(error) = upload.as_ref().and_then(|upload| upload.error()) {
             return Err((Failure::BadBody(error), None));
         }
         if failure.error().is_parse() {

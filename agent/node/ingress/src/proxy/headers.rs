@@ -212,7 +212,7 @@ pub(crate) fn visitor(
             .get_all(name)
             .into_iter()
             .rev()
-            .flat_map(|line| line.as_bytes().rsplit(|it| *it == b','))
+            .flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b','))
             .map(<[u8]>::trim_ascii)
     };
     if site.trusts(ip)
@@ -226,7 +226,7 @@ pub(crate) fn visitor(
     {
         let parsed = hop
             .parse()
-            .or_else(|_| hop.parse().map(|it: SocketAddr| it.ip()));
+            .or_else(|_| hop.parse().map(|address: SocketAddr| address.ip()));
         // An unknown client must not pass for its proxy.
         ip = parsed
             .unwrap_or(Ipv4Addr::UNSPECIFIED.into())
@@ -237,9 +237,10 @@ pub(crate) fn visitor(
 
 /// The value of a cookie, once [`to_backend`] has joined them.
 pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a [u8]> {
-    let mut cookies = headers.get(COOKIE)?.as_bytes().split(|it| *it == b';');
-    cookies.find_map(|it| {
-        it.trim_ascii()
+    let mut cookies = headers.get(COOKIE)?.as_bytes().split(|byte| *byte == b';');
+    cookies.find_map(|cookie| {
+        cookie
+            .trim_ascii()
             .strip_prefix(name.as_bytes())?
             .strip_prefix(b"=")
     })
@@ -247,13 +248,14 @@ pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a [u8]>
 
 /// Removes a header in all spellings that applications take for the same.
 pub(crate) fn remove_spellings(headers: &mut HeaderMap, name: &str) {
-    let plain = |name: &str| name.replace(|it: char| !it.is_ascii_alphanumeric(), "-");
-    for found in Vec::from_iter(
-        headers
-            .keys()
-            .filter(|it| plain(it.as_str()) == plain(name))
-            .cloned(),
-    ) {
+    let plain =
+        |name: &str| name.replace(|character: char| !character.is_ascii_alphanumeric(), "-");
+    for found in headers
+        .keys()
+        .filter(|key| plain(key.as_str()) == plain(name))
+        .cloned()
+        .collect::<Vec<_>>()
+    {
         headers.remove(found);
     }
 }

@@ -150,7 +150,7 @@ async fn forward(
         let table = record.client.table();
         let found = table
             .find(&name, decoded)
-            .filter(|it| it.continues(&target))?;
+            .filter(|found| found.continues(&target))?;
         Some(record.target.insert(found.clone()).clone())
     };
     let waits_for_task = expects_continue && !target.protocol.is_http2();
@@ -282,9 +282,10 @@ fn address(
             .insert(CONNECTION, HeaderValue::from_static("upgrade"));
         parts.headers.insert(UPGRADE, upgrade);
     }
-    let path = match target.site.options.strip_prefix {
-        true => strip(&target.site.prefix, asked.path, parts)?,
-        false => asked.path.clone(),
+    let path = if target.site.options.strip_prefix {
+        strip(&target.site.prefix, asked.path, parts)?
+    } else {
+        asked.path.clone()
     };
     parts.uri = uri(target.protocol, asked.host, path)?;
     if target.protocol.is_http2() {
@@ -317,7 +318,8 @@ fn strip(key: &str, whole: &PathAndQuery, parts: &mut Parts) -> Result<PathAndQu
 
 /// The cookie for the task that has answered, unless the client has it.
 fn sticky_cookie(site: &Site, old: &[u8], record: &Record) -> Option<HeaderValue> {
-    let value = Some(&record.lease.as_ref()?.backend().cookie).filter(|it| it.as_bytes() != old)?;
+    let value =
+        Some(&record.lease.as_ref()?.backend().cookie).filter(|cookie| cookie.as_bytes() != old)?;
     let secure = if record.visitor().secure {
         "; Secure"
     } else {
@@ -338,7 +340,8 @@ async fn upload(
     request: Request<Upload>,
     record: &mut Record,
 ) -> Result<Answer, Failure> {
-    let ((parts, body), client) = (request.into_parts(), record.client.clone());
+    let (parts, body) = request.into_parts();
+    let client = record.client.clone();
     let mut ticket = None;
     // gRPC streams may be silent for long, and they share one connection to their task.
     if let Some((progress, held)) = body.incomplete()

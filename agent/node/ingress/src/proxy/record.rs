@@ -138,7 +138,7 @@ impl Drop for Record {
         let is_planned = || {
             self.target
                 .as_ref()
-                .is_some_and(|it| !it.site.options.maintenance.is_empty())
+                .is_some_and(|target| !target.site.options.maintenance.is_empty())
         };
         let has_failed = (self.status >= 500 && !is_planned()) || self.at_fault;
         if let Some(lease) = &self.lease {

@@ -110,7 +110,10 @@ pub(super) fn size_of_head(parts: &Parts) -> usize {
 
 /// The same query on another path.
 pub(super) fn with_path(old: &PathAndQuery, path: &str) -> Result<PathAndQuery, Reply> {
-    let query = old.query().map(|it| format!("?{it}")).unwrap_or_default();
+    let query = old
+        .query()
+        .map(|query| format!("?{query}"))
+        .unwrap_or_default();
     format!("{path}{query}").try_into().map_err(|_| bad_path())
 }
 

@@ -163,7 +163,7 @@ where
     let connection = pin!(builder.serve_connection_with_upgrades(io, service));
     drive(
         connection,
-        |it| it.graceful_shutdown(),
+        |connection| connection.graceful_shutdown(),
         &client,
         port,
         Duration::MAX,
@@ -191,7 +191,7 @@ async fn requests_with_rests(
                 .with_upgrades();
             let rests = drive(
                 Pin::new(&mut connection),
-                |it| it.graceful_shutdown(),
+                |connection| connection.graceful_shutdown(),
                 client,
                 port,
                 REST,
@@ -200,7 +200,7 @@ async fn requests_with_rests(
             // Half of a pipelined request ends the connection; its client sends that again.
             connection
                 .into_parts()
-                .filter(|it| rests && it.read_buf.is_empty())
+                .filter(|parts| rests && parts.read_buf.is_empty())
                 .map(|parts| parts.io.into_inner().stream)
         };
         let Some(resting) = Box::pin(active).await else {

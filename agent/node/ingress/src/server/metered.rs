@@ -69,9 +69,10 @@ impl Metered {
         if std::mem::replace(&mut self.requests, requests) != requests {
             self.received = 0;
         }
-        match self.client.reserve(self.received) {
-            true => Ok(()),
-            false => Err(io::ErrorKind::OutOfMemory.into()),
+        if self.client.reserve(self.received) {
+            Ok(())
+        } else {
+            Err(io::ErrorKind::OutOfMemory.into())
         }
     }
 }
@@ -110,7 +111,7 @@ impl AsyncWrite for Metered {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        if slices.iter().map(|it| it.len()).sum::<usize>() <= SMALL_WRITE {
+        if slices.iter().map(|slice| slice.len()).sum::<usize>() <= SMALL_WRITE {
             let mut joined = [0; SMALL_WRITE];
             let length = (&mut joined[..]).write_vectored(slices)?;
             return self.poll_write(context, &joined[..length]);

@@ -330,7 +330,9 @@ mod tests {
                 .expect("a permit")
         };
         let is_over = |permit: &Permit| lock(&permit.activity.service).is_over;
-        let (other, busy, idle) = (take(2), take(1), take(1));
+        let other = take(2);
+        let busy = take(1);
+        let idle = take(1);
         busy.activity.begin_request();
         let third = take(1);
         third.activity.begin_request();

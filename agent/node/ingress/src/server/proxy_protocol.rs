@@ -31,13 +31,14 @@ pub(super) async fn read(stream: &mut TcpStream) -> io::Result<Option<IpAddr>> {
 }
 
 async fn text(stream: &mut TcpStream) -> io::Result<Option<IpAddr>> {
-    let (mut line, mut length) = ([0; MAX_V1], 0);
+    let mut line = [0; MAX_V1];
+    let mut length = 0;
     while !line[..length].ends_with(b"\n") && length < MAX_V1 {
         let rest = &mut line[length..];
         let arrived = stream.peek(rest).await?;
         let wanted = rest[..arrived]
             .iter()
-            .position(|it| *it == b'\n')
+            .position(|byte| *byte == b'\n')
             .map_or(arrived.max(1), |at| at + 1);
         length += stream.read_exact(&mut rest[..wanted]).await?;
     }
@@ -46,8 +47,8 @@ async fn text(stream: &mut TcpStream) -> io::Result<Option<IpAddr>> {
             .map_err(io::Error::other)?
             .addresses
         {
-            v1::Addresses::Tcp4(it) => Some(it.source_address.into()),
-            v1::Addresses::Tcp6(it) => Some(it.source_address.to_canonical()),
+            v1::Addresses::Tcp4(addresses) => Some(addresses.source_address.into()),
+            v1::Addresses::Tcp6(addresses) => Some(addresses.source_address.to_canonical()),
             v1::Addresses::Unknown => None,
         },
     )
@@ -63,8 +64,12 @@ async fn binary(stream: &mut TcpStream) -> io::Result<Option<IpAddr>> {
     stream.read_exact(&mut bytes[16..]).await?;
     let header = v2::Header::try_from(&bytes[..]).map_err(io::Error::other)?;
     Ok(match (header.command, header.addresses) {
-        (v2::Command::Proxy, v2::Addresses::IPv4(it)) => Some(it.source_address.into()),
-        (v2::Command::Proxy, v2::Addresses::IPv6(it)) => Some(it.source_address.to_canonical()),
+        (v2::Command::Proxy, v2::Addresses::IPv4(addresses)) => {
+            Some(addresses.source_address.into())
+        }
+        (v2::Command::Proxy, v2::Addresses::IPv6(addresses)) => {
+            Some(addresses.source_address.to_canonical())
+        }
         _ => None,
     })
 }

@@ -203,7 +203,10 @@ impl State {
 
     fn set(&mut self, port: u16, listener: &Listener) {
         let table = Arc::new(self.table(listener));
-        let has_proxies = listener.routes.iter().any(|it| it.options.proxy_protocol);
+        let has_proxies = listener
+            .routes
+            .iter()
+            .any(|route| route.options.proxy_protocol);
         match self.ports.get_mut(&port) {
             Some(known) => {
                 // Don't reload unchanged certificates, so that clients can resume TLS sessions.
@@ -305,9 +308,12 @@ impl State {
 
     /// One problem for each service and port on which a task doesn't listen.
     fn refusing(&self) -> impl Iterator<Item = Problem> {
-        let backends = self.backends.iter().filter(|(_, it)| it.keeps_refusing());
+        let backends = self
+            .backends
+            .iter()
+            .filter(|(_, backend)| backend.keeps_refusing());
         let ports: BTreeSet<_> = backends
-            .map(|((service, ..), it)| (service, it.address.port()))
+            .map(|((service, ..), backend)| (service, backend.address.port()))
             .collect();
         ports.into_iter().map(|(service, port)| Problem {
             port: None,
@@ -320,7 +326,11 @@ impl State {
     pub(crate) fn tick(&mut self) {
         self.backends.values().for_each(|backend| backend.tick());
         // Their problem must end when they listen, even if no request comes.
-        for backend in self.backends.values().filter(|it| it.is_refusing()) {
+        for backend in self
+            .backends
+            .values()
+            .filter(|backend| backend.is_refusing())
+        {
             let backend = backend.clone();
             tokio::spawn(async move { upstream::connect(&backend).await });
         }
@@ -363,7 +373,8 @@ impl State {
 /// Sets a port's certificates and returns their problems. If none is valid, the port keeps its old
 /// ones.
 fn show(context: &PortContext, listener: &Listener) -> Vec<Problem> {
-    let (port, certificates) = (listener.port, &listener.certificates);
+    let port = listener.port;
+    let certificates = &listener.certificates;
     let (tls, errors) = tls::server(certificates);
     let mut problems: Vec<Problem> = errors
         .into_iter()

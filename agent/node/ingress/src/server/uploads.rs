@@ -100,7 +100,8 @@ impl Ticket<'_> {
     /// Watches an upload while it is forwarded. Returns only if it has stalled and must make room
     /// for one in the queue.
     pub(crate) async fn evicted(self) {
-        let (mut last, mut checks) = (None, 0);
+        let mut last = None;
+        let mut checks = 0;
         while !self.progress.done() {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let since = self.progress.waiting_since();

@@ -63,7 +63,7 @@ impl Site {
 
     /// Whether both let the same requests in, and give them to their tasks in the same form.
     pub(crate) fn admits_alike(&self, other: &Site) -> bool {
-        let key = |it: &Site| RouteOptions {
+        let key = |site: &Site| RouteOptions {
             redirect_from: Vec::new(),
             hsts: None,
             headers: Default::default(),
@@ -72,7 +72,7 @@ impl Site {
             max_body: None,
             sticky: false,
             wait: None,
-            ..it.options.clone()
+            ..site.options.clone()
         };
         (key(self), &self.prefix, &self.passwords.users)
             == (key(other), &other.prefix, &other.passwords.users)
@@ -82,11 +82,16 @@ impl Site {
         self.options
             .trusted_proxies
             .iter()
-            .any(|it| it.contains(&proxy))
+            .any(|network| network.contains(&proxy))
     }
 
     pub(crate) fn allows(&self, client: IpAddr) -> bool {
-        self.options.allow.is_empty() || self.options.allow.iter().any(|it| it.contains(&client))
+        self.options.allow.is_empty()
+            || self
+                .options
+                .allow
+                .iter()
+                .any(|network| network.contains(&client))
     }
 
     /// Returns whether the path decides if a request is for this site, or needs credentials.
@@ -101,7 +106,7 @@ impl Site {
                 .options
                 .protect
                 .iter()
-                .any(|it| path::is_below(path, it))
+                .any(|prefix| path::is_below(path, prefix))
     }
 
     /// Sets its headers on a response.

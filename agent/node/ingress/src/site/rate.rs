@@ -95,7 +95,7 @@ mod tests {
         );
         limiter.forget_rested(9000);
         assert_eq!(
-            ["2001:db8::2", "192.0.2.1"].map(|it| admitted(it, 9000)),
+            ["2001:db8::2", "192.0.2.1"].map(|address| admitted(address, 9000)),
             [0, 4]
         );
     }

@@ -134,7 +134,8 @@ impl Host {
         let root = RootCa::from_pem(&cluster.root.certificate_pem, &cluster.root.key_pem)
             .map_err(internal)?;
         let bundle = TrustBundle::from_pem(&cluster.root.bundle_pem).map_err(internal)?;
-        let (id, key) = (new_id(), NodeKey::generate().map_err(internal)?);
+        let id = new_id();
+        let key = NodeKey::generate().map_err(internal)?;
         let life = SignedDuration::from_secs(
             i64::try_from(cluster.spec.certificate_life_s).unwrap_or(i64::MAX / 4),
         );

@@ -27,7 +27,8 @@ impl Distribution {
     /// Never returns.
     pub async fn keep_disk_clean(self: Arc<Self>) {
         let mut link = self.link.subscribe();
-        let (mut known, mut cache_due) = (None, Instant::now());
+        let mut known = None;
+        let mut cache_due = Instant::now();
         let mut reported = BTreeSet::new();
         let mut last_clean_up = None;
         loop {
@@ -92,10 +93,10 @@ impl Distribution {
             if let Ok(bytes @ 1..) = cache {
                 tracing::info!(bytes, "removed unused build cache");
             }
-            let failures = logs.err().map(|it| chain(&it)).into_iter();
-            Ok(Vec::from_iter(
-                failures.chain(cache.err().map(|it| chain(&it))),
-            ))
+            let failures = logs.err().map(|error| chain(&error)).into_iter();
+            Ok(failures
+                .chain(cache.err().map(|error| chain(&error)))
+                .collect::<Vec<_>>())
         });
         let mut failures = local
             .await
@@ -114,7 +115,10 @@ impl Distribution {
         if unused.is_empty() {
             return Ok(());
         }
-        let names = unused.iter().flat_map(|it| it.names.clone()).collect();
+        let names = unused
+            .iter()
+            .flat_map(|image| image.names.clone())
+            .collect();
         let mut leader = self.link()?.leader;
         let reply = timeout(PATIENCE, leader.find_image_uses(ImageNames { names })).await;
         let uses = reply

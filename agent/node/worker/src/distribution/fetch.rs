@@ -69,7 +69,8 @@ impl Distribution {
             blobs.push((parse(&blob.digest)?, blob.size));
         }
         let _alone = self.fetching.lock().await;
-        let (purpose, leased) = (format!("download of {}", image.id), blobs.clone());
+        let purpose = format!("download of {}", image.id);
+        let leased = blobs.clone();
         let lease = self.blocking(move |engine| {
             let lease = engine.store()?.lease(&purpose)?;
             lease.add(leased.iter().map(|(digest, _)| digest))?;

@@ -180,7 +180,8 @@ mod tests {
         let rootfs = json!({"type": "layers", "diff_ids": []});
         let config =
             json!({"os": "linux", "architecture": "amd64", "rootfs": rootfs, "history": []});
-        let (public, private) = (put(config.to_string()), put("private".to_owned()));
+        let public = put(config.to_string());
+        let private = put("private".to_owned());
         let manifest = put(json!({"config": {"digest": public}, "layers": []}).to_string());
         engine.image_from_blobs(&manifest, "public:1").unwrap();
 
@@ -201,7 +202,8 @@ mod tests {
 
     #[test]
     fn chunks_are_spread_over_time_and_a_pause_earns_only_a_short_burst() {
-        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let start = Instant::now();
+        let second = Duration::from_secs(1);
         let mut pacer = Pacer::new(NonZeroU64::new(1000), start);
         assert_eq!(pacer.reserve(2000, start), start);
         assert_eq!(pacer.reserve(1000, start), start + 2 * second);

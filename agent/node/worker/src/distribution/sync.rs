@@ -29,9 +29,10 @@ impl Distribution {
         let mut failures = Failures::new();
         loop {
             link.mark_unchanged();
-            let interval = match failures.is_empty() {
-                true => REPORT_INTERVAL,
-                false => RETRY_INTERVAL,
+            let interval = if failures.is_empty() {
+                REPORT_INTERVAL
+            } else {
+                RETRY_INTERVAL
             };
             let reply = tokio::select! {
                 reply = self.report(&failures) => reply,

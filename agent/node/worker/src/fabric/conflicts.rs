@@ -29,7 +29,8 @@ impl AssignedState {
                 reached.insert(address, id);
                 continue;
             };
-            let (name, other) = (self.name_of(&id), self.name_of(other));
+            let name = self.name_of(&id);
+            let other = self.name_of(other);
             problems.push(Problem {
                 about: vec![id.clone()],
                 text: format!(
@@ -60,7 +61,8 @@ impl AssignedState {
                 continue;
             };
             host.key = None;
-            let (name, other) = (self.name_of(&id), self.name_of(other));
+            let name = self.name_of(&id);
+            let other = self.name_of(other);
             problems.push(Problem {
                 about: vec![id.clone()],
                 text: format!(

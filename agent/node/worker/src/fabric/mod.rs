@@ -320,9 +320,10 @@ fn balanced(
     let is_reached = networks.contains_key(&service.published_by);
     Service {
         vips: vips.collect(),
-        ports: match is_reached {
-            true => ports(service),
-            false => BTreeSet::new(),
+        ports: if is_reached {
+            ports(service)
+        } else {
+            BTreeSet::new()
         },
         proxied_ports: proxied
             .filter_map(|port| port.target.try_into().ok())

@@ -14,18 +14,21 @@ impl AssignedState {
     pub(super) fn proxy(&self, own_id: &str, problems: &mut Vec<Problem>) -> Config {
         let mut config = Config::default();
         let secret = |name: &str| {
-            let found = self.secrets.values().find(|it| it.spec.name == name)?;
+            let found = self
+                .secrets
+                .values()
+                .find(|secret| secret.spec.name == name)?;
             Some(Ok(found.spec.data.to_vec()))
         };
         for service in self.endpoints.values() {
-            let number = |number: u32| u16::try_from(number).ok().filter(|it| *it != 0);
+            let number = |number: u32| u16::try_from(number).ok().filter(|number| *number != 0);
             let ports = service
                 .ports
                 .iter()
-                .filter(|it| it.mode() == PublishMode::Http);
-            let ports = BTreeMap::from_iter(
-                ports.filter_map(|it| number(it.published).zip(number(it.target))),
-            );
+                .filter(|port| port.mode() == PublishMode::Http);
+            let ports: BTreeMap<_, _> = ports
+                .filter_map(|port| number(port.published).zip(number(port.target)))
+                .collect();
             let (name, Some(&port)) = (&service.name, ports.keys().last()) else {
                 continue;
             };

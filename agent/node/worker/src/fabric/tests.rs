@@ -331,8 +331,12 @@ fn the_proxy_is_told_of_what_is_spoken_to_in_http() {
         let (hosts, certificates) = match expected {
             Ok(expected) => expected,
             Err(why) => {
-                let mut routes = told.proxy.listeners.iter().flat_map(|it| &it.routes);
-                assert!(routes.all(|it| it.backends.is_empty()), "{why}");
+                let mut routes = told
+                    .proxy
+                    .listeners
+                    .iter()
+                    .flat_map(|listener| &listener.routes);
+                assert!(routes.all(|route| route.backends.is_empty()), "{why}");
                 assert!(told.problems[0].text.contains(why), "{told:?}");
                 assert_eq!(told.problems[0].about, ["s1"]);
                 return;

@@ -57,7 +57,8 @@ fn registry() -> SocketAddr {
     std::thread::spawn(move || {
         let blobs = [layer, config, manifest.clone()];
         for stream in listener.incoming() {
-            let (blobs, manifest) = (blobs.clone(), manifest.clone());
+            let blobs = blobs.clone();
+            let manifest = manifest.clone();
             std::thread::spawn(move || serve(stream.unwrap(), &blobs, &manifest));
         }
     });
@@ -75,7 +76,8 @@ fn serve(mut stream: TcpStream, blobs: &[Vec<u8>], manifest: &[u8]) {
     }
     let mut lines = BufReader::new(stream.try_clone().unwrap()).lines();
     let request = lines.next().and_then(Result::ok).unwrap_or_default();
-    let (mut known, mut words) = (false, request.split(' '));
+    let mut known = false;
+    let mut words = request.split(' ');
     let is_head = words.next() == Some("HEAD");
     let path = words.next().unwrap_or_default();
     for line in lines.map_while(Result::ok) {
@@ -93,9 +95,10 @@ fn serve(mut stream: TcpStream, blobs: &[Vec<u8>], manifest: &[u8]) {
             None => ("404 Not Found", &b"{}"[..]),
         },
     };
-    let kind = match body == manifest {
-        true => "application/vnd.oci.image.manifest.v1+json",
-        false => "application/octet-stream",
+    let kind = if body == manifest {
+        "application/vnd.oci.image.manifest.v1+json"
+    } else {
+        "application/octet-stream"
     };
     let head = format!(
         "HTTP/1.1 {status}\r\nWWW-Authenticate: Basic realm=\"test\"\r\nContent-Type: {kind}\r\nDocker-Content-Digest: {}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
@@ -293,7 +296,8 @@ async fn another_executor_finds_what_one_has_left() {
 async fn networks_are_there_as_long_as_a_task_needs_them() {
     let Some(bench) = Bench::new() else { return };
     let executor = bench.open();
-    let (engine, networks) = (&executor.0.engine, &executor.0.networks);
+    let engine = &executor.0.engine;
+    let networks = &executor.0.networks;
     let on = |task: &str, id: &str, subnet: &str| {
         let mut assigned = bench.assigned_task(task, "true", &|_| {});
         assigned.task.node_id = "w".to_owned();

@@ -56,7 +56,8 @@ pub(super) async fn run(
     drop(command);
     let pid = child.pid();
     let stdin = child.0.stdin.take();
-    let (stdout, stderr) = (child.0.stdout.take(), child.0.stderr.take());
+    let stdout = child.0.stdout.take();
+    let stderr = child.0.stderr.take();
     let showing = async {
         match &master {
             Some(master) => show_terminal(master, &output).await,
@@ -136,15 +137,16 @@ async fn show(
     let mut buffer = vec![0; PIECE];
     while let Ok(length @ 1..) = stream.read(&mut buffer).await {
         let data = Bytes::copy_from_slice(&buffer[..length]);
-        let message = match is_stderr {
-            true => ExecOutput {
+        let message = if is_stderr {
+            ExecOutput {
                 stderr: data,
                 ..ExecOutput::default()
-            },
-            false => ExecOutput {
+            }
+        } else {
+            ExecOutput {
                 stdout: data,
                 ..ExecOutput::default()
-            },
+            }
         };
         if output.send(message).await.is_err() {
             return;
@@ -275,7 +277,9 @@ mod tests {
         for message in typed {
             sends.send(message).await.unwrap();
         }
-        let (mut out, mut err, mut code) = (String::new(), String::new(), None);
+        let mut out = String::new();
+        let mut err = String::new();
+        let mut code = None;
         while let Some(message) = heard.recv().await {
             out += &String::from_utf8_lossy(&message.stdout);
             err += &String::from_utf8_lossy(&message.stderr);

@@ -316,7 +316,8 @@ impl Inner {
         spec.lease_file = assigned
             .needs_lease()
             .then(|| self.volumes.lease_file(&assigned.task.id));
-        let (image, mounts) = (&spec.container.image, &mut spec.container.mounts);
+        let image = &spec.container.image;
+        let mounts = &mut spec.container.mounts;
         if data::keeps_anonymous_volumes(assigned) {
             data::name_anonymous_volumes(mounts, self.engine.image_volumes(image)?, assigned);
         }
@@ -374,7 +375,8 @@ impl Executor for EngineExecutor {
         if assigned.needs_lease() {
             self.0.volumes.acquire_lease(&assigned.task.id).await?;
         }
-        let (assigned, id) = (assigned.clone(), container.to_owned());
+        let assigned = assigned.clone();
+        let id = container.to_owned();
         let start = move |inner: &Inner| {
             inner.stopping().remove(&id);
             // They are gone after a reboot.
@@ -452,7 +454,8 @@ impl Executor for EngineExecutor {
     }
 
     async fn remove(&self, task: &str, container: Option<&str>) -> Result<(), Failure> {
-        let (task, container) = (task.to_owned(), container.map(str::to_owned));
+        let task = task.to_owned();
+        let container = container.map(str::to_owned);
         let remove = move |inner: &Inner| {
             if let Some(container) = container {
                 logs::archive(&inner.engine, &container);
@@ -510,7 +513,8 @@ impl Executor for EngineExecutor {
         output: mpsc::Sender<ExecOutput>,
     ) -> Result<(), Failure> {
         let request = exec::request(spec);
-        let (id, takes_input) = (container.to_owned(), request.stdin);
+        let id = container.to_owned();
+        let takes_input = request.stdin;
         let command = move |inner: &Inner| Ok(inner.engine.exec_command(&id, &request)?);
         let command = self.blocking("starting a process", command).await?;
         let terminal = spec.tty.then(|| spec.size.unwrap_or_default());

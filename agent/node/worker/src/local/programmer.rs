@@ -102,9 +102,10 @@ impl NetworkProgrammer {
             return Ok(BTreeMap::new());
         }
         let networks = self.engine.node_networks();
-        let holders = match all_served {
-            true => BTreeMap::new(),
-            false => reservations::kept_from_proxy(networks, &ports),
+        let holders = if all_served {
+            BTreeMap::new()
+        } else {
+            reservations::kept_from_proxy(networks, &ports)
         };
         ports.retain(|port| !holders.contains_key(port));
         networks.open_ports(network::Ingress::Cluster, &ports)?;
@@ -132,9 +133,10 @@ impl NetworkProgrammer {
     /// this: a busy host has a hundred thousand flows.
     pub(super) fn open_flows(&self, addresses: &[IpAddr]) -> Result<usize, Failure> {
         let is_programmed = self.state().dataplane.is_some();
-        match is_programmed && !addresses.is_empty() {
-            true => Ok(open_flows(&addresses.iter().copied().collect())?),
-            false => Ok(0),
+        if is_programmed && !addresses.is_empty() {
+            Ok(open_flows(&addresses.iter().copied().collect())?)
+        } else {
+            Ok(0)
         }
     }
 
@@ -226,8 +228,12 @@ fn opened(engine: &Engine, tunnel: &Tunnel) -> Result<Dataplane, Failure> {
 fn programmed(taken: PortConflicts, fabric: &Fabric) -> NetworkReport {
     let problem = |(port, holder): (&Port, &String)| {
         let services = fabric.services.iter();
-        let publish =
-            services.filter(|(_, it)| it.ports.iter().any(|it| reservations::of(it) == *port));
+        let publish = services.filter(|(_, service)| {
+            service
+                .ports
+                .iter()
+                .any(|published| reservations::of(published) == *port)
+        });
         let ids = publish.map(|(id, _)| id.clone()).collect();
         reservations::problem(*port, holder, ids)
     };
@@ -241,9 +247,9 @@ fn programmed(taken: PortConflicts, fabric: &Fabric) -> NetworkReport {
 /// The parts missing in the kernel.
 fn left_out(dataplane: &Dataplane) -> Vec<Problem> {
     let left_out = dataplane.problems().into_iter();
-    let problems = left_out.map(|it| Problem {
-        about: it.network.into_iter().collect(),
-        text: it.reason,
+    let problems = left_out.map(|problem| Problem {
+        about: problem.network.into_iter().collect(),
+        text: problem.reason,
         ..Problem::default()
     });
     problems.collect()

@@ -51,9 +51,10 @@ impl Pulls {
 
     fn count(&self, went_well: bool, took: Duration) {
         let mut counted = self.counted.lock().unwrap_or_else(PoisonError::into_inner);
-        match went_well {
-            true => counted.done += 1,
-            false => counted.failed += 1,
+        if went_well {
+            counted.done += 1
+        } else {
+            counted.failed += 1
         }
         counted.took += took;
     }
@@ -90,7 +91,8 @@ impl Pulls {
                 .await;
         }
         if policy != PullPolicy::Always {
-            let (engine, image) = (engine.clone(), container.image.clone());
+            let engine = engine.clone();
+            let image = container.image.clone();
             let found = tokio::task::spawn_blocking(move || engine.find_for_task(&image))
                 .await
                 .map_err(|_| interrupted())?;

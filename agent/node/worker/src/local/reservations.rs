@@ -55,7 +55,7 @@ impl Reservations {
                     let is_published = matches!(holder, Some(Holder::Endpoint(_)));
                     let is_foreign = is_published || networks.is_listened_on(port.0, port.1);
                     let is_taken_over =
-                        holder.is_some_and(|it| takeover::is_allowed(networks, *port, it));
+                        holder.is_some_and(|holder| takeover::is_allowed(networks, *port, holder));
                     if is_foreign && !is_taken_over {
                         let holder = holder.map(Holder::to_string);
                         let holder = holder.unwrap_or_else(|| "another process".to_owned());
@@ -123,10 +123,8 @@ mod tests {
         .unwrap();
         let busy = TcpListener::bind("127.0.0.1:0").unwrap();
         let free = UdpSocket::bind("0.0.0.0:0").unwrap();
-        let (busy_port, free_port) = (
-            busy.local_addr().unwrap().port(),
-            free.local_addr().unwrap().port(),
-        );
+        let busy_port = busy.local_addr().unwrap().port();
+        let free_port = free.local_addr().unwrap().port();
         drop(free);
         let wanted = BTreeSet::from([(Protocol::Tcp, busy_port), (Protocol::Udp, free_port)]);
         let mut reservations = Reservations::default();

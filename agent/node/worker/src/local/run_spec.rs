@@ -29,7 +29,8 @@ pub(super) fn run_spec(
     node: &NodeInfo,
     files: &[MemoryFile],
 ) -> Result<RunSpec, Failure> {
-    let (revision, name) = (&assigned.revision, assigned.container_name());
+    let revision = &assigned.revision;
+    let name = assigned.container_name();
     let fill = |values: &TemplateValues<'_>| filled_in(&revision.task.container, values);
     let mut container = with_template_values(assigned, node, fill)?
         .config(&revision.task.resources)
@@ -112,7 +113,8 @@ fn memory_file(file: &MemoryFile) -> MountSpec {
 }
 
 fn labels(assigned: &AssignedTask, node: &NodeInfo, name: &str) -> BTreeMap<String, String> {
-    let (task, service) = (&assigned.task, &assigned.revision.service_name);
+    let task = &assigned.task;
+    let service = &assigned.revision.service_name;
     let labels: [(&str, &str); 10] = [
         (TASK_LABEL, &task.id),
         (SERVICE_ID_LABEL, &task.service_id),
@@ -175,7 +177,8 @@ fn ports(assigned: &AssignedTask) -> Result<Vec<PortSpec>, Failure> {
                 u16::try_from(number)
                     .map_err(|_| Failure::Invalid(format!("{number} is not a valid host port")))
             };
-            let (published, target) = (number(port.published)?, number(port.target)?);
+            let published = number(port.published)?;
+            let target = number(port.target)?;
             let host_ip = match port.host_ip.as_str() {
                 "" => None,
                 text => Some(text.parse().map_err(|_| {

@@ -36,7 +36,8 @@ fn asked(change: &dyn Fn(&mut Revision)) -> Result<Value, String> {
     let with_files = !assigned.revision.task.container.secrets.is_empty();
     let spec = run_spec(&assigned, &node, if with_files { &files } else { &[] })
         .map_err(|failure| failure.to_string())?;
-    let (spec, usual) = (to_json(&spec), to_json(&RunSpec::default()));
+    let spec = to_json(&spec);
+    let usual = to_json(&RunSpec::default());
     let changed = spec.as_object().unwrap().iter();
     assert_eq!(spec["of_cluster"], true);
     let fixed = ["image", "pull", "labels", "name", "command", "of_cluster"];

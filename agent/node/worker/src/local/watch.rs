@@ -200,7 +200,8 @@ mod tests {
     #[tokio::test]
     async fn a_replaced_file_wakes_its_watcher_alone() {
         let dir = tempfile::tempdir().unwrap();
-        let (one, two) = (dir.path().join("one"), dir.path().join("two"));
+        let one = dir.path().join("one");
+        let two = dir.path().join("two");
         let replacements = Replacements::default();
         let watched = replacements.watch(&one).unwrap();
         let other = replacements.watch(&two).unwrap();

@@ -123,9 +123,10 @@ fn next(wanted: Desired, status: &TaskStatus, observed: &Observed) -> TaskStatus
         {
             next.set_health(health);
         }
-        match ends(wanted) {
-            true => towards_the_end(&mut next, observed),
-            false => onwards(&mut next, observed),
+        if ends(wanted) {
+            towards_the_end(&mut next, observed)
+        } else {
+            onwards(&mut next, observed)
         }
     }
     next.routable = next.state() == TaskState::Running

@@ -92,7 +92,8 @@ impl Volumes {
 
     /// A job is not begun again while its order stands, and is aborted when that is gone.
     async fn obey(self: &Arc<Self>) {
-        let (mut changes, mut running) = (self.orders.subscribe(), BTreeMap::new());
+        let mut changes = self.orders.subscribe();
+        let mut running = BTreeMap::new();
         loop {
             let orders = self.current_orders();
             let wanted = self.jobs(&orders);
@@ -117,17 +118,21 @@ impl Volumes {
             );
         }
         for order in &orders.replications {
-            let ids = order.volumes.iter().map(|it| it.id.clone()).collect();
+            let ids = order
+                .volumes
+                .iter()
+                .map(|volume| volume.id.clone())
+                .collect();
             jobs.insert(
                 Job::Replicate(ids),
                 self.clone().replicate(order.volumes.clone()).boxed(),
             );
         }
         for Retirement { volume, former } in orders.retirements.iter().cloned() {
-            let retire = move |engine: &_, it: &_| {
+            let retire = move |engine: &_, volume: &_| {
                 engine::Engine::retire_volume(
                     engine,
-                    it,
+                    volume,
                     former.since_ms,
                     former.group,
                     former.copied_ms,
@@ -139,8 +144,8 @@ impl Volumes {
             );
         }
         for volume in orders.surplus.iter().cloned() {
-            let remove = |engine: &_, it: &_| {
-                engine::Engine::remove_volume_copy(engine, it, &Place::Replica)
+            let remove = |engine: &_, volume: &_| {
+                engine::Engine::remove_volume_copy(engine, volume, &Place::Replica)
             };
             jobs.insert(
                 Job::RemoveReplica(volume.id.clone()),
@@ -164,13 +169,21 @@ impl Volumes {
     }
 
     fn forget_all_but(&self, orders: &VolumeOrders) {
-        let replicated = orders.replications.iter().flat_map(|it| &it.volumes);
+        let replicated = orders
+            .replications
+            .iter()
+            .flat_map(|replication| &replication.volumes);
         let busy = replicated
-            .chain(orders.retirements.iter().map(|it| &it.volume))
+            .chain(
+                orders
+                    .retirements
+                    .iter()
+                    .map(|retirement| &retirement.volume),
+            )
             .chain(&orders.surplus);
         let mut news = lock(&self.news);
         news.errors
-            .retain(|id, _| busy.clone().any(|it| it.id == *id));
+            .retain(|id, _| busy.clone().any(|volume| volume.id == *id));
         news.image_errors.retain(|(volume_id, image), _| {
             let mut standby = orders.standby.iter();
             standby.any(|order| order.volume_id == *volume_id && order.container.image == *image)
@@ -179,7 +192,7 @@ impl Volumes {
             orders
                 .steps
                 .iter()
-                .any(|it| it.operation == *id && it.phase == step.phase)
+                .any(|order| order.operation == *id && order.phase == step.phase)
         });
         lock(&self.senders).retain(|id, _| orders.operations.contains(id));
     }
@@ -194,11 +207,12 @@ impl Volumes {
         + 'static,
     ) {
         loop {
-            let (work, own) = (work.clone(), local(&volume));
+            let work = work.clone();
+            let own = local(&volume);
             let error = self.blocking(move |engine| work(engine, &own)).await.err();
             self.set_error(
                 std::slice::from_ref(&volume),
-                &error.map(|it| it.to_string()).unwrap_or_default(),
+                &error.map(|error| error.to_string()).unwrap_or_default(),
             );
             sleep(RETRY_INTERVAL).await;
         }

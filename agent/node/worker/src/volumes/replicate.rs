@@ -46,11 +46,15 @@ impl Drop for Memory {
 
 impl Volumes {
     pub(super) async fn replicate(self: Arc<Self>, volumes: Vec<model::Volume>) {
-        let (mut changes, mut memory) = (self.orders.subscribe(), Memory::default());
+        let mut changes = self.orders.subscribe();
+        let mut memory = Memory::default();
         loop {
             let orders = self.current_orders();
-            let order = orders.replications.iter().find(|it| it.volumes == volumes);
-            let wait = match order.filter(|it| !it.peers.is_empty()) {
+            let order = orders
+                .replications
+                .iter()
+                .find(|replication| replication.volumes == volumes);
+            let wait = match order.filter(|replication| !replication.peers.is_empty()) {
                 Some(order) => {
                     let mut place = self.reclaim_capture(order, &mut memory).await;
                     memory.capture = place.take();
@@ -65,8 +69,8 @@ impl Volumes {
             };
             let changed = changes.wait_for(|now| {
                 now.iter()
-                    .flat_map(|it| &it.replications)
-                    .find(|it| it.volumes == volumes)
+                    .flat_map(|orders| &orders.replications)
+                    .find(|flat_map| flat_map.volumes == volumes)
                     != order
             });
             // A new peer or policy ends the wait.
@@ -96,7 +100,8 @@ impl Volumes {
 
     /// Returns how long to wait until the next one.
     async fn round(self: &Arc<Self>, order: &ReplicationOrder, memory: &mut Memory) -> Duration {
-        let (began, every) = (Instant::now(), Duration::from_millis(order.policy.every_ms));
+        let began = Instant::now();
+        let every = Duration::from_millis(order.policy.every_ms);
         let taken = match self.snapshot(order, memory).await {
             Ok(taken) => taken,
             Err(failure) => {
@@ -107,7 +112,11 @@ impl Volumes {
         let failures = self.send_to_peers(order, taken, memory).await;
         self.set_error(
             &order.volumes,
-            &Vec::from_iter(failures.iter().map(Failure::to_string)).join("; "),
+            &failures
+                .iter()
+                .map(Failure::to_string)
+                .collect::<Vec<_>>()
+                .join("; "),
         );
         let wait = every.saturating_sub(began.elapsed());
         if failures.is_empty() {
@@ -153,10 +162,8 @@ impl Volumes {
         };
         let mut known = std::mem::take(&mut memory.senders);
         let transfers = order.peers.iter().map(|peer| {
-            let (capture, mut sender) = (
-                capture.clone(),
-                known.remove(&peer.node_id).unwrap_or_default(),
-            );
+            let capture = capture.clone();
+            let mut sender = known.remove(&peer.node_id).unwrap_or_default();
             let to = Outgoing {
                 peer,
                 operation: "",
@@ -184,7 +191,10 @@ impl Volumes {
             }
         }
         memory.capture = Arc::into_inner(capture);
-        if failures.iter().any(|it| matches!(it, Failure::Engine(_))) {
+        if failures
+            .iter()
+            .any(|failure| matches!(failure, Failure::Engine(_)))
+        {
             // The snapshot itself could not be read.
             *memory = Memory::default();
         }

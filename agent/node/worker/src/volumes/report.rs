@@ -25,7 +25,8 @@ const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Volumes {
     pub(super) async fn keep_reporting(&self) {
-        let (mut link, mut sent) = (self.link.subscribe(), None);
+        let mut link = self.link.subscribe();
+        let mut sent = None;
         loop {
             if let Ok(Err(status)) = timeout(CALL_TIMEOUT, self.report(&mut sent)).await {
                 tracing::debug!(error = status.message(), "can't report volumes");
@@ -59,9 +60,9 @@ impl Volumes {
                 let live = engine
                     .volume_copies()?
                     .into_iter()
-                    .filter(|it| it.place == Place::Live && is_named(it));
+                    .filter(|copy| copy.place == Place::Live && is_named(copy));
                 Ok(live
-                    .map(|it| (it.volume.id(), engine::size_of_tree(&it.volume.path)))
+                    .map(|copy| (copy.volume.id(), engine::size_of_tree(&copy.volume.path)))
                     .collect())
             };
             if let Ok(sizes) = self.blocking(measure).await {
@@ -120,7 +121,8 @@ fn describe(seen: Seen, mut news: News) -> VolumeReport {
                 }],
                 ..model::Volume::default()
             });
-        let (holding, taken_ms) = (&mut described.holdings[0], info.taken_ms);
+        let holding = &mut described.holdings[0];
+        let taken_ms = info.taken_ms;
         match place {
             Place::Live => {
                 holding.live = true;

@@ -26,7 +26,8 @@ const SHORT_PASS: Duration = Duration::from_millis(200);
 
 impl Volumes {
     pub(super) async fn step(self: Arc<Self>, order: StepOrder) {
-        let (operation, phase) = (order.operation.clone(), order.phase);
+        let operation = order.operation.clone();
+        let phase = order.phase;
         let report = |report| {
             let report = StepReport {
                 operation: operation.clone(),
@@ -47,7 +48,8 @@ impl Volumes {
             error: failure.to_string(),
             ..StepReport::default()
         });
-        let (volume, kind) = (&order.request.volume, order.request.kind());
+        let volume = &order.request.volume;
+        let kind = order.request.kind();
         tracing::info!(volume, ?kind, phase = ?order.phase(), error = result.error, "a step of an operation has ended");
         report(StepReport {
             done: true,
@@ -58,9 +60,11 @@ impl Volumes {
 
     /// Sends the volumes again and again, for as long as that gets faster.
     async fn copy(self: &Arc<Self>, order: &StepOrder) -> Result<(), Failure> {
-        let (mut attempts, mut before) = (0, Duration::MAX);
+        let mut attempts = 0;
+        let mut before = Duration::MAX;
         loop {
-            let (began, (mut sender, volumes)) = (Instant::now(), self.sender(order));
+            let began = Instant::now();
+            let (mut sender, volumes) = self.sender(order);
             let sent = self
                 .send(&outgoing(order), move |engine, wire| {
                     sender.send_ahead(engine, &volumes, wire).map(|()| sender)
@@ -135,14 +139,10 @@ fn frozen(taken: Taken) -> StepReport {
 }
 
 fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
-    let (request, volumes) = (
-        &order.request,
-        Vec::from_iter(order.volumes.iter().map(local)),
-    );
-    let (staged, snapshot) = (
-        Place::Staged(order.operation.clone()),
-        Place::Snapshot(request.snapshot.clone()),
-    );
+    let request = &order.request;
+    let volumes = order.volumes.iter().map(local).collect::<Vec<_>>();
+    let staged = Place::Staged(order.operation.clone());
+    let snapshot = Place::Snapshot(request.snapshot.clone());
     let for_each = |work: &dyn Fn(&engine::Volume) -> engine::Result<()>| {
         volumes.iter().try_for_each(work).map(|()| at(0))
     };
@@ -171,7 +171,7 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
                 )
                 .map(|()| at(0))
         }
-        Move => for_each(&|it| engine.expect_volume(it, &staged)),
+        Move => for_each(&|volume| engine.expect_volume(volume, &staged)),
         Promote => engine.verify_replicas(&volumes).map(at),
         Restore => {
             let sources = if request.source.is_empty() {
@@ -196,16 +196,16 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
         }
         Snapshot => {
             let limit =
-                Some(Duration::from_millis(request.max_pause_ms)).filter(|it| !it.is_zero());
+                Some(Duration::from_millis(request.max_pause_ms)).filter(|pause| !pause.is_zero());
             engine
                 .snapshot_volumes(volumes, &request.snapshot, limit)
                 .map(frozen)
         }
-        RemoveSnapshot => for_each(&|it| engine.remove_volume_copy(it, &snapshot)),
-        Remove => for_each(&|it| {
+        RemoveSnapshot => for_each(&|volume| engine.remove_volume_copy(volume, &snapshot)),
+        Remove => for_each(&|volume| {
             [Place::Live, Place::Replica]
                 .iter()
-                .try_for_each(|place| engine.remove_volume_copy(it, place))
+                .try_for_each(|place| engine.remove_volume_copy(volume, place))
         }),
         ListBackups | Backup | Verify | Drill => Err(engine::Error::Invalid(
             "work on backups has only one phase".to_owned(),

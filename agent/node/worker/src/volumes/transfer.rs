@@ -71,9 +71,10 @@ impl Volumes {
             .link()
             .and_then(|link| (link.dial)(&peer))
             .map_err(failed)?;
-        let ((output, written), (to_input, input)) = (chunks::writer(), chunks::reader());
+        let (output, written) = chunks::writer();
+        let (to_input, input) = chunks::reader();
         let operation = to.operation.to_owned();
-        let volume_ids = to.volumes.iter().map(|it| it.id.clone()).collect();
+        let volume_ids = to.volumes.iter().map(|volume| volume.id.clone()).collect();
         let first = VolumeChunk {
             operation: operation.clone(),
             volume_ids,
@@ -156,7 +157,8 @@ struct Metered {
 impl Write for Metered {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.open.upgrade().ok_or(io::ErrorKind::BrokenPipe)?;
-        let (length, now) = (self.output.write(bytes)?, Instant::now());
+        let length = self.output.write(bytes)?;
+        let now = Instant::now();
         self.sent += length as u64;
         if let Some(step) = lock(&self.volumes.news).steps.get_mut(&self.operation) {
             step.bytes += length as u64;
@@ -182,10 +184,14 @@ impl Receiver {
             let mut allowed = orders
                 .incoming
                 .iter()
-                .filter(|it| it.from == from && it.operation == first.operation);
-            if let Some(found) =
-                allowed.find(|it| it.volumes.iter().map(|it| &it.id).eq(&first.volume_ids))
-            {
+                .filter(|permit| permit.from == from && permit.operation == first.operation);
+            if let Some(found) = allowed.find(|permit| {
+                permit
+                    .volumes
+                    .iter()
+                    .map(|volume| &volume.id)
+                    .eq(&first.volume_ids)
+            }) {
                 return Some(found.clone());
             }
             changes.changed().await.ok()?;
@@ -211,14 +217,15 @@ impl VolumeTransfer for Receiver {
                 "it has no orders to take these volumes",
             ));
         };
-        let volumes = Vec::from_iter(allowed.volumes.iter().map(local));
+        let volumes: Vec<_> = allowed.volumes.iter().map(local).collect();
         let place = if allowed.operation.is_empty() {
             Place::Replica
         } else {
             Place::Staged(allowed.operation)
         };
 
-        let ((output, written), (to_input, input)) = (chunks::writer(), chunks::reader());
+        let (output, written) = chunks::writer();
+        let (to_input, input) = chunks::reader();
         tokio::spawn(forward(requests, to_input));
         let own = self.0.clone();
         let receiving = tokio::task::spawn_blocking(move || {

@@ -191,7 +191,8 @@ impl Bench {
     /// Begins a session, and sends the whole set.
     async fn connect(&mut self) {
         self.disconnect();
-        let (worker, client) = (self.worker.clone(), self.client.clone());
+        let worker = self.worker.clone();
+        let client = self.client.clone();
         self.session = Some(tokio::spawn(async move {
             worker.serve(client, "session").await
         }));

@@ -177,7 +177,7 @@ fn give<'a>(
             !node.status.state().is_away()
                 && !node.pending
                 && (!network.spec.encrypted || can_encrypt(node))
-                && !slices.any(|it| it.node_id == node.id)
+                && !slices.any(|slice| slice.node_id == node.id)
         };
         let without: Vec<_> = view.nodes().iter().filter(without).collect();
         for node in without {

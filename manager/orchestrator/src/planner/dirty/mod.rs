@@ -144,7 +144,7 @@ impl Dirty {
     fn note_task(&mut self, view: &View, task: &Task, what: EventKind) {
         let service = view.services().get(&task.service_id);
         let is_reported = task.status.state() >= TaskState::Starting
-            || service.is_some_and(|it| is_rolling_out(it));
+            || service.is_some_and(|service| is_rolling_out(service));
         self.allocation |= allocator::may_need_addresses(view, task, what == EventKind::Removed);
         if what == EventKind::Created || (what == EventKind::Updated && !is_reported) {
             return;
@@ -252,7 +252,10 @@ impl Dirty {
 }
 
 fn is_rolling_out(service: &Service) -> bool {
-    service.rollout.iter().any(|it| it.state().moves())
+    service
+        .rollout
+        .iter()
+        .any(|rollout| rollout.state().moves())
 }
 
 /// Whether a service may be waiting for this dependency.

@@ -71,7 +71,7 @@ fn the_others_follow_when_its_time_is_over() {
             .service(&id)
             .rollout
             .as_ref()
-            .is_some_and(|it| it.promoted)
+            .is_some_and(|rollout| rollout.promoted)
     );
 }
 

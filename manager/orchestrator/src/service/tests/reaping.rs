@@ -118,7 +118,11 @@ fn revisions_are_kept_while_something_needs_them() {
         world.pass(10_000);
     }
     let numbers = |world: &World| {
-        let mut numbers: Vec<u64> = world.state.revisions_of(&id).map(|it| it.number).collect();
+        let mut numbers: Vec<u64> = world
+            .state
+            .revisions_of(&id)
+            .map(|revision| revision.number)
+            .collect();
         numbers.sort_unstable();
         numbers
     };

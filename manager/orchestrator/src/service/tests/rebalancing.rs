@@ -142,9 +142,10 @@ fn the_new_task_runs_before_the_old_one_ends_where_both_may() {
         world.now_ms = due_ms;
         world.settle();
         let told = world.meant(&id);
-        let expected: &[&str] = match beside {
-            true => &["1.1 running", "2.1 running", "2.1 assigned"],
-            false => &["1.1 running", "2.1 assigned waits"],
+        let expected: &[&str] = if beside {
+            &["1.1 running", "2.1 running", "2.1 assigned"]
+        } else {
+            &["1.1 running", "2.1 assigned waits"]
         };
         assert_eq!(told, expected);
         world.run();

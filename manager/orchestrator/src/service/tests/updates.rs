@@ -316,7 +316,7 @@ fn broken_then_fixed() {
                 .service(&id)
                 .rollout
                 .as_ref()
-                .map(|it| (it.from, it.to)),
+                .map(|rollout| (rollout.from, rollout.to)),
             Some((1, 3))
         );
         world.pass(20_000);

@@ -106,7 +106,8 @@ impl World {
     /// Writes down what is wanted; gives the service's id.
     pub(super) fn up(&mut self, spec: ServiceSpec) -> String {
         let known = self.state.services().named(&spec.name).cloned();
-        let (state, now_ms) = (self.state.clone(), self.now_ms);
+        let state = self.state.clone();
+        let now_ms = self.now_ms;
         let specified = apply_spec(&state, known.as_deref(), spec, "", now_ms, &mut || {
             self.draw()
         });
@@ -217,7 +218,7 @@ impl World {
                 .state
                 .services()
                 .iter()
-                .map(|it| it.id.clone())
+                .map(|service| service.id.clone())
                 .collect();
             for service in services {
                 let plan = self.plan(&service);
@@ -288,7 +289,8 @@ impl World {
         if changes.is_empty() {
             return;
         }
-        let (before, acks) = (self.state.clone(), self.acks());
+        let before = self.state.clone();
+        let acks = self.acks();
         self.version += 1;
         self.now_ms += 1;
         self.state.advance(1, self.version);

@@ -228,7 +228,7 @@ fn a_node_that_nobody_has_approved_is_told_nothing() {
     world.change(vec![Change::update(approved)]);
     let told = world.told();
     for words in ["+ task t", "+ secret s1", "+ network net", "+ peer m"] {
-        assert!(told.iter().any(|it| it == words), "{words}: {told:?}");
+        assert!(told.iter().any(|line| line == words), "{words}: {told:?}");
     }
 }
 

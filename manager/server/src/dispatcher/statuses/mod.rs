@@ -152,7 +152,8 @@ impl Claim {
 
     /// Returns when no report about these tasks is being written any more.
     pub(crate) fn quiet(&self) -> impl Future<Output = ()> + Send + use<> {
-        let (statuses, tasks) = (self.statuses.clone(), self.tasks.clone());
+        let statuses = self.statuses.clone();
+        let tasks = self.tasks.clone();
         async move {
             loop {
                 let mut written = std::pin::pin!(statuses.written.notified());

@@ -55,7 +55,8 @@ pub(crate) fn check_report(
     shorten(&mut status.error, MAX_TEXT_BYTES);
     shorten(&mut status.container_id, MAX_NAME_BYTES);
     status.addresses.truncate(MAX_ADDRESSES);
-    let is_short = |it: &TaskAddress| it.network.len() + it.address.len() <= MAX_NAME_BYTES;
+    let is_short =
+        |address: &TaskAddress| address.network.len() + address.address.len() <= MAX_NAME_BYTES;
     status.addresses.retain(is_short);
     status
         .anonymous_volumes

@@ -124,7 +124,8 @@ fn a_report_is_held_to_what_can_be() {
 
 #[test]
 fn reports_wait_only_for_company_that_is_on_its_way() {
-    let (no_time, half) = (Duration::ZERO, MAX_WAIT / 2);
+    let no_time = Duration::ZERO;
+    let half = MAX_WAIT / 2;
     let table = [
         (0, no_time, 0, false),
         (1, no_time, 0, true),
@@ -205,7 +206,8 @@ async fn who_reports_is_told_only_of_what_is_written() {
         let running = |task: &&str| ((*task).to_owned(), status(TaskState::Running));
         statuses.report("n", tasks.iter().map(running).collect())
     };
-    let (both, one) = (report(&["a", "b"]), report(&["a"]));
+    let both = report(&["a", "b"]);
+    let one = report(&["a"]);
     let batch = statuses.pending().take(0, Instant::now()).expect("a batch");
     for (task, waiting) in batch {
         if task == "a" {

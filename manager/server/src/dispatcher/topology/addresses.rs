@@ -89,9 +89,10 @@ impl AddressOwners {
         };
         let holder = there.last().map(|claim| &claim.node);
         for claim in there {
-            let is_news = match holder == Some(&claim.node) {
-                true => self.displaced.remove(&claim.node),
-                false => self.displaced.insert(claim.node.clone()),
+            let is_news = if holder == Some(&claim.node) {
+                self.displaced.remove(&claim.node)
+            } else {
+                self.displaced.insert(claim.node.clone())
             };
             if is_news {
                 changed.insert(claim.node.clone());

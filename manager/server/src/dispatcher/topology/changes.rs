@@ -93,7 +93,7 @@ impl Topology {
                         let names = [network.id.as_str(), network.spec.name.as_str()];
                         let attached = view.services().iter().filter(|service| {
                             allocator::attached_networks(&service.spec.task)
-                                .any(|it| names.contains(&it))
+                                .any(|name| names.contains(&name))
                         });
                         let attached = attached.map(|service| service.id.clone());
                         dirty.services.extend(attached);
@@ -115,7 +115,7 @@ impl Topology {
                 }
                 EventObject::Secret(secret) => {
                     let names = [&secret.id, &secret.spec.name];
-                    affected.all |= names.into_iter().any(|it| self.secrets.contains(it));
+                    affected.all |= names.into_iter().any(|name| self.secrets.contains(name));
                 }
                 EventObject::Cluster(_) => {
                     dirty.nodes.extend(self.peers.keys().cloned());

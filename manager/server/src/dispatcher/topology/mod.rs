@@ -188,9 +188,10 @@ impl Topology {
     }
 
     fn put_peer(&mut self, view: &View, node: &Node) -> bool {
-        match node.status.gets_traffic() {
-            true => self.up.insert(node.id.clone()),
-            false => self.up.remove(&node.id),
+        if node.status.gets_traffic() {
+            self.up.insert(node.id.clone())
+        } else {
+            self.up.remove(&node.id)
         };
         if node.number == 0 || node.status.address.is_empty() {
             return self.peers.remove(&node.id).is_some();
@@ -275,7 +276,8 @@ impl Topology {
     fn look_at_published(&mut self) -> bool {
         let published = self.publishing.iter();
         let published = published.filter_map(|id| self.services.get(id));
-        let (mut networks, mut secrets) = (BTreeSet::new(), BTreeSet::new());
+        let mut networks = BTreeSet::new();
+        let mut secrets = BTreeSet::new();
         for known in published {
             networks.insert(known.object.published_by.clone());
             let mut ports = known.object.ports.iter();

@@ -53,9 +53,10 @@ impl World {
             let id = format!("n{number}");
             assert_eq!(self.topology.needed_by(&id), anew.needed_by(&id), "{id}");
         }
-        match all {
-            true => "all".to_owned(),
-            false => Vec::from_iter(nodes).join(" "),
+        if all {
+            "all".to_owned()
+        } else {
+            Vec::from_iter(nodes).join(" ")
         }
     }
 

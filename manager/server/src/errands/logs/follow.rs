@@ -39,7 +39,10 @@ impl LogTarget {
         let service_ids: Vec<String> = match self {
             LogTarget::Task(_) => return Vec::new(),
             LogTarget::Service(id) => vec![id.clone()],
-            LogTarget::Stack(id) => view.services_of(id).map(|it| it.id.clone()).collect(),
+            LogTarget::Stack(id) => view
+                .services_of(id)
+                .map(|service| service.id.clone())
+                .collect(),
         };
         let nodes = view.nodes().iter().filter(|node| {
             node.description.feature_level >= LOGS_LEVEL
@@ -100,9 +103,10 @@ impl LogTarget {
 /// could be followed.
 pub(super) fn has_log(task: &Task) -> bool {
     let state = task.status.state();
-    let printed = match state.is_final() {
-        true => !task.status.container_id.is_empty(),
-        false => state >= TaskState::Starting,
+    let printed = if state.is_final() {
+        !task.status.container_id.is_empty()
+    } else {
+        state >= TaskState::Starting
     };
     !task.node_id.is_empty() && printed
 }

@@ -245,7 +245,8 @@ impl Collector {
         let Some(label) = self.labels.get(&number) else {
             return Ok(());
         };
-        let (task_id, task_name) = (label.task_id.clone(), label.task_name.clone());
+        let task_id = label.task_id.clone();
+        let task_name = label.task_name.clone();
         match event {
             SourceEvent::Message(LogMessage::Lines(lines)) => {
                 let progress = self.started.entry(task_id).or_default();
@@ -304,7 +305,9 @@ impl Collector {
     /// Hands on what can be, at the caller's pace.
     async fn hand_on(&mut self) -> Result<(), ()> {
         loop {
-            let (now, mut lines, mut bytes) = (Instant::now(), Vec::new(), 0);
+            let now = Instant::now();
+            let mut lines = Vec::new();
+            let mut bytes = 0;
             while lines.len() < MAX_LINES
                 && bytes < MAX_LINES_BYTES
                 && let Some((_, line)) = self.merge.pop(now)

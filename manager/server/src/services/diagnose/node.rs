@@ -30,7 +30,8 @@ pub(super) fn check(
 }
 
 fn absence(view: &View, node: &Node, live: &NodeView) -> Option<Problem> {
-    let (id, status) = (&node.id, &node.status);
+    let id = &node.id;
+    let status = &node.status;
     let problem = |kind, cause: &str, advice| {
         Problem::new(node_subject(node), kind, cause).with_advice(advice)
     };

@@ -57,7 +57,8 @@ pub(crate) async fn update(
         .spec
         .ok_or_else(|| Status::invalid_argument("no spec given"))?;
     check_labels(spec.labels.iter())?;
-    let (mut id, mut is_approved) = (String::new(), false);
+    let mut id = String::new();
+    let mut is_approved = false;
     manager
         .change(request_id, |view| {
             let known = find_node(view, &request.node)?;
@@ -69,7 +70,8 @@ pub(crate) async fn update(
                     request.node
                 )));
             }
-            let (was, becomes) = (node.spec.role(), spec.role());
+            let was = node.spec.role();
+            let becomes = spec.role();
             if was == NodeRole::Manager && becomes == NodeRole::Worker {
                 may_demote(&node, view, &manager.status())?;
             }
@@ -247,7 +249,8 @@ fn may_demote(node: &Node, view: &View, status: &consensus::Status) -> Result<()
                 .as_ref()
                 .is_none_or(|place| place.raft_id != member.id)
     });
-    let (mut alive, mut all) = (0, 0);
+    let mut alive = 0;
+    let mut all = 0;
     for other in others {
         all += 1;
         if other.id == status.id || other.acknowledges {

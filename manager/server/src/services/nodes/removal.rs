@@ -69,9 +69,10 @@ pub(super) fn next(
         return Err(in_doubt(view, node, &running));
     }
     let changes = clear(node);
-    Ok(match changes.is_empty() {
-        true => Step::Wait,
-        false => Step::Clear(changes),
+    Ok(if changes.is_empty() {
+        Step::Wait
+    } else {
+        Step::Clear(changes)
     })
 }
 
@@ -311,7 +312,8 @@ mod tests {
             state.clone()
         };
         let state = change(vec![Change::update(cluster)]);
-        let (removed_ms, node) = (now_ms(), state.nodes().get("n").expect("the node"));
+        let removed_ms = now_ms();
+        let node = state.nodes().get("n").expect("the node");
         let state = change(remove(&state, node).expect("it is removed"));
         let revoked = &state.cluster().expect("a cluster").revoked;
         assert!(revoked[0].until_ms >= removed_ms + YEAR_S * 1000);

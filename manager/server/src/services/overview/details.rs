@@ -126,9 +126,10 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
     let mut facts = vec![
         Fact::new(
             "Tasks",
-            match service.spec.is_job() {
-                true => format!("{} of {} completed", status.completed, status.wanted),
-                false => format!("{} of {} running", status.running, status.wanted),
+            if service.spec.is_job() {
+                format!("{} of {} completed", status.completed, status.wanted)
+            } else {
+                format!("{} of {} running", status.running, status.wanted)
             },
         ),
         Fact::new("Image", without_digest(&service.spec.task.container.image)),
@@ -139,9 +140,12 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
     let mounts = container
         .mounts
         .iter()
-        .map(|it| format!("{}:{}", it.source, it.target));
+        .map(|mount| format!("{}:{}", mount.source, mount.target));
     // Only names: a value may be secret whatever its name is, such as a URL with a password.
-    let variables = container.env.iter().filter_map(|it| it.split('=').next());
+    let variables = container
+        .env
+        .iter()
+        .filter_map(|variable| variable.split('=').next());
     facts.extend([
         Fact::new("Command", command.join(" ").trim()),
         Fact::new("Variables", variables.collect::<Vec<_>>().join(", ")),
@@ -194,12 +198,13 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
 }
 
 fn of_task(view: &View, service: &Service, task: &Task, now_ms: i64) -> Details {
-    let (summary, status) = (summary(view, service, task, now_ms), &task.status);
+    let summary = summary(view, service, task, now_ms);
+    let status = &task.status;
     let revision = view.revision(&task.service_id, task.revision);
     let addresses = status
         .addresses
         .iter()
-        .map(|it| format!("{} ({})", it.address, it.network));
+        .map(|address| format!("{} ({})", address.address, address.network));
     let mut facts = vec![
         Fact::at("State", summary.phase().name(), summary.since_ms),
         Fact::new("Reason", &summary.detail),
@@ -211,7 +216,9 @@ fn of_task(view: &View, service: &Service, task: &Task, now_ms: i64) -> Details 
     if task.is_live() && status.health() != Health::Unprobed {
         facts.push(Fact::new("Health", status.health()));
     }
-    facts.extend(revision.map(|it| Fact::new("Image", without_digest(&it.task.container.image))));
+    facts.extend(
+        revision.map(|revision| Fact::new("Image", without_digest(&revision.task.container.image))),
+    );
     facts.push(Fact::new(
         "Addresses",
         addresses.collect::<Vec<_>>().join(", "),
@@ -224,12 +231,12 @@ fn of_task(view: &View, service: &Service, task: &Task, now_ms: i64) -> Details 
             format!("Node {}", node.description.hostname),
         )
     });
-    let earlier = view
-        .tasks_of(&service.id)
-        .filter(|it| slot_of(it) == slot_of(task) && it.meta.created_ms < task.meta.created_ms);
+    let earlier = view.tasks_of(&service.id).filter(|other| {
+        slot_of(other) == slot_of(task) && other.meta.created_ms < task.meta.created_ms
+    });
     let previous = earlier
-        .max_by_key(|it| it.meta.created_ms)
-        .map(|it| task_link("Previous task", view, service, it, now_ms));
+        .max_by_key(|other| other.meta.created_ms)
+        .map(|previous| task_link("Previous task", view, service, previous, now_ms));
     let links = [
         Some(service_link(service)),
         stack_link(view, service),

@@ -44,8 +44,10 @@ pub(super) async fn watch(
 
 /// Returns when the client is gone, or the manager stops or loses its quorum.
 async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, Status>>) {
-    let (mut follower, mut version) = (manager.replica().follow(), manager.replica().version());
-    let (mut sent, mut problems) = (Sent::default(), Problems::default());
+    let mut follower = manager.replica().follow();
+    let mut version = manager.replica().version();
+    let mut sent = Sent::default();
+    let mut problems = Problems::default();
     let mut refreshed: Option<Instant> = None;
     // Summarize only when there is room, so that a slow client gets fewer messages and no stale
     // ones.
@@ -177,10 +179,10 @@ impl Sent {
                 .volumes
                 .extend(diff.changed(&volume.id.clone(), volume));
         }
-        for it in certificates::summaries(view) {
+        for certificate in certificates::summaries(view) {
             message
                 .certificates
-                .extend(diff.changed(&it.id.clone(), it));
+                .extend(diff.changed(&certificate.id.clone(), certificate));
         }
         self.nodes = diff.finish(message);
     }

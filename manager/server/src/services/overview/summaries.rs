@@ -32,9 +32,10 @@ pub(super) fn node(
     NodeSummary {
         id: node.id.clone(),
         name: node.description.hostname.clone(),
-        role: match live.leader {
-            true => "leader".to_owned(),
-            false => node.spec.role_name(),
+        role: if live.leader {
+            "leader".to_owned()
+        } else {
+            node.spec.role_name()
         },
         reachable,
         condition: condition.to_owned(),

@@ -126,7 +126,8 @@ fn movement(view: &View, task: &Task, open: &[&Task]) -> Option<String> {
 pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) -> TaskSummary {
     let node = view.nodes().get(&task.node_id);
     let status = &task.status;
-    let (mut since_ms, mut until_ms) = (status.at_ms, 0);
+    let mut since_ms = status.at_ms;
+    let mut until_ms = 0;
     let (phase, detail) = match status.state() {
         TaskState::Complete => (Phase::Done, String::new()),
         TaskState::Failed | TaskState::Rejected => {
@@ -267,7 +268,8 @@ mod tests {
 
     #[test]
     fn a_failure_is_shown_until_its_slot_has_recovered() {
-        let (failed, running) = (("a", Failed, Shutdown), ("a", Running, Running));
+        let failed = ("a", Failed, Shutdown);
+        let running = ("a", Running, Running);
         check(
             &[failed, ("a", Starting, Running)],
             1,

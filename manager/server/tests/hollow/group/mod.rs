@@ -325,7 +325,11 @@ async fn a_leader_that_stops_leaves_nobody_waiting() {
     };
     // Without the others nothing can be agreed on: the first report stays on its way, and the
     // second waits for it.
-    let others: Vec<Manager> = group.managers.values().map(|it| it.0.clone()).collect();
+    let others: Vec<Manager> = group
+        .managers
+        .values()
+        .map(|manager| manager.0.clone())
+        .collect();
     tokio::join!(others[0].stop(), others[1].stop());
     let mut reports = Vec::new();
     for state in [TaskState::Running, TaskState::Failed] {

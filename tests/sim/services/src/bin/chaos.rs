@@ -90,9 +90,10 @@ fn main() -> ExitCode {
     let sum = sum.into_inner().unwrap_or_default();
     println!("{}", sum.told());
     println!("{:.1} s", began.elapsed().as_secs_f64());
-    match sum.failed.is_empty() {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    if sum.failed.is_empty() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     }
 }
 

@@ -10,14 +10,13 @@ impl Chaos {
     /// Repairs everything, retries what was given up, and checks that everything runs.
     pub(super) fn end(&mut self) {
         for node in NODES {
-            match self.here(node) {
-                true => {
-                    self.world.restart_node(node);
-                    self.world.heal(node);
-                    self.world.resume_programming(node);
-                    self.world.availability(node, Availability::Active);
-                }
-                false => self.world.node(node, &[("zone", "a")]),
+            if self.here(node) {
+                self.world.restart_node(node);
+                self.world.heal(node);
+                self.world.resume_programming(node);
+                self.world.availability(node, Availability::Active);
+            } else {
+                self.world.node(node, &[("zone", "a")])
             }
         }
         self.world.run_for(10 * MINUTE_MS);
@@ -125,7 +124,8 @@ impl Chaos {
                 *count += 1;
             }
         }
-        let (most, least) = (on.values().max(), on.values().min());
+        let most = on.values().max();
+        let least = on.values().min();
         let even = most
             .zip(least)
             .is_some_and(|(most, least)| most - least <= 1);

@@ -148,18 +148,22 @@ impl Chaos {
             14 => Event::KillLeaderAfter(1 + rng.below(20)),
             15 => Event::Scale(rng.below(9)),
             16 | 17 => Event::Update(1 + rng.below(3)),
-            18 => Event::Spoil(match rng.once_in(2) {
-                true => FailureAction::Pause,
-                false => FailureAction::Rollback,
+            18 => Event::Spoil(if rng.once_in(2) {
+                FailureAction::Pause
+            } else {
+                FailureAction::Rollback
             }),
             19 => Event::Misspell,
             20 => Event::RollBack,
             21 => Event::RunAgain,
             22 => Event::Deploy(1 + rng.below(3)),
-            23 => match rng.once_in(2) {
-                true => Event::RollBackStack,
-                false => Event::RemoveStack,
-            },
+            23 => {
+                if rng.once_in(2) {
+                    Event::RollBackStack
+                } else {
+                    Event::RemoveStack
+                }
+            }
             24 => Event::Load(rng.below(60), 1 + rng.below(24)),
             25 => Event::StopProgramming(node),
             26 => Event::Listen(node),
@@ -266,8 +270,5 @@ impl Chaos {
 }
 
 fn zone(rng: &mut Rng) -> &'static str {
-    match rng.once_in(2) {
-        true => "a",
-        false => "b",
-    }
+    if rng.once_in(2) { "a" } else { "b" }
 }

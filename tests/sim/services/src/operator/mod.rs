@@ -346,7 +346,8 @@ impl Simulation {
 
     /// Lets the leader record the results of deployments. Simulated sites get no requests.
     fn record_results(&mut self) {
-        let (view, now_ms) = (&self.state, self.now_ms);
+        let view = &self.state;
+        let now_ms = self.now_ms;
         let observed = Observations {
             status_of: &|service| status::of(view, service, now_ms),
             counts: &BTreeMap::new(),

@@ -40,8 +40,9 @@ impl World {
     /// but no rule may depend on how soon.
     pub fn report_storage(&mut self) {
         let heard = self.machines.values().filter(|machine| machine.reaches());
-        let changes =
-            heard.flat_map(|it| data::report(&self.state, &it.id, Some(it.disk.report())));
+        let changes = heard.flat_map(|machine| {
+            data::report(&self.state, &machine.id, Some(machine.disk.report()))
+        });
         self.commit(changes.collect());
     }
 }

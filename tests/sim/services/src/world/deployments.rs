@@ -18,7 +18,8 @@ impl World {
 
     /// Lets the leader record the results that are known. Simulated sites get no requests.
     pub(super) fn record_results(&mut self) {
-        let (view, now_ms) = (&self.state, self.now_ms);
+        let view = &self.state;
+        let now_ms = self.now_ms;
         let observed = Observations {
             status_of: &|service: &Service| status::of(view, service, now_ms),
             counts: &BTreeMap::new(),

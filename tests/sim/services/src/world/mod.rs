@@ -433,7 +433,8 @@ impl World {
             return;
         }
         self.looked = (self.commits, self.now_ms);
-        let (acks, rng) = (self.acks(), &mut self.rng.clone());
+        let acks = self.acks();
+        let rng = &mut self.rng.clone();
         let left = Leader::left_over(&self.state, &acks, self.now_ms, rng);
         if !left.is_empty() {
             self.panic(&format!(

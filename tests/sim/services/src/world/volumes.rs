@@ -84,7 +84,7 @@ impl VolumeWorld {
                     .check(&world.state, world.now_ms.unsigned_abs()),
             );
             let mut orders = volumes::orders(&world.state);
-            for id in Vec::from_iter(world.machines.keys().cloned()) {
+            for id in world.machines.keys().cloned().collect::<Vec<_>>() {
                 let mut node = self.nodes.remove(&id).unwrap_or_default();
                 self.tick(&id, &mut node, orders.remove(&id).unwrap_or_default());
                 self.nodes.insert(id, node);
@@ -98,7 +98,7 @@ impl VolumeWorld {
             .state
             .volumes()
             .iter()
-            .filter(|it| it.rewound_to_ms > 0)
+            .filter(|volume| volume.rewound_to_ms > 0)
         {
             let (kept, left) = self.written.entry(volume.name.clone()).or_default();
             left.extend(kept.extract_if(
@@ -109,7 +109,8 @@ impl VolumeWorld {
     }
 
     fn tick(&mut self, id: &str, node: &mut NodeVolumes, orders: VolumeOrders) {
-        let (now_ms, world) = (self.world.now_ms, &mut self.world);
+        let now_ms = self.world.now_ms;
+        let world = &mut self.world;
         let machine = world.machines.get_mut(id).expect("there is such a node");
         if machine.crashed {
             // Without orders, a real node deletes nothing.
@@ -167,11 +168,11 @@ impl VolumeWorld {
             .iter()
             .filter(|_| rng.roll().is_multiple_of(10))
         {
-            for peer in order.peers.iter().filter(|it| reaches(&it.node_id)) {
+            for peer in order.peers.iter().filter(|peer| reaches(&peer.node_id)) {
                 let peer = self
                     .nodes
                     .get_mut(&peer.node_id)
-                    .filter(|it| it.accepts(id, "", &order.volumes));
+                    .filter(|node| node.accepts(id, "", &order.volumes));
                 peer.and_then(|peer| node.send(peer, "", &order.volumes, *now_ms));
             }
         }
@@ -182,8 +183,13 @@ impl VolumeWorld {
                 .filter(|_| reaches(&order.target.node_id));
             let is_early = target
                 .as_ref()
-                .is_some_and(|it| !it.accepts(id, &order.operation, &order.volumes));
-            if is_early || node.steps.iter().any(|it| it.operation == order.operation) {
+                .is_some_and(|node| !node.accepts(id, &order.operation, &order.volumes));
+            if is_early
+                || node
+                    .steps
+                    .iter()
+                    .any(|step| step.operation == order.operation)
+            {
                 continue;
             }
             // A step that reports a failure may have had its effect.
@@ -206,13 +212,13 @@ impl VolumeWorld {
         let with = |has: &dyn Fn(&NodeVolumes) -> bool| {
             self.nodes
                 .iter()
-                .filter(|(_, it)| has(it))
+                .filter(|(_, node)| has(node))
                 .map(|(id, _)| &**id)
                 .collect()
         };
         [
-            with(&|it| it.live.contains_key(name)),
-            with(&|it| it.copies.keys().any(|(_, of)| of == name)),
+            with(&|node| node.live.contains_key(name)),
+            with(&|node| node.copies.keys().any(|(_, of)| of == name)),
         ]
     }
 
@@ -221,15 +227,15 @@ impl VolumeWorld {
         let diverged = self
             .nodes
             .values()
-            .flat_map(|it| &it.diverged)
+            .flat_map(|node| &node.diverged)
             .filter(|(of, _)| of == name)
-            .map(|(_, it)| it);
-        let all = diverged.chain(self.nodes.values().filter_map(|it| it.live.get(name)));
+            .map(|(_, writes)| writes);
+        let all = diverged.chain(self.nodes.values().filter_map(|node| node.live.get(name)));
         self.written[name]
             .1
             .iter()
             .copied()
-            .filter(|write| !all.clone().any(|it| it.contains(write)))
+            .filter(|write| !all.clone().any(|writes| writes.contains(write)))
             .collect()
     }
 }

@@ -84,7 +84,7 @@ fn a_short_outage_causes_no_failover_while_a_move_has_stopped_the_tasks() {
         .view()
         .operations()
         .iter()
-        .all(|it| it.phase() < model::OperationPhase::Finish)
+        .all(|operation| operation.phase() < model::OperationPhase::Finish)
     {
         world.run_for(500);
     }
@@ -92,7 +92,13 @@ fn a_short_outage_causes_no_failover_while_a_move_has_stopped_the_tasks() {
     world.run_for(35_000);
     world.heal(&home);
     world.run_for(60_000);
-    assert!(world.view().operations().iter().all(|it| it.kind() == Move));
+    assert!(
+        world
+            .view()
+            .operations()
+            .iter()
+            .all(|operation| operation.kind() == Move)
+    );
     assert_eq!(nodes_of(&world, "db"), [home]);
 }
 
@@ -110,12 +116,12 @@ fn a_volume_stays_if_its_task_also_writes_to_a_directory() {
 #[test]
 fn a_copy_that_is_too_old_waits_for_a_person() {
     let (mut world, home) = shop(1, 2, 100_000);
-    let others = || NODES.into_iter().filter(|it| *it != home);
-    others().for_each(|it| world.partition(it));
+    let others = || NODES.into_iter().filter(|node| *node != home);
+    others().for_each(|node| world.partition(node));
     world.run_for(LONG_MS);
     assert!(problems(&world).contains("only 0 of its 2 copies"));
     world.crash_node(&home);
-    others().for_each(|it| world.heal(it));
+    others().for_each(|node| world.heal(node));
     world.run_for(LONG_MS);
     assert!(problems(&world).contains("more than `max-age`"));
     assert_waits(&world, "db", "minictl volume promote");
@@ -141,7 +147,8 @@ fn a_promotion_that_has_failed_for_long_is_still_repeated() {
 fn no_copy_is_promoted_while_a_node_that_answers_has_a_newer_one() {
     let (mut world, home) = shop(1, 2, 3_600_000);
     let others: Vec<&str> = NODES.into_iter().filter(|node| *node != home).collect();
-    let (older, newer) = (others[0], others[1]);
+    let older = others[0];
+    let newer = others[1];
     world.partition(older);
     world.run_for(LONG_MS);
     world.crash_node(&home);
@@ -178,7 +185,13 @@ fn a_task_with_a_lease_has_ended_before_its_successor_starts() {
     world.partition(&first[0]);
     for _ in 0..200 {
         world.run_for(500);
-        assert!(NODES.map(|it| world.processes(it)).iter().sum::<usize>() <= 1);
+        assert!(
+            NODES
+                .map(|node| world.processes(node))
+                .iter()
+                .sum::<usize>()
+                <= 1
+        );
     }
     assert!(world.status("db").converged && nodes_of(&world, "db") != first);
 }

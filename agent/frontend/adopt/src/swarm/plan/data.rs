@@ -15,19 +15,15 @@ impl Planner<'_> {
     /// Plans the volumes of a service, and changes its spec so that new tasks get the same data, in
     /// mini and after an undo. Returns whether it has any.
     pub(super) fn data(&mut self, spec: &mut Value, tasks: &[Task<'_>]) -> bool {
-        let (name, given, mut has_data) = (
-            spec["Name"].string(),
-            container_of(spec)["Mounts"].clone(),
-            false,
-        );
-        let nodes = BTreeSet::from_iter(tasks.iter().map(|it| &it.0.name));
+        let name = spec["Name"].string();
+        let given = container_of(spec)["Mounts"].clone();
+        let mut has_data = false;
+        let nodes: BTreeSet<_> = tasks.iter().map(|task| &task.0.name).collect();
         for (node, inspect, _) in tasks {
             self.work(node).images.insert(inspect["Image"].string());
             for mount in inspect["Mounts"].items() {
-                let (source, target) = (
-                    Path::new(mount["Source"].text()),
-                    mount["Destination"].text(),
-                );
+                let source = Path::new(mount["Source"].text());
+                let target = mount["Destination"].text();
                 if mount["Type"] == "bind" {
                     self.report
                         .bind(&name, source, mount["RW"] == true, &node.inventory.docker);
@@ -36,12 +32,15 @@ impl Planner<'_> {
                 let Some(volume) = mount["Name"].as_str() else {
                     continue;
                 };
-                let is_here = |it: &&Value| Path::new(it["Target"].text()) == Path::new(target);
+                let is_here =
+                    |mount: &&Value| Path::new(mount["Target"].text()) == Path::new(target);
                 let pattern = given
                     .items()
                     .find(is_here)
-                    .map_or("", |it| it["Source"].text());
-                let varies = [".ID", ".Task.Name"].iter().any(|it| pattern.contains(it))
+                    .map_or("", |mount| mount["Source"].text());
+                let varies = [".ID", ".Task.Name"]
+                    .iter()
+                    .any(|variable| pattern.contains(variable))
                     || (pattern.contains(".Task.Slot") && nodes.len() > 1)
                     || (pattern.contains(".Service.") && spec["Labels"][STACK].is_null());
                 if varies && pattern.contains("{{") {
@@ -56,7 +55,7 @@ impl Planner<'_> {
                     let mounts = &mut spec["TaskTemplate"]["ContainerSpec"]["Mounts"];
                     *mounts = mounts
                         .items()
-                        .filter(|it| !is_here(it))
+                        .filter(|mount| !is_here(mount))
                         .cloned()
                         .chain([named])
                         .collect();
@@ -86,7 +85,7 @@ impl Planner<'_> {
                     .survey
                     .nodes
                     .iter()
-                    .filter(|it| !nodes.contains(&it.name))
+                    .filter(|node| !nodes.contains(&node.name))
                 {
                     add(constraints, json!(format!("node.hostname!={}", other.name)));
                 }
@@ -102,7 +101,7 @@ impl Planner<'_> {
         for node in &self.survey.nodes {
             for volume in &node.inventory.volumes_in_mini {
                 if model::is_anonymous_volume_of(name, volume)
-                    || mounts().any(|it| it["Source"] == *volume)
+                    || mounts().any(|mount| mount["Source"] == *volume)
                 {
                     self.report
                         .refuse_taken("volume", &format!("{volume} on {}", node.name));
@@ -144,18 +143,22 @@ impl Planner<'_> {
     pub(super) fn unused_volumes(&mut self, spec: &Value) {
         for name in container_of(spec)["Mounts"]
             .items()
-            .map(|it| it["Source"].text())
+            .map(|mount| mount["Source"].text())
         {
             let owners = self
                 .survey
                 .nodes
                 .iter()
-                .filter(|it| it.inventory.volumes.contains_key(name));
-            let (used, unused): (Vec<&Node>, Vec<&Node>) =
-                owners.partition(|node| self.work(node).volumes.iter().any(|it| it.name == name));
+                .filter(|node| node.inventory.volumes.contains_key(name));
+            let (used, unused): (Vec<&Node>, Vec<&Node>) = owners.partition(|node| {
+                self.work(node)
+                    .volumes
+                    .iter()
+                    .any(|volume| volume.name == name)
+            });
             let text = format!(
                 "{name} on {}: not in use, and stays with Docker",
-                list(unused.iter().map(|it| &it.name))
+                list(unused.iter().map(|unused_node| &unused_node.name))
             );
             match (&used[..], &unused[..]) {
                 (_, []) => {}
@@ -173,7 +176,12 @@ impl Planner<'_> {
                 "Docker doesn't list the volume {shown}; check its driver"
             ));
         };
-        if self.work(node).volumes.iter().all(|it| it.name != name) {
+        if self
+            .work(node)
+            .volumes
+            .iter()
+            .all(|volume| volume.name != name)
+        {
             self.report
                 .volume(&node.name, &shown, volume, &node.inventory.docker);
             self.work(node).volumes.push(volume.clone());
@@ -181,9 +189,9 @@ impl Planner<'_> {
         for (_, other, _) in self
             .survey
             .plain_containers()
-            .filter(|it| it.0.name == node.name)
+            .filter(|container| container.0.name == node.name)
         {
-            if other["Mounts"].items().any(|it| it["Name"] == name) {
+            if other["Mounts"].items().any(|mount| mount["Name"] == name) {
                 self.report.refuse(format!(
                     "the container {} also uses the volume {shown}; stop it",
                     other["Name"].text()

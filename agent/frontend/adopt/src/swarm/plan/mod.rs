@@ -134,7 +134,7 @@ pub(super) fn attachments(spec: &Value) -> impl Iterator<Item = &Value> {
 pub(super) fn add(list: &mut Value, item: Value) {
     *list = list
         .items()
-        .filter(|it| **it != item)
+        .filter(|other| **other != item)
         .chain([&item])
         .cloned()
         .collect();
@@ -154,7 +154,7 @@ pub(super) fn secret_path(reference: &Value) -> PathBuf {
 pub(super) fn task_files(spec: &Value, inspect: &Value, files: &Files) -> Vec<String> {
     let references = ["Secrets", "Configs"]
         .into_iter()
-        .flat_map(|it| container_of(spec)[it].items());
+        .flat_map(|kind| container_of(spec)[kind].items());
     let mut mounted = mount_points(inspect);
     // A relative name is below `/run/secrets` for a secret, and below `/` for a config.
     mounted.extend(references.flat_map(|reference| {
@@ -173,11 +173,11 @@ impl Survey {
                 group: Group::default(),
                 files: BTreeMap::new(),
             };
-            self.nodes.iter().for_each(|it| planner.node(it));
-            services.iter().for_each(|it| planner.service(it));
+            self.nodes.iter().for_each(|node| planner.node(node));
+            services.iter().for_each(|service| planner.service(service));
             services
                 .iter()
-                .for_each(|it| planner.unused_volumes(&it["Spec"]));
+                .for_each(|service| planner.unused_volumes(&service["Spec"]));
             // A secret can only be read with an image, so the first group with one takes these.
             if !planner.group.images.is_empty() {
                 for (kind, id) in std::mem::take(&mut unused) {
@@ -190,18 +190,25 @@ impl Survey {
                 files,
                 ..
             } = planner;
-            let tasks = Vec::from_iter(services.iter().flat_map(|it| self.tasks(it)));
+            let tasks: Vec<_> = services
+                .iter()
+                .flat_map(|service| self.tasks(service))
+                .collect();
             if !stop_first {
                 group.handed_over = ports::handed_over(&group, &tasks);
             }
             if group.overlaps()
-                && let Some(node) = self.nodes.iter().find(|it| !it.inventory.can_bypass_mesh)
+                && let Some(node) = self
+                    .nodes
+                    .iter()
+                    .find(|node| !node.inventory.can_bypass_mesh)
             {
                 report.refuse(format!("`iptables` on {} does not show the rules of Swarm's mesh, so a pause is needed; add --stop-first", node.name));
             }
-            match group.overlaps() {
-                true => report.no_pause(),
-                false => report.pause(group.work.values().flat_map(|it| &it.volumes)),
+            if group.overlaps() {
+                report.no_pause()
+            } else {
+                report.pause(group.work.values().flat_map(|work| &work.volumes))
             }
             let names = files.keys().cloned().collect();
             group.files = files
@@ -215,7 +222,7 @@ impl Survey {
                 group,
             }
         };
-        groups(&self.services, |it| self.ties(it))
+        groups(&self.services, |service| self.ties(service))
             .into_iter()
             .map(plan)
             .collect()
@@ -229,15 +236,15 @@ impl Survey {
         let mut ties = Ties::default();
         ties.objects.insert(("stack", stack_of(service).to_owned()));
         let overlays = attachments(&service["Spec"])
-            .filter(|it| self.object(&it["Target"])["Driver"] == "overlay");
+            .filter(|attachment| self.object(&attachment["Target"])["Driver"] == "overlay");
         ties.objects
-            .extend(overlays.map(|it| ("network", it["Target"].string())));
+            .extend(overlays.map(|attachment| ("network", attachment["Target"].string())));
         let mounted = self
             .tasks(service)
             .into_iter()
-            .flat_map(|it| it.1["Mounts"].items());
+            .flat_map(|task| task.1["Mounts"].items());
         ties.objects
-            .extend(mounted.filter_map(|it| Some(("volume", it.get("Name")?.string()))));
+            .extend(mounted.filter_map(|mount| Some(("volume", mount.get("Name")?.string()))));
         for mount in container_of(&service["Spec"])["Mounts"].items() {
             let device = mount["VolumeOptions"]["DriverConfig"]["Options"]["device"].as_str();
             match device.unwrap_or(mount["Source"].text()) {
@@ -256,20 +263,20 @@ impl Survey {
             node.inventory
                 .containers
                 .iter()
-                .map(move |it| (node, &it.0, &it.1))
+                .map(move |container| (node, &container.0, &container.1))
         })
     }
 
     fn tasks(&self, service: &Value) -> Vec<Task<'_>> {
         self.containers()
-            .filter(|it| it.1["Config"]["Labels"][SERVICE_ID] == service["ID"])
+            .filter(|container| container.1["Config"]["Labels"][SERVICE_ID] == service["ID"])
             .collect()
     }
 
     /// The running containers that are not tasks.
     fn plain_containers(&self) -> impl Iterator<Item = Task<'_>> {
         self.containers()
-            .filter(|it| it.1["Config"]["Labels"][SERVICE_ID].is_null())
+            .filter(|container| container.1["Config"]["Labels"][SERVICE_ID].is_null())
     }
 }
 
@@ -282,7 +289,9 @@ struct Planner<'a> {
 
 impl Planner<'_> {
     fn node(&mut self, node: &Node) {
-        let (name, theirs, ours) = (&node.name, &node.in_swarm["Spec"], &node.in_mini["Spec"]);
+        let name = &node.name;
+        let theirs = &node.in_swarm["Spec"];
+        let ours = &node.in_mini["Spec"];
         if node.in_mini["Status"]["State"] != "ready" {
             return self.report.refuse(format!(
                 "{name} is not a ready node of mini's cluster; see `minictl node add`"
@@ -290,7 +299,7 @@ impl Planner<'_> {
         }
         for field in ["Role", "Availability"]
             .into_iter()
-            .filter(|it| theirs[it] != ours[it])
+            .filter(|key| theirs[key] != ours[key])
         {
             self.report.lose(
                 Loss::Options,
@@ -310,16 +319,15 @@ impl Planner<'_> {
     }
 
     fn service(&mut self, service: &Value) {
-        let (stack, theirs) = (stack_of(service), service["Spec"]["Name"].text());
+        let stack = stack_of(service);
+        let theirs = service["Spec"]["Name"].text();
         let key = theirs.strip_prefix(&format!("{stack}_")).unwrap_or(theirs);
-        let (name, tasks, mut spec) = (
-            format!("{stack}_{key}"),
-            self.survey.tasks(service),
-            service["Spec"].clone(),
-        );
+        let name = format!("{stack}_{key}");
+        let tasks = self.survey.tasks(service);
+        let mut spec = service["Spec"].clone();
         self.require_free("stack", stack, None);
         self.require_free("service", &name, None);
-        let is_job = spec["Mode"].entries().any(|it| it.0.ends_with("Job"));
+        let is_job = spec["Mode"].entries().any(|entry| entry.0.ends_with("Job"));
         let stays_down = ["none", "on-failure"]
             .contains(&spec["TaskTemplate"]["RestartPolicy"]["Condition"].text());
         let has_ended = tasks.is_empty()
@@ -340,7 +348,7 @@ impl Planner<'_> {
                 "service",
                 format!(
                     "{theirs}: becomes {name}, with tasks on [{}]",
-                    list(tasks.iter().map(|it| &it.0.name))
+                    list(tasks.iter().map(|task| &task.0.name))
                 ),
             );
         }
@@ -364,10 +372,14 @@ impl Planner<'_> {
             file["services"][key]["profiles"] = json!(["jobs"]);
         } else {
             let listens = ports::listening(&spec, &tasks);
-            let changes = tasks.iter().flat_map(|it| it.2.paths()).cloned().collect();
+            let changes = tasks
+                .iter()
+                .flat_map(|task| task.2.paths())
+                .cloned()
+                .collect();
             let tasks = tasks
                 .iter()
-                .map(|it| (it.1["Id"].string(), it.0.name.clone()))
+                .map(|task| (task.1["Id"].string(), task.0.name.clone()))
                 .collect();
             self.group.services.push(Service {
                 id: service["ID"].string(),
@@ -413,7 +425,7 @@ impl Planner<'_> {
         let image = &mut spec["TaskTemplate"]["ContainerSpec"]["Image"];
         match tasks
             .first()
-            .filter(|first| tasks.iter().all(|it| it.1["Image"] == first.1["Image"]))
+            .filter(|first| tasks.iter().all(|task| task.1["Image"] == first.1["Image"]))
         {
             Some((node, inspect, _)) => {
                 let id = inspect["Image"].text();
@@ -421,7 +433,7 @@ impl Planner<'_> {
                     .text()
                     .rsplit('/')
                     .next()
-                    .and_then(|it| it.split([':', '@']).next());
+                    .and_then(|name| name.split([':', '@']).next());
                 let copy = format!(
                     "adopted/{}:{:.12}",
                     repository.unwrap_or_default(),
@@ -468,7 +480,8 @@ impl Planner<'_> {
     }
 
     fn network(&mut self, file: &mut Value, key: &str, service: &Value, attachment: &Value) {
-        let (id, stack) = (&attachment["Target"], stack_of(service));
+        let id = &attachment["Target"];
+        let stack = stack_of(service);
         let network = self.survey.object(id);
         let name = network["Name"].text();
         if network["Driver"] == "host" {
@@ -479,11 +492,11 @@ impl Planner<'_> {
                 "network {name} is not an overlay; move its services by hand"
             ));
         }
-        for (node, other, _) in self
-            .survey
-            .plain_containers()
-            .filter(|it| it.1["NetworkSettings"]["Networks"].get(name).is_some())
-        {
+        for (node, other, _) in self.survey.plain_containers().filter(|container| {
+            container.1["NetworkSettings"]["Networks"]
+                .get(name)
+                .is_some()
+        }) {
             self.report.lose(
                 Loss::Addresses,
                 format!(
@@ -500,12 +513,16 @@ impl Planner<'_> {
                 .survey
                 .services
                 .iter()
-                .filter(|it| attachments(&it["Spec"]).any(|on| on["Target"] == *id));
-            network["Labels"][STACK] == stack && users.all(|it| stack_of(it) == stack)
+                .filter(|service| attachments(&service["Spec"]).any(|on| on["Target"] == *id));
+            network["Labels"][STACK] == stack && users.all(|service| stack_of(service) == stack)
         });
         // Two networks must not share a key.
-        let short =
-            short.filter(|short| self.survey.objects.values().all(|it| it["Name"] != *short));
+        let short = short.filter(|short| {
+            self.survey
+                .objects
+                .values()
+                .all(|object| object["Name"] != *short)
+        });
         file["networks"][short.unwrap_or(name)] = if short.is_some() {
             self.require_free("network", name, None);
             self.report.line("network", name);
@@ -521,8 +538,8 @@ impl Planner<'_> {
             ];
             let flags = flags
                 .iter()
-                .filter(|it| network[it.0] == true)
-                .map(|it| it.1)
+                .filter(|flag| network[flag.0] == true)
+                .map(|flag| flag.1)
                 .chain(["--driver=overlay"]);
             let options = options
                 .iter()

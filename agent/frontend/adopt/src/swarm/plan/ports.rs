@@ -12,21 +12,27 @@ use crate::swarm::mesh;
 
 /// The ports that a group serves if all its tasks can run twice, and none otherwise.
 pub(super) fn handed_over(group: &Group, tasks: &[Task<'_>]) -> mesh::Ports {
-    let mut ports = group.services.iter().flat_map(|it| published(&it.spec));
+    let mut ports = group
+        .services
+        .iter()
+        .flat_map(|service| published(&service.spec));
     let is_exclusive = |(_, inspect, _): &Task<'_>| {
         has_writable_mounts(inspect) || inspect["HostConfig"]["NetworkMode"] == "host"
     };
     if tasks.is_empty()
         || tasks.iter().any(is_exclusive)
-        || ports.any(|it| it["PublishMode"] == "host")
+        || ports.any(|port| port["PublishMode"] == "host")
     {
         return mesh::Ports::new();
     }
     let number = |port: &Value| u16::try_from(port["PublishedPort"].as_u64()?).ok();
-    let serving = group.services.iter().filter(|it| !it.tasks.is_empty());
+    let serving = group
+        .services
+        .iter()
+        .filter(|service| !service.tasks.is_empty());
     serving
-        .flat_map(|it| published(&it.spec))
-        .map(|it| Some((it["Protocol"].text().parse().ok()?, number(it)?)))
+        .flat_map(|service| published(&service.spec))
+        .map(|port| Some((port["Protocol"].text().parse().ok()?, number(port)?)))
         .collect::<Option<_>>()
         // The group pauses if one port can't be handed over, as with SCTP.
         .unwrap_or_default()
@@ -42,7 +48,8 @@ pub(super) fn listening(spec: &Value, tasks: &[Task<'_>]) -> BTreeSet<u16> {
         .reduce(|one, other| &one & &other)
         .unwrap_or_default();
     ports.retain(|port| {
-        *port < EPHEMERAL_PORTS || published(spec).any(|it| it["TargetPort"] == *port)
+        *port < EPHEMERAL_PORTS
+            || published(spec).any(|published_port| published_port["TargetPort"] == *port)
     });
     ports
 }

@@ -23,7 +23,9 @@ pub(super) async fn follow(managers: Managers, call: &mut Call, query: &str) -> 
     let has_end = call.query.time("until")?.is_some();
     let uri = format!("/v{}/events?{query}", call.version);
     // A node that comes back must not repeat its events.
-    let parameters = query.split('&').filter(|it| !it.starts_with("since="));
+    let parameters = query
+        .split('&')
+        .filter(|parameter| !parameter.starts_with("since="));
     let from_now = format!(
         "/v{}/events?{}",
         call.version,
@@ -31,7 +33,8 @@ pub(super) async fn follow(managers: Managers, call: &mut Call, query: &str) -> 
     );
     let mut opened = open(&managers, &BTreeSet::new(), &uri).await?;
     Ok(response::stream(response::JSON, move |sender| async move {
-        let (mut followed, mut relays) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut followed = BTreeSet::new();
+        let mut relays = FuturesUnordered::new();
         loop {
             for (node, events) in opened.drain(..) {
                 followed.insert(node.id.clone());
@@ -74,12 +77,13 @@ async fn open(
 }
 
 async fn accepted(response: NodeResponse) -> Result<NodeResponse> {
-    match response.status().is_success() {
-        true => Ok(response),
-        false => Err(response
+    if response.status().is_success() {
+        Ok(response)
+    } else {
+        Err(response
             .json()
             .await
-            .map_or_else(|error| error, ApiError::internal)),
+            .map_or_else(|error| error, ApiError::internal))
     }
 }
 
@@ -87,10 +91,11 @@ async fn accepted(response: NodeResponse) -> Result<NodeResponse> {
 async fn relay(node: Node, is_own: bool, mut events: NodeResponse, sender: &Sender) -> String {
     let mut unread = Vec::new();
     while let Some(event) = events.next_json(&mut unread).await {
-        let event = match event["scope"] == "swarm" {
+        let event = if event["scope"] == "swarm" {
             // Every manager has these.
-            true => is_own.then_some(event),
-            false => with_node(event, &node),
+            is_own.then_some(event)
+        } else {
+            with_node(event, &node)
         };
         if let Some(event) = event
             && sender.json(&event).await.is_err()

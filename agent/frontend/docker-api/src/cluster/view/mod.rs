@@ -152,7 +152,8 @@ async fn locate(managers: &Managers, call: &mut Call, name: &str) -> Result<Opti
 /// in the header `Warning`.
 async fn list(managers: &Managers, call: &mut Call, query: &str) -> Result<Response> {
     let uri = format!("/v{}/containers/json?{query}", call.version);
-    let (mut containers, mut warnings) = (Vec::new(), Vec::new());
+    let mut containers = Vec::new();
+    let mut warnings = Vec::new();
     for (node, answer) in nodes::get_json(managers, &uri).await? {
         let named = |container| with_node(container, &node.description.hostname);
         match answer {

@@ -122,12 +122,13 @@ impl NodeResponse {
         self.tasks.abort_all();
         let body = body.map_err(bad_gateway)?.to_bytes();
         let body = parse(&body)?;
-        match status.is_success() {
-            true => Ok(body),
-            false => Err(ApiError::new(
+        if status.is_success() {
+            Ok(body)
+        } else {
+            Err(ApiError::new(
                 status,
                 body["message"].as_str().unwrap_or_default(),
-            )),
+            ))
         }
     }
 
@@ -167,7 +168,7 @@ impl NodeResponse {
             .map_err(bad_gateway)?;
         let content_type = response.headers().get(CONTENT_TYPE);
         let content_type = content_type
-            .and_then(|it| it.to_str().ok())
+            .and_then(|value| value.to_str().ok())
             .unwrap_or(RAW_STREAM);
         Ok(hijack::response(
             request,

@@ -101,11 +101,10 @@ fn client_options(body: &mut Fields, host: &mut Fields) -> Result<DockerOptions>
     let as_given = AS_GIVEN.map(|name| (name.to_owned(), json!(host.peek(name))));
     let synonyms = [("IpcMode", "shareable"), ("Isolation", "default")]
         .map(|(name, value)| (name.to_owned(), json!(value)));
-    let synonyms = Vec::from_iter(
-        synonyms
-            .into_iter()
-            .filter(|(name, value)| host.peek(name) == Some(value)),
-    );
+    let synonyms: Vec<_> = synonyms
+        .into_iter()
+        .filter(|(name, value)| host.peek(name) == Some(value))
+        .collect();
     Ok(DockerOptions {
         attach_stdin: body.get("AttachStdin")?,
         attach_stdout: body.get("AttachStdout")?,
@@ -144,7 +143,8 @@ fn process(body: &mut Fields) -> Result<ContainerConfig> {
 }
 
 fn health(mut fields: Fields) -> Result<Option<HealthCheck>> {
-    let (test, retries) = (fields.get("Test")?, fields.nonzero("Retries")?);
+    let test = fields.get("Test")?;
+    let retries = fields.nonzero("Retries")?;
     let mut duration = |name| Result::<_>::Ok(fields.nonzero(name)?.map(Duration::from_nanos));
     let check = HealthCheck {
         test,

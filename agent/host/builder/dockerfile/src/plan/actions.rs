@@ -33,7 +33,8 @@ pub(super) fn run(
 ) -> Result<(String, Option<Action>), Error> {
     let fail = Error::at(lines);
     let workdir = path::absolute("/", &state.config.working_dir);
-    let (mut mounts, mut mount_inputs) = (Vec::new(), Vec::new());
+    let mut mounts = Vec::new();
+    let mut mount_inputs = Vec::new();
     for (index, text) in line.mounts.iter().enumerate() {
         let (mount, from) = mount::parse(text, index, state.scope(), &workdir)
             .map_err(|why| fail(format!("invalid --mount={text}: {why}")))?;
@@ -129,7 +130,8 @@ fn expand_copy(line: &CopyLine, from: Input, state: &State) -> Result<(String, C
         let value = scope.optional(value.as_deref())?;
         Ok(value.filter(|value| !value.is_empty()))
     };
-    let (chown, chmod) = (flag(&line.chown)?, flag(&line.chmod)?);
+    let chown = flag(&line.chown)?;
+    let chmod = flag(&line.chmod)?;
     let mut history = vec![if line.is_add { "ADD" } else { "COPY" }.to_owned()];
     history.extend(line.parents.then(|| "--parents".to_owned()));
     history.extend(chown.iter().map(|owner| format!("--chown={owner}")));
@@ -145,9 +147,10 @@ fn expand_copy(line: &CopyLine, from: Input, state: &State) -> Result<(String, C
         history.push(format!("<<{}", heredoc.name));
         sources.push(Source::Text {
             name: path::clean(&heredoc.name),
-            content: match heredoc.expand {
-                true => scope.heredoc(&heredoc.body)?,
-                false => heredoc.body.clone(),
+            content: if heredoc.expand {
+                scope.heredoc(&heredoc.body)?
+            } else {
+                heredoc.body.clone()
             },
         });
     }

@@ -102,9 +102,10 @@ fn target(file: &Dockerfile, name: Option<&str>) -> Result<usize, Error> {
     find_stage(file, name, file.stages.len()).ok_or_else(|| {
         let stages = file.stages.iter();
         let names: Vec<&str> = stages.filter_map(|s| s.from.name.as_deref()).collect();
-        Error::new(match names.is_empty() {
-            true => format!("it has no stage {name}; name one with FROM IMAGE AS {name}"),
-            false => format!("it has no stage {name}; use one of {}", names.join(", ")),
+        Error::new(if names.is_empty() {
+            format!("it has no stage {name}; name one with FROM IMAGE AS {name}")
+        } else {
+            format!("it has no stage {name}; use one of {}", names.join(", "))
         })
     })
 }
@@ -284,10 +285,10 @@ impl Planner<'_> {
         let short = name.strip_suffix(":latest").unwrap_or(name);
         let familiar = short
             .strip_prefix("docker.io/")
-            .map_or(short, |it| it.trim_start_matches("library/"));
+            .map_or(short, |path| path.trim_start_matches("library/"));
         let context = [name, short, familiar]
             .into_iter()
-            .find_map(|it| contexts.get_key_value(it));
+            .find_map(|candidate| contexts.get_key_value(candidate));
         let reference = match context {
             Some((name, None)) => return Ok(Input::Context(Some(name.clone()))),
             Some((_, Some(image))) => image,

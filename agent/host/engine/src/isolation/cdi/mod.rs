@@ -37,9 +37,10 @@ pub(crate) fn edits(devices: &[DeviceSpec]) -> Result<Edits> {
         DeviceSpec::Path { .. } => None,
     });
     let named: Vec<&CdiDevice> = named.collect();
-    match named.is_empty() {
-        true => Ok(Edits::default()),
-        false => combine(&named, files(&DIRECTORIES.map(Path::new))?),
+    if named.is_empty() {
+        Ok(Edits::default())
+    } else {
+        combine(&named, files(&DIRECTORIES.map(Path::new))?)
     }
 }
 
@@ -120,7 +121,8 @@ fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
 type Found = (Vec<File>, Vec<String>);
 
 fn files(directories: &[&Path]) -> Result<Found> {
-    let (mut files, mut damaged) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut damaged = Vec::new();
     for directory in directories {
         let names = names(directory).map_err(Error::io("read", directory))?;
         for path in names.iter().map(|name| directory.join(name)) {
@@ -131,9 +133,12 @@ fn files(directories: &[&Path]) -> Result<Found> {
                 _ => continue,
             };
             let text = fs::read_to_string(&path).map_err(|error| error.to_string());
-            let value = text.and_then(|text| match is_json {
-                true => serde_json::from_str(&text).map_err(|error| error.to_string()),
-                false => yaml::read(&text).map_err(|error| error.to_string()),
+            let value = text.and_then(|text| {
+                if is_json {
+                    serde_json::from_str(&text).map_err(|error| error.to_string())
+                } else {
+                    yaml::read(&text).map_err(|error| error.to_string())
+                }
             });
             let file = value
                 .and_then(|value| serde_json::from_value(value).map_err(|error| error.to_string()));

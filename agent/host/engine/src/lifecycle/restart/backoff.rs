@@ -54,7 +54,8 @@ mod tests {
     #[test]
     fn delays_double_until_a_run_is_stable() {
         fn check(runs: &[u64], expected_ms: &[u128]) {
-            let (mut backoff, mut delays) = (None, Vec::new());
+            let mut backoff = None;
+            let mut delays = Vec::new();
             for ran in runs {
                 let latest = next(backoff.as_ref(), *ran);
                 delays.push(latest.delay.as_millis());

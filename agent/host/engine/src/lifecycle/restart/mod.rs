@@ -186,11 +186,12 @@ pub(crate) fn attend(engine: &Engine, id: &str) -> Result<()> {
         .stderr(Stdio::null())
         .status()
         .map_err(Error::io("execute", &engine.config.minirun))?;
-    match status.success() {
-        true => Ok(()),
-        false => Err(Error::Environment(format!(
+    if status.success() {
+        Ok(())
+    } else {
+        Err(Error::Environment(format!(
             "can't start the process that restarts the container ({status})"
-        ))),
+        )))
     }
 }
 

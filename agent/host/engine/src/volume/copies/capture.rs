@@ -57,7 +57,7 @@ impl Capture {
         // A volume that is being deleted would look like one that has lost files.
         let reserved = volumes
             .iter()
-            .map(|it| volume::reserve(&engine.layout.volumes(), &it.name));
+            .map(|volume| volume::reserve(&engine.layout.volumes(), &volume.name));
         let _reserved = reserved.collect::<Result<Vec<_>>>()?;
         let mut began = Instant::now();
         self.pass(engine, Pass::Early)?;

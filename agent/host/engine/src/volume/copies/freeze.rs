@@ -57,7 +57,11 @@ impl Engine {
         volumes: &[Volume],
     ) -> Result<Vec<Lock>> {
         let (locks, running) = self.block_starts(volumes)?;
-        let names = Vec::from_iter(running.into_iter().map(|record| record.name)).join(" ");
+        let names = running
+            .into_iter()
+            .map(|record| record.name)
+            .collect::<Vec<_>>()
+            .join(" ");
         match volumes.first().filter(|_| !names.is_empty()) {
             Some(volume) => Err(refusal(
                 operation,
@@ -131,7 +135,7 @@ impl<'a> Writers<'a> {
         let before = writers
             .records
             .iter()
-            .try_for_each(|it| hook(engine, it, BEFORE_SNAPSHOT_LABEL));
+            .try_for_each(|record| hook(engine, record, BEFORE_SNAPSHOT_LABEL));
         let done = before.and_then(|()| work(&writers));
         let after = writers.for_all(|record| hook(engine, record, AFTER_SNAPSHOT_LABEL));
         // It isn't needed any more.
@@ -157,7 +161,7 @@ impl<'a> Writers<'a> {
         let labels = self
             .records
             .iter()
-            .filter_map(|it| it.spec.container.labels.get(MAX_PAUSE_LABEL));
+            .filter_map(|record| record.spec.container.labels.get(MAX_PAUSE_LABEL));
         let limits = labels
             .map(|text| Ok(text.parse::<Span>()?.0))
             .collect::<Result<Vec<_>>>()?;
@@ -167,7 +171,7 @@ impl<'a> Writers<'a> {
         let locks = self
             .records
             .iter()
-            .map(|it| Lock::wait(&engine.layout.container(&it.id)));
+            .map(|record| Lock::wait(&engine.layout.container(&record.id)));
         let _locks = locks.collect::<Result<Vec<_>>>()?;
 
         let began = Instant::now();
@@ -175,12 +179,12 @@ impl<'a> Writers<'a> {
         let done = self
             .records
             .iter()
-            .try_for_each(|it| freeze(engine, it))
+            .try_for_each(|record| freeze(engine, record))
             .and_then(|()| work());
         let escaped = self
             .records
             .iter()
-            .find(|it| status(engine, &it.id) != Some(Status::Paused));
+            .find(|record| status(engine, &record.id) != Some(Status::Paused));
         let thawed = self.for_all(|record| release(engine, &record.id));
         let took = began.elapsed();
         let _ = self.tell_guard("thawed");
@@ -190,17 +194,20 @@ impl<'a> Writers<'a> {
             )));
         }
         done.and(thawed)?;
-        escaped.map_or(Ok(took), |it| {
+        escaped.map_or(Ok(took), |record| {
             Err(Error::Refused(format!(
                 "container {} was stopped or resumed during the snapshot; try again",
-                it.name
+                record.name
             )))
         })
     }
 
     /// Goes on after a failure, and returns the first.
     fn for_all(&self, action: impl Fn(&Record) -> Result<()>) -> Result<()> {
-        Vec::from_iter(self.records.iter().map(action))
+        self.records
+            .iter()
+            .map(action)
+            .collect::<Vec<_>>()
             .into_iter()
             .collect()
     }
@@ -279,7 +286,8 @@ fn hook(engine: &Engine, record: &Record, label: &str) -> Result<()> {
     )?;
     let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let child = child.map_err(Error::io("run the hook of", &record.name))?;
-    let (pid, (sender, ended)) = (Pid::from_raw(child.id().cast_signed()), mpsc::channel());
+    let pid = Pid::from_raw(child.id().cast_signed());
+    let (sender, ended) = mpsc::channel();
     std::thread::spawn(move || sender.send(sys::program::finish(child)));
     let why = match ended.recv_timeout(HOOK_TIMEOUT) {
         Ok(Ok(output)) if output.status.success() => return Ok(()),

@@ -102,8 +102,8 @@ impl Engine {
             let copy = self.directory_of(volume, from)?;
             let mut own = stored
                 .iter()
-                .filter(|it| it.volume.id() == volume.id() && it.info.operation == operation);
-            if let Some(found) = own.find(|it| matches!(it.place, Place::Snapshot(_))) {
+                .filter(|copy| copy.volume.id() == volume.id() && copy.info.operation == operation);
+            if let Some(found) = own.find(|copy| matches!(copy.place, Place::Snapshot(_))) {
                 // `install` was interrupted between its renames.
                 self.rename_copy(
                     &self.directory_of(volume, &found.place)?,

@@ -62,7 +62,11 @@ impl Engine {
     pub(super) fn open_copies(&self, volumes: &[Volume], place: &Place) -> Result<Vec<OpenCopy>> {
         let mut open = BTreeMap::new();
         // Everybody locks them in the order of their IDs.
-        for (id, volume) in BTreeMap::from_iter(volumes.iter().map(|it| (it.id(), it))) {
+        for (id, volume) in volumes
+            .iter()
+            .map(|volume| (volume.id(), volume))
+            .collect::<BTreeMap<_, _>>()
+        {
             let directory = self.directory_of(volume, place)?;
             let _lock = Lock::wait(&directory)?
                 .ok_or_else(|| refusal("use this copy of", volume, "it does not exist"))?;
@@ -76,9 +80,9 @@ impl Engine {
                 },
             );
         }
-        let in_order = volumes.iter().map(|it| {
-            open.remove(&it.id())
-                .ok_or_else(|| refusal("copy", it, "it is named twice"))
+        let in_order = volumes.iter().map(|volume| {
+            open.remove(&volume.id())
+                .ok_or_else(|| refusal("copy", volume, "it is named twice"))
         });
         in_order.collect()
     }

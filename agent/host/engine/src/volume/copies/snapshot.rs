@@ -45,13 +45,14 @@ impl Engine {
         name: &str,
         max_pause: Option<Duration>,
     ) -> Result<Taken> {
-        let (stored, place) = (self.volume_copies()?, Place::Snapshot(name.to_owned()));
+        let stored = self.volume_copies()?;
+        let place = Place::Snapshot(name.to_owned());
         let mut targets = Vec::new();
         for volume in &volumes {
             let target = self.directory_of(volume, &place)?;
             if stored
                 .iter()
-                .any(|it| it.volume.name == volume.name && it.place == place)
+                .any(|copy| copy.volume.name == volume.name && copy.place == place)
                 || name == spec::volume::REPLICA
             {
                 return Err(refusal(

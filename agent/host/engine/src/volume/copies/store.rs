@@ -165,7 +165,8 @@ impl Engine {
             Error::Invalid(format!("invalid name {name:?}: use letters, digits and _ . -, and begin with a letter or a digit"))
         })
         };
-        let (name, id) = (checked(&volume.name)?, volume.id());
+        let name = checked(&volume.name)?;
+        let id = volume.id();
         Ok(self.layout.volumes().join(match place {
             Place::Live => name,
             Place::Replica => replica_name(&id),

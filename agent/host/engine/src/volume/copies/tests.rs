@@ -44,13 +44,13 @@ impl Hosts {
     fn write(&self, text: &str) {
         self.volumes
             .iter()
-            .for_each(|it| fs::write(it.path.join("file"), text).unwrap());
+            .for_each(|volume| fs::write(volume.path.join("file"), text).unwrap());
     }
 
     /// The connection breaks after `limit` bytes.
     fn transfer<T>(&self, place: &Place, limit: u64, send: impl FnOnce(Wire<'_>) -> T) -> T {
-        let ((from_sender, mut to_receiver), (from_receiver, mut to_sender)) =
-            (io::pipe().unwrap(), io::pipe().unwrap());
+        let (from_sender, mut to_receiver) = io::pipe().unwrap();
+        let (from_receiver, mut to_sender) = io::pipe().unwrap();
         std::thread::scope(move |scope| {
             scope.spawn(move || {
                 let wire = Wire {
@@ -70,10 +70,10 @@ impl Hosts {
 fn contents(engine: &Engine) -> Vec<(Place, String)> {
     let copies = engine.volume_copies().unwrap().into_iter();
     copies
-        .map(|it| {
+        .map(|copy| {
             (
-                it.place,
-                fs::read_to_string(it.volume.path.join("file")).unwrap(),
+                copy.place,
+                fs::read_to_string(copy.volume.path.join("file")).unwrap(),
             )
         })
         .collect()
@@ -82,10 +82,8 @@ fn contents(engine: &Engine) -> Vec<(Place, String)> {
 #[test]
 fn replicas_show_one_instant_wherever_a_transfer_breaks() {
     let Some(hosts) = Hosts::new() else { return };
-    let (mut sender, mut capture) = (
-        Sender::default(),
-        Capture::new(&hosts.from, hosts.volumes.clone()).unwrap(),
-    );
+    let mut sender = Sender::default();
+    let mut capture = Capture::new(&hosts.from, hosts.volumes.clone()).unwrap();
     let mut replicate = |text: &str, limit| {
         hosts.write(text);
         let taken = capture.take(&hosts.from, None).unwrap();
@@ -139,7 +137,8 @@ fn replicas_show_one_instant_wherever_a_transfer_breaks() {
 #[test]
 fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
     let Some(hosts) = Hosts::new() else { return };
-    let (staged, volumes) = (Place::Staged("move".to_owned()), &hosts.volumes);
+    let staged = Place::Staged("move".to_owned());
+    let volumes = &hosts.volumes;
     hosts.write("sent");
     let taken_ms = hosts
         .transfer(&staged, u64::MAX, |wire| {
@@ -161,10 +160,10 @@ fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
     );
 
     fs::write(volumes[1].path.join("file"), "late").unwrap();
-    volumes.iter().for_each(|it| {
+    volumes.iter().for_each(|volume| {
         hosts
             .from
-            .retire_volume(it, 0, Vec::new(), taken_ms)
+            .retire_volume(volume, 0, Vec::new(), taken_ms)
             .unwrap()
     });
     let diverged = Place::Snapshot("diverged-19700101-000000.000".into());

@@ -139,7 +139,7 @@ impl Sender {
     ) -> Result<i64> {
         let reserved = volumes
             .iter()
-            .map(|it| volume::reserve(&engine.layout.volumes(), &it.name));
+            .map(|volume| volume::reserve(&engine.layout.volumes(), &volume.name));
         let _locks = (
             reserved.collect::<Result<Vec<_>>>()?,
             engine.require_stopped("move", volumes)?,
@@ -184,7 +184,7 @@ impl Sender {
         let scratch = engine.scratch();
         let volumes = sources
             .iter()
-            .map(|it| (it.volume.id(), self.checksum(it.volume)))
+            .map(|source| (source.volume.id(), self.checksum(source.volume)))
             .collect();
         let generations = sources
             .iter()
@@ -233,7 +233,9 @@ fn movable<'a>(engine: &Engine, volumes: &'a [Volume]) -> Result<Vec<Source<'a>>
     let mut others = records::all(&engine.layout)?;
     others.retain(|record| !record.spec.container.labels.contains_key(crate::TASK_LABEL));
     let source = |volume: &'a Volume| match (
-        others.iter().find(|it| uses(it, &volume.name)),
+        others
+            .iter()
+            .find(|container| uses(container, &volume.name)),
         engine.live(volume)?,
     ) {
         (Some(user), _) => Err(refusal(

@@ -15,7 +15,8 @@ fn what_drains_keeps_what_it_has() {
     let (three, _) = cluster.endpoint(3, "three", "front");
     let _echoes = [Echo::start(&one, "one", 80), Echo::start(&two, "two", 80)];
     cluster.web(&[("one", 1, &a1, true)]);
-    let (outside, address) = ("192.0.2.3:8080", a1.parse().unwrap());
+    let outside = "192.0.2.3:8080";
+    let address = a1.parse().unwrap();
     let mut kept = dial(&cluster.client, outside, wait::timeout()).unwrap();
     let mut within = dial(&three, "10.20.0.9:80", wait::timeout()).unwrap();
     assert!(say(&mut kept).is_ok() && say(&mut within).is_ok());
@@ -122,11 +123,9 @@ impl Load {
         let threads = targets.iter().flat_map(|to| {
             let kinds: &[bool] = if keep { &[false, true] } else { &[false] };
             kinds.iter().map(|kept| {
-                let (netns, to, stop) = (
-                    netns.try_clone().unwrap(),
-                    (*to).to_owned(),
-                    Arc::clone(&stop),
-                );
+                let netns = netns.try_clone().unwrap();
+                let to = (*to).to_owned();
+                let stop = Arc::clone(&stop);
                 let kept = *kept;
                 std::thread::spawn(move || inside(&netns, || ask_until(&to, kept, &stop)))
             })

@@ -68,7 +68,8 @@ fn ipv6_is_reached_as_ipv4_is() {
     ]
     .map(|(netns, name)| echo(netns, name));
     let six = |cluster: &mut Cluster, number: u32, id: &str| cluster.ipv6(number, id);
-    let (of_one, of_three) = (six(&mut cluster, 1, "one"), six(&mut cluster, 3, "three"));
+    let of_one = six(&mut cluster, 1, "one");
+    let of_three = six(&mut cluster, 3, "three");
     assert_eq!(
         (of_one.as_str(), of_three.as_str()),
         ("fd00:14::a14:102", "fd00:14::a14:302")
@@ -129,7 +130,8 @@ fn ipv6_is_reached_as_ipv4_is() {
     };
     apart(&vault, &format!("[{OUTSIDE}]:80"));
     // Networks are isolated, even from outsiders with a route.
-    let (of_back, of_vault) = (six(&mut cluster, 1, "back"), six(&mut cluster, 1, "vault"));
+    let of_back = six(&mut cluster, 1, "back");
+    let of_vault = six(&mut cluster, 1, "vault");
     for target in [&of_back, &of_vault] {
         for from in [&one, &sibling, &three] {
             apart(from, &format!("[{target}]:80"));

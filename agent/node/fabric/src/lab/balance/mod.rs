@@ -120,7 +120,8 @@ impl Cluster {
         work: impl FnOnce(&mut Dataplane, &Networks) -> T + Send,
     ) -> T {
         let host = &mut self.hosts[number as usize - 1];
-        let (plane, networks) = (&mut host.plane, &host.networks);
+        let plane = &mut host.plane;
+        let networks = &host.networks;
         inside(&host.netns, || work(plane, networks))
     }
 
@@ -245,10 +246,12 @@ impl Echo {
     fn on(listener: TcpListener, name: &str) -> Echo {
         listener.set_nonblocking(true).unwrap();
         let stop = Arc::new(AtomicBool::new(false));
-        let (name, stopped) = (name.to_owned(), Arc::clone(&stop));
+        let name = name.to_owned();
+        let stopped = Arc::clone(&stop);
         let server = Server::spin(move || {
             while let Ok((stream, peer)) = listener.accept() {
-                let (answer, stopped) = (format!("{name} {}\n", peer.ip()), Arc::clone(&stopped));
+                let answer = format!("{name} {}\n", peer.ip());
+                let stopped = Arc::clone(&stopped);
                 std::thread::spawn(move || serve(stream, &answer, &stopped));
             }
         });

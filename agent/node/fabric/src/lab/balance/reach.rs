@@ -66,7 +66,8 @@ fn every_host_answers_and_keeps_the_client() {
     let both = |peers: [&str; 2]| vec![format!("one {}", peers[0]), format!("two {}", peers[1])];
 
     for number in 1..=3 {
-        let (address, host) = (format!("192.0.2.{number}"), cluster.host(number));
+        let address = format!("192.0.2.{number}");
+        let host = cluster.host(number);
         let published = format!("{address}:8080");
         // From outside, with the client's address; from the host itself, on any of its addresses.
         assert_eq!(

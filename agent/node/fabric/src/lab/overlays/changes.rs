@@ -59,10 +59,11 @@ fn programming_is_repeated_and_what_was_deleted_comes_back() {
         ("ip neigh replace 192.0.2.77 lladdr 02:00:00:00:00:01 dev mini-vx nud permanent".to_owned(), false),
     ] {
         assert!(sh(&hosts.host(1).netns, &broken), "{broken}");
-        match at_once {
-            true => hosts.program(1),
-            false => hosts.resync(1),
-        };
+        if at_once {
+hosts.program(1)
+} else {
+hosts.resync(1)
+};
         assert!(reached(&hosts), "after {broken}");
         let stable = |text: &str| -> Vec<String> {
             // Recreated links have new indexes and timestamps.
@@ -254,7 +255,10 @@ fn who_may_join_and_what_is_refused() {
     let wants = |range: &str| {
         let spec = NetworkSpec {
             name: "wants".into(),
-            subnets: Vec::from_iter(range.parse::<ipnet::IpNet>().map(network::Subnet::new)),
+            subnets: range
+                .parse::<ipnet::IpNet>()
+                .map(network::Subnet::new)
+                .collect(),
             ..NetworkSpec::default()
         };
         let host = &hosts.all[0];

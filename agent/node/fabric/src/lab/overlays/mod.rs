@@ -163,7 +163,8 @@ impl Hosts {
     /// Takes everything down, and checks that nothing stays.
     fn end(mut self, ids: &[&str]) {
         for host in &mut self.all {
-            let (networks, links) = (&host.networks, &mut host.links);
+            let networks = &host.networks;
+            let links = &mut host.links;
             inside(&host.netns, || {
                 for id in ids {
                     networks.disconnect(id).unwrap();

@@ -170,7 +170,9 @@ fn what_a_large_cluster_costs() {
                 }
             }
             times.sort_unstable();
-            let (best, median, worst) = (times[0], times[20], times[39]);
+            let best = times[0];
+            let median = times[20];
+            let worst = times[39];
             println!("{what}: {best:?}, median {median:?}, worst {worst:?}");
         };
         measure("another address", &|backend| {

@@ -329,7 +329,9 @@ fn who_is_given_new_connections() {
         let refused = part(&text, "set refused_ports").contains("tcp . 80");
         assert_eq!(refused, expected.is_empty());
     }
-    let (first, second, third) = ("10.20.1.1", "10.20.1.2", "10.20.1.3");
+    let first = "10.20.1.1";
+    let second = "10.20.1.2";
+    let third = "10.20.1.3";
     check(&[], false, &[]);
     check(&[(1, true), (2, true)], false, &[first, second]);
     check(&[(1, false), (2, true)], false, &[second]);
