@@ -65,7 +65,7 @@ fn default_files(request: &Request) -> Vec<PathBuf> {
         let first = |names: [&str; 4]| {
             let mut paths = names.into_iter().map(|name| directory.join(name));
             // A broken link must fail to load, or the command would act on another project.
-            paths.find(|path| (request.file_system.kind)(path) != PathKind::Missing)
+            paths.find(|path| request.file_system.kind(path) != PathKind::Missing)
         };
         if let Some(main) = first(MAIN_FILES) {
             return [main].into_iter().chain(first(OVERRIDE_FILES)).collect();

@@ -1,18 +1,20 @@
 //! Where compose files, and the files that they name, are read from.
 
+use std::fmt;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 /// All access of this crate to files. The default is the file system of this host.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone)]
 pub struct FileSystem {
-    /// Reads a whole file.
-    pub read: fn(&Path) -> io::Result<Vec<u8>>,
-    /// Tells what a path leads to.
-    pub kind: fn(&Path) -> PathKind,
+    read: Arc<Read>,
+    kind: Arc<dyn Fn(&Path) -> PathKind + Send + Sync>,
 }
+
+type Read = dyn Fn(&Path) -> io::Result<Vec<u8>> + Send + Sync;
 
 /// What a path leads to, after symbolic links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,26 +31,52 @@ pub enum PathKind {
 
 impl Default for FileSystem {
     fn default() -> FileSystem {
-        FileSystem {
-            read: |path| std::fs::read(path),
-            kind: |path| match path.metadata() {
-                Ok(found) if found.is_file() => PathKind::File,
-                Ok(found) if found.is_dir() => PathKind::Directory,
-                _ if path.symlink_metadata().is_ok() => PathKind::Other,
-                _ => PathKind::Missing,
-            },
-        }
+        let kind = |path: &Path| match path.metadata() {
+            Ok(found) if found.is_file() => PathKind::File,
+            Ok(found) if found.is_dir() => PathKind::Directory,
+            _ if path.symlink_metadata().is_ok() => PathKind::Other,
+            _ => PathKind::Missing,
+        };
+        FileSystem::new(|path| std::fs::read(path), kind)
+    }
+}
+
+impl fmt::Debug for FileSystem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FileSystem").finish_non_exhaustive()
     }
 }
 
 impl FileSystem {
-    /// Reads a text file. The error is `InvalidData` if it is not UTF-8.
-    pub fn read_to_string(&self, path: &Path) -> io::Result<String> {
-        io::read_to_string(&(self.read)(path)?[..])
+    /// Creates a file system from the functions behind [`read`](Self::read) and
+    /// [`kind`](Self::kind).
+    pub fn new(
+        read: impl Fn(&Path) -> io::Result<Vec<u8>> + Send + Sync + 'static,
+        kind: impl Fn(&Path) -> PathKind + Send + Sync + 'static,
+    ) -> FileSystem {
+        FileSystem {
+            read: Arc::new(read),
+            kind: Arc::new(kind),
+        }
     }
 
-    /// Whether a path leads to a directory.
+    /// Reads a whole file.
+    pub fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        (self.read)(path)
+    }
+
+    /// Returns what a path leads to.
+    pub fn kind(&self, path: &Path) -> PathKind {
+        (self.kind)(path)
+    }
+
+    /// Reads a text file. The error is `InvalidData` if it is not UTF-8.
+    pub fn read_to_string(&self, path: &Path) -> io::Result<String> {
+        io::read_to_string(&self.read(path)?[..])
+    }
+
+    /// Returns whether a path leads to a directory.
     pub fn is_directory(&self, path: &Path) -> bool {
-        (self.kind)(path) == PathKind::Directory
+        self.kind(path) == PathKind::Directory
     }
 }

@@ -104,7 +104,7 @@ impl Notes {
     pub(crate) fn new(request: &Request) -> Notes {
         Notes {
             only_printed: request.only_printed,
-            file_system: request.file_system,
+            file_system: request.file_system.clone(),
             ..Notes::default()
         }
     }

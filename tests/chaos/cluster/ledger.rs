@@ -71,7 +71,7 @@ impl Ledger {
         if read.code != 0 {
             return Some(format!("the rows of {name} can't be read: {}", read.stderr));
         }
-        let stored: BTreeSet<_> = read.lines().collect();
+        let stored: BTreeSet<_> = read.lines().into_iter().collect();
         let missing = acknowledged.difference(&stored).count();
         if missing > 0 || acknowledged.is_empty() {
             let all = acknowledged.len();

@@ -66,7 +66,7 @@ impl PruneCondition {
         let until = spec::filter::only(filters, &["until"])?
             .map(|text| parse_moment(text, now))
             .transpose()?;
-        let mut conditions: Vec<_> = until.map(Self::CreatedBefore).collect();
+        let mut conditions: Vec<_> = until.map(Self::CreatedBefore).into_iter().collect();
         for Filter { key, value } in filters {
             conditions.push(match key.as_str() {
                 "label" | "label!" if value.is_empty() || value.starts_with('=') => {

@@ -64,7 +64,7 @@ impl Definition {
         let Content::File(path, _) = &self.content else {
             return None;
         };
-        let kind = (view.notes.file_system.kind)(Path::new(path));
+        let kind = view.notes.file_system.kind(Path::new(path));
         matches!(kind, PathKind::File | PathKind::Directory).then_some(path)
     }
 }
@@ -220,7 +220,7 @@ impl<'a> Files<'a> {
             Content::File(path, location) => {
                 let path = Path::new(path);
                 let named = Some((location.at, &location.path));
-                let data = match (view.notes.file_system.read)(path) {
+                let data = match view.notes.file_system.read(path) {
                     Err(error)
                         if error.kind() == ErrorKind::NotFound && view.notes.only_printed =>
                     {

@@ -68,6 +68,7 @@ fn variables(other: &Record, ip: Ipv4Addr) -> Vec<String> {
     let lowest = ports.iter().min();
     let mut all: Vec<_> = lowest
         .map(|(kind, port)| format!("PORT={kind}://{ip}:{port}"))
+        .into_iter()
         .collect();
     for (protocol, port) in ports {
         let name = format!("PORT_{port}_{}", protocol.to_uppercase());

@@ -346,6 +346,7 @@ fn networks_are_made_and_refused() {
                     gateway: gateway.parse().ok(),
                     ..Subnet::new(cidr)
                 })
+                .into_iter()
                 .collect(),
             ..NetworkSpec::default()
         };

@@ -196,10 +196,10 @@ impl Simulation {
             stack: name.to_owned(),
             files: vec![Source::Stdin(yaml)],
             directory: "/".into(),
-            file_system: FileSystem {
-                read: |_| Err(std::io::ErrorKind::NotFound.into()),
-                kind: |_| PathKind::Missing,
-            },
+            file_system: FileSystem::new(
+                |_| Err(std::io::ErrorKind::NotFound.into()),
+                |_| PathKind::Missing,
+            ),
             ..Request::default()
         });
         let mut spec = loaded.expect("the operator's file is valid").stack;

@@ -258,6 +258,7 @@ fn who_may_join_and_what_is_refused() {
             subnets: range
                 .parse::<ipnet::IpNet>()
                 .map(network::Subnet::new)
+                .into_iter()
                 .collect(),
             ..NetworkSpec::default()
         };
