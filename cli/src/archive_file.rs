@@ -6,49 +6,37 @@ use std::io::{self, IsTerminal, Read, Seek, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
 
+use console::file;
 use engine::Engine;
+use remote::Caller;
 
-use crate::caller::{self, Destination, Source};
 use crate::failure::Failure;
-use crate::output::file;
 
 /// Lets `write` write an archive to `path`, or to standard output without one or with `-`. A
 /// regular file is replaced only when the archive is complete, and only its owner may read it.
 pub(crate) fn write(
     path: Option<&Path>,
+    caller: &Caller,
     write: impl FnOnce(&mut dyn Write) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let Some(path) = path.filter(|path| *path != Path::new("-")) else {
         return file::write_through(io::stdout().as_fd().try_clone_to_owned()?.into(), write);
     };
-    match caller::link() {
-        Some(link) => link.write(path, write).map(drop),
-        None => file::replace(path, write),
-    }
-}
-
-/// Names the path of [`write`] before the engine is opened, for a command on another host.
-pub(crate) fn will_write(path: Option<&Path>) {
-    if let Some(path) = path {
-        caller::expect(path, Destination::File);
-    }
-}
-
-/// The same for [`open`].
-pub(crate) fn will_open(path: Option<&Path>) {
-    if let Some(path) = path {
-        caller::offer(path, Source::default());
-    }
+    caller.replace(path, write)
 }
 
 /// Opens the archive at `path`, or standard input without one or with `-`. One that is compressed
 /// with xz or bzip2 is expanded.
-pub(crate) fn open(path: Option<&Path>, engine: &Engine) -> Result<Box<dyn Read + Send>, Failure> {
+pub(crate) fn open(
+    path: Option<&Path>,
+    engine: &Engine,
+    caller: &Caller,
+) -> Result<Box<dyn Read + Send>, Failure> {
     let path = path.filter(|path| *path != Path::new("-"));
     let name = path.unwrap_or(Path::new("standard input"));
     let failed = |error: io::Error| Failure::new(format!("read {}: {error}", name.display()));
     let file = match path {
-        Some(path) if let Some(link) = caller::link() => {
+        Some(path) if let Some(link) = caller.link() => {
             let workspace = engine.build_workspace()?;
             let copy = workspace.directory().join("archive");
             link.fetch(path, Vec::new(), &copy)?;
@@ -56,7 +44,7 @@ pub(crate) fn open(path: Option<&Path>, engine: &Engine) -> Result<Box<dyn Read 
         }
         Some(path) => File::open(path).map_err(failed)?,
         None => {
-            caller::open_input(false)?;
+            caller.open_input(false)?;
             io::stdin().as_fd().try_clone_to_owned()?.into()
         }
     };
@@ -70,9 +58,12 @@ pub(crate) fn open(path: Option<&Path>, engine: &Engine) -> Result<Box<dyn Read 
 
 /// Opens the archive on standard input. One from another machine is received completely first,
 /// because a lost connection kills this command, which would leave half a file in a container.
-pub(crate) fn complete_input(engine: &Engine) -> Result<Box<dyn Read + Send>, Failure> {
-    let mut input = open(None, engine)?;
-    if caller::link().is_none() {
+pub(crate) fn complete_input(
+    engine: &Engine,
+    caller: &Caller,
+) -> Result<Box<dyn Read + Send>, Failure> {
+    let mut input = open(None, engine, caller)?;
+    if caller.link().is_none() {
         return Ok(input);
     }
     let mut copy = tempfile::tempfile_in(engine.build_workspace()?.directory())?;

@@ -4,10 +4,11 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use api::v1::{ListVolumesRequest, OperationRequest, OperationView, VolumeSummary};
+use client::Client;
+use console::{print_stderr, warn};
 use model::{OperationKind, VolumeOperation, VolumeRequest};
 
-use crate::failure::{Failure, print_stderr, warn};
-use crate::remote::Client;
+use crate::failure::Failure;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -24,9 +25,7 @@ pub(crate) fn request(kind: OperationKind, volume: &str, on: Option<&String>) ->
 }
 
 pub(crate) fn list(client: &Client) -> Result<Vec<VolumeSummary>, Failure> {
-    let reply = client.call(ListVolumesRequest {}, |channel, request| async move {
-        api::control(channel).list_volumes(request).await
-    });
+    let reply = client.list_volumes(ListVolumesRequest {});
     Ok(reply?.volumes)
 }
 
@@ -64,9 +63,7 @@ pub(crate) fn run(client: &Client, request: &VolumeRequest) -> Result<Done, Fail
 pub(crate) fn run_to_end(client: &Client, request: &VolumeRequest) -> Result<Done, Failure> {
     let began = Instant::now();
     let operation = loop {
-        match client.call(request.clone(), |channel, request| async move {
-            api::control(channel).begin_operation(request).await
-        }) {
+        match client.begin_operation(request.clone()) {
             Err(failure) if failure.is_not_found() && began.elapsed() < REPORT_TIME => {
                 sleep(POLL_INTERVAL)
             }
@@ -87,9 +84,7 @@ fn wait_for_end(client: &Client, id: &str) -> Result<Done, Failure> {
     let mut shown = String::new();
     loop {
         let request = OperationRequest { id: id.to_owned() };
-        let reply = client.call(request, |channel, request| async move {
-            api::control(channel).get_operation(request).await
-        });
+        let reply = client.get_operation(request);
         let OperationView {
             operation,
             volumes,

@@ -4,6 +4,7 @@
 use std::error::Error;
 use std::io::{self, IsTerminal};
 
+use console::{print_error, warn};
 use sys::error::chain;
 use times::moment::InvalidTime;
 
@@ -13,8 +14,6 @@ pub(crate) struct Failure {
     message: Option<String>,
     code: i32,
     not_found: bool,
-    /// See [`Failure::forward`].
-    forward: bool,
 }
 
 /// What a verb ends in: the exit code, or why there is none.
@@ -30,7 +29,6 @@ impl Failure {
             message: Some(message.into()),
             code: 1,
             not_found: false,
-            forward: false,
         }
     }
 
@@ -45,20 +43,7 @@ impl Failure {
             message: None,
             code,
             not_found: false,
-            forward: false,
         }
-    }
-
-    /// Ends the first run of a verb for another host, so that it is forwarded.
-    pub(crate) fn forward() -> Self {
-        Failure {
-            forward: true,
-            ..Failure::new("this command can't be forwarded to another host")
-        }
-    }
-
-    pub(crate) fn is_forward(&self) -> bool {
-        self.forward
     }
 
     pub(crate) fn with_code(mut self, code: i32) -> Self {
@@ -122,6 +107,37 @@ impl From<io::Error> for Failure {
     }
 }
 
+impl From<client::Error> for Failure {
+    fn from(error: client::Error) -> Self {
+        let failure = Failure::of(&error);
+        if error.is(tonic::Code::NotFound) { failure.with_not_found() } else { failure }
+    }
+}
+
+impl From<remote::Error> for Failure {
+    fn from(error: remote::Error) -> Self {
+        match error {
+            remote::Error::Io(error) => error.into(),
+            remote::Error::Refused(message) => Failure::new(message),
+            remote::Error::Connection(message) => {
+                Failure::new(message).with_code(client::ssh::CONNECTION_FAILED)
+            }
+        }
+    }
+}
+
+impl From<provision::Error> for Failure {
+    fn from(error: provision::Error) -> Self {
+        Failure::of(&error)
+    }
+}
+
+impl From<waiting::Error> for Failure {
+    fn from(error: waiting::Error) -> Self {
+        Failure::of(&error)
+    }
+}
+
 impl From<spec::filter::FilterError> for Failure {
     fn from(error: spec::filter::FilterError) -> Self {
         Failure::of(&error)
@@ -153,15 +169,6 @@ pub(crate) fn from_start(error: engine::Error) -> Failure {
     Failure::from(error).with_code(code)
 }
 
-/// One line on standard error.
-pub(crate) fn print_error(message: &str) {
-    print_stderr(&format!("minictl: {message}\n"));
-}
-
-pub(crate) fn warn(warning: &str) {
-    print_error(&format!("warning: {warning}"));
-}
-
 /// For a detail that a command can do without, for example while there is no leader: warns that
 /// `what` is missing from the output, and why.
 pub(crate) fn or_warn<T: Default>(what: &str, result: Result<T, Failure>) -> T {
@@ -170,12 +177,6 @@ pub(crate) fn or_warn<T: Default>(what: &str, result: Result<T, Failure>) -> T {
         warn(&format!("the output lacks {what}: {why}"));
         T::default()
     })
-}
-
-/// Prints to standard error, and ignores write errors.
-pub(crate) fn print_stderr(text: &str) {
-    use io::Write as _;
-    let _ = io::stderr().lock().write_all(text.as_bytes());
 }
 
 /// Text on standard output; a closed pipe ends the verb quietly.

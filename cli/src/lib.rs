@@ -1,89 +1,42 @@
 #![forbid(unsafe_code)]
-//! `minictl`: how a person talks to containers and to clusters. It reads a command line spelt as
-//! Docker spells it. Containers of this host are `engine`'s, which does the work in this very
-//! process; a cluster is `minid`'s, which is asked over its socket. It decides nothing itself and
-//! keeps no state but names for daemons.
+//! `minictl`: how a person talks to containers and to clusters. It parses a command line that is
+//! spelt as Docker spells it, calls a library, and prints the result.
 //!
-//! On macOS, only the modules without an engine are compiled, and the program is [`client`].
+//! `arguments` parses the words, and each verb declares where it runs. `dispatch` then forwards it
+//! with the crate `remote`, or runs its file in `commands`. Containers of this host are `engine`'s,
+//! which does the work in this very process. A cluster is asked with the crate `client`.
+//!
+//! On macOS, only the modules without an engine are compiled, and the program is [`client_main`].
 
 // Those modules also have items that only the others use. The build for Linux finds unused ones.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
 
 #[cfg(target_os = "linux")]
-mod adopt;
-#[cfg(target_os = "linux")]
-mod alert;
-#[cfg(target_os = "linux")]
 mod archive_file;
 mod arguments;
 mod backups;
-#[cfg(target_os = "linux")]
-mod build_cache;
-mod caller;
-mod certificate;
-pub mod client;
-mod cluster;
 mod cluster_images;
 mod cluster_volumes;
-#[cfg(target_os = "linux")]
-mod command;
-#[cfg(target_os = "linux")]
-mod completion;
-#[cfg(target_os = "linux")]
-mod compose;
-mod compose_files;
-mod config;
-#[cfg(target_os = "linux")]
-mod container;
-mod context;
-mod contexts;
-#[cfg(target_os = "linux")]
-mod docker_socket;
-#[cfg(target_os = "linux")]
-mod events;
+mod commands;
+mod dispatch;
 mod failure;
-mod forward;
-#[cfg(target_os = "linux")]
-mod image;
-#[cfg(target_os = "linux")]
-mod inspect;
-#[cfg(target_os = "linux")]
-mod internal;
-mod key;
-#[cfg(target_os = "linux")]
-mod lab;
+mod invocation;
 #[cfg(target_os = "linux")]
 mod linux;
-mod login;
-mod logout;
-#[cfg(target_os = "linux")]
-mod manifest;
-#[cfg(target_os = "linux")]
-mod network;
-mod node;
+mod manager;
 mod output;
 #[cfg(target_os = "linux")]
 mod problems;
 mod progress;
-mod provision;
-mod reach;
 mod registry;
-mod remote;
-mod secret;
-mod service;
-mod stack;
 mod stored_file;
-#[cfg(target_os = "linux")]
-mod system;
-mod task;
 mod terminal;
-#[cfg(target_os = "linux")]
-mod ui;
-#[cfg(target_os = "linux")]
-mod volume;
-mod wait;
-#[cfg(target_os = "linux")]
-mod why;
 
 #[cfg(target_os = "linux")]
 pub use linux::main;
+
+/// Runs a `minictl` that only acts on other hosts, and so needs nothing of Linux. The verbs of a
+/// cluster run here, and those of a host are forwarded over ssh.
+pub fn client_main() -> std::process::ExitCode {
+    dispatch::main(|line| dispatch::typed_here(line, None))
+}

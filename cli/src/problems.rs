@@ -2,12 +2,12 @@
 
 use api::v1::ListProblemsRequest;
 use checkup::Daemon;
+use client::Client;
 use diagnosis::{Kind, Problem, Subject};
 use engine::Engine;
 
-use crate::context::Context;
 use crate::failure::Failure;
-use crate::remote::Client;
+use crate::invocation::Invocation;
 
 /// The list of the host on which the command runs.
 pub(crate) struct OfHost {
@@ -18,16 +18,16 @@ pub(crate) struct OfHost {
 }
 
 /// Gathers the list of this host.
-pub(crate) fn of_host(context: &Context) -> Result<OfHost, Failure> {
+pub(crate) fn of_host(invocation: &Invocation) -> Result<OfHost, Failure> {
     // For an ordinary user this enters a user namespace, so it comes before any thread.
-    let engine = context.engine_without_heal();
-    let client = Client::of(context)?;
+    let engine = invocation.engine_without_heal();
+    let client = invocation.client()?;
     let daemon = client.run(Daemon::ask(client.channel()));
     let problems = match &engine {
         Ok(engine) => checkup::of_host(engine, &daemon),
         Err(failure) => {
             let unchecked = Problem::new(Subject::Host, Kind::Unchecked, failure.message());
-            let of_daemon = daemon.problem(context.is_member());
+            let of_daemon = daemon.problem(invocation.is_member());
             [unchecked].into_iter().chain(of_daemon).collect()
         }
     };
@@ -42,8 +42,6 @@ pub(crate) fn of_host(context: &Context) -> Result<OfHost, Failure> {
 /// lost a moment ago.
 pub(crate) fn of_cluster(client: &Client, probe_nodes: bool) -> Result<Vec<Problem>, Failure> {
     let request = ListProblemsRequest { probe_nodes };
-    let list = client.call(request, |channel, request| async move {
-        api::control(channel).list_problems(request).await
-    })?;
+    let list = client.list_problems(request)?;
     Ok(list.into())
 }

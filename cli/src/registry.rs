@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use client::Endpoint;
+use console::warn;
 use model::{Platform, RegistryAuth, ServiceSpec};
 use registries::auth::Credentials;
 use registries::config_file;
 use registries::digest::Digest;
 use registries::reference::Reference;
 
-use crate::caller;
 use crate::cluster_images;
-use crate::context::Context;
-use crate::failure::{Failure, warn};
-use crate::remote::{Client, Endpoint};
+use crate::failure::Failure;
+use crate::invocation::Invocation;
 
 /// Flags of every verb that hands images to the cluster.
 #[derive(Debug, clap::Args)]
@@ -55,14 +55,14 @@ impl RegistryArgs {
         specs: impl IntoIterator<Item = &'a mut ServiceSpec>,
         running: &[ServiceSpec],
         resolve: Resolve,
-        context: &Context,
+        invocation: &Invocation,
     ) -> Result<(), Failure> {
         let mut specs: Vec<&mut ServiceSpec> = specs.into_iter().collect();
         let mut lookups: BTreeMap<String, Reference> = BTreeMap::new();
         for spec in &mut specs {
             let reference = reference(spec)?;
             if self.with_registry_auth {
-                spec.task.container.registry_auth = credentials(&reference)?;
+                spec.task.container.registry_auth = credentials(&reference, invocation)?;
             }
             let now = running.iter().find(|known| known.name == spec.name);
             let known = now.filter(|known| runs(known, &spec.task.container.image));
@@ -71,8 +71,8 @@ impl RegistryArgs {
                 (Resolve::Never, _) => {}
                 _ if reference.digest().is_some() => {}
                 _ if reference.is_in_cluster() => {
-                    if !pin_in_cluster(spec, &reference, context)? {
-                        let advice = match context.endpoint() {
+                    if !pin_in_cluster(spec, &reference, invocation)? {
+                        let advice = match invocation.endpoint() {
                             Endpoint::Key(_) => {
                                 " that this deploy key may use; push it, or create a key with `--allow image=NAME`"
                             }
@@ -89,12 +89,11 @@ impl RegistryArgs {
                 }
             }
         }
-        let answers = match (context.this_host, lookups.keys().next()) {
+        let answers = match (invocation.this_host, lookups.keys().next()) {
             (_, None) => BTreeMap::new(),
-            (Some(host), _) => host.look_up(&lookups, context)?,
+            (Some(host), _) => host.look_up(&lookups, invocation)?,
             (None, Some(image)) => {
-                context.require_host()?;
-                context.forward_if_remote()?;
+                invocation.require_host()?;
                 return Err(Failure::new(format!(
                     "this minictl looks up images only through a host with ssh://; use one, or write {image} with its digest"
                 )));
@@ -118,7 +117,7 @@ impl RegistryArgs {
                         }
                         // An image of the cluster never stands in for one of a named registry.
                         None if lookups[&image].registry() == "docker.io"
-                            && pin_in_cluster(spec, &lookups[&image], context).unwrap_or(false) => {
+                            && pin_in_cluster(spec, &lookups[&image], invocation).unwrap_or(false) => {
                         }
                         None if !warned.insert(image.clone()) => {}
                         None => warn(&format!(
@@ -195,10 +194,10 @@ pub(crate) fn pin(spec: &mut ServiceSpec, image: &str, digest: &Digest, found: &
 fn pin_in_cluster(
     spec: &mut ServiceSpec,
     reference: &Reference,
-    context: &Context,
+    invocation: &Invocation,
 ) -> Result<bool, Failure> {
     let name = reference.in_cluster();
-    let found = cluster_images::list(&Client::of(context)?, &name.to_string())?.pop();
+    let found = cluster_images::list(&invocation.client()?, &name.to_string())?.pop();
     let found = found.and_then(|view| view.image).unwrap_or_default();
     let Ok(digest) = found.image_id().parse() else {
         return Ok(false);
@@ -208,8 +207,8 @@ fn pin_in_cluster(
 }
 
 /// What Docker's configuration has for the image's registry.
-fn credentials(reference: &Reference) -> Result<Option<RegistryAuth>, Failure> {
-    let found = config_file::find(reference.registry(), &caller::logins())?;
+fn credentials(reference: &Reference, invocation: &Invocation) -> Result<Option<RegistryAuth>, Failure> {
+    let found = config_file::find(reference.registry(), &invocation.caller.logins())?;
     match encoded(&found) {
         Ok(auth) => Ok(auth),
         Err(kind) => {

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{Read, stdin};
 
+use console::order::natural;
 use docker_objects::file::{FILTERS, File as StoredFile};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -12,7 +13,6 @@ use crate::output::age::ago;
 use crate::output::filter::{parse_all, passes};
 use crate::output::format::{Columns, listing};
 use crate::output::joined;
-use crate::output::order::natural;
 
 const COLUMNS: Columns = Columns {
     all: &[

@@ -91,20 +91,17 @@ impl Store {
     fn verify_layer(&self, chain: &Digest, options: &VerifyOptions) -> StoreResult<Option<Damage>> {
         let object = format!("layer {chain}");
         let path = self.layer_path(chain);
-        let meta = match self.layer_meta(chain) {
-            Ok(Some(meta)) => meta,
-            Ok(None) | Err(_) => {
-                let remedy = if options.repair {
-                    self.drop_layer(chain, options)?
-                } else {
-                    Remedy::Reported
-                };
-                return Ok(Some(Damage {
-                    object,
-                    finding: "its record is missing or damaged".to_owned(),
-                    remedy,
-                }));
-            }
+        let Ok(Some(meta)) = self.layer_meta(chain) else {
+            let remedy = if options.repair {
+                self.drop_layer(chain, options)?
+            } else {
+                Remedy::Reported
+            };
+            return Ok(Some(Damage {
+                object,
+                finding: "its record is missing or damaged".to_owned(),
+                remedy,
+            }));
         };
         let staging = match self.unpack_again(&meta) {
             Ok(again) => again,

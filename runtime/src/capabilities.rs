@@ -45,7 +45,9 @@ impl Sets {
         let mut warnings = Vec::new();
         let mut keep = |sets: &mut [&mut u64], allowed: u64, what: &str| {
             let removed = sets.iter().fold(0, |all, set| all | **set) & !allowed;
-            sets.iter_mut().for_each(|set| **set &= allowed);
+            for set in sets.iter_mut() {
+                **set &= allowed;
+            }
             if removed != 0 {
                 let names: Vec<_> = numbers(removed).map(name).collect();
                 warnings.push(format!("{what}: {}", names.join(", ")));

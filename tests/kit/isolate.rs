@@ -44,9 +44,9 @@ fn main() {
     }
     let code = run(&mut test);
     // The namespace ends when all its processes have, and frozen ones can't.
-    cgroup_mounts()
-        .iter()
-        .for_each(|mount| sweep::thaw(&mount.root));
+    for mount in cgroup_mounts().iter() {
+        sweep::thaw(&mount.root);
+    }
     process::exit(code);
 }
 

@@ -148,16 +148,13 @@ impl<'text> Reader<'text> {
     /// A value, and whether variables in it are substituted.
     fn value(&mut self) -> Result<(String, bool), LineError> {
         let line = self.line;
-        let quote = match self.rest.chars().next() {
-            Some(quote @ ('"' | '\'')) => quote,
-            _ => {
-                let end = self.rest.find('\n').unwrap_or(self.rest.len());
-                let value = self.advance(end);
-                // Only a space makes a comment of it, and only behind a value: colours and channels
-                // begin with it too.
-                let value = value.split(" #").next().unwrap_or_default();
-                return Ok((value.trim_end().to_owned(), true));
-            }
+        let Some(quote @ '"' | '\'') = self.rest.chars().next() else {
+            let end = self.rest.find('\n').unwrap_or(self.rest.len());
+            let value = self.advance(end);
+            // Only a space makes a comment of it, and only behind a value: colours and channels
+            // begin with it too.
+            let value = value.split(" #").next().unwrap_or_default();
+            return Ok((value.trim_end().to_owned(), true));
         };
         self.advance(1);
         let mut value = String::new();

@@ -470,7 +470,7 @@ pub(super) fn flag(command: &clap::Command, path: &str, typed: &str) -> Option<S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::CommandLine;
+    use crate::arguments::line::CommandLine;
 
     /// The command of these words, as far as they are verbs, and the words after it.
     fn at<'a>(words: &[&'a str]) -> (&'static clap::Command, Vec<&'a str>) {

@@ -1,5 +1,18 @@
 //! A command line that isn't understood: what is wrong with it in one sentence, and the exit code.
 
+pub(crate) mod alert;
+pub(crate) mod builder;
+pub(crate) mod compose;
+pub(crate) mod container;
+pub(crate) mod image;
+pub(crate) mod line;
+pub(crate) mod manifest;
+pub(crate) mod network;
+pub(crate) mod reach;
+pub(crate) mod standalone;
+pub(crate) mod system;
+pub(crate) mod verb;
+pub(crate) mod volume;
 mod alternatives;
 mod docker_options;
 
@@ -8,8 +21,9 @@ use std::ffi::OsString;
 use std::num::{IntErrorKind, ParseIntError};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use console::{print_error, print_stderr};
 
-use crate::failure::{Failure, print, print_error, print_stderr};
+use crate::failure::{Failure, print};
 
 /// Reads a command line. As in Docker, a switch may have a value: `--init=true`, `-d=false`.
 pub(crate) fn parse<T>(
@@ -237,7 +251,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::command::CommandLine;
+    use crate::arguments::line::CommandLine;
 
     #[test]
     fn switches_may_have_a_value() {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use clap::{Command, CommandFactory};
 
+use crate::arguments::line::CommandLine;
 use super::without_global_options;
-use crate::command::CommandLine;
 
 /// `--help` of a command line, on a terminal of 100 columns.
 fn help(root: &Command, path: &str) -> String {

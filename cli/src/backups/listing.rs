@@ -1,12 +1,13 @@
 //! Prints the backups of a repository.
 
+use console::instant::{age, time};
+use console::warn;
 use serde_json::{Value, json};
 use spec::backup::Backup;
 use spec::units::decimal;
 
-use crate::failure::{Failure, print, warn};
+use crate::failure::{Failure, print};
 use crate::output::format::{Columns, listing};
-use crate::output::instant::{age, time};
 
 const COLUMNS: Columns = Columns {
     all: &[

@@ -1,13 +1,14 @@
 //! Prints how work on backups has gone.
 
+use client::Client;
+use console::instant::time;
+use console::warn;
 use model::VolumeRequest;
 use spec::backup::{Backup, BackupOf, Cause, Consent, Duty, Outcome, Trouble};
 use spec::units::decimal;
 
 use crate::cluster_volumes;
-use crate::failure::{Failure, print, warn};
-use crate::output::instant::time;
-use crate::remote::Client;
+use crate::failure::{Failure, print};
 
 /// Lets the managers carry out a duty, and prints the outcome for each volume. Returns the exit
 /// code.

@@ -4,18 +4,20 @@ use std::collections::BTreeMap;
 
 use api::v1::{CertificatesReply, CertificatesRequest};
 use compose::Project;
+use console::print_error;
 use engine::{Config, Credentials, Engine, PullOptions, Reference};
 use model::{Platform, StackSpec};
 use nix::sys::stat::{Mode, umask};
 
-use crate::context::{Context, Lookups, Sites, ThisHost};
-use crate::failure::{Failure, print_error};
-use crate::{caller, stack};
+use crate::arguments::verb::HostVerb;
+use crate::commands::stack;
+use crate::failure::{Failure, Outcome};
+use crate::invocation::{Invocation, Lookups, Sites, ThisHost};
 
-impl Context {
+impl Invocation {
     /// This host's engine even if another host was named, for images that are sent to its cluster.
     pub(crate) fn engine_for_upload(&self) -> Result<Engine, Failure> {
-        Context::new(self.global.clone(), None, self.this_host).engine()
+        self.on_this_host().engine()
     }
 
     /// The engine on the roots of the command line, after what a killed command or a reboot has
@@ -39,18 +41,13 @@ impl Context {
     /// The engine without that cleanup, for our own processes and for commands that only enter a
     /// running container.
     pub(crate) fn engine_without_heal(&self) -> Result<Engine, Failure> {
-        self.forward_if_remote()?;
         self.require_local()?;
         // What the engine keeps is the host's: a person's own umask would shut containers out of
         // their volumes, or let others in.
         umask(Mode::S_IWGRP | Mode::S_IWOTH);
         let config = self.config()?;
         engine::rootless::enter(&config)?;
-        let engine = Engine::open(config)?;
-        Ok(match caller::link() {
-            Some(_) => engine.with_credentials(caller::logins()),
-            None => engine,
-        })
+        Ok(Engine::open(config)?.with_credentials(self.caller.logins()))
     }
 
     /// Whether this host was made a node, and its daemon should run.
@@ -75,7 +72,7 @@ impl Context {
     /// Options for a short request to a registry.
     pub(crate) fn registry_options(&self) -> Result<PullOptions, Failure> {
         Ok(PullOptions {
-            credentials: caller::logins(),
+            credentials: self.caller.logins(),
             ..self.config()?.pull_options()?.impatient()
         })
     }
@@ -85,22 +82,26 @@ impl Context {
 pub(super) struct Linux;
 
 impl ThisHost for Linux {
+    fn perform(&self, verb: HostVerb, invocation: &Invocation) -> Outcome {
+        crate::commands::perform_on_host(verb, invocation)
+    }
+
     fn build(
         &self,
         project: &Project,
         stack: &mut StackSpec,
         is_plan: bool,
-        context: &Context,
+        invocation: &Invocation,
     ) -> Result<(), Failure> {
-        stack::build::build(project, stack, is_plan, context)
+        stack::build::build(project, stack, is_plan, invocation)
     }
 
     fn look_up(
         &self,
         images: &BTreeMap<String, Reference>,
-        context: &Context,
+        invocation: &Invocation,
     ) -> Result<Lookups, Failure> {
-        let options = context.registry_options()?;
+        let options = invocation.registry_options()?;
         let platform = |engine::Platform {
                             os, architecture, ..
                         }| Platform { os, architecture };
@@ -122,20 +123,20 @@ impl ThisHost for Linux {
         &self,
         registry: &str,
         credentials: &Credentials,
-        context: &Context,
+        invocation: &Invocation,
     ) -> Result<(), Failure> {
-        engine::check_credentials(registry, credentials, &context.registry_options()?)
+        engine::check_credentials(registry, credentials, &invocation.registry_options()?)
             .map_err(|error| Failure::of(&error))
     }
 
-    fn has_container(&self, name: &str, context: &Context) -> bool {
-        context
+    fn has_container(&self, name: &str, invocation: &Invocation) -> bool {
+        invocation
             .engine_without_heal()
             .is_ok_and(|engine| engine.container(name).is_ok())
     }
 
-    fn sites(&self, context: &Context) -> Result<Box<dyn Sites>, Failure> {
-        Ok(Box::new(context.engine()?))
+    fn sites(&self, invocation: &Invocation) -> Result<Box<dyn Sites>, Failure> {
+        Ok(Box::new(invocation.engine()?))
     }
 }
 

@@ -1,9 +1,10 @@
 //! The output of the `inspect` verbs.
 
+use console::print_error;
 use serde_json::Value;
 
+use crate::failure::{Failure, Outcome, print};
 use super::format::inspection;
-use crate::failure::{Failure, Outcome, print, print_error};
 
 /// Looks up every name, reports errors, and prints the objects that were found.
 pub(crate) fn several(

@@ -3,11 +3,8 @@
 use std::collections::BTreeMap;
 
 pub(crate) mod age;
-pub(crate) mod file;
 pub(crate) mod format;
 pub(crate) mod inspect;
-pub(crate) mod instant;
-pub(crate) mod order;
 pub(crate) mod table;
 pub(crate) mod template;
 

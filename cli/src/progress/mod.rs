@@ -4,7 +4,6 @@
 #[cfg(target_os = "linux")]
 mod events;
 mod rate;
-pub(crate) mod screen;
 mod view;
 
 use std::io::{self, IsTerminal, Write};
@@ -12,7 +11,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use rate::Rate;
-use screen::Screen;
+use console::screen::Screen;
 use view::{LayerState, LayerView, frame};
 
 /// Between two drawings.

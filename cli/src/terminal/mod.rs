@@ -1,25 +1,22 @@
-//! The person's terminal: raw mode, its size, the detach keys, and the loop that ties it to a
-//! container.
+//! Questions at the terminal, and the loop that ties the terminal to a container.
 
 #[cfg(target_os = "linux")]
 pub(crate) mod channel;
 #[cfg(target_os = "linux")]
 pub(crate) mod output;
 pub(crate) mod prompt;
-pub(crate) mod raw;
 #[cfg(target_os = "linux")]
 pub(crate) mod session;
-pub(crate) mod signals;
-pub(crate) mod size;
 
 use crate::failure::{Failure, print};
+use crate::invocation::Invocation;
 
 /// Asks a person whether to go on, after a warning.
-pub(crate) fn confirmed(warning: &str) -> Result<bool, Failure> {
+pub(crate) fn confirmed(warning: &str, invocation: &Invocation) -> Result<bool, Failure> {
     print(&format!(
         "WARNING! {warning}\nAre you sure you want to continue? [y/N] "
     ))?;
-    crate::caller::open_input(false)?;
+    invocation.caller.open_input(false)?;
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
@@ -27,7 +24,7 @@ pub(crate) fn confirmed(warning: &str) -> Result<bool, Failure> {
 
 /// Refuses `-t` with `-i` if standard input is not a terminal.
 pub(crate) fn require_terminal() -> Result<(), Failure> {
-    if raw::stdin_is_terminal() {
+    if console::raw::stdin_is_terminal() {
         return Ok(());
     }
     Err(Failure::new(

@@ -1,21 +1,14 @@
 //! Questions that a person answers at a terminal.
 
-use std::io::{self, BufRead, IsTerminal, stdin};
+use std::io::{BufRead, IsTerminal, self, stdin};
 
-use super::raw::RawMode;
-use crate::failure::{Failure, print_stderr};
+use console::print_stderr;
+use console::raw::RawMode;
+
+use crate::failure::Failure;
 
 /// The exit code of a command that Ctrl-C has ended.
 const INTERRUPTED: i32 = 128 + libc::SIGINT;
-
-/// Says what the command reads from the terminal, so that it doesn't seem to hang.
-pub(crate) fn announce(what: &str) {
-    if stdin().is_terminal() {
-        print_stderr(&format!(
-            "Enter {what}, then press Ctrl-D on an empty line:\n"
-        ));
-    }
-}
 
 /// Asks for a line.
 pub(crate) fn line(question: &str) -> Result<String, Failure> {

@@ -69,7 +69,9 @@ pub fn load(
         };
         let mut images = contents::images(&archive, store, options.platform.as_ref())?;
         if options.without_names {
-            images.iter_mut().for_each(|image| image.names.clear());
+            for image in images.iter_mut() {
+                image.names.clear();
+            }
         }
         images
             .iter()

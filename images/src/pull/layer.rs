@@ -157,9 +157,8 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
             if before == blob.size && blob.size > 0 {
                 return Ok(());
             }
-            let failure = match self.receive_once(blob, ingest, unpacker, progress).await? {
-                None => return Ok(()),
-                Some(failure) => failure,
+            let Some(failure) = self.receive_once(blob, ingest, unpacker, progress).await? else {
+                return Ok(());
             };
             if self.client.skip_mirror() {
                 attempt = 0;

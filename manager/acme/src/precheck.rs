@@ -21,7 +21,7 @@ pub(crate) async fn leads_to_us(name: &str, thumbprint: &str, is_urgent: bool) -
                 "{name} needs an A record with the address of a node ({error})"
             ))
         })?;
-    let addresses = BTreeSet::from_iter(addresses);
+    let addresses = addresses.collect::<BTreeSet<_>>();
     let answers = join_all(
         addresses
             .iter()

@@ -220,9 +220,8 @@ impl<D: Disk> SnapshotStore<D> {
             .open(&name)
             .map_err(|source| self.error("open", &name, source))?;
         let mut reader = Reader::<D>::new(name.clone(), Arc::new(file), self.cipher.clone());
-        let head = match reader.record()? {
-            Some(SnapshotPart::Header(head)) => head,
-            _ => return Err(reader.damaged("it does not begin with a header")),
+        let Some(SnapshotPart::Header(head)) = reader.record()? else {
+            return Err(reader.damaged("it does not begin with a header"));
         };
         if head.group != self.group {
             return Err(reader.damaged(&format!(

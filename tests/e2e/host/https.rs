@@ -400,5 +400,5 @@ fn with_a_browser_and_scanners_the_site_is_served_soundly() {
             .iter()
             .any(|level| line.contains(&format!(",\"{level}\",")))
     });
-    assert_eq!(Vec::from_iter(serious), Vec::<&String>::new());
+    assert_eq!(serious.collect::<Vec<_>>(), Vec::<&String>::new());
 }

@@ -108,7 +108,7 @@ impl SiteCluster {
             "hosts",
             format!(
                 "{}{} acme.test\n",
-                String::from_iter(lines),
+                lines.collect::<String>(),
                 cluster.address(&cluster.client)
             ),
         );

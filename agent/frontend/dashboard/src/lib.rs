@@ -31,6 +31,7 @@ mod panel;
 mod protocol;
 mod session;
 mod shell;
+pub mod terminal;
 mod text;
 pub mod web;
 

@@ -81,7 +81,7 @@ fn walk(
             .path
             .iter()
             .map(|name| OsStr::from_bytes(name.to_bytes()));
-        sys::error::at(&Path::new("/").join(PathBuf::from_iter(names)))(error)
+        sys::error::at(&Path::new("/").join(names.collect::<PathBuf>()))(error)
     })?;
     let attributes = attributes(&top.metadata()?, all_of(&top)?);
     walk.emit(&Change::Leave(attributes.clone()))?;
@@ -341,7 +341,7 @@ impl Walk<'_> {
             _ => Block::Data,
         });
         let mut start = 0;
-        for run in Vec::from_iter(blocks).chunk_by(Block::eq) {
+        for run in blocks.collect::<Vec<_>>().chunk_by(Block::eq) {
             let offset = window.offset + start as u64;
             let end = start + run.len() * BLOCK;
             match run[0] {

@@ -110,7 +110,7 @@ proptest! {
         let (source, copy) = (source.path(), copy.path());
         for (edits, cut) in rounds {
             // Many edits are impossible, such as a write to a directory.
-            edits.into_iter().for_each(|change| drop(edit(source, change)));
+            for change in edits.into_iter() { drop(edit(source, change)); }
             let update = encode(source, &mut index);
             prop_assert!(apply(&update[..cut.index(update.len())], copy).is_err());
             apply(&update, copy)?;
@@ -123,8 +123,8 @@ proptest! {
     #[test]
     fn a_mirror_repairs_whatever_its_directory_contains(ours in edits(), theirs in edits()) {
         let (source, copy) = (tempdir()?, tempdir()?);
-        ours.into_iter().for_each(|change| drop(edit(source.path(), change)));
-        theirs.into_iter().for_each(|change| drop(edit(copy.path(), change)));
+        for change in ours.into_iter() { drop(edit(source.path(), change)); }
+        for change in theirs.into_iter() { drop(edit(copy.path(), change)); }
         Mirror::new(copy.path().into()).update(source.path(), Pass::Last)?;
         prop_assert_eq!(describe(copy.path()), describe(source.path()));
     }

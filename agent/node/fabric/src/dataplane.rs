@@ -94,10 +94,7 @@ impl Dataplane {
     ///
     /// After an error, everything else is programmed, and the next call tries the rest again.
     pub fn program(&mut self, fabric: &Fabric) -> Result<Vec<String>> {
-        self.no_ipv6 = match sysctl::has_ipv6() {
-            false if fabric.has_ipv6() => Some(NO_IPV6),
-            _ => None,
-        };
+        self.no_ipv6 = (!sysctl::has_ipv6() && fabric.has_ipv6()).then_some(NO_IPV6);
         match self.no_ipv6 {
             Some(_) => self.program_here(&ipv6::without(fabric.clone())),
             None => self.program_here(fabric),

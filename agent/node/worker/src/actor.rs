@@ -269,7 +269,7 @@ impl Actor {
             let task = entry.restarted.as_deref().unwrap_or(task);
             in_place::restart(task, &revision.task, &entry.status, now_ms)
         });
-        for counted in Vec::from_iter(due) {
+        for counted in due.collect::<Vec<_>>() {
             let task = counted.id.clone();
             if let Some(entry) = self.entries.get_mut(&task) {
                 tracing::warn!(

@@ -64,9 +64,9 @@ impl Meter {
                 });
             }
             if is_asked {
-                drop(self.asked.insert(task.clone()))
+                self.asked.insert(task.clone());
             } else {
-                drop(self.asked.remove(task))
+                self.asked.remove(task);
             }
         }
         self.asked.retain(|task| requests.contains_key(task));

@@ -129,7 +129,7 @@ volumes: {data: {x-replicate: {failover: {max-age: 5m}}}, logs: , cache: {x-repl
         .services
         .iter()
         .map(|service| service.task.placement.at_most_one);
-    assert_eq!(Vec::from_iter(leases), [true, true, false, false]);
+    assert_eq!(leases.collect::<Vec<_>>(), [true, true, false, false]);
 }
 
 #[test]

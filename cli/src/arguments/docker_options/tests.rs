@@ -6,10 +6,10 @@ use std::fmt::Write as _;
 
 use clap::Parser;
 
-use super::{Missing, missing};
+use crate::arguments::line::{Command, CommandLine};
 use crate::arguments::{command_of, message};
-use crate::command::{Command, CommandLine};
-use crate::container::request;
+use crate::commands::container::request;
+use super::{Missing, missing};
 
 const DOCUMENT: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -204,7 +204,10 @@ fn outcome(verb: &str, options: &[&str]) -> Result<String, String> {
         let (command, path) = command_of(CommandLine::tree(), &error, &[verb.to_owned()]);
         message(&error, command, &path)
     })?;
-    let read = |options| request::read(options).map_err(crate::failure::Failure::into_message);
+    let read = |options| {
+        request::read(options, &remote::Caller::default())
+            .map_err(crate::failure::Failure::into_message)
+    };
     let request = match line.command {
         Command::Run(args) => {
             let own = (

@@ -5,6 +5,8 @@ use std::collections::VecDeque;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 
+use console::signals::Signals;
+use console::size;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
@@ -12,8 +14,6 @@ use spec::detach::{DetachKeys, Watcher};
 
 use super::channel::{Channel, Packet, SendResult};
 use super::output::{Output, WriteResult};
-use super::signals::Signals;
-use super::size;
 
 /// How the person's side of a session is set up.
 #[derive(Debug)]
@@ -169,7 +169,7 @@ impl Session<'_> {
         options: &SessionOptions,
         pass_on: &mut impl FnMut(Signal),
     ) -> Option<SessionEnd> {
-        while let Some(signal) = signals.next() {
+        while let Some(signal) = signals.take() {
             match signal {
                 Signal::SIGWINCH if options.tty => self.send_size(),
                 Signal::SIGWINCH => {}

@@ -160,7 +160,9 @@ impl E {
 
 fn archive(entries: &[E]) -> Vec<u8> {
     let mut archive = Vec::new();
-    entries.iter().for_each(|entry| entry.write(&mut archive));
+    for entry in entries.iter() {
+        entry.write(&mut archive);
+    }
     archive.resize(archive.len() + 1024, 0);
     archive
 }

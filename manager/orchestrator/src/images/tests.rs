@@ -234,5 +234,5 @@ fn the_images_of_the_last_two_deployments_are_needed() {
         ("web:2", ImageUse::Needed),
         ("web:3", ImageUse::Needed),
     ];
-    assert_eq!(Vec::from_iter(references(&state)), expected);
+    assert_eq!(references(&state).collect::<Vec<_>>(), expected);
 }

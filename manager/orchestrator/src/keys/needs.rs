@@ -46,7 +46,9 @@ pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
         needs.service(service);
         needs.shared_network(service, networks);
     }
-    networks.iter().for_each(|network| needs.network(network));
+    for network in networks.iter() {
+        needs.network(network);
+    }
     for SecretSpec {
         name,
         labels,
@@ -120,7 +122,9 @@ impl Needs<'_> {
         } = spec;
         self.object("network", name, self.stack.has_network(name), labels);
         // Nodes route a subnet to its containers, even if it is that of another machine.
-        subnets.iter().for_each(|subnet| self.add("subnet", subnet));
+        for subnet in subnets.iter() {
+            self.add("subnet", subnet);
+        }
         self.add_unless(
             options.keys().all(|key| is_in(NETWORK_OPTIONS, key)),
             "option",
@@ -380,8 +384,12 @@ impl Needs<'_> {
         }
         self.add_unless(self.stack.may_run(&image), "image", &image);
         self.labels(labels, Some("mini.snapshot."));
-        mounts.iter().for_each(|mount| self.mount(mount));
-        devices.iter().for_each(|device| self.add("device", device));
+        for mount in mounts.iter() {
+            self.mount(mount);
+        }
+        for device in devices.iter() {
+            self.add("device", device);
+        }
         for name in secrets.iter().map(source) {
             self.add_unless(self.stack.has_secret(name), "secret", name);
         }

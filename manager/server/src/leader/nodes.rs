@@ -100,6 +100,7 @@ pub(crate) async fn set_unreachable(
                 node.status.unreachable = unreachable;
                 Change::update(node)
             })
+            .into_iter()
             .collect::<Vec<_>>())
     };
     manager.change("", change).await?;

@@ -242,7 +242,7 @@ impl Agent {
                     }
                     Ok(Done::Told(running)) => {
                         telling = false;
-                        running.iter().for_each(|id| self.known_to_run(id));
+                        for id in running.iter() { self.known_to_run(id); }
                         None
                     }
                     Err(status) => Some(status),
@@ -281,7 +281,9 @@ impl Agent {
         if message.complete {
             let mut gone = self.tasks();
             gone.retain(|id| !named.contains(id));
-            gone.iter().for_each(|id| self.drop_task(id));
+            for id in gone.iter() {
+                self.drop_task(id);
+            }
         }
         for key in &message.remove {
             if key.kind() == Kind::Task {

@@ -120,7 +120,9 @@ impl Journal {
             .into_iter()
             .map(|(change, done)| (self.write(change), done))
             .collect();
-        done.into_iter().for_each(|(result, done)| done(result));
+        for (result, done) in done.into_iter() {
+            done(result);
+        }
     }
 
     fn write(&self, change: Change) -> io::Result<()> {

@@ -173,16 +173,17 @@ pub(crate) fn partition(rng: &mut Rng, members: &[u64]) -> (&'static str, BTreeS
     match shape {
         0 => {
             let (alone, rest) = order.split_at(1);
-            rest.iter()
-                .for_each(|other| both(&mut pairs, alone[0], *other));
+            for other in rest.iter() {
+                both(&mut pairs, alone[0], *other);
+            }
             ("one alone", pairs)
         }
         1 => {
             let (left, right) = order.split_at(half);
             for one in left {
-                right
-                    .iter()
-                    .for_each(|other| both(&mut pairs, *one, *other));
+                for other in right.iter() {
+                    both(&mut pairs, *one, *other);
+                }
             }
             ("halves", pairs)
         }
@@ -190,9 +191,9 @@ pub(crate) fn partition(rng: &mut Rng, members: &[u64]) -> (&'static str, BTreeS
             // Two sides with only one member in common.
             let (left, right) = order[1..].split_at(half.max(1).min(order.len() - 1));
             for one in left {
-                right
-                    .iter()
-                    .for_each(|other| both(&mut pairs, *one, *other));
+                for other in right.iter() {
+                    both(&mut pairs, *one, *other);
+                }
             }
             ("a bridge", pairs)
         }

@@ -45,7 +45,7 @@ impl Host<'_> {
     pub(super) fn start_in_docker(&self, journal: &Journal<Group>) -> Result<()> {
         let mut started = Vec::new();
         for wave in journal.group.waves() {
-            let awaited = Vec::from_iter(journal.group.awaited_by(&wave));
+            let awaited = journal.group.awaited_by(&wave).collect::<Vec<_>>();
             if let Err(error) = self.wait_in_docker(&awaited, Duration::ZERO) {
                 say(format!("  {}", sys::error::chain(&error)));
             }

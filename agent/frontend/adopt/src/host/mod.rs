@@ -159,7 +159,7 @@ impl Mover for Host<'_> {
     }
 
     fn check_running(&self, journal: &Journal<Group>) -> Result<()> {
-        self.wait_in_docker(&Vec::from_iter(journal.group.running()), SETTLING)
+        self.wait_in_docker(&journal.group.running().collect::<Vec<_>>(), SETTLING)
     }
 
     fn undo(&self, journal: &Journal<Group>) -> Result<()> {

@@ -55,7 +55,7 @@ fn tasks_find_their_data_again_or_the_plan_says_why_not() {
     let check = |nodes, change, expected: &[&str]| {
         let plan = survey(nodes, change).plans(false).remove(0);
         let text = format!("{}{}", plan.report, plan.group.files["shop"]);
-        expected.iter().for_each(|part| assert!(text.contains(part), "{part}\n{text}"));
+        for part in expected.iter() { assert!(text.contains(part), "{part}\n{text}"); }
     };
     check("b", |_| {}, &[
         "node.hostname==b", "shop_data on b: 0B", "f00d on b: 0B", "shop_data on a, c: not in use",

@@ -73,7 +73,7 @@ impl Transfer {
             .map(|(key, value)| {
                 (
                     key,
-                    String::from_iter(form_urlencoded::byte_serialize(value.as_bytes())),
+                    form_urlencoded::byte_serialize(value.as_bytes()).collect::<String>(),
                 )
             })
             .collect();
@@ -471,7 +471,7 @@ mod tests {
                 .iter()
                 .map(|entry| &*entry.path)
                 .filter(|path| !path.contains('/'));
-            assert_eq!(files::names(&root).unwrap(), Vec::from_iter(top));
+            assert_eq!(files::names(&root).unwrap(), top.collect::<Vec<_>>());
             if let Ok(linked) = fs::read(root.join("h")) {
                 assert_eq!(linked, fs::read(root.join("g")).unwrap());
             }

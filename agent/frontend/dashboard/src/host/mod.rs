@@ -158,6 +158,7 @@ impl Host {
                 };
                 (host.clone(), sample)
             })
+            .into_iter()
             .collect();
         let earlier = std::mem::take(&mut meters.containers);
         for container in containers

@@ -97,7 +97,7 @@ async fn prune(call: Call) -> Result<Response> {
     let filters = call.query.filters(&keys)?;
     if let Some(until) = spec::filter::only(&filters, &keys).map_err(ApiError::invalid)? {
         let until = parse_moment(until, Timestamp::now()).map_err(ApiError::invalid)?;
-        spec.until = Some(until.try_into().map_err(ApiError::invalid)?);
+        spec.until = Some(until.into());
     }
     let report = call.blocking(move |engine, _| Ok(builder::prune(engine, &spec)?));
     let report = report.await?;

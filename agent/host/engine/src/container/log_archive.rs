@@ -65,9 +65,7 @@ impl Engine {
                 &self.layout.task_logs().join(id::check_name(service)?),
             )?);
         }
-        let since = options
-            .since
-            .and_then(|time| SystemTime::try_from(time).ok());
+        let since = options.since.map(SystemTime::from);
         // The times of files come from a coarser clock than those of lines.
         logs.retain(|log| {
             is_wanted(&log.task) && Some(log.written + Duration::from_secs(1)) >= since

@@ -48,7 +48,7 @@ pub(super) fn host_config(container: &Container) -> Value {
         "ShmSize": request.shm_size.map_or(SHM_SIZE, |size| size.0),
         "Binds": null,
         "Isolation": "",
-        "Annotations": BTreeMap::from_iter(spec.annotations.iter().filter_map(|annotation| annotation.split_once('='))),
+        "Annotations": spec.annotations.iter().filter_map(|annotation| annotation.split_once('=')).collect::<BTreeMap<_, _>>(),
         "Mounts": each(&request.mounts, mount),
         "VolumesFrom": each(&spec.volumes_from, |from| match from.read_only {
             Some(read_only) => json!(format!("{}:{}", from.container, if read_only { "ro" } else { "rw" })),

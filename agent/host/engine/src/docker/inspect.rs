@@ -138,7 +138,7 @@ fn config(container: &Container) -> Value {
         "Tty": process.tty,
         "OpenStdin": process.stdin,
         "StdinOnce": client.stdin_once,
-        "Env": Vec::from_iter(process.env.iter().chain(&request.unset_env)),
+        "Env": process.env.iter().chain(&request.unset_env).collect::<Vec<_>>(),
         "Cmd": process.command,
         "Entrypoint": process.entrypoint,
         "Image": record.image,

@@ -149,10 +149,10 @@ mod tests {
         let mut follower = EventReader::open(&directory, false).unwrap();
         for numbers in [12..14, 14..23, 23..25, 25..25, 25..32] {
             append_all(&directory, numbers.clone());
-            assert_eq!(follower.read::<u32>().unwrap(), Vec::from_iter(numbers));
+            assert_eq!(follower.read::<u32>().unwrap(), numbers.collect::<Vec<_>>());
         }
         let mut late = EventReader::open(&directory, true).unwrap();
-        assert_eq!(late.read::<u32>().unwrap(), Vec::from_iter(25..32));
+        assert_eq!(late.read::<u32>().unwrap(), (25..32).collect::<Vec<_>>());
     }
 
     #[test]

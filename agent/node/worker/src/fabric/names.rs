@@ -52,7 +52,7 @@ impl AssignedState {
             let hostnames = self
                 .hostnames(id)
                 .filter(|(name, _)| !names.names.contains_key(name));
-            for (name, address) in Vec::from_iter(hostnames) {
+            for (name, address) in hostnames.collect::<Vec<_>>() {
                 names.names.entry(name).or_default().insert(address);
             }
             Some((id.clone(), names))

@@ -180,7 +180,7 @@ impl Volumes {
             }
         });
         let mut failures = Vec::new();
-        for (sent, peer) in join_all(Vec::from_iter(transfers))
+        for (sent, peer) in join_all(transfers.collect::<Vec<_>>())
             .await
             .into_iter()
             .zip(&order.peers)

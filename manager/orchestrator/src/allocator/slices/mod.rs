@@ -147,7 +147,7 @@ fn give<'a>(
 ) -> Vec<&'a str> {
     let length = slice_length(range);
     let mut has = BTreeMap::<String, usize>::new();
-    for part in network.slices.iter() {
+    for part in &network.slices {
         let room = part
             .subnet
             .parse()

@@ -232,7 +232,7 @@ proptest! {
             world.run_for(pause_ms);
         }
         world.failing = 0;
-        NODES.into_iter().for_each(|node| repair(&mut world, node));
+        for node in NODES.into_iter() { repair(&mut world, node); }
         world.run_for(2 * LONG_MS);
 
         for (name, service) in [("tables", "db"), ("log", "reader")] {

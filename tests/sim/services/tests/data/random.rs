@@ -84,7 +84,7 @@ proptest! {
             apply(&mut world, event);
             world.run_for(pause_ms);
         }
-        NODES.into_iter().for_each(|node| apply(&mut world, Event::Repair(node)));
+        for node in NODES.into_iter() { apply(&mut world, Event::Repair(node)); }
         world.run_for(LONG_MS);
         world.deploy(&shop(9, 3)).unwrap();
         world.run_for(LONG_MS);

@@ -174,10 +174,12 @@ impl Survey {
                 files: BTreeMap::new(),
             };
             self.nodes.iter().for_each(|node| planner.node(node));
-            services.iter().for_each(|service| planner.service(service));
-            services
-                .iter()
-                .for_each(|service| planner.unused_volumes(&service["Spec"]));
+            for service in services.iter() {
+                planner.service(service);
+            }
+            for service in services.iter() {
+                planner.unused_volumes(&service["Spec"]);
+            }
             // A secret can only be read with an image, so the first group with one takes these.
             if !planner.group.images.is_empty() {
                 for (kind, id) in std::mem::take(&mut unused) {

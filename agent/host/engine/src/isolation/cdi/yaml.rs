@@ -37,7 +37,7 @@ pub(super) fn read(text: &str) -> Result<Value, YamlError> {
 fn next<'text>(parser: &mut Parser<'text, StrInput<'text>>) -> Result<Event<'text>, YamlError> {
     match parser.next_event() {
         Some(Ok((event, _))) => Ok(event),
-        Some(Err(error)) => Err(YamlError::Syntax(error.info().to_string())),
+        Some(Err(error)) => Err(YamlError::Syntax(error.info().clone())),
         None => Err(YamlError::Truncated),
     }
 }

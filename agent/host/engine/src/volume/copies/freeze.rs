@@ -85,7 +85,9 @@ impl Engine {
         });
         // The guard has no output, so it ignores failures.
         let for_all = |action: fn(&Engine, &str) -> Result<()>| {
-            containers.iter().for_each(|id| drop(action(self, id)))
+            for id in containers.iter() {
+                drop(action(self, id));
+            }
         };
         let mut limit = Duration::MAX;
         loop {

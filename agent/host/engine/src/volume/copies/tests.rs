@@ -160,12 +160,12 @@ fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
     );
 
     fs::write(volumes[1].path.join("file"), "late").unwrap();
-    volumes.iter().for_each(|volume| {
+    for volume in volumes.iter() {
         hosts
             .from
             .retire_volume(volume, 0, Vec::new(), taken_ms)
             .unwrap()
-    });
+    }
     let diverged = Place::Snapshot("diverged-19700101-000000.000".into());
     assert_eq!(
         contents(&hosts.from),

@@ -112,7 +112,7 @@ impl Sender {
         });
         self.send(
             engine,
-            &Vec::from_iter(sources),
+            &sources.collect::<Vec<_>>(),
             taken.at_ms,
             Pass::Early,
             wire,

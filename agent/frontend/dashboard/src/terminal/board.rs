@@ -1,0 +1,238 @@
+//! The nodes with their tasks, the updates, and the list of services and backups, as lines.
+
+use std::collections::BTreeMap;
+
+use crate::{Objects, Phase, Subject};
+use api::v1::{NodeSummary, ServiceSummary, TaskSummary, VolumeSummary};
+use crossterm::style::Color;
+
+use super::line::{Column, Line, Target};
+use console::instant::{age, last_verified};
+use console::order::natural;
+
+/// The maximum number of lines that a box has for its detail.
+const DETAIL_LINES: usize = 5;
+
+/// Colour is never the only sign of a phase.
+fn symbol(phase: Phase) -> (&'static str, Color) {
+    match phase {
+        Phase::Running => ("●", Color::DarkGreen),
+        Phase::Starting => ("◐", Color::DarkCyan),
+        Phase::Waiting => ("‖", Color::DarkYellow),
+        Phase::Draining => ("▽", Color::DarkMagenta),
+        Phase::Failed => ("✕", Color::DarkRed),
+        Phase::Done => ("✓", Color::Reset),
+        Phase::Stopped => ("■", Color::Reset),
+        Phase::Unknown => ("?", Color::Reset),
+    }
+}
+
+fn matches(filter: &str, texts: &[&str]) -> bool {
+    filter.is_empty()
+        || texts
+            .join(" ")
+            .to_lowercase()
+            .contains(&filter.to_lowercase())
+}
+
+/// A column of this width for each node, and a last one for tasks that have no node yet.
+pub(super) fn nodes(objects: &Objects, filter: &str, width: usize, now_ms: i64) -> Vec<Column> {
+    let mut grouped: BTreeMap<&str, BTreeMap<&str, Vec<&TaskSummary>>> = BTreeMap::new();
+    for task in objects.tasks.values() {
+        let stack = objects
+            .services
+            .get(&task.service)
+            .map_or("", |service| &service.stack);
+        let node = objects.nodes.get(&task.node).map_or("", |node| &node.name);
+        if matches(filter, &[&task.name, stack, task.phase().name(), node]) {
+            grouped
+                .entry(&task.node)
+                .or_default()
+                .entry(stack)
+                .or_default()
+                .push(task);
+        }
+    }
+    let mut nodes: Vec<&NodeSummary> = objects.nodes.values().collect();
+    nodes.sort_by_key(|node| natural(&node.name));
+    let unplaced = grouped
+        .contains_key("")
+        .then(|| ("", vec![Line::bold("No node yet")]));
+    let heads = nodes
+        .into_iter()
+        .map(|node| (node.id.as_str(), head(node, width)))
+        .chain(unplaced);
+    let column = |(id, mut lines): (&str, Column)| {
+        for (stack, mut tasks) in grouped.remove(id).unwrap_or_default() {
+            lines.push(Line::default());
+            lines.extend((!stack.is_empty()).then(|| stack_line(stack)));
+            tasks.sort_by_key(|task| (natural(&task.name), !task.outdated));
+            lines.extend(
+                tasks
+                    .into_iter()
+                    .flat_map(|task| task_box(task, stack, width, now_ms)),
+            );
+        }
+        lines
+    };
+    heads.map(column).collect()
+}
+
+fn head(node: &NodeSummary, width: usize) -> Column {
+    let state = format!(" {} {}", node.role, node.condition);
+    let percent = |used: u64, total: u64| (100.0 * used as f64 / total.max(1) as f64).round();
+    let usage = node.usage.map(|usage| {
+        let memory = percent(usage.memory_bytes, usage.memory_total_bytes);
+        let disk = percent(usage.disk_bytes, usage.disk_total_bytes);
+        format!("cpu {}% mem {memory}% disk {disk}%", usage.cpu_percent)
+    });
+    let name =
+        Line::bold(&node.name).and(Line::new(format!("{} v{}", state.trim_end(), node.version)));
+    let mut lines = name
+        .leading_to(Target::Open(Subject::Node(node.id.clone())))
+        .wrapped(width);
+    lines.extend(Line::new(usage.unwrap_or_default()).wrapped(width));
+    lines
+}
+
+fn stack_line(stack: &str) -> Line {
+    Line::bold(stack).leading_to(Target::Open(Subject::Stack(stack.to_owned())))
+}
+
+fn task_box(task: &TaskSummary, stack: &str, width: usize, now_ms: i64) -> Column {
+    let (symbol, colour) = symbol(task.phase());
+    let short = task
+        .name
+        .strip_prefix(stack)
+        .and_then(|strip_prefix| strip_prefix.strip_prefix('_'));
+    let name = Line::new(short.unwrap_or(&task.name));
+    let phase = Line::coloured(format!(" {}", task.phase().name()), colour);
+    let room = width
+        .saturating_sub(phase.width() + 2)
+        .min(name.width().max(32));
+    let first = Line::coloured(format!("{symbol} "), colour)
+        .and(name.fitted(room))
+        .and(phase);
+    let mut lines = vec![first.leading_to(Target::Open(Subject::Task(task.id.clone())))];
+    let mut notes = Vec::new();
+    if !task.detail.is_empty() {
+        notes = Line::new(&task.detail).wrapped(width.saturating_sub(2));
+        if notes.len() > DETAIL_LINES {
+            notes.truncate(DETAIL_LINES - 1);
+            notes.push(Line::new("… (Enter shows the rest)"));
+        }
+    }
+    notes.extend((task.until_ms != 0).then(|| Line::new(waited(task, now_ms))));
+    lines.extend(notes.into_iter().map(|line| Line::new("  ").and(line)));
+    lines
+}
+
+/// `0:12 of 5:00`
+fn waited(task: &TaskSummary, now_ms: i64) -> String {
+    let clock = |ms: i64| format!("{}:{:02}", ms / 60_000, ms / 1000 % 60);
+    let total = task.until_ms.saturating_sub(task.since_ms).max(0);
+    let waited = now_ms.saturating_sub(task.since_ms).clamp(0, total);
+    format!("{} of {}", clock(waited), clock(total))
+}
+
+/// One line for each update, those in progress first:
+/// `web updating 1/3 · 812 requests, 0 failed  old ●▽ new ●◐`.
+pub(super) fn updates(objects: &Objects) -> impl Iterator<Item = Line> {
+    let mut updates: Vec<_> = objects
+        .services
+        .values()
+        .filter_map(|service| Some((service, service.update.as_ref()?)))
+        .collect();
+    updates.sort_by_key(|(service, update)| (!update.in_progress, &service.name));
+    updates.into_iter().map(|(service, update)| {
+        let requests = update
+            .requests
+            .map(|requests| format!(" · {} requests, {} failed", requests.total, requests.failed));
+        let progress = format!(
+            " {} {}/{}{}",
+            update.state,
+            update.updated,
+            service.wanted,
+            requests.unwrap_or_default()
+        );
+        let mut line = Line::bold(&service.name).and(Line::new(progress));
+        let mut tasks: Vec<_> = objects
+            .tasks
+            .values()
+            .filter(|task| task.service == service.id)
+            .collect();
+        tasks.sort_by_key(|task| (!task.outdated, natural(&task.name)));
+        for group in tasks.chunk_by(|one, other| one.outdated == other.outdated) {
+            line = line.and(Line::new(if group[0].outdated {
+                "  old "
+            } else {
+                "  new "
+            }));
+            let symbols = group.iter().map(|task| symbol(task.phase()));
+            line = symbols.fold(line, |line, (symbol, colour)| {
+                line.and(Line::coloured(symbol, colour))
+            });
+        }
+        line
+    })
+}
+
+pub(super) fn services(objects: &Objects, filter: &str) -> Column {
+    let mut services: Vec<&ServiceSummary> = objects
+        .services
+        .values()
+        .filter(|service| matches(filter, &[&service.stack, &service.name, &service.ports]))
+        .collect();
+    services.sort_by_key(|service| (&service.stack, natural(&service.name)));
+    let width = services
+        .iter()
+        .map(|service| service.name.len())
+        .max()
+        .unwrap_or(0)
+        .min(40);
+    let mut lines = Vec::new();
+    for group in services.chunk_by(|one, other| one.stack == other.stack) {
+        lines.extend((!group[0].stack.is_empty()).then(|| stack_line(&group[0].stack)));
+        lines.extend(group.iter().map(|service| {
+            let indent = if service.stack.is_empty() { "" } else { "  " };
+            let state = if service.is_job {
+                "completed"
+            } else {
+                "running"
+            };
+            Line::new(format!(
+                "{indent}{:width$}  {}/{} {state}  {} ",
+                service.name, service.running, service.wanted, service.ports
+            ))
+            .and(Line::coloured(&service.problem, Color::DarkRed))
+            .leading_to(Target::Open(Subject::Service(service.id.clone())))
+        }));
+    }
+    if lines.is_empty() {
+        lines.push(Line::new("No services."));
+    }
+    lines.extend(backups(objects, filter));
+    lines
+}
+
+/// Lists the volumes that have backups, and when these were last verified.
+fn backups(objects: &Objects, filter: &str) -> Column {
+    let mut volumes: Vec<&VolumeSummary> = objects.volumes.values().collect();
+    volumes.retain(|volume| volume.has_backups && matches(filter, &[&volume.name]));
+    volumes.sort_by_key(|volume| natural(&volume.name));
+    let Some(width) = volumes.iter().map(|volume| volume.name.len()).max() else {
+        return Vec::new();
+    };
+    let line = |volume: &VolumeSummary| {
+        let verified = last_verified(volume.verified_ms, volume.drilled_ms);
+        let state = match verified {
+            Some(verified) => format!("{} ago, {verified}", age(volume.backup_ms)),
+            None => "none verified yet".to_owned(),
+        };
+        Line::new(format!("  {:width$}  {state}", volume.name))
+    };
+    let head = [Line::default(), Line::bold("Backups")];
+    head.into_iter()
+        .chain(volumes.into_iter().map(line))
+        .collect()
+}

@@ -1,0 +1,237 @@
+//! A build on another host, with the caller's contexts, secrets and outputs.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use builder::{CachePlace, Dockerfile, Request, Secret, Source, Target};
+use compose::BuildSecret;
+use dockerfile::{DOCKERFILES, Ignore};
+use engine::Engine;
+use sys::error::at;
+
+use crate::build_inputs::{find_dockerfile, offer_context};
+use crate::{Caller, Error};
+
+/// Makes a request read from the caller, if that is another machine.
+pub fn adapt(mut request: Request, caller: &Caller) -> Result<Request, Error> {
+    if caller.link().is_none() {
+        return Ok(request);
+    }
+    refuse_unsupported(&request)?;
+    let dockerfile = read_dockerfile(&mut request, caller)?;
+    adapt_context(&mut request.context, dockerfile, caller)?;
+    for context in request.contexts.values_mut() {
+        adapt_context(context, None, caller)?;
+    }
+    let secrets = std::mem::take(&mut request.secrets);
+    request.client = Some(Arc::new(Files {
+        secrets,
+        caller: caller.clone(),
+        ..Files::default()
+    }));
+    Ok(request)
+}
+
+/// Calls `build`. If the caller is another machine, the outputs of the request are written to a
+/// workspace of the engine, and then sent to it.
+pub fn with_outputs<T, E: From<io::Error> + From<engine::Error>>(
+    request: &Request,
+    engine: &Engine,
+    caller: &Caller,
+    build: impl FnOnce(&Request) -> Result<T, E>,
+) -> Result<T, E> {
+    let Some(link) = caller.link() else {
+        return build(request);
+    };
+    let workspace = engine.build_workspace()?;
+    let mut request = request.clone();
+    let mut written = Vec::new();
+    for (number, path) in output_paths(&mut request).enumerate() {
+        let staged = workspace.directory().join(number.to_string());
+        written.push((std::mem::replace(path, staged.clone()), staged));
+    }
+    let built = build(&request)?;
+    for (path, staged) in written {
+        link.write(&path, |out| -> Result<(), E> {
+            if staged.is_dir() {
+                Ok(engine::archive_directory(&staged, out)?)
+            } else {
+                Ok(io::copy(&mut File::open(&staged)?, out).map(drop)?)
+            }
+        })?;
+    }
+    Ok(built)
+}
+
+fn output_paths(request: &mut Request) -> impl Iterator<Item = &mut PathBuf> {
+    let targets = request.outputs.iter_mut().map(|output| &mut output.target);
+    targets.filter_map(|target| match target {
+        Target::Directory(path, _) | Target::Tar(Some(path)) | Target::Archive(Some(path)) => {
+            Some(path)
+        }
+        _ => None,
+    })
+}
+
+fn refuse_unsupported(request: &Request) -> Result<(), Error> {
+    let mut caches = request.cache_from.iter().chain(&request.cache_to);
+    if caches.any(|cache| matches!(cache.place, CachePlace::Layout(_))) {
+        return Err(Error::needs_same_machine(
+            "a cache with type=local",
+            "that host has its own cache, or use type=registry",
+        ));
+    }
+    if request
+        .outputs
+        .iter()
+        .any(|output| matches!(output.target, Target::Layout(_)))
+    {
+        return Err(Error::needs_same_machine(
+            "an output with tar=false",
+            "write an archive",
+        ));
+    }
+    if request.ssh.values().any(Option::is_some) {
+        return Err(Error::needs_same_machine(
+            "the socket of an SSH agent",
+            "use `default`, with ForwardAgent in ~/.ssh/config",
+        ));
+    }
+    Ok(())
+}
+
+/// Puts the text of the Dockerfile into the request. Returns its path.
+fn read_dockerfile(request: &mut Request, caller: &Caller) -> Result<Option<PathBuf>, Error> {
+    let (path, text) = match (&request.dockerfile, &request.context) {
+        (Dockerfile::Text(text), _) => {
+            request.dockerfile = Dockerfile::Read(DOCKERFILES[0].to_owned(), text.clone());
+            return Ok(None);
+        }
+        (_, Source::Path(context)) if !caller.files().is_directory(context) => return Ok(None),
+        (Dockerfile::Default, Source::Path(context)) => find_dockerfile(context, None, caller)?,
+        (Dockerfile::Path(path), Source::Path(context)) => {
+            find_dockerfile(context, Some(path), caller)?
+        }
+        (Dockerfile::Path(path), _) if path.is_absolute() => {
+            find_dockerfile(Path::new("/"), Some(path), caller)?
+        }
+        _ => return Ok(None),
+    };
+    request.dockerfile = Dockerfile::Read(
+        path.file_name().unwrap_or_default().display().to_string(),
+        text,
+    );
+    Ok(Some(path))
+}
+
+fn adapt_context(
+    context: &mut Source,
+    dockerfile: Option<PathBuf>,
+    caller: &Caller,
+) -> Result<(), Error> {
+    let root = match &*context {
+        Source::Path(path) if caller.files().is_directory(path) => caller.directory()?.join(path),
+        Source::Path(path) => {
+            let path = path.display();
+            return Err(Error::refused(format!(
+                "the build context {path} is not a directory; for another host, give an archive as `- <FILE`"
+            )));
+        }
+        Source::Layout(_) => {
+            return Err(Error::needs_same_machine(
+                "a context with oci-layout://",
+                "load the image there, and use docker-image://",
+            ));
+        }
+        Source::Git(url) if url.starts_with("file://") => {
+            return Err(Error::needs_same_machine(
+                "a context with file://",
+                "name the directory",
+            ));
+        }
+        Source::Stdin => return Ok(caller.open_input(false)?),
+        _ => return Ok(()),
+    };
+    let ignore = offer_context(&root, dockerfile, caller)?;
+    *context = Source::Client(
+        Arc::new(Files {
+            ignore,
+            caller: caller.clone(),
+            ..Files::default()
+        }),
+        root.display().to_string(),
+    );
+    Ok(())
+}
+
+/// Converts a secret and its ID for a request.
+pub fn secret((id, secret): (String, BuildSecret)) -> (String, Secret) {
+    match secret {
+        BuildSecret::File(path) => (id, Secret::File(path)),
+        BuildSecret::Value(value) => (id, Secret::Value(value)),
+        BuildSecret::Variable(name) => (id, Secret::Env(name)),
+    }
+}
+
+fn read_secret(secret: &Secret, caller: &Caller) -> io::Result<Vec<u8>> {
+    match secret {
+        Secret::File(path) => caller.read(path).map_err(at(path)),
+        Secret::Value(value) => Ok(value.clone().into_bytes()),
+        Secret::Env(name) => caller
+            .variable(name)
+            .map(String::into_bytes)
+            .ok_or_else(|| io::Error::other(format!("the variable {name} is not set"))),
+    }
+}
+
+/// A context or the secrets of the caller, for the builder.
+#[derive(Debug, Default)]
+struct Files {
+    caller: Caller,
+    ignore: Ignore,
+    secrets: BTreeMap<String, Secret>,
+}
+
+impl builder::Client for Files {
+    /// Checkouts in different places share a copy, which is safe because contents are compared.
+    fn key(&self, directory: &str) -> String {
+        format!("ssh {:?}", Path::new(directory).file_name())
+    }
+
+    fn fetch(
+        &self,
+        directory: &str,
+        paths: &[String],
+        cache: &Path,
+    ) -> io::Result<(PathBuf, Ignore)> {
+        let link = self.caller.link().ok_or(io::ErrorKind::NotConnected)?;
+        let top = |path: &String| {
+            let name = dockerfile::path::clean(path).split('/').next()?.to_owned();
+            (!name.is_empty() && !name.contains(['*', '?', '[', '\\'])).then_some(name)
+        };
+        let names: Option<Vec<String>> = paths.iter().map(top).collect();
+        let copy = cache.join("files");
+        link.fetch(Path::new(directory), names.unwrap_or_default(), &copy)?;
+        Ok((copy, self.ignore.clone()))
+    }
+
+    fn secret(&self, id: &str) -> io::Result<Option<Vec<u8>>> {
+        self.secrets
+            .get(id)
+            .map(|secret| read_secret(secret, &self.caller))
+            .transpose()
+    }
+
+    /// Agents are forwarded by ssh itself, to `SSH_AUTH_SOCK`.
+    fn has_agent(&self, _: &str) -> io::Result<bool> {
+        Ok(false)
+    }
+
+    fn forward_agent(&self, _: &str, _: UnixStream) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}

@@ -1,0 +1,243 @@
+//! The files, variables and input of the machine where a command was typed.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fmt;
+use std::io::{self, Read, Write};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use compose::{FileSystem, PathKind};
+use registries::auth::CredentialSource;
+
+use crate::Error;
+use crate::answer::{self, Destination, Offers, Source};
+use crate::link::Link;
+use crate::wire::{self, Ask, Recording};
+
+/// The name under which standard input is recorded.
+const STANDARD_INPUT: &str = "";
+
+/// The machine where a command was typed. The default is this one.
+#[derive(Clone, Default)]
+pub struct Caller(Role);
+
+#[derive(Clone, Default)]
+enum Role {
+    /// The command runs where it was typed.
+    #[default]
+    Local,
+    /// The command is about to be forwarded, and what is read is sent with it. Verbs never get
+    /// such a caller.
+    Client(Arc<Mutex<Outbox>>),
+    /// The command was forwarded to this host. Small files come from the recording.
+    Server(Arc<Recording>, Arc<Link>),
+}
+
+/// What the client sends with a command, and what it lets the server ask for.
+#[derive(Default)]
+pub(crate) struct Outbox {
+    pub(crate) recording: Recording,
+    pub(crate) offers: Offers,
+}
+
+impl Caller {
+    /// Receives a forwarded command on the server. Returns its caller and its command line.
+    pub fn receive(mut stream: UnixStream) -> io::Result<(Caller, Vec<OsString>)> {
+        let recording: Recording = wire::receive(&mut stream)?;
+        let words = recording.words.clone();
+        let role = Role::Server(Arc::new(recording), Arc::new(Link::new(stream)));
+        Ok((Caller(role), words))
+    }
+
+    /// Returns what `read` has read and offered on this machine.
+    pub(crate) fn record(read: impl FnOnce(&Caller) -> Result<(), Error>) -> Result<Outbox, Error> {
+        let caller = Caller(Role::Client(Arc::default()));
+        read(&caller)?;
+        Ok(caller.with_outbox(std::mem::take).unwrap_or_default())
+    }
+
+    /// Returns the connection to the caller, if that is another machine.
+    pub fn link(&self) -> Option<&Link> {
+        match &self.0 {
+            Role::Server(_, link) => Some(link),
+            Role::Local | Role::Client(_) => None,
+        }
+    }
+
+    /// Refuses `what` if the caller is another machine, and says what to do `instead`.
+    pub fn require_same_machine(&self, what: &str, instead: &str) -> Result<(), Error> {
+        match self.link() {
+            Some(_) => Err(Error::needs_same_machine(what, instead)),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the source of the credentials for registries.
+    pub fn logins(&self) -> CredentialSource {
+        match &self.0 {
+            Role::Server(_, link) => CredentialSource::Provider(link.clone()),
+            Role::Local | Role::Client(_) => CredentialSource::DockerConfig,
+        }
+    }
+
+    /// Returns the working directory.
+    pub fn directory(&self) -> io::Result<PathBuf> {
+        match &self.0 {
+            Role::Server(sent, _) => Ok(sent.directory.clone()),
+            Role::Local | Role::Client(_) => std::env::current_dir(),
+        }
+    }
+
+    /// Returns the environment. A server gets only the variables that the command line or one of
+    /// its files names.
+    pub fn variables(&self) -> BTreeMap<String, String> {
+        match &self.0 {
+            Role::Server(sent, _) => sent.variables.clone(),
+            Role::Local | Role::Client(_) => answer::environment(),
+        }
+    }
+
+    /// Returns one of the [`variables`](Self::variables).
+    pub fn variable(&self, name: &str) -> Option<String> {
+        self.variables().remove(name)
+    }
+
+    /// Returns the caller's small files.
+    pub fn files(&self) -> FileSystem {
+        let reader = self.clone();
+        let inspector = self.clone();
+        FileSystem::new(
+            move |path| reader.read(path),
+            move |path| inspector.kind(path),
+        )
+    }
+
+    /// Reads all of standard input, which is a small text.
+    pub fn read_input(&self) -> io::Result<String> {
+        let mut bytes = Vec::new();
+        let bytes = self.read_with(Path::new(STANDARD_INPUT), || {
+            io::stdin().read_to_end(&mut bytes).map(|_| bytes)
+        })?;
+        io::read_to_string(&bytes[..])
+    }
+
+    /// Makes the caller send its standard input. Call it before reading from there. `raw` is for a
+    /// container with a terminal.
+    pub fn open_input(&self, raw: bool) -> io::Result<()> {
+        self.link()
+            .map_or(Ok(()), |link| link.ask(&Ask::Input { raw }))
+    }
+
+    /// Writes a small file that the command line names.
+    pub fn write(&self, path: &Path, content: &[u8]) -> Result<(), Error> {
+        match self.link() {
+            Some(link) => link
+                .write(path, |out| Ok(out.write_all(content)?))
+                .map(drop),
+            None => sys::root::refuse_link(path)
+                .and_then(|()| std::fs::write(path, content))
+                .map_err(|error| format!("can't write {}: {error}", path.display()).into()),
+        }
+    }
+
+    /// Lets `write` write a large file that the command line names. The file is replaced only when
+    /// it is complete, and only its owner may read it.
+    pub fn replace<E: From<io::Error>>(
+        &self,
+        path: &Path,
+        write: impl FnOnce(&mut dyn Write) -> Result<(), E>,
+    ) -> Result<(), E> {
+        match self.link() {
+            Some(link) => link.write(path, write).map(drop),
+            None => console::file::replace(path, write),
+        }
+    }
+
+    /// Reads a small file.
+    pub(crate) fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        self.read_with(path, || std::fs::read(path))
+    }
+
+    /// Reads a Dockerfile or an ignore file. If it is in the context, its links must stay in there.
+    pub(crate) fn read_for_build(&self, context: &Path, path: &Path) -> io::Result<Vec<u8>> {
+        let read = || sys::root::read_named(context, path, dockerfile::MAX_BYTES);
+        self.read_with(path, read).map_err(sys::root::explain)
+    }
+
+    /// Sends a small file with the command. An error is recorded too, and the server reports it if
+    /// it needs the file.
+    pub(crate) fn attach(&self, path: &Path) {
+        let _ = self.read(path);
+    }
+
+    /// Lets the server read a file or a directory.
+    pub(crate) fn offer(&self, path: &Path, source: Source) {
+        self.with_outbox(|outbox| {
+            let sources = &mut outbox.offers.sources;
+            sources.entry(path.to_owned()).or_default().push(source);
+        });
+    }
+
+    /// Lets the server write to a path.
+    pub(crate) fn expect(&self, path: &Path, destination: Destination) {
+        self.with_outbox(|outbox| {
+            outbox
+                .offers
+                .destinations
+                .insert(path.to_owned(), destination)
+        });
+    }
+
+    fn read_with(
+        &self,
+        path: &Path,
+        read: impl FnOnce() -> io::Result<Vec<u8>>,
+    ) -> io::Result<Vec<u8>> {
+        let known = match &self.0 {
+            Role::Local => return read(),
+            Role::Client(_) => self
+                .with_outbox(|outbox| outbox.recording.files.get(path).cloned())
+                .flatten(),
+            Role::Server(sent, _) => Some(sent.files.get(path).cloned().ok_or_else(|| {
+                io::Error::other(
+                    "the client has not sent it; use the same version of minictl on both machines",
+                )
+            })?),
+        };
+        if let Some(known) = known {
+            return known.map_err(io::Error::from_raw_os_error);
+        }
+        let result = read();
+        let copy = result.as_ref().cloned().map_err(wire::error_number);
+        self.with_outbox(|outbox| outbox.recording.files.insert(path.to_owned(), copy));
+        result
+    }
+
+    fn kind(&self, path: &Path) -> PathKind {
+        if let Role::Server(sent, _) = &self.0 {
+            return sent.kinds.get(path).copied().unwrap_or(PathKind::Other);
+        }
+        let kind = FileSystem::default().kind(path);
+        self.with_outbox(|outbox| outbox.recording.kinds.insert(path.to_owned(), kind));
+        kind
+    }
+
+    /// Calls `act` if the command is about to be forwarded.
+    fn with_outbox<T>(&self, act: impl FnOnce(&mut Outbox) -> T) -> Option<T> {
+        match &self.0 {
+            Role::Client(outbox) => Some(act(&mut outbox
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner))),
+            Role::Local | Role::Server(..) => None,
+        }
+    }
+}
+
+// The recording may contain secrets.
+impl fmt::Debug for Caller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Caller").finish_non_exhaustive()
+    }
+}

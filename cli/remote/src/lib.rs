@@ -1,0 +1,43 @@
+#![forbid(unsafe_code)]
+//! Runs a command line on another host, over ssh.
+//!
+//! The `minictl` of that host runs the same words, so no verb has a second implementation.
+//!
+//! ```text
+//! minictl (client) ── ssh ── minictl internal relay (server) ── minictl internal forwarded
+//! ```
+//!
+//! The verb never runs on the client. It only declares there which files it names, in a
+//! [`Forwarding`]. [`forward`] sends the small ones with the words, and lets the server ask for the
+//! large ones. The server is not trusted: it can read and write nothing else.
+//!
+//! Wherever a verb runs, it reads the user's files, variables and input from a [`Caller`].
+
+// Some items are only used on the server, which is Linux.
+#![cfg_attr(not(target_os = "linux"), allow(dead_code))]
+
+mod answer;
+pub mod binds;
+#[cfg(target_os = "linux")]
+pub mod build;
+pub mod build_inputs;
+mod caller;
+pub mod compose_files;
+mod error;
+mod forward;
+mod inputs;
+mod link;
+mod named;
+mod place;
+pub mod tree;
+mod unpack;
+mod wire;
+
+pub use caller::Caller;
+pub use error::Error;
+#[cfg(target_os = "linux")]
+pub use forward::relay;
+pub use forward::{Forwarding, Hangup, forward};
+pub use link::Link;
+pub use named::{BuildFiles, Named, ProjectFiles, ProjectUse};
+pub use place::Place;

@@ -1,0 +1,217 @@
+//! Lists a tree of files, and brings a copy of it up to date.
+//!
+//! Files are compared by content, because a fresh checkout has new times. Hard links become
+//! separate files. Sockets and extended attributes are left out.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, Metadata, Permissions};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::{
+    FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink,
+};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use sys::error::at;
+use sys::files::if_there;
+use sys::root::{Links, Root};
+
+/// The entries of a tree by their relative paths. That of the root is empty.
+pub type Listing = BTreeMap<PathBuf, Entry>;
+
+/// A file, a directory or a symbolic link of a tree.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Entry {
+    /// The kind of the entry, with its checksum or its target.
+    pub content: Content,
+    /// The permission bits.
+    pub mode: u32,
+    /// The user ID and the group ID.
+    pub owner: (u32, u32),
+    /// In seconds since 1970.
+    pub modified: u64,
+}
+
+impl Entry {
+    /// What a reader can notice. Times and owners differ between checkouts, so the owner counts
+    /// only if others may not read the entry.
+    pub fn identity(&self) -> (&Content, u32, Option<(u32, u32)>) {
+        (
+            &self.content,
+            self.mode,
+            (self.mode & 0o004 == 0).then_some(self.owner),
+        )
+    }
+}
+
+impl PartialEq for Entry {
+    fn eq(&self, other: &Entry) -> bool {
+        self.identity() == other.identity()
+    }
+}
+
+/// What an entry is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Content {
+    /// A directory.
+    Directory,
+    /// A regular file, with its SHA-256.
+    File(String),
+    /// A symbolic link, with its target.
+    Link(String),
+}
+
+/// Lists `root`, and the entries below it that `keep` accepts. With `follow`, `root` may be a link
+/// to the tree. The listing is empty if there is nothing.
+pub fn list(
+    root: &Path,
+    follow: bool,
+    mut keep: impl FnMut(&Path, &Metadata) -> bool,
+) -> io::Result<Listing> {
+    let top = if follow {
+        root.metadata()
+    } else {
+        root.symlink_metadata()
+    };
+    let mut pending: Vec<_> = if_there(top)
+        .map_err(at(root))?
+        .map(|metadata| (PathBuf::new(), metadata))
+        .into_iter()
+        .collect();
+    let mut listing = Listing::new();
+    while let Some((name, metadata)) = pending.pop() {
+        let path = below(root, &name);
+        let not_text = || io::Error::other("names must be in UTF-8");
+        let mut read = || {
+            name.to_str().ok_or_else(not_text)?;
+            if metadata.is_file() {
+                copy(open(root, &name)?.take(metadata.len()), io::sink())
+            } else if metadata.is_symlink() {
+                Ok(Content::Link(
+                    path.read_link()?.to_str().ok_or_else(not_text)?.to_owned(),
+                ))
+            } else if metadata.is_dir() {
+                for child in path.read_dir()? {
+                    let child = child?;
+                    let name = name.join(child.file_name());
+                    let metadata = if_there(child.metadata())?;
+                    let kept = metadata.filter(|metadata| {
+                        !metadata.file_type().is_socket() && keep(&name, metadata)
+                    });
+                    pending.extend(kept.map(|metadata| (name, metadata)));
+                }
+                Ok(Content::Directory)
+            } else {
+                Err(io::Error::other(
+                    "pipes and devices can't be sent to another host; use a file, or standard input",
+                ))
+            }
+        };
+        let entry = Entry {
+            content: read().map_err(at(&path))?,
+            mode: metadata.mode() & 0o7777,
+            owner: (metadata.uid(), metadata.gid()),
+            modified: metadata.mtime().max(0).cast_unsigned(),
+        };
+        listing.insert(name, entry);
+    }
+    Ok(listing)
+}
+
+/// Opens a file of a listing. Whatever has replaced it since, no link below `root` is followed.
+pub(crate) fn open(root: &Path, name: &Path) -> io::Result<File> {
+    if name.as_os_str().is_empty() {
+        // The user has named the file itself. It may have been replaced by a pipe.
+        return File::options()
+            .read(true)
+            .custom_flags(libc::O_NONBLOCK)
+            .open(root);
+    }
+    let file = Root::at(root, Links::Refuse)?.open_file(name);
+    file.map_err(sys::root::explain)
+}
+
+/// Copies the content of a file, and describes it.
+pub(crate) fn copy(from: impl Read, to: impl Write) -> io::Result<Content> {
+    checksum(from, to).map(Content::File)
+}
+
+/// Copies bytes, and returns their SHA-256 in hexadecimal.
+pub fn checksum(mut from: impl Read, mut to: impl Write) -> io::Result<String> {
+    let mut hash = Sha256::new();
+    let mut buffer = [0; 32 << 10];
+    while let length @ 1.. = from.read(&mut buffer)? {
+        hash.update(&buffer[..length]);
+        to.write_all(&buffer[..length])?;
+    }
+    Ok(hash
+        .finalize()
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect())
+}
+
+/// The path of an entry. Unlike `join`, it adds no slash to a root that is a file.
+pub fn below(root: &Path, name: &Path) -> PathBuf {
+    if name.as_os_str().is_empty() {
+        root.to_owned()
+    } else {
+        root.join(name)
+    }
+}
+
+/// Makes the tree at `copy` like `wanted`, and lets `write` create the files with these names.
+/// The copy must be private. This replaces changed files, so their other hard links stay intact.
+pub fn update(
+    copy: &Path,
+    wanted: &Listing,
+    write: impl FnOnce(&[&PathBuf]) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut found = list(copy, false, |_, _| true)?;
+    let is_obsolete = |name: &PathBuf, old: &mut Entry| match wanted.get(name) {
+        Some(new) if old.content == Content::Directory => new.content != old.content,
+        new => new != Some(old),
+    };
+    for (name, _) in found
+        .extract_if(.., is_obsolete)
+        .collect::<Vec<_>>()
+        .iter()
+        .rev()
+    {
+        let path = below(copy, name);
+        sys::files::remove_tree(&path).map_err(at(&path))?;
+    }
+    let changed = wanted
+        .iter()
+        .filter(|(name, entry)| found.get(*name) != Some(entry));
+    let mut files = Vec::new();
+    for (name, entry) in changed.clone() {
+        let path = below(copy, name);
+        match &entry.content {
+            Content::Directory => fs::create_dir_all(&path).map_err(at(&path))?,
+            Content::Link(target) => symlink(target, &path).map_err(at(&path))?,
+            Content::File(_) => files.push(name),
+        }
+    }
+    if !files.is_empty() {
+        write(&files)?;
+    }
+    for (name, entry) in changed.filter(|(_, entry)| !matches!(entry.content, Content::Link(_))) {
+        let path = below(copy, name);
+        set_attributes(&path, entry).map_err(at(&path))?;
+    }
+    Ok(())
+}
+
+fn set_attributes(path: &Path, entry: &Entry) -> io::Result<()> {
+    let file = File::open(path)?;
+    // Without root, the user's own files are root's in a container, as on their own machine.
+    #[cfg(target_os = "linux")]
+    if sys::user_namespace::ordinary_user().is_none() {
+        fchown(&file, Some(entry.owner.0), Some(entry.owner.1))?;
+    }
+    file.set_permissions(Permissions::from_mode(entry.mode))?;
+    file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(entry.modified))
+}

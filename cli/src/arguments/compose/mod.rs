@@ -1,0 +1,69 @@
+//! The arguments of `minictl compose`.
+
+pub(crate) mod containers;
+pub(crate) mod images;
+pub(crate) mod information;
+pub(crate) mod lifecycle;
+pub(crate) mod project;
+mod reach;
+
+use clap::Subcommand;
+
+use containers::{AttachArgs, CommitArgs, CpArgs, ExecArgs, ExportArgs, RunArgs};
+use images::{BuildArgs, ImagesArgs, PullArgs, PushArgs};
+use information::{ConfigArgs, EventsArgs, LogsArgs, LsArgs, PortArgs, PsArgs, StatsArgs, TopArgs, VersionArgs, VolumesArgs};
+use lifecycle::{CreateArgs, DownArgs, KillArgs, PauseArgs, RestartArgs, RmArgs, ScaleArgs, StartArgs, StopArgs, UnpauseArgs, UpArgs, WaitArgs, WatchArgs};
+use project::{ProjectArgs, Settings};
+
+/// Run the services of compose files on this host
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl compose -f shop.yaml logs -f web")]
+pub(crate) struct ComposeArgs {
+    #[command(flatten)]
+    pub(crate) project: ProjectArgs,
+    #[command(flatten)]
+    pub(crate) settings: Settings,
+    #[command(subcommand)]
+    pub(crate) command: ComposeCommand,
+}
+
+/// `minictl compose ...`
+#[derive(Debug, Subcommand)]
+pub(crate) enum ComposeCommand {
+    Up(UpArgs),
+    Down(DownArgs),
+    Ps(PsArgs),
+    Logs(LogsArgs),
+    Exec(ExecArgs),
+    Run(RunArgs),
+    Restart(RestartArgs),
+    Stop(StopArgs),
+    Start(StartArgs),
+    Create(CreateArgs),
+    Scale(ScaleArgs),
+    Kill(KillArgs),
+    Pause(PauseArgs),
+    Unpause(UnpauseArgs),
+    Rm(RmArgs),
+    Port(PortArgs),
+    Cp(CpArgs),
+    Attach(AttachArgs),
+    Wait(WaitArgs),
+    Commit(CommitArgs),
+    Export(ExportArgs),
+    Top(TopArgs),
+    Stats(StatsArgs),
+    Events(EventsArgs),
+    Watch(WatchArgs),
+    Build(BuildArgs),
+    Pull(PullArgs),
+    Push(PushArgs),
+    Images(ImagesArgs),
+    Volumes(VolumesArgs),
+    Config(ConfigArgs),
+    #[command(visible_alias = "list")]
+    Ls(LsArgs),
+    #[command(short_flag_alias = 'v', long_flag_alias = "version")]
+    Version(VersionArgs),
+}
+

@@ -1,0 +1,143 @@
+//! The arguments of the verbs that show containers.
+
+/// List containers
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Example: minictl ps -a --filter status=exited --format '{{.Names}}: {{.Status}}'"
+)]
+pub(crate) struct PsArgs {
+    /// Show all containers (default: only running ones)
+    #[arg(short, long)]
+    pub(crate) all: bool,
+    /// Print only IDs
+    #[arg(short, long)]
+    pub(crate) quiet: bool,
+    /// Show the size of the files that each container has written, and with its image
+    #[arg(short, long)]
+    pub(crate) size: bool,
+    /// Don't truncate the output
+    #[arg(long)]
+    pub(crate) no_trunc: bool,
+    /// Show the newest container, running or not
+    #[arg(short, long)]
+    pub(crate) latest: bool,
+    /// Show the newest containers, running or not
+    #[arg(short = 'n', long, value_name = "NUMBER")]
+    pub(crate) last: Option<usize>,
+    /// Format the output: table, json, or a template such as '{{.ID}} {{.Names}}'
+    #[arg(long, value_name = "FORMAT")]
+    pub(crate) format: Option<String>,
+    /// Show only containers that match: name, id, status, exited, health, label, ancestor, network,
+    /// volume, before, since, expose, publish or is-task
+    #[arg(short, long = "filter", value_name = "FILTER")]
+    pub(crate) filters: Vec<String>,
+}
+
+/// Show the logs of a container
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl logs -f --tail 20 web")]
+pub(crate) struct LogsArgs {
+    #[command(flatten)]
+    pub(crate) log: LogArgs,
+    /// Name or ID
+    pub(crate) container: String,
+}
+
+/// The options of `logs` and `compose logs`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct LogArgs {
+    /// Follow the output until the container exits
+    #[arg(short, long)]
+    pub(crate) follow: bool,
+    /// Show only this many lines from the end
+    #[arg(
+        short = 'n',
+        long,
+        value_name = "LINES",
+        default_value = "all",
+        allow_hyphen_values = true
+    )]
+    pub(crate) tail: String,
+    /// Show logs since a time (2026-01-02T15:04:05Z) or an age (10m)
+    #[arg(long, value_name = "TIME")]
+    pub(crate) since: Option<String>,
+    /// Show logs before a time (2026-01-02T15:04:05Z) or an age (10m)
+    #[arg(long, value_name = "TIME")]
+    pub(crate) until: Option<String>,
+    /// Show timestamps
+    #[arg(short, long)]
+    pub(crate) timestamps: bool,
+}
+
+/// Show details of containers
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl container inspect -f '{{.State.ExitCode}}' web")]
+pub(crate) struct InspectArgs {
+    /// Format the output: json, or a template such as '{{.State.Status}}'
+    #[arg(short, long, value_name = "FORMAT")]
+    pub(crate) format: Option<String>,
+    /// Add the size of the files: SizeRw of the writable layer, SizeRootFs with the image
+    #[arg(short, long)]
+    pub(crate) size: bool,
+    /// Names or IDs
+    #[arg(required = true, value_name = "CONTAINER")]
+    pub(crate) containers: Vec<String>,
+}
+
+/// Show a live stream of the resource usage of containers on this host
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Example: minictl stats --no-stream web db
+
+For the tasks on all nodes of a cluster, use 'minictl service stats' or 'minictl node stats'.")]
+pub(crate) struct StatsArgs {
+    #[command(flatten)]
+    pub(crate) options: StatsOptions,
+    /// Names or IDs (default: all running containers)
+    #[arg(value_name = "CONTAINER")]
+    pub(crate) containers: Vec<String>,
+}
+
+/// The options of `stats` and `compose stats`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct StatsOptions {
+    /// Show all containers (default: only running ones)
+    #[arg(short, long)]
+    pub(crate) all: bool,
+    /// Print the current numbers once
+    #[arg(long)]
+    pub(crate) no_stream: bool,
+    /// Don't truncate IDs
+    #[arg(long)]
+    pub(crate) no_trunc: bool,
+    /// Format the output: table, json, or a template such as '{{.Name}} {{.CPUPerc}}'
+    #[arg(long, value_name = "FORMAT")]
+    pub(crate) format: Option<String>,
+}
+
+/// Show the processes of a container
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl top web")]
+pub(crate) struct TopArgs {
+    /// Name or ID
+    pub(crate) container: String,
+}
+
+/// List the published ports of a container
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl port web 80")]
+pub(crate) struct PortArgs {
+    /// Name or ID
+    pub(crate) container: String,
+    /// Show only this port: PORT[/udp]
+    pub(crate) port: Option<String>,
+}
+
+/// List the files that a container has added (A), changed (C) or deleted (D)
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl diff web")]
+pub(crate) struct DiffArgs {
+    /// Name or ID
+    pub(crate) container: String,
+}
+

@@ -1,0 +1,71 @@
+//! `minictl alert check`.
+
+use diagnosis::{Problem, Subject};
+use jiff::Timestamp;
+
+use crate::arguments::alert::CheckArgs;
+use crate::commands::why::Report;
+use crate::failure::{Failure, Outcome};
+use crate::invocation::Invocation;
+use crate::problems;
+use super::delivery::send_queue;
+use super::message::Message;
+use super::store::{Document, Store};
+
+pub(crate) fn check(args: &CheckArgs, invocation: &Invocation) -> Outcome {
+    if args.cluster {
+        check_with(Store::Cluster(Box::new(invocation.client()?)), invocation)?;
+    } else {
+        check_host(invocation)?;
+    }
+    Ok(0)
+}
+
+/// Sends the alerts that are due for this host.
+pub(crate) fn check_host(invocation: &Invocation) -> Result<(), Failure> {
+    check_with(Store::of_host(invocation)?, invocation)
+}
+
+fn check_with(store: Store, invocation: &Invocation) -> Result<(), Failure> {
+    let mut list = match &store {
+        Store::Cluster(client) => problems::of_cluster(client, false)?,
+        // Nodes and services of a cluster are left to its leader.
+        Store::Host { .. } => problems::of_host(invocation)?.problems,
+    };
+    list.retain(Problem::needs_action);
+    let explain = |subject: &Subject| Report::of(subject.clone(), &list).to_string();
+    let now_ms = Timestamp::now().as_millisecond();
+    let document = store.record(|document| {
+        document
+            .tracker
+            .observe(&list, document.after_ms, now_ms, explain)
+    })?;
+    deliver(&store, &document)
+}
+
+/// Sends the queued notices and then the heartbeat, and records the result. There is no heartbeat
+/// while the webhook fails, so that its receiver notices that too.
+pub(super) fn deliver(store: &Store, document: &Document) -> Result<(), Failure> {
+    let Document { name, tracker, .. } = document;
+    let (receipt, failure) = send_queue(tracker, |notices, omitted| {
+        let message = Message::of(notices, omitted, name, document.format);
+        document.webhook.request(Some(message))
+    });
+    if !receipt.accepted.is_empty() {
+        store.record(|document| document.tracker.acknowledge(&receipt))?;
+    }
+    let mut error = failure.map(|reason| ("alerts are", reason));
+    if error.is_none()
+        && let Some(url) = &document.heartbeat
+    {
+        error = url
+            .request(None)
+            .err()
+            .map(|reason| ("the heartbeat is", reason));
+    }
+    let error = error.map(|(what, reason)| {
+        format!("{what} not delivered: {reason}; repair the receiver, or change its URL with `minictl alert set`")
+    });
+    store.record(|document| document.error.clone_from(&error))?;
+    error.map_or(Ok(()), |error| Err(Failure::new(error)))
+}

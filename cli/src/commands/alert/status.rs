@@ -1,0 +1,46 @@
+//! `minictl alert status`.
+
+use spec::duration::rough;
+
+use crate::arguments::alert::StatusArgs;
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
+use super::store::OFF;
+
+pub(crate) fn status(args: &StatusArgs, invocation: &Invocation) -> Outcome {
+    let stored = args
+        .scope
+        .open(invocation)?
+        .load()?
+        .ok_or_else(|| Failure::new(OFF))?;
+    let tracker = stored.tracker;
+    let mut lines = vec![
+        ("Name:", stored.name),
+        ("Webhook:", stored.webhook.to_string()),
+        ("Format:", format!("{:?}", stored.format).to_lowercase()),
+        ("After:", rough(stored.after_ms)),
+        (
+            "Heartbeat:",
+            stored
+                .heartbeat
+                .map_or("none".to_owned(), |heartbeat| heartbeat.to_string()),
+        ),
+        (
+            "Undelivered:",
+            (tracker.queue.len() + tracker.omitted).to_string(),
+        ),
+    ];
+    for (subject, problems) in &tracker.problems {
+        for (kind, problem) in problems {
+            lines.extend(
+                problem
+                    .state()
+                    .map(|state| ("Problem:", format!("{subject} ({kind}): {state}"))),
+            );
+        }
+    }
+    for (name, value) in lines {
+        print(&format!("{name:<13}{value}\n"))?;
+    }
+    stored.error.map_or(Ok(0), |error| Err(Failure::new(error)))
+}

@@ -1,0 +1,31 @@
+//! `minictl certificate renew`.
+
+use api::v1::CertificatesRequest;
+
+use crate::failure::Outcome;
+use crate::invocation::Invocation;
+use super::scope::ScopeArgs;
+
+/// Order new certificates now, and wait for them
+///
+/// Certificates are renewed automatically. Use this after you have corrected a DNS record, or if a
+/// key has leaked. Let's Encrypt issues five certificates for the same name in a week.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: minictl certificate renew example.org")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    scope: ScopeArgs,
+    /// Host names
+    #[arg(required = true, value_name = "NAME", value_parser = |name: &str| name.to_ascii_lowercase().parse::<String>())]
+    names: Vec<String>,
+}
+
+pub(crate) fn renew(args: &Args, invocation: &Invocation) -> Outcome {
+    args.scope.with(invocation, |scope| {
+        scope.ask(CertificatesRequest {
+            settings: None,
+            renew: args.names.clone(),
+        })?;
+        scope.wait_for(&args.names, true, None)
+    })
+}

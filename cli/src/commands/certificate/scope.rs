@@ -1,0 +1,133 @@
+//! Whose certificates a command is about, and waiting for them.
+
+use std::time::{Duration, Instant};
+
+use api::v1::{CertificatesReply, CertificatesRequest};
+use client::Client;
+use console::{print_error, print_stderr, warn};
+use jiff::Timestamp;
+use model::http::Site;
+use model::{CertificateSummary, ServiceSpec};
+
+use crate::failure::{Failure, Outcome};
+use crate::invocation::{Invocation, Sites};
+
+const TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Debug, clap::Args)]
+pub(super) struct ScopeArgs {
+    /// Act on the sites of `minictl up` on this host, even if it is a manager
+    #[arg(long)]
+    local: bool,
+}
+
+impl ScopeArgs {
+    pub(super) fn with<T>(
+        &self,
+        invocation: &Invocation,
+        work: impl FnOnce(Scope<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        match if self.local { None } else { invocation.manager()? } {
+            Some(client) => work(Scope::Cluster(&client)),
+            None => {
+                invocation.require_host()?;
+                let host = invocation.this_host.ok_or_else(|| {
+                    Failure::new("--local works only on the host itself; log in to it")
+                })?;
+                work(Scope::Host(&*host.sites(invocation)?))
+            }
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Scope<'a> {
+    Cluster(&'a Client),
+    Host(&'a dyn Sites),
+}
+
+/// The names for which services get automatic certificates.
+pub(crate) fn names<'a>(services: impl IntoIterator<Item = &'a ServiceSpec>) -> Vec<String> {
+    services
+        .into_iter()
+        .flat_map(Site::served)
+        .flat_map(|site| site.rules.automatic.into_keys())
+        .collect()
+}
+
+impl Scope<'_> {
+    pub(super) fn ask(self, request: CertificatesRequest) -> Result<CertificatesReply, Failure> {
+        match self {
+            Scope::Cluster(client) => client.certificates(request),
+            Scope::Host(sites) => sites.certificates(request),
+        }
+    }
+
+    /// Waits for the certificates of some names, and reports on each. Returns 1 if one is not
+    /// valid, or `must_be_new` and could not be renewed.
+    pub(crate) fn wait_for(
+        self,
+        names: &[String],
+        must_be_new: bool,
+        limit: Option<Duration>,
+    ) -> Outcome {
+        let is_valid = |certificate: &CertificateSummary| {
+            !must_be_new && certificate.end_ms > Timestamp::now().as_millisecond()
+        };
+        let began = Instant::now();
+        let mut found = Vec::new();
+        let mut is_announced = false;
+        while !names.is_empty() {
+            found = self.ask(CertificatesRequest::default())?.certificates;
+            found.retain(|certificate| {
+                certificate.source != "secret"
+                    && certificate.names.iter().any(|name| names.contains(name))
+            });
+            if found
+                .iter()
+                .all(|certificate| !certificate.is_pending || is_valid(certificate))
+                || began.elapsed() > limit.unwrap_or(TIMEOUT)
+            {
+                break;
+            }
+            if !std::mem::replace(&mut is_announced, true) {
+                print_stderr("Waiting for certificates\n");
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        let mut code = 0;
+        for certificate in &found {
+            let name = certificate.names.concat();
+            match (&*certificate.problem, is_valid(certificate)) {
+                ("", valid) if valid || !certificate.is_pending => print_stderr(&format!(
+                    "{name} has a certificate from {} until {}\n",
+                    certificate.issuer,
+                    time(certificate.end_ms)
+                )),
+                (problem, true) => warn(problem),
+                (problem, false) => {
+                    code = 1;
+                    print_error(&match problem {
+                        "" => {
+                            format!("{name} is still being ordered; see `minictl certificate ls`")
+                        }
+                        _ => format!(
+                            "{problem}\nThe next attempt is at {}, or now with `minictl certificate renew '{name}'`",
+                            time(certificate.renew_ms)
+                        ),
+                    });
+                }
+            }
+        }
+        Ok(code)
+    }
+}
+
+/// Milliseconds since 1970 (UTC), or 0 for none.
+pub(super) fn time(ms: i64) -> String {
+    Timestamp::from_millisecond(ms)
+        .ok()
+        .filter(|_| ms > 0)
+        .map_or("-".to_owned(), |time| format!("{time:.0}"))
+}

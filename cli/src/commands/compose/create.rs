@@ -1,0 +1,30 @@
+//! `minictl compose create`.
+
+use project::UpOptions;
+
+use crate::arguments::compose::lifecycle::CreateArgs;
+use crate::commands::compose::source::ProjectSource;
+use crate::failure::Outcome;
+use crate::invocation::Invocation;
+use super::up::detached;
+
+pub(super) fn create(args: &CreateArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
+    let (project, uploads) = super::images::load_to_run(source, &args.services, invocation)?;
+    let services = project::select(&project, &args.services, true)?;
+    let named = project::select(&project, &args.services, false)?;
+    let engine = invocation.engine()?;
+    args.create.check_volumes(&engine, &project, &services)?;
+    let options = UpOptions {
+        no_start: true,
+        ..args.create.options(named, false)
+    };
+    if source.args.dry_run {
+        uploads.check(&engine, &project, &services)?;
+        return args.create.dry_run(&engine, &project, &services, &options);
+    }
+    args.create
+        .images
+        .ensure(&engine, &project, &services, &invocation.caller)?;
+    uploads.send(&engine, &project, &services)?;
+    detached(&engine, &project, &services, &options)
+}

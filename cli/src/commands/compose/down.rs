@@ -1,0 +1,40 @@
+//! `minictl down`, also `minictl compose down`.
+
+use console::warn;
+use project::{DownOptions, RemoveImages};
+
+use crate::arguments::compose::lifecycle::DownArgs;
+use crate::commands::compose::source::ProjectSource;
+use crate::failure::Outcome;
+use crate::invocation::Invocation;
+
+pub(crate) fn down(args: DownArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
+    let opened = project.open(invocation)?;
+    let mut selection = project.selection(&args.services)?;
+    selection.orphans |= args.remove_orphans;
+    let external = match project.external_names() {
+        Ok(names) => names,
+        Err(failure) if args.volumes => {
+            warn(
+                "the compose file here may have external volumes; to ignore it, run this in another directory",
+            );
+            return Err(failure);
+        }
+        // No data is at stake, and `-p` is the way to remove a project whose file is broken.
+        Err(_) => Vec::new(),
+    };
+    let options = DownOptions {
+        volumes: args.volumes,
+        images: args.rmi,
+        external,
+        stop_timeout: args.timeout.seconds,
+    };
+    let runner = opened.runner();
+    if project.args.dry_run {
+        runner.dry_down(&selection, &options)?
+    } else {
+        runner.down(&selection, &options)?
+    }
+    runner.check_stop_hooks()?;
+    Ok(0)
+}

@@ -1,0 +1,116 @@
+//! Projects, the services of compose files on this host: one file per verb.
+
+mod attach;
+mod build;
+mod commit;
+mod config;
+mod cp;
+mod create;
+mod down;
+mod events;
+mod exec;
+mod export;
+mod follow;
+pub(crate) mod images;
+mod kill;
+mod list_images;
+mod logs;
+mod ls;
+mod pause;
+mod port;
+mod printer;
+mod ps;
+mod pull;
+mod push;
+mod restart;
+mod rm;
+mod run;
+mod scale;
+mod settings;
+mod source;
+mod start;
+mod stats;
+mod stop;
+mod top;
+mod unpause;
+mod up;
+mod uploads;
+mod version;
+mod volumes;
+mod wait;
+mod watch;
+
+use clap::Subcommand;
+
+use crate::arguments::compose::project::Progress;
+use crate::arguments::compose::{ComposeArgs, ComposeCommand};
+use crate::failure::{Failure, Outcome};
+use crate::invocation::Invocation;
+use source::ProjectSource;
+
+impl ComposeCommand {
+    /// Whether it follows `--dry-run`, or changes nothing anyway.
+    fn has_dry_run(&self) -> bool {
+        match self {
+            Self::Up(_) | Self::Create(_) | Self::Down(_) | Self::Pull(_) | Self::Build(_) => true,
+            Self::Stop(_) | Self::Kill(_) | Self::Rm(_) => true,
+            Self::Ps(_) | Self::Logs(_) | Self::Port(_) | Self::Top(_) | Self::Stats(_) => true,
+            Self::Events(_) | Self::Images(_) | Self::Volumes(_) | Self::Ls(_) => true,
+            Self::Version(_) => true,
+            Self::Config(args) => args.output.is_none(),
+            _ => false,
+        }
+    }
+}
+
+pub(crate) fn perform(mut args: ComposeArgs, invocation: &Invocation) -> Outcome {
+    let project = &ProjectSource::new(args.project, &invocation.caller);
+    if project.args.dry_run && !args.command.has_dry_run() {
+        return Err(Failure::new(
+            "this command can't be simulated, so nothing was done; --dry-run works with up, create, down, stop, kill, rm, pull and build",
+        ));
+    }
+    match &args.command {
+        ComposeCommand::Run(run) if run.quiet => args.settings.progress = Progress::Quiet,
+        ComposeCommand::Build(build) if let Some(mode) = build.progress => {
+            args.settings.progress = mode
+        }
+        _ => {}
+    }
+    args.settings.apply();
+    match args.command {
+        ComposeCommand::Up(args) => up::up(args, project, invocation),
+        ComposeCommand::Down(args) => down::down(args, project, invocation),
+        ComposeCommand::Ps(args) => ps::list(args, project, invocation),
+        ComposeCommand::Logs(args) => logs::logs(&args, project, invocation),
+        ComposeCommand::Exec(args) => exec::exec(args, project, invocation),
+        ComposeCommand::Run(args) => run::run(args, project, invocation),
+        ComposeCommand::Restart(args) => restart::restart(&args, project, invocation),
+        ComposeCommand::Stop(args) => stop::stop(&args, project, invocation),
+        ComposeCommand::Start(args) => start::start(&args, project, invocation),
+        ComposeCommand::Create(args) => create::create(&args, project, invocation),
+        ComposeCommand::Scale(args) => scale::scale(&args, project, invocation),
+        ComposeCommand::Kill(args) => kill::kill(&args, project, invocation),
+        ComposeCommand::Pause(args) => pause::pause(&args, project, invocation),
+        ComposeCommand::Unpause(args) => unpause::unpause(&args, project, invocation),
+        ComposeCommand::Rm(args) => rm::remove(&args, project, invocation),
+        ComposeCommand::Port(args) => port::port(&args, project, invocation),
+        ComposeCommand::Cp(args) => cp::copy(&args, project, invocation),
+        ComposeCommand::Attach(args) => attach::attach(args, project, invocation),
+        ComposeCommand::Wait(args) => wait::wait(&args, project, invocation),
+        ComposeCommand::Commit(args) => commit::commit(args, project, invocation),
+        ComposeCommand::Export(args) => export::export(args, project, invocation),
+        ComposeCommand::Volumes(args) => volumes::list(&args, project, invocation),
+        ComposeCommand::Top(args) => top::top(&args, project, invocation),
+        ComposeCommand::Stats(args) => stats::stats(&args, project, invocation),
+        ComposeCommand::Events(args) => events::events(&args, project, invocation),
+        ComposeCommand::Watch(args) => watch::watch(&args, project, invocation),
+        ComposeCommand::Build(args) => build::build(&args, project, invocation),
+        ComposeCommand::Pull(args) => pull::pull(&args, project, invocation),
+        ComposeCommand::Push(args) => push::push(&args, project, invocation),
+        ComposeCommand::Images(args) => list_images::list(&args, project, invocation),
+        ComposeCommand::Config(args) => config::config(&args, project, invocation),
+        ComposeCommand::Ls(args) => ls::list(&args, invocation),
+        ComposeCommand::Version(args) => version::version(&args),
+    }
+}

@@ -1,0 +1,15 @@
+//! `minictl compose pause`.
+
+use engine::Status;
+
+use crate::arguments::compose::lifecycle::PauseArgs;
+use crate::commands::compose::source::ProjectSource;
+use crate::failure::Outcome;
+use crate::invocation::Invocation;
+use super::source::change_each;
+
+pub(super) fn pause(args: &PauseArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
+    let (opened, _, mut containers) = project.selected(&args.services, invocation)?;
+    containers.retain(|one| one.state.status == Status::Running);
+    change_each(&containers, "Paused", |name| opened.engine.pause(name))
+}

@@ -1,0 +1,390 @@
+//! The bind mounts of a project that is deployed from another machine.
+//!
+//! Relative sources are copied to `uploads/PROJECT` in the data root. A copy that a container can
+//! see is never changed, because the container may be using it, or keep its data there.
+//!
+//! ```text
+//! files/PATH, parent-N/PATH   what a container can write to: sent once, and never removed
+//! sent.json                   the listing of what was sent there
+//! versions/CHECKSUM           what is only read: a new copy for each content
+//! latest/CHECKSUM             the same by the checksum of its path, so that only changes are sent
+//! ```
+
+mod check;
+
+use std::cell::OnceCell;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use compose::{Project, Service};
+use engine::Engine;
+use model::MountKind;
+use project::Event;
+use remote::binds::{binds, is_relative, overlap};
+use remote::tree::{self, Listing};
+use remote::{Caller, Link};
+use rustix::fs::{CWD, RenameFlags, renameat_with, syncfs};
+use sys::error::at;
+use sys::files::{self, Durable, beneath, if_there};
+use sys::lock::{self, Lock};
+
+use crate::commands::compose::source::ProjectSource;
+use crate::failure::Failure;
+use crate::invocation::Invocation;
+use super::source::report;
+
+const VERSIONS: &str = "versions";
+const LATEST: &str = "latest";
+const SENT: &str = "sent.json";
+
+/// The trees that the containers of a project need from the caller.
+pub(super) struct Uploads {
+    /// `uploads/PROJECT`.
+    base: PathBuf,
+    trees: Vec<Upload>,
+    /// The places on the server that the services of all profiles name, whether they exist or not.
+    places: Vec<PathBuf>,
+    /// Keeps other commands from removing versions before this one has created its containers.
+    in_use: OnceCell<Lock>,
+    caller: Caller,
+}
+
+struct Upload {
+    /// Its path on the caller's machine.
+    source: PathBuf,
+    /// The path of its copy below the base.
+    name: PathBuf,
+    /// That path for a copy that can be written to.
+    writable_name: PathBuf,
+    /// Its place in [`LATEST`], if it is only read.
+    latest: Option<PathBuf>,
+    wanted: Listing,
+}
+
+impl Uploads {
+    /// Replaces the caller's paths in a project by those of their copies.
+    pub(super) fn plan(
+        project: &mut Project,
+        args: &ProjectSource,
+        invocation: &Invocation,
+    ) -> Result<Uploads, Failure> {
+        let base = std::path::absolute(invocation.config()?.data_root)?
+            .join("uploads")
+            .join(&project.name);
+        let mut uploads = Uploads {
+            base,
+            trees: Vec::new(),
+            places: Vec::new(),
+            in_use: OnceCell::new(),
+            caller: invocation.caller.clone(),
+        };
+        let caller = &invocation.caller;
+        let Some(link) = caller.link() else {
+            return Ok(uploads);
+        };
+        inline_files(project, caller)?;
+        let name_of = |source: &str| {
+            let written = project
+                .bind_sources
+                .get(source)
+                .map_or(source, String::as_str);
+            refuse_ambiguous(&project.directory, written, caller).map(|()| {
+                copy_name(&project.directory, Path::new(source))
+                    .filter(|_| !written.starts_with('/'))
+            })
+        };
+        for volume in &project.volumes {
+            if let Some(device) = volume.spec.options.host_directory()
+                && name_of(device)?.is_some()
+            {
+                caller.require_same_machine(
+                    &format!("the relative `device` of volume {}", volume.key),
+                    "use an absolute path of that host",
+                )?;
+            }
+        }
+        let everything = args.with_all_profiles()?;
+        let mut relative = Vec::new();
+        let mut writable = Vec::new();
+        for mount in binds(&everything.services) {
+            let source = Path::new(&mount.source);
+            let name = copy_name(&project.directory, source)
+                .filter(|_| is_relative(&everything, &mount.source));
+            let place = name
+                .as_ref()
+                .map_or(source.into(), |name| uploads.base.join(name));
+            relative.extend(name.map(|name| (source, name)));
+            if place.starts_with(&uploads.base) {
+                writable.extend((!mount.read_only).then(|| place.clone()));
+                uploads.places.push(place);
+            }
+        }
+        let mounts = project
+            .services
+            .iter_mut()
+            .flat_map(|service| &mut service.spec.task.container.mounts);
+        for mount in mounts.filter(|mount| mount.kind() == MountKind::Bind) {
+            if let Some(name) = name_of(&mount.source)? {
+                let source = Path::new(&mount.source);
+                let mut copy = uploads.base.join(&name);
+                if !mount.read_only || writable.iter().any(|other| overlap(other, &copy)) {
+                    // What is inside another mount is sent as part of that.
+                    let outermost = relative
+                        .iter()
+                        .filter(|(_, other)| name.starts_with(other))
+                        .min();
+                    let (source, name) = outermost.cloned().unwrap_or((source, name));
+                    uploads.add(link, source, name, true)?;
+                } else {
+                    copy = uploads.add(link, source, name, false)?;
+                }
+                mount.source = copy.display().to_string();
+            }
+        }
+        Ok(uploads)
+    }
+
+    /// Returns the path of the copy.
+    fn add(
+        &mut self,
+        link: &Link,
+        source: &Path,
+        mut name: PathBuf,
+        is_written: bool,
+    ) -> io::Result<PathBuf> {
+        if let Some(known) = self.trees.iter().find(|tree| tree.source == source) {
+            return Ok(self.base.join(&known.name));
+        }
+        let wanted = link.list(source, Vec::new())?;
+        let mut latest = None;
+        let writable_name = name.clone();
+        if !is_written {
+            let content: Vec<_> = wanted
+                .iter()
+                .map(|(path, entry)| (path, entry.identity()))
+                .collect();
+            latest = Some(self.base.join(LATEST).join(checksum(&name)?));
+            name = Path::new(VERSIONS).join(checksum(&(&name, content))?);
+        }
+        let copy = self.base.join(&name);
+        self.trees.push(Upload {
+            source: source.to_owned(),
+            name,
+            writable_name,
+            latest,
+            wanted,
+        });
+        Ok(copy)
+    }
+
+    /// Creates the missing copies that these services mount.
+    pub(super) fn send(
+        &self,
+        engine: &Engine,
+        project: &Project,
+        services: &[&Service],
+    ) -> Result<(), Failure> {
+        let Some(link) = self.caller.link().filter(|_| !self.trees.is_empty()) else {
+            return self.check(engine, project, services);
+        };
+        let latest = self.base.join(LATEST);
+        files::create_private_directory(&latest).map_err(at(&latest))?;
+        let _lock = Lock::wait(lock::open(&self.base.join("lock"))?)?;
+        self.check(engine, project, services)?;
+        let in_use = self.base.join("in-use");
+        if Lock::attempt(lock::open(&in_use)?)?.is_some() {
+            self.remove_unused(engine)?;
+        }
+        let shared = Lock::share(lock::open(&in_use)?)?;
+        self.in_use.get_or_init(|| shared);
+        for upload in self.needed(services) {
+            if !upload.wanted.is_empty() && !self.base.join(&upload.name).try_exists()? {
+                let name = &upload.source.to_string_lossy();
+                self.create(link, upload)
+                    .map_err(|error| format!("send {name} to the server: {error}"))?;
+                report(Event::Progress {
+                    kind: "Files",
+                    name,
+                    text: "Sent",
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn needed(&self, services: &[&Service]) -> impl Iterator<Item = &Upload> {
+        self.trees.iter().filter(move |upload| {
+            let copy = self.base.join(&upload.name);
+            binds(services.iter().copied()).any(|mount| Path::new(&mount.source).starts_with(&copy))
+        })
+    }
+
+    fn sent(&self) -> io::Result<Listing> {
+        let path = self.base.join(SENT);
+        let read = || {
+            if_there(fs::read(&path))?.map_or(Ok(Listing::new()), |bytes| {
+                Ok(serde_json::from_slice(&bytes)?)
+            })
+        };
+        read().map_err(at(&path))
+    }
+
+    /// The copy gets its name only when it is complete and on the disk.
+    fn create(&self, link: &Link, upload: &Upload) -> io::Result<()> {
+        let staging = self.base.join("staging");
+        let wanted = &upload.wanted;
+        files::remove_tree(&staging)?;
+        if let Some(latest) = &upload.latest {
+            link.update(&upload.source, wanted, latest)?;
+            let share = |name: &&PathBuf| {
+                fs::hard_link(tree::below(latest, name), tree::below(&staging, name))
+            };
+            tree::update(&staging, wanted, |names| names.iter().try_for_each(share))?;
+        } else {
+            link.update(&upload.source, wanted, &staging)?;
+            let mut sent = self.sent()?;
+            sent.retain(|path, _| !path.starts_with(&upload.name));
+            sent.extend(
+                wanted
+                    .iter()
+                    .map(|(path, entry)| (tree::below(&upload.name, path), entry.clone())),
+            );
+            files::replace(
+                &self.base.join(SENT),
+                &serde_json::to_vec(&sent)?,
+                Durable::Yes,
+            )?;
+        }
+        // A container may write to the directories above it, so no link is followed.
+        let mut parent = File::open(&self.base)?;
+        let mut parts = upload.name.iter();
+        let last = parts.next_back().unwrap_or_default();
+        for part in parts {
+            let path = beneath(&parent, part);
+            fs::create_dir_all(&path)?;
+            parent = File::options()
+                .read(true)
+                .custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW)
+                .open(path)?;
+        }
+        syncfs(&parent)?;
+        renameat_with(CWD, &staging, &parent, last, RenameFlags::NOREPLACE)?;
+        parent.sync_all()
+    }
+
+    /// Removes the read-only copies that neither this command nor any container needs.
+    fn remove_unused(&self, engine: &Engine) -> Result<(), Failure> {
+        let mut used: Vec<_> = self
+            .trees
+            .iter()
+            .flat_map(|tree| {
+                tree.latest
+                    .clone()
+                    .into_iter()
+                    .chain([self.base.join(&tree.name)])
+            })
+            .collect();
+        for mount in engine
+            .containers(true)?
+            .into_iter()
+            .flat_map(|container| container.record.mounts)
+        {
+            if let engine::MountKind::Bind { source, .. } = mount.kind {
+                used.push(source);
+            }
+        }
+        let staging = self.base.join("staging");
+        for directory in [VERSIONS, LATEST].map(|name| self.base.join(name)) {
+            for path in files::names(&directory)?
+                .iter()
+                .map(|name| directory.join(name))
+            {
+                if !used.iter().any(|source| source.starts_with(&path)) {
+                    // Half a version must not keep its name.
+                    files::remove_tree(&staging)
+                        .and_then(|()| fs::rename(&path, &staging))
+                        .map_err(at(&path))?;
+                }
+            }
+        }
+        Ok(files::remove_tree(&staging)?)
+    }
+}
+
+fn checksum(value: &impl serde::Serialize) -> io::Result<String> {
+    tree::checksum(&serde_json::to_vec(value)?[..], io::sink())
+}
+
+/// Has secrets, configs and seccomp filters written from their content, which is known.
+fn inline_files(project: &mut Project, caller: &Caller) -> Result<(), Failure> {
+    let secrets = project.secrets.iter_mut().map(|secret| &mut secret.labels);
+    for labels in secrets.chain(project.configs.iter_mut().map(|config| &mut config.labels)) {
+        if let Some(path) = labels.remove(Project::FILE_LABEL)
+            && caller.files().is_directory(Path::new(&path))
+        {
+            caller.require_same_machine(
+                &format!("the directory {path} as a secret or config"),
+                "mount it with `volumes`",
+            )?;
+        }
+    }
+    for service in &mut project.services {
+        caller.inline_seccomp(&mut service.spec.task.container.security_opt)?;
+    }
+    Ok(())
+}
+
+/// Refuses `~/data`, and `$HOME/data` or `$PWD/data` unless the server has that path too.
+fn refuse_ambiguous(project: &Path, written: &str, caller: &Caller) -> Result<(), Failure> {
+    let path = Path::new(written);
+    let home = caller.variable("HOME").map(PathBuf::from);
+    let mut callers = home
+        .iter()
+        .map(PathBuf::as_path)
+        .chain([project])
+        .filter(|path| path.parent().is_some());
+    if written.starts_with('~')
+        || (callers.any(|root| path.starts_with(root)) && !path.try_exists()?)
+    {
+        return Err(Failure::new(format!(
+            "the bind mount {written} could mean your machine or the server; use a relative path for files to send, or an absolute path that exists on the server"
+        )));
+    }
+    Ok(())
+}
+
+/// The place for a source below the base. It is the same for every checkout of the project.
+fn copy_name(project: &Path, source: &Path) -> Option<PathBuf> {
+    project.ancestors().enumerate().find_map(|(levels, top)| {
+        let name = if levels == 0 {
+            "files".to_owned()
+        } else {
+            format!("parent-{levels}")
+        };
+        Some(tree::below(
+            Path::new(&name),
+            source.strip_prefix(top).ok()?,
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_is_named_by_its_place_in_the_project() {
+        for (source, name) in [
+            ("/me/shop", "files"),
+            ("/me/shop/conf/a", "files/conf/a"),
+            ("/me/conf", "parent-1/conf"),
+        ] {
+            assert_eq!(
+                copy_name(Path::new("/me/shop"), Path::new(source)),
+                Some(name.into())
+            );
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! `minictl restart`: stop, then start.
+
+use crate::arguments::container::lifecycle::RestartArgs;
+use crate::failure::{Outcome, for_each, print};
+use crate::invocation::Invocation;
+use super::suggest::explain;
+
+pub(crate) fn restart(args: RestartArgs, invocation: &Invocation) -> Outcome {
+    let engine = invocation.engine()?;
+    for_each(&args.containers, |name| {
+        engine
+            .restart(name, None, args.time)
+            .map_err(explain(invocation, "restart", name))?;
+        print(&format!("{name}\n"))
+    })
+}

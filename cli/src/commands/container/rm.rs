@@ -1,0 +1,18 @@
+//! `minictl rm`: containers and their writable layers go.
+
+use crate::arguments::container::lifecycle::RmArgs;
+use crate::failure::Outcome;
+use crate::invocation::Invocation;
+use super::each::at_once;
+
+pub(crate) fn remove(args: RmArgs, invocation: &Invocation) -> Outcome {
+    at_once(
+        invocation,
+        "rm",
+        &args.containers,
+        |engine, name| match engine.remove(name, args.force, args.volumes) {
+            Err(error) if args.force && error.kind() == engine::ErrorKind::NotFound => Ok(false),
+            other => other.map(|()| true),
+        },
+    )
+}

@@ -1,0 +1,10 @@
+//! `minictl tag`: gives an image another name.
+
+use crate::arguments::image::store::TagArgs;
+use crate::failure::Outcome;
+use crate::invocation::Invocation;
+
+pub(crate) fn tag(args: &TagArgs, invocation: &Invocation) -> Outcome {
+    invocation.engine()?.tag_image(&args.source, &args.target)?;
+    Ok(0)
+}

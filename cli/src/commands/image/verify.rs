@@ -1,0 +1,27 @@
+//! `minictl image verify`: finds and repairs damage in the image store.
+
+use engine::{Damage, Remedy};
+
+use crate::arguments::image::store::VerifyArgs;
+use crate::failure::{Outcome, print};
+use crate::invocation::Invocation;
+
+pub(crate) fn verify(args: &VerifyArgs, invocation: &Invocation) -> Outcome {
+    let found = invocation.engine()?.verify_images(!args.dry_run)?;
+    if found.is_empty() {
+        print("No damage found\n")?;
+    }
+    print(&found.iter().map(line).collect::<String>())?;
+    let remains = |damage: &Damage| matches!(damage.remedy, Remedy::Reported | Remedy::Refused(_));
+    Ok(found.iter().any(remains).into())
+}
+
+fn line(damage: &Damage) -> String {
+    let remedy = match &damage.remedy {
+        Remedy::Rebuilt => "; repaired".to_owned(),
+        Remedy::Dropped => "; deleted".to_owned(),
+        Remedy::Reported => String::new(),
+        Remedy::Refused(reason) => format!("; not repaired: {reason}"),
+    };
+    format!("{}: {}{remedy}\n", damage.object, damage.finding)
+}

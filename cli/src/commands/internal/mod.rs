@@ -1,0 +1,69 @@
+//! What our own processes and the making of packages call, never a person.
+
+mod backup;
+mod cleanup;
+mod dial_stdio;
+mod firewall;
+mod forward_log;
+mod forwarded;
+mod guard_pause;
+mod heal;
+mod health;
+mod manual;
+mod resolver;
+mod sites;
+mod tidy_networks;
+mod uplink;
+
+use clap::Subcommand;
+
+use crate::failure::Outcome;
+use crate::invocation::Invocation;
+
+/// `minictl internal ...`
+#[derive(Debug, Subcommand)]
+pub(crate) enum InternalCommand {
+    Cleanup(cleanup::Args),
+    Heal(heal::Args),
+    Backup(backup::Args),
+    GuardPause(guard_pause::Args),
+    Resolver(resolver::Args),
+    Sites(sites::Args),
+    Firewall(firewall::Args),
+    ForwardLog(forward_log::Args),
+    Health(health::Args),
+    TidyNetworks(tidy_networks::Args),
+    Uplink(uplink::Args),
+    DialStdio(dial_stdio::Args),
+    /// Run a command for the minictl at the other end of standard input and output
+    Relay,
+    Forwarded(forwarded::Args),
+    Manual(manual::Args),
+    LabHost(crate::commands::lab::host::Args),
+}
+
+pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outcome {
+    match command {
+        InternalCommand::Cleanup(args) => cleanup::cleanup(args, invocation),
+        InternalCommand::Backup(_) => backup::work(),
+        InternalCommand::GuardPause(args) => guard_pause::guard(&args, invocation),
+        InternalCommand::Heal(args) => heal::heal(args, invocation),
+        InternalCommand::Resolver(args) => resolver::resolver(args, invocation),
+        InternalCommand::Sites(_) => sites::serve(invocation),
+        InternalCommand::Firewall(args) => firewall::mend(args, invocation),
+        InternalCommand::ForwardLog(args) => forward_log::forward(&args, invocation),
+        InternalCommand::Health(args) => health::record(&args, invocation),
+        InternalCommand::TidyNetworks(args) => tidy_networks::tidy(args, invocation),
+        InternalCommand::Uplink(args) => uplink::uplink(args, invocation),
+        InternalCommand::DialStdio(args) => dial_stdio::dial(&args, invocation),
+        InternalCommand::Relay => {
+            remote::relay()?;
+            Ok(0)
+        }
+        InternalCommand::Forwarded(_) => {
+            unreachable!("it is replaced by the command of the caller")
+        }
+        InternalCommand::Manual(args) => manual::manual(&args),
+        InternalCommand::LabHost(args) => crate::commands::lab::host::hold(args),
+    }
+}

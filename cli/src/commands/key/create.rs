@@ -1,0 +1,91 @@
+//! `minictl key create`.
+
+use api::v1::CreateKeyRequest;
+use console::warn;
+use identity::{Credential, DeployCredential, IdentityError, NodeKey, TrustBundle};
+use model::DeployKey;
+use model::key::Resource;
+use spec::duration::Span;
+
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
+
+/// Create a key that can deploy, inspect and roll back one stack
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl key create ci --stack shop
+  minictl key create ci --stack shop --allow host=shop.example.org --expires 30d
+  minictl key create ci --stack shop --quota tasks=500 --quota memory=16g
+  minictl key create support --stack shop --read-only
+
+The key is printed only once. To use it, put it in the environment variable MINI_KEY.
+It may keep using the ports and host names that only its stack serves now.
+By default, the stack may have 50 services, 200 tasks, 10 networks, 20 ports, 200 volumes and
+32m of secrets and configs, and may reserve half of the cluster's memory and CPUs.
+If a deployment needs more, the error lists the missing --allow and --quota options.")]
+pub(crate) struct Args {
+    /// Limit the key to this stack, which need not exist yet
+    #[arg(long, value_name = "STACK")]
+    stack: String,
+    /// Allow only commands that change nothing
+    #[arg(long)]
+    read_only: bool,
+    /// Allow something outside the stack, such as host=NAME, port=8080, secret=NAME or bind=PATH
+    #[arg(long, value_name = "KIND=VALUE")]
+    allow: Vec<String>,
+    /// Change a quota: services, tasks, networks, ports, volumes, files, memory or cpus
+    #[arg(long, value_name = "NAME=AMOUNT", value_parser = quota)]
+    quota: Vec<(String, u64)>,
+    /// Let the key expire after this time
+    #[arg(long, value_name = "DURATION", default_value = "90d")]
+    expires: Span,
+    /// Name of the key
+    #[arg(value_name = "NAME")]
+    name: String,
+}
+
+pub(crate) fn create(args: Args, invocation: &Invocation) -> Outcome {
+    let failed = |error: IdentityError| Failure::of(&error);
+    let private = NodeKey::generate().map_err(failed)?;
+    let request = CreateKeyRequest {
+        key: Some(DeployKey {
+            name: args.name,
+            stack: args.stack,
+            read_only: args.read_only,
+            allowances: args.allow,
+            quotas: args.quota.into_iter().collect(),
+            ..DeployKey::default()
+        }),
+        life_s: args.expires.0.as_secs(),
+        request_pem: private.request_pem().map_err(failed)?,
+    };
+    let reply = invocation.client()?.create_key(request)?;
+    if !reply.missing.is_empty() && !args.read_only {
+        warn(&format!(
+            "this key can't deploy the stack as it runs now; that needs --allow {}",
+            reply.missing.join(" --allow ")
+        ));
+    }
+    let key = DeployCredential {
+        managers: reply.manager_addresses,
+        credential: Credential {
+            key_pem: private.pem(),
+            chain_pem: reply.certificate_pem,
+            bundle: TrustBundle::from_pem(&reply.roots_pem).map_err(failed)?,
+        },
+    };
+    print(&format!("{}\n", key.encode()))?;
+    Ok(0)
+}
+
+fn quota(text: &str) -> Result<(String, u64), String> {
+    let (name, amount) = text.split_once('=').unwrap_or((text, ""));
+    let resource = Resource::named(name).ok_or_else(|| {
+        let names = Resource::ALL.map(Resource::name).join(", ");
+        format!("`{name}` is not a quota; use one of {names}")
+    })?;
+    let amount = resource.parse(amount);
+    let amount = amount.ok_or("use an amount such as tasks=500, memory=16g or cpus=2.5")?;
+    Ok((name.to_owned(), amount))
+}

@@ -1,0 +1,16 @@
+//! `minictl manifest rm`: removes lists from this host.
+
+use engine::Reference;
+
+use crate::arguments::manifest::RmArgs;
+use crate::failure::{Failure, Outcome, for_each};
+use crate::invocation::Invocation;
+use super::lists;
+
+pub(super) fn remove(args: &RmArgs, invocation: &Invocation) -> Outcome {
+    let engine = invocation.engine()?;
+    for_each(&args.lists, |name| {
+        let name: Reference = name.parse().map_err(|error| Failure::of(&error))?;
+        Ok(lists::remove(&engine, &name)?)
+    })
+}

@@ -1,0 +1,349 @@
+//! Follows the tasks of a node that is being drained, and reports those that can't move.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use api::v1::{TaskView, VolumeSummary};
+use client::Client;
+use console::warn;
+use model::{Availability, Node, OperationKind, Reason, Task, TaskState};
+use tokio::time::Instant;
+use waiting::{ChangeWatcher, MAX_INTERVAL};
+
+use crate::cluster_volumes;
+use crate::commands::task::view::tasks;
+use crate::failure::{Failure, Outcome};
+use super::requests::get;
+
+/// The minimum time between two checks: each lists all tasks of several services.
+const MIN_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the managers may take to find other nodes, without `--wait`.
+const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a task that cannot move is waited for: another node may just be coming.
+const STUCK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A slot that had a task on the node: service and number.
+type Slot = (String, u64);
+
+/// What becomes of the task of a slot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum SlotState {
+    /// It runs on another node, or isn't needed any more.
+    Moved,
+    /// It is on its way.
+    Moving,
+    /// It runs on, for no other node can have it: why.
+    Stuck(String),
+    /// It has ended, and no other node can have it: why.
+    Unplaced(String),
+}
+
+/// The slots that have a task on a node.
+pub(crate) fn slots(client: &Client, node: &Node) -> Result<BTreeSet<Slot>, Failure> {
+    let there = tasks(client, &node.id, "", "")?;
+    let there = there.iter().filter_map(|view| view.task.as_ref());
+    let running = there.filter(|task| !task.status.state().is_final());
+    Ok(running
+        .map(|task| (task.service_id.clone(), task.slot))
+        .collect())
+}
+
+/// Follows the moves of a drained node's volumes, and names what stays there. `node` is as it was
+/// before this command: if it was drained already, moves that have failed are tried again.
+pub(crate) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> {
+    let name = &node.description.hostname;
+    let mut handled = BTreeSet::new();
+    let began = Instant::now();
+    let volumes = loop {
+        let volumes = cluster_volumes::list(client)?;
+        // A move that has reached its target may still come back.
+        let is_leaving = |volume: &&VolumeSummary| {
+            volume.leaves_node_id == node.id && !handled.contains(&volume.id)
+        };
+        let Some(next) = volumes.iter().find(is_leaving) else {
+            break volumes;
+        };
+        let moved = if !next.relocation.is_empty() {
+            cluster_volumes::follow(client, &next.relocation)
+        } else if began.elapsed() < PLACEMENT_TIMEOUT {
+            // The managers are about to begin it.
+            std::thread::sleep(MIN_INTERVAL);
+            continue;
+        } else if node.spec.availability() == Availability::Drain {
+            cluster_volumes::run(
+                client,
+                &cluster_volumes::request(OperationKind::Move, &next.name, Some(&node.id)),
+            )
+        } else {
+            Err(next.problems.join("; ").into())
+        };
+        let group = volumes.iter().filter(|volume| {
+            volume.id == next.id || (volume.node_id == node.id && volume.users == next.users)
+        });
+        handled.extend(group.map(|volume| volume.id.clone()));
+        moved
+            .map(drop)
+            .unwrap_or_else(|failure| warn(&failure.into_message()));
+    };
+    let mut stuck = Vec::new();
+    for volume in volumes {
+        if volume.leaves_node_id == node.id {
+            stuck.push(volume.name);
+        } else if volume.node_id == node.id {
+            warn(&format!(
+                "volume {} stays on {name}; `minictl volume move` takes it elsewhere",
+                volume.name
+            ));
+        } else if volume
+            .snapshots
+            .iter()
+            .any(|snapshot| snapshot.node == *name)
+        {
+            warn(&format!(
+                "snapshots of volume {} stay on {name}",
+                volume.name
+            ));
+        }
+    }
+    if stuck.is_empty() {
+        Ok(())
+    } else {
+        Err(format!(
+            "{name} is not empty: volume {} can't move",
+            stuck.join(", ")
+        )
+        .into())
+    }
+}
+
+/// Warns about tasks that can't leave the node. With `wait`, returns when the node is empty, or
+/// when it is clear that it won't be.
+pub(crate) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait: bool) -> Outcome {
+    if slots.is_empty() {
+        return Ok(0);
+    }
+    let name = &node.description.hostname;
+    let begun = Instant::now();
+    let mut warned = BTreeMap::new();
+    let mut changed = begun;
+    let mut changes = ChangeWatcher::default();
+    loop {
+        let looked = Instant::now();
+        // It may stop answering while its tasks move.
+        let (now, _) = get(client, &node.id)?;
+        if now.status.state().is_away() {
+            let why = format!("{name} does not answer, so its tasks may still be running");
+            return if wait { Err(Failure::new(why)) } else { Ok(0) };
+        }
+        let states = fetch_states(client, node, slots)?;
+        for (task, state) in &states {
+            let line = match state {
+                SlotState::Stuck(why) => format!("{task} stays on {name}: {why}"),
+                SlotState::Unplaced(why) => {
+                    format!("{task} has stopped and no other node can run it: {why}")
+                }
+                SlotState::Moved | SlotState::Moving => continue,
+            };
+            if warned.insert(task.clone(), line.clone()).as_ref() != Some(&line) {
+                warn(&line);
+                changed = Instant::now();
+            }
+        }
+        let moving = states.values().any(|state| *state == SlotState::Moving);
+        let problem = problem(name, &states);
+        if !moving && problem.is_none() || !wait && (!moving || begun.elapsed() > PLACEMENT_TIMEOUT)
+        {
+            return Ok(0);
+        }
+        if let Some(why) = problem
+            && !moving
+            && changed.elapsed() > STUCK_TIMEOUT
+        {
+            return Err(Failure::new(why));
+        }
+        client.run(changes.wait_for_change(client, looked + MIN_INTERVAL, looked + MAX_INTERVAL));
+    }
+}
+
+/// Why the drain isn't complete; `None` if all tasks have moved or are moving.
+fn problem(node: &str, states: &BTreeMap<String, SlotState>) -> Option<String> {
+    let mut stuck = Vec::new();
+    let mut ended = Vec::new();
+    for (task, state) in states {
+        match state {
+            SlotState::Stuck(_) => stuck.push(task.as_str()),
+            SlotState::Unplaced(_) => ended.push(task.as_str()),
+            SlotState::Moved | SlotState::Moving => {}
+        }
+    }
+    match (stuck.as_slice(), ended.as_slice()) {
+        ([], []) => None,
+        ([], ended) => Some(format!(
+            "{node} is empty, but no other node can run {}",
+            ended.join(", ")
+        )),
+        (stuck, _) => Some(format!(
+            "{node} is not empty: {} can't move",
+            stuck.join(", ")
+        )),
+    }
+}
+
+fn fetch_states(
+    client: &Client,
+    node: &Node,
+    slots: &BTreeSet<Slot>,
+) -> Result<BTreeMap<String, SlotState>, Failure> {
+    let services: BTreeSet<&str> = slots.iter().map(|(service, _)| service.as_str()).collect();
+    // A service that was removed meanwhile has no tasks.
+    let left = tasks(client, &node.id, "", "")?;
+    let is_there = |service: &&str| {
+        let mut tasks = left.iter().filter_map(|view| view.task.as_ref());
+        tasks.any(|task| task.service_id == *service)
+    };
+    let mut all = Vec::new();
+    for service in services.into_iter().filter(is_there) {
+        all.extend(tasks(client, "", service, "")?);
+    }
+    Ok(slot_states(&node.id, slots, &all))
+}
+
+/// What becomes of slots, by the name of their task; `tasks` are all tasks of their services.
+fn slot_states(
+    node_id: &str,
+    slots: &BTreeSet<Slot>,
+    tasks: &[TaskView],
+) -> BTreeMap<String, SlotState> {
+    let mut states = BTreeMap::new();
+    for (service, slot) in slots {
+        let known = tasks
+            .iter()
+            .filter_map(|view| Some((view, view.task.as_ref()?)));
+        // All tasks of a global service have slot 0, on every node.
+        let is_of_slot = |task: &Task| {
+            task.service_id == *service
+                && task.slot == *slot
+                && (*slot != 0 || task.node_id == node_id)
+        };
+        let of_slot: Vec<(&TaskView, &Task)> = known.filter(|(_, task)| is_of_slot(task)).collect();
+        let here = of_slot
+            .iter()
+            .find(|(_, task)| task.node_id == node_id && !task.status.state().is_final());
+        let unplaced = of_slot.iter().find(|(view, task)| {
+            let is_placed = task.status.state() >= TaskState::Assigned;
+            task.is_wanted() && !is_placed && view.waiting.as_ref().is_some_and(Reason::is_problem)
+        });
+        let Some((view, _)) = here.or(unplaced).or(of_slot.first()) else {
+            continue;
+        };
+        let state = match (here, unplaced) {
+            (Some((_, task)), Some((next, _))) if task.is_wanted() => {
+                SlotState::Stuck(reason(next))
+            }
+            (Some(_), _) => SlotState::Moving,
+            (None, Some((next, _))) => SlotState::Unplaced(reason(next)),
+            (None, None) => SlotState::Moved,
+        };
+        states.insert(view.name.clone(), state);
+    }
+    states
+}
+
+/// Why a task has no node, and what to do if that is known.
+fn reason(view: &TaskView) -> String {
+    let waiting = view.waiting.clone().unwrap_or_default();
+    match view.advice.as_str() {
+        "" => waiting.to_string(),
+        advice => format!("{waiting}; {advice}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn view(node: &str, state: TaskState, desired: TaskState, waiting: &str) -> TaskView {
+        let mut task = Task {
+            id: format!("{node} {state}"),
+            service_id: "s".to_owned(),
+            slot: 1,
+            node_id: node.to_owned(),
+            desired_state: desired.into(),
+            ..Task::default()
+        };
+        task.status.set_state(state);
+        TaskView {
+            task: Some(task),
+            name: "db.1".to_owned(),
+            waiting: (!waiting.is_empty()).then(|| model::ReasonKind::Obstacle.with(waiting)),
+            ..TaskView::default()
+        }
+    }
+
+    #[test]
+    fn who_cannot_move_is_told_with_the_reason() {
+        use TaskState::{Pending, Ready, Running, Shutdown};
+        let why = "no suitable node";
+        let stays = || view("n", Running, Running, "");
+        let ends = || view("n", Running, Shutdown, "");
+        let ended = || view("n", Shutdown, Shutdown, "");
+        let nowhere = || view("", Pending, Ready, why);
+        let elsewhere = || view("m", Running, Running, "");
+        let table = [
+            (vec![stays()], SlotState::Moving),
+            (
+                vec![stays(), view("", Pending, Ready, "")],
+                SlotState::Moving,
+            ),
+            (vec![stays(), elsewhere()], SlotState::Moving),
+            (vec![ends(), nowhere()], SlotState::Moving),
+            (vec![stays(), nowhere()], SlotState::Stuck(why.to_owned())),
+            (
+                vec![ended(), nowhere()],
+                SlotState::Unplaced(why.to_owned()),
+            ),
+            (vec![ended(), elsewhere()], SlotState::Moved),
+            (vec![ended()], SlotState::Moved),
+        ];
+        let slots = BTreeSet::from([("s".to_owned(), 1)]);
+        for (tasks, expected) in table {
+            let found = slot_states("n", &slots, &tasks);
+            assert_eq!(found.get("db.1"), Some(&expected), "{tasks:#?}");
+        }
+        assert_eq!(slot_states("n", &slots, &[]), BTreeMap::new());
+    }
+
+    #[test]
+    fn a_node_is_left_when_its_tasks_run_elsewhere() {
+        let stays = || SlotState::Stuck("no suitable node".to_owned());
+        let ended = || SlotState::Unplaced("no suitable node".to_owned());
+        let table = [
+            (SlotState::Moved, SlotState::Moving, None),
+            (
+                SlotState::Moved,
+                ended(),
+                Some("n is empty, but no other node can run web.1"),
+            ),
+            (stays(), ended(), Some("n is not empty: db.1 can't move")),
+        ];
+        for (db, web, expected) in table {
+            let states = BTreeMap::from([("db.1".to_owned(), db), ("web.1".to_owned(), web)]);
+            assert_eq!(problem("n", &states).as_deref(), expected);
+        }
+    }
+
+    #[test]
+    fn tasks_of_a_global_service_on_other_nodes_do_not_count() {
+        use TaskState::{Pending, Running, Shutdown};
+        let mut tasks = [
+            view("n", Shutdown, Shutdown, ""),
+            view("m", Pending, Running, "no suitable node"),
+        ];
+        for view in &mut tasks {
+            view.task.as_mut().unwrap().slot = 0;
+        }
+        let slots = BTreeSet::from([("s".to_owned(), 0)]);
+        let expected = BTreeMap::from([("db.1".to_owned(), SlotState::Moved)]);
+        assert_eq!(slot_states("n", &slots, &tasks), expected);
+    }
+}

@@ -1,0 +1,62 @@
+//! `minictl service move`.
+
+use api::v1::MoveServiceRequest;
+use console::warn;
+use waiting::report;
+
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
+use super::requests::{ChangedService, WaitArgs};
+
+/// Run a task on another node than the one that has its data
+///
+/// A task that writes to a volume or a bind mount runs only on the node that has that data. This
+/// command gives it another node. Nothing is copied or deleted: the task uses the volumes and
+/// directories that the new node has under the same names, and starts empty if there are none.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl service move --without-data shop_db node3
+  minictl service move --without-data queue.2 node1")]
+pub(crate) struct Args {
+    /// Confirm that the data stays on the old node
+    #[arg(long)]
+    without_data: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
+    /// Name or ID of the service, with the number of the slot if it has several
+    #[arg(value_name = "SERVICE[.SLOT]")]
+    service: String,
+    /// Name or ID of the new node
+    #[arg(value_name = "NODE")]
+    node: String,
+}
+
+/// Moves the slot and waits until its task runs on the new node.
+pub(crate) fn move_slot(args: &Args, invocation: &Invocation) -> Outcome {
+    let slot = &args.service;
+    let node = &args.node;
+    if !args.without_data {
+        return Err(Failure::new(format!(
+            "the data of {slot} is not copied to {node}; `minictl volume move` takes volumes along; to leave the data, repeat the command with --without-data"
+        )));
+    }
+    let client = invocation.client()?;
+    let request = MoveServiceRequest {
+        service: slot.clone(),
+        node: node.clone(),
+    };
+    let reply = client.move_service(request)?;
+    reply.warnings.iter().for_each(|warning| warn(warning));
+    print(&format!("{slot}\n"))?;
+    let service = reply
+        .service
+        .unwrap_or_default()
+        .service
+        .unwrap_or_default();
+    let before = service.rollout.as_ref().map(|rollout| rollout.started_ms);
+    let ended = args
+        .wait
+        .with(&client, &ChangedService { service, before })?;
+    report(&format!("move of {slot}"), "the move", &ended)
+}

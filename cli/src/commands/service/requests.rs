@@ -1,0 +1,96 @@
+//! Requests to the managers about services, and waiting for a service.
+
+use api::v1::{GetServiceRequest, ServiceReply, ServiceView, UpdateServiceRequest};
+use client::Client;
+use console::warn;
+use model::{Service, ServiceSpec};
+use waiting::{Target, WaitOptions, WaitOutcome, wait_for};
+
+use crate::failure::Failure;
+
+pub(super) fn get(client: &Client, name: &str) -> Result<(Service, ServiceView), Failure> {
+    let view = get_reply(client, name)?.service.unwrap_or_default();
+    Ok((view.service.clone().unwrap_or_default(), view))
+}
+
+/// The complete reply about a service.
+pub(super) fn get_reply(client: &Client, name: &str) -> Result<ServiceReply, Failure> {
+    let request = GetServiceRequest {
+        service: name.to_owned(),
+    };
+    Ok(client.get_service(request)?)
+}
+
+/// A service as it was made or changed.
+#[derive(Debug)]
+pub(super) struct ChangedService {
+    pub(super) service: Service,
+    /// When the rollout began that it had before.
+    pub(super) before: Option<i64>,
+}
+
+/// Changes the spec of a service. Repeats that if another client has changed it meanwhile.
+pub(super) fn change(
+    client: &Client,
+    name: &str,
+    change: impl Fn(&mut ServiceSpec) -> Result<(), Failure>,
+) -> Result<ChangedService, Failure> {
+    let mut before = None;
+    let prepare = || {
+        let (service, _) = get(client, name)?;
+        before = service.rollout.as_ref().map(|rollout| rollout.started_ms);
+        let mut spec = service.spec;
+        change(&mut spec)?;
+        Ok(UpdateServiceRequest {
+            service: service.id,
+            version: service.meta.version,
+            spec: Some(spec),
+        })
+    };
+    let reply = client.update(prepare, Client::update_service)?;
+    reply.warnings.iter().for_each(|warning| warn(warning));
+    let service = reply
+        .service
+        .and_then(|view| view.service)
+        .unwrap_or_default();
+    Ok(ChangedService { service, before })
+}
+
+/// Whether a verb stays until it is done.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(super) struct WaitArgs {
+    /// Exit immediately instead of waiting for the service to converge
+    #[arg(short, long, num_args = 0..=1, default_missing_value = "true", default_value = "false", hide_default_value = true, require_equals = true, value_name = "BOOL")]
+    detach: bool,
+    /// Don't show progress
+    #[arg(short, long)]
+    quiet: bool,
+}
+
+impl WaitArgs {
+    /// Waits for the service, unless `--detach` is given.
+    pub(super) fn with(
+        self,
+        client: &Client,
+        changed: &ChangedService,
+    ) -> Result<WaitOutcome, Failure> {
+        let target = Target::Service {
+            id: changed.service.id.clone(),
+            name: changed.service.spec.name.clone(),
+            before: changed.before,
+            generation: changed.service.generation,
+        };
+        self.until(client, &target)
+    }
+
+    pub(super) fn until(self, client: &Client, target: &Target) -> Result<WaitOutcome, Failure> {
+        if self.detach {
+            return Ok(WaitOutcome::Converged);
+        }
+        let options = WaitOptions {
+            limit: None,
+            quiet: self.quiet,
+        };
+        wait_for(client, target, options)
+    }
+}

@@ -1,0 +1,104 @@
+//! `minictl service update`.
+
+use waiting::report;
+
+use crate::arguments::reach::Reach;
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
+use crate::registry::{RegistryArgs, Resolve};
+use super::requests::{WaitArgs, get};
+use super::rollback::return_to_previous;
+use super::spec::{Changes, Settings, change};
+
+/// Update a service
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl service update --image nginx:1.27 --update-failure-action rollback web
+  minictl service update --env-add LOG=debug --env-rm TRACE --limit-memory 512m web
+  minictl service update --force web
+  minictl service update --rollback web")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    changes: Changes,
+    // The heading of the lists would go on.
+    #[command(flatten, next_help_heading = None::<&'static str>)]
+    wait: WaitArgs,
+    #[command(flatten)]
+    registry: RegistryArgs,
+    /// Don't resolve the image to a digest; let each node resolve it
+    #[arg(long)]
+    no_resolve_image: bool,
+    /// Roll back to the previous configuration
+    #[arg(long)]
+    rollback: bool,
+    /// Set the endpoint mode: vip (one virtual address) or dnsrr (the addresses of the tasks)
+    #[arg(long, value_name = "MODE", value_parser = super::spec::endpoint)]
+    endpoint_mode: Option<model::EndpointMode>,
+    /// Name or ID
+    #[arg(value_name = "SERVICE")]
+    service: String,
+    #[command(flatten)]
+    settings: Settings,
+}
+
+/// Changes it, prints its name, and stays until the change is carried out.
+impl Args {
+    pub(super) fn reach(&self) -> Reach {
+        let Args {
+            changes: _,
+            wait: _,
+            registry: _,
+            no_resolve_image: _,
+            rollback: _,
+            endpoint_mode: _,
+            service: _,
+            settings: _,
+        } = self;
+        Reach::cluster().forwarded_by_client().with_logins()
+    }
+}
+
+pub(crate) fn update(args: &Args, invocation: &Invocation) -> Outcome {
+    let client = invocation.client()?;
+    let name = &args.service;
+    if args.rollback {
+        return return_to_previous(&client, name, args.wait);
+    }
+    let ours = |name: &str| invocation.caller.variable(name);
+    let refused = |why: String| Failure::new(why).with_code(125);
+    // Ask the registries once, before the first change.
+    let (service, _) = get(&client, name)?;
+    let mut spec = service.spec;
+    change(&mut spec, &args.settings, &args.changes, &ours).map_err(refused)?;
+    let resolve = if args.changes.image.is_some() && !args.no_resolve_image {
+        Resolve::Always
+    } else {
+        Resolve::Never
+    };
+    args.registry.prepare([&mut spec], &[], resolve, invocation)?;
+    let prepared = spec.task;
+    let changed = super::requests::change(&client, name, |spec| {
+        change(spec, &args.settings, &args.changes, &ours).map_err(refused)?;
+        if resolve == Resolve::Always {
+            spec.task
+                .container
+                .image
+                .clone_from(&prepared.container.image);
+            spec.task
+                .placement
+                .platforms
+                .clone_from(&prepared.placement.platforms);
+        }
+        if let Some(auth) = &prepared.container.registry_auth {
+            spec.task.container.registry_auth = Some(auth.clone());
+        }
+        if let Some(mode) = args.endpoint_mode {
+            spec.endpoint.mode = mode.into();
+        }
+        Ok(())
+    })?;
+    print(&format!("{name}\n"))?;
+    let ended = args.wait.with(&client, &changed)?;
+    report(&format!("update of service {name}"), "the update", &ended)
+}

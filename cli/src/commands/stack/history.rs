@@ -1,0 +1,179 @@
+//! `minictl stack history`.
+
+use api::v1::StackView;
+use jiff::Timestamp;
+use model::{Deployment, DeploymentOutcome};
+use serde_json::{Value, json};
+
+use crate::failure::{Outcome, print};
+use crate::invocation::Invocation;
+use crate::output::age::{ago, moment_of};
+use crate::output::format::{Columns, listing};
+use super::{get, ls};
+
+const COLUMNS: Columns = Columns {
+    all: &[
+        ("Deployment", "DEPLOYMENT"),
+        ("CreatedAt", "DEPLOYED"),
+        ("By", "BY"),
+        ("Reason", "REASON"),
+        ("Services", "SERVICES"),
+        ("Status", "STATUS"),
+        ("Images", "IMAGES"),
+        ("Error", "ERROR"),
+        ("Current", "CURRENT"),
+        ("Time", "TIME"),
+    ],
+    shown: &[
+        "Deployment",
+        "CreatedAt",
+        "By",
+        "Reason",
+        "Services",
+        "Status",
+        "Images",
+        "Error",
+    ],
+};
+
+/// List the deployments of a stack
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Example: minictl stack history blog
+
+The star marks the deployment that runs. There is none when a service has been changed since,
+or when only some services were rolled back.
+
+'minictl stack rollback --to NUMBER' returns to a deployment.")]
+pub(crate) struct Args {
+    /// Format the output: table, json, or a template such as '{{.Deployment}}'
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<String>,
+    /// Name of the stack
+    #[arg(value_name = "STACK")]
+    stack: String,
+}
+
+pub(crate) fn history(args: &Args, invocation: &Invocation) -> Outcome {
+    let view = get(&invocation.client()?, &args.stack)?;
+    let plain = args.format.is_none();
+    let rows: Vec<Value> = view
+        .deployments
+        .iter()
+        .map(|deployment| row(deployment, &view, plain))
+        .collect();
+    print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
+    Ok(0)
+}
+
+/// The status of a deployment, and its error.
+fn status<'a>(deployment: &'a Deployment, view: &StackView) -> (&'a str, &'a str) {
+    let newest = view.stack.as_ref().map(|stack| stack.deployment);
+    let is_newest = newest == Some(deployment.number);
+    let is_running = deployment.number == view.running;
+    if let Some(parts) = deployment.trouble_parts() {
+        return parts;
+    }
+    let status = match ls::state(view) {
+        _ if deployment.outcome() == DeploymentOutcome::Pending => "converging",
+        "converged" | "rolled back" if is_running => "running",
+        "converged" if is_newest => "changed",
+        state if is_newest || is_running => state,
+        _ => "replaced",
+    };
+    (status, "")
+}
+
+fn row(deployment: &Deployment, view: &StackView, plain: bool) -> Value {
+    let current = deployment.number == view.running;
+    let (status, error) = status(deployment, view);
+    let number = if current && plain {
+        format!("{} *", deployment.number)
+    } else {
+        deployment.number.to_string()
+    };
+    let created = Timestamp::from_millisecond(deployment.meta.created_ms).unwrap_or_default();
+    let images = deployment.spec.services.iter().map(|service| {
+        let image = &service.task.container.image;
+        image
+            .split_once('@')
+            .map_or(image.as_str(), |(name, _)| name)
+    });
+    let mut images: Vec<&str> = images.collect();
+    images.sort_unstable();
+    images.dedup();
+    json!({
+        "Deployment": number,
+        "CreatedAt": ago(created, Timestamp::now()),
+        "By": deployment.actor,
+        "Reason": deployment.reason,
+        "Services": deployment.spec.services.len(),
+        "Status": status,
+        "Images": images.join(","),
+        "Error": error,
+        "Current": current,
+        "Time": moment_of(deployment.meta.created_ms),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{ServiceSpec, Stack, StackSpec};
+
+    use super::*;
+
+    #[test]
+    fn what_runs_is_marked_for_people() {
+        let mut service = ServiceSpec::default();
+        service.task.container.image = "blog:2@sha256:aa".to_owned();
+        let deployment = Deployment {
+            number: 3,
+            spec: StackSpec {
+                services: vec![service.clone(), service],
+                ..StackSpec::default()
+            },
+            ..Deployment::default()
+        };
+        let view = |running: u64| StackView {
+            running,
+            ..StackView::default()
+        };
+        let shown = row(&deployment, &view(3), true);
+        assert_eq!(shown["Deployment"], "3 *");
+        assert_eq!(shown["Images"], "blog:2");
+        assert_eq!(row(&deployment, &view(3), false)["Deployment"], "3");
+        assert_eq!(row(&deployment, &view(4), true)["Deployment"], "3");
+        for (field, _) in COLUMNS.all {
+            assert!(shown.get(field).is_some(), "{field}");
+        }
+    }
+
+    #[test]
+    fn the_status_says_how_it_ended() {
+        let check = |newest: u64, running: u64, of: (u64, &str), expected: (&str, &str)| {
+            let deployment = Deployment {
+                number: of.0,
+                trouble: of.1.to_owned(),
+                ..Deployment::default()
+            };
+            let view = StackView {
+                stack: Some(Stack {
+                    deployment: newest,
+                    ..Stack::default()
+                }),
+                converged: true,
+                running,
+                ..StackView::default()
+            };
+            assert_eq!(status(&deployment, &view), expected, "{deployment:?}");
+        };
+        let bad = "rolled back: shop_web: 1 of 1 tasks failed";
+        let told = ("rolled back", "shop_web: 1 of 1 tasks failed");
+        check(2, 1, (2, bad), told);
+        check(2, 1, (1, ""), ("running", ""));
+        check(3, 3, (3, ""), ("running", ""));
+        check(3, 3, (2, bad), told);
+        check(3, 3, (1, ""), ("replaced", ""));
+        check(3, 0, (3, ""), ("changed", ""));
+    }
+}

@@ -1,0 +1,145 @@
+//! `minictl stack ls`.
+
+use api::v1::{ListStacksRequest, ServiceView, StackView};
+use console::order::natural;
+use jiff::Timestamp;
+use model::{Rollout, RolloutState};
+use serde_json::{Value, json};
+
+use crate::failure::{Outcome, print};
+use crate::invocation::Invocation;
+use crate::output::age::ago;
+use crate::output::format::{Columns, listing};
+
+const COLUMNS: Columns = Columns {
+    all: &[
+        ("Name", "NAME"),
+        ("Services", "SERVICES"),
+        ("State", "STATE"),
+        ("Deployment", "DEPLOYMENT"),
+        ("UpdatedAt", "DEPLOYED"),
+        ("ID", "ID"),
+    ],
+    shown: &["Name", "Services", "State", "Deployment", "UpdatedAt"],
+};
+
+/// List stacks
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Example: minictl stack ls
+
+'minictl stack services STACK' shows which services are not ready.")]
+pub(crate) struct Args {
+    /// Print only names
+    #[arg(short, long)]
+    quiet: bool,
+    /// Format the output: table, json, or a template such as '{{.Name}}'
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<String>,
+}
+
+pub(crate) fn list(args: &Args, invocation: &Invocation) -> Outcome {
+    let reply = invocation.client()?.list_stacks(ListStacksRequest {})?;
+    let mut rows: Vec<Value> = reply.stacks.iter().map(row).collect();
+    rows.sort_by_cached_key(|row| natural(row["Name"].as_str().unwrap_or_default()));
+    if args.quiet {
+        for row in rows {
+            print(&format!("{}\n", row["Name"].as_str().unwrap_or_default()))?;
+        }
+        return Ok(0);
+    }
+    print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
+    Ok(0)
+}
+
+fn row(view: &StackView) -> Value {
+    let stack = view.stack.clone().unwrap_or_default();
+    let updated = Timestamp::from_millisecond(stack.meta.updated_ms).unwrap_or_default();
+    json!({
+        "Name": stack.name,
+        "Services": view.services.len(),
+        "State": state(view),
+        "Deployment": stack.deployment,
+        "UpdatedAt": ago(updated, Timestamp::now()),
+        "ID": stack.id,
+    })
+}
+
+/// How a stack is, in a word or two.
+pub(super) fn state(view: &StackView) -> &'static str {
+    let is_removing = view.stack.as_ref().is_some_and(|stack| stack.removing);
+    let mut services = view.services.iter();
+    let runs = services.all(|service| service.converged || runs_as_before(service));
+    match (is_removing, view.converged, view.failed) {
+        (true, ..) => "removing",
+        (_, true, _) => "converged",
+        (.., true) if runs => "rolled back",
+        (.., true) => "degraded",
+        _ => "converging",
+    }
+}
+
+/// Whether all that is wrong with a service is that its update was rolled back.
+fn runs_as_before(view: &ServiceView) -> bool {
+    let rollout = view
+        .service
+        .as_ref()
+        .and_then(|service| service.rollout.as_ref());
+    rollout.map(Rollout::state) == Some(RolloutState::RolledBack)
+        && !view.failing
+        && view.problems.is_empty()
+        && view.running >= view.wanted
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Service, Stack};
+
+    use super::*;
+
+    #[test]
+    fn rows_have_all_their_fields() {
+        let row = row(&StackView::default());
+        for (field, _) in COLUMNS.all {
+            assert!(row.get(field).is_some(), "{field}");
+        }
+        assert_eq!(row["State"], "converging");
+    }
+
+    #[test]
+    fn the_state_says_what_is_wrong() {
+        let returned = |running: u64| ServiceView {
+            service: Some(Service {
+                rollout: Some(Rollout {
+                    state: RolloutState::RolledBack.into(),
+                    ..Rollout::default()
+                }),
+                ..Service::default()
+            }),
+            failed: true,
+            running,
+            wanted: 2,
+            ..ServiceView::default()
+        };
+        let well = ServiceView {
+            converged: true,
+            ..ServiceView::default()
+        };
+        let check = |service: ServiceView, expected: &str| {
+            let mut view = StackView {
+                failed: service.failed,
+                services: vec![well.clone(), service],
+                ..StackView::default()
+            };
+            assert_eq!(state(&view), expected);
+            view.stack = Some(Stack {
+                removing: true,
+                ..Stack::default()
+            });
+            assert_eq!(state(&view), "removing");
+        };
+        check(returned(2), "rolled back");
+        check(returned(1), "degraded");
+        check(ServiceView::default(), "converging");
+    }
+}

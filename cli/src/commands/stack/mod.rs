@@ -1,0 +1,83 @@
+//! Stacks, services that are deployed together: one file per verb.
+
+#[cfg(target_os = "linux")]
+pub(crate) mod build;
+mod config;
+mod down;
+mod history;
+mod logs;
+mod ls;
+mod plan;
+mod ps;
+mod requests;
+mod rollback;
+mod services;
+mod source;
+mod up;
+
+use api::v1::{GetStackRequest, StackView};
+use clap::Subcommand;
+use client::Client;
+
+use crate::arguments::reach::Reach;
+use crate::failure::{Failure, Outcome};
+use crate::invocation::Invocation;
+
+/// Manage stacks
+#[derive(Debug, Subcommand)]
+pub(crate) enum StackCommand {
+    #[command(visible_alias = "deploy")]
+    Up(up::Args),
+    Plan(plan::Args),
+    #[command(visible_alias = "list")]
+    Ls(ls::Args),
+    Ps(ps::Args),
+    Services(services::Args),
+    Config(config::Args),
+    History(history::Args),
+    Logs(logs::Args),
+    Rollback(rollback::Args),
+    #[command(visible_aliases = ["rm", "remove"])]
+    Down(down::Args),
+}
+
+impl StackCommand {
+    /// Declares where the verb runs, and which files it names.
+    pub(crate) fn reach(&self) -> Reach {
+        match self {
+            Self::Up(args) => args.reach(),
+            Self::Plan(args) => args.reach(),
+            Self::Config(_) => Reach::no_host(),
+            Self::Ls(_)
+            | Self::Ps(_)
+            | Self::Services(_)
+            | Self::History(_)
+            | Self::Logs(_)
+            | Self::Rollback(_)
+            | Self::Down(_) => Reach::cluster(),
+        }
+    }
+}
+
+pub(crate) fn perform(command: StackCommand, invocation: &Invocation) -> Outcome {
+    match command {
+        StackCommand::Up(args) => up::up(&args, invocation),
+        StackCommand::Plan(args) => plan::plan(&args, invocation),
+        StackCommand::Ls(args) => ls::list(&args, invocation),
+        StackCommand::Ps(args) => ps::list(&args, invocation),
+        StackCommand::Services(args) => services::list(&args, invocation),
+        StackCommand::Config(args) => config::config(&args, invocation),
+        StackCommand::History(args) => history::history(&args, invocation),
+        StackCommand::Logs(args) => logs::logs(&args, invocation),
+        StackCommand::Rollback(args) => rollback::roll_back(&args, invocation),
+        StackCommand::Down(args) => down::down(&args, invocation),
+    }
+}
+
+/// A stack, its services and its deployments.
+fn get(client: &Client, name: &str) -> Result<StackView, Failure> {
+    let request = GetStackRequest {
+        stack: name.to_owned(),
+    };
+    Ok(client.get_stack(request)?)
+}

@@ -1,0 +1,222 @@
+//! Options that choose the compose files, and loading them.
+
+use std::path::PathBuf;
+
+use api::v1::{DeployStackReply, DeployStackRequest, GetStackRequest};
+use client::Client;
+use compose::Request;
+use console::warn;
+use model::{ServiceSpec, StackSpec};
+use remote::{Caller, Named, ProjectFiles, ProjectUse, compose_files};
+use tonic::Code;
+
+use crate::arguments::reach::Reach;
+use crate::failure::Failure;
+use crate::invocation::Invocation;
+use crate::registry::{RegistryArgs, Resolve, resolve};
+
+/// Flags that say what is deployed.
+#[derive(Debug, clap::Args)]
+pub(super) struct FileArgs {
+    /// Read this compose file, or - for standard input; several files are merged (default:
+    /// compose.yaml and compose.override.yaml)
+    #[arg(
+        short = 'c',
+        short_alias = 'f',
+        long = "compose-file",
+        visible_alias = "file",
+        value_name = "FILE"
+    )]
+    compose_files: Vec<PathBuf>,
+    /// Read variables for the compose files from this file of NAME=VALUE lines; later files
+    /// override earlier ones (default: .env)
+    #[arg(long = "env-file", value_name = "FILE")]
+    env_files: Vec<PathBuf>,
+    /// Also deploy the services of this profile
+    #[arg(long = "profile", value_name = "PROFILE")]
+    profiles: Vec<String>,
+    /// Name of the stack (default: the name in the files, or that of the directory)
+    #[arg(value_name = "STACK")]
+    stack: Option<String>,
+}
+
+/// Flags that say how it is deployed.
+#[derive(Debug, clap::Args)]
+pub(super) struct DeployArgs {
+    #[command(flatten)]
+    files: FileArgs,
+    /// Remove services that are no longer in the files
+    #[arg(long)]
+    prune: bool,
+    /// Resolve images to digests: always, changed or never
+    #[arg(long, value_name = "WHEN", default_value = "always", value_parser = resolve)]
+    resolve_image: Resolve,
+    #[command(flatten)]
+    registry: RegistryArgs,
+    /// Stop old tasks first where old and new ones can't run at the same time
+    #[arg(long)]
+    allow_dip: bool,
+}
+
+impl FileArgs {
+    /// The request for the files. If the command line has no name for the stack, it is that of a
+    /// Compose project.
+    pub(super) fn request(&self, caller: &Caller) -> Result<Request, Failure> {
+        let mut request = Request {
+            stack: self.stack.clone().unwrap_or_default(),
+            profiles: self.profiles.clone(),
+            ..compose_files::request(&self.compose_files, &self.env_files, None, caller)?
+        };
+        compose_files::require(&request, "-c")?;
+        // If this fails, loading fails too, and says where the mistake is.
+        if let Ok(name) = compose::project_name(&request) {
+            request.stack = name;
+        }
+        Ok(request)
+    }
+}
+
+/// Loads a stack from its files and prints warnings.
+pub(super) fn load(request: &Request) -> Result<compose::Loaded, Failure> {
+    let loaded = compose::load(request).map_err(|error| Failure::of(&error))?;
+    for warning in &loaded.warnings {
+        warn(&warning.to_string());
+    }
+    Ok(loaded)
+}
+
+impl DeployArgs {
+    /// Declares where a verb with these options runs, and which files they name.
+    pub(super) fn reach(&self) -> Reach {
+        let DeployArgs {
+            files,
+            prune: _,
+            resolve_image: _,
+            registry: _,
+            allow_dip: _,
+        } = self;
+        let FileArgs {
+            compose_files,
+            env_files,
+            profiles,
+            stack,
+        } = files;
+        Reach::cluster()
+            .forwarded_by_client()
+            .with_logins()
+            .naming([Named::Project(ProjectFiles {
+                purpose: ProjectUse::Deploy,
+                files: compose_files.clone(),
+                env_files: env_files.clone(),
+                name: stack.clone(),
+                profiles: profiles.clone(),
+                ..ProjectFiles::default()
+            })])
+    }
+
+    /// The complete spec for the managers. Images are built, and pushed to the cluster unless this
+    /// is for a plan.
+    pub(super) fn spec(
+        &self,
+        client: &Client,
+        is_plan: bool,
+        invocation: &Invocation,
+    ) -> Result<StackSpec, Failure> {
+        let loaded = load(&self.files.request(&invocation.caller)?)?;
+        let mut spec = loaded.stack;
+        if let Some(built) = loaded
+            .sources
+            .services
+            .iter()
+            .find(|service| service.host.build.is_some())
+        {
+            let host = invocation.this_host.ok_or_else(|| format!("service {}: this minictl builds only on a host with ssh://; use one, or set `image`", built.name))?;
+            host.build(&loaded.sources, &mut spec, is_plan, invocation)?;
+        }
+        spec.prune = self.prune;
+        spec.allow_dip = self.allow_dip;
+        let running = running(client, &spec.name)?;
+        let services = &mut spec.services;
+        self.registry
+            .prepare(services, &running, self.resolve_image, invocation)?;
+        Ok(spec)
+    }
+}
+
+/// The services of a stack as they are; none of a new one.
+fn running(client: &Client, stack: &str) -> Result<Vec<ServiceSpec>, Failure> {
+    let request = GetStackRequest {
+        stack: stack.to_owned(),
+    };
+    match client.get_stack(request) {
+        Ok(view) => Ok(view
+            .services
+            .into_iter()
+            .filter_map(|view| Some(view.service?.spec))
+            .collect()),
+        Err(error) if error.is(Code::NotFound) => Ok(Vec::new()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Deploys a stack, or plans the deployment.
+pub(super) fn deploy(
+    client: &Client,
+    spec: StackSpec,
+    plan: bool,
+) -> Result<DeployStackReply, Failure> {
+    let request = DeployStackRequest {
+        spec: Some(spec),
+        plan,
+    };
+    let reply = client.deploy_stack(request)?;
+    reply.warnings.iter().for_each(|warning| warn(warning));
+    Ok(reply)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    fn files(paths: &[PathBuf], stack: Option<&str>) -> FileArgs {
+        FileArgs {
+            compose_files: paths.to_vec(),
+            env_files: Vec::new(),
+            profiles: Vec::new(),
+            stack: stack.map(str::to_owned),
+        }
+    }
+
+    #[test]
+    fn a_stack_is_named_by_the_line_the_file_or_the_directory() {
+        let directory = std::env::temp_dir().join(format!("minictl-stack-{}", std::process::id()));
+        fs::create_dir_all(directory.join("Shop")).unwrap();
+        let write = |name: &str, text: &str| {
+            let path = directory.join("Shop").join(name);
+            fs::write(&path, text).unwrap();
+            path
+        };
+        let bare = write("bare.yml", "services: {web: {image: nginx}}\n");
+        let named = write("named.yml", "name: blog\nservices: {web: {image: nginx}}\n");
+        let wrong = write("wrong.yml", "name: '?'\nservices: {web: {image: nginx}}\n");
+        let broken = write("broken.yml", "services: {web: {imaeg: nginx}}\n");
+        let name = |path: &PathBuf, stack| {
+            let request = files(std::slice::from_ref(path), stack).request(&Caller::default());
+            load(&request.unwrap()).map(|loaded| loaded.stack.name)
+        };
+        assert_eq!(name(&bare, None).unwrap(), "shop");
+        assert_eq!(name(&bare, Some("x")).unwrap(), "x");
+        assert_eq!(name(&named, None).unwrap(), "blog");
+        assert_eq!(name(&named, Some("x")).unwrap(), "x");
+        let refused = [&wrong, &broken].map(|path| name(path, None).unwrap_err().into_message());
+        assert!(
+            refused[0].contains("not a valid stack name"),
+            "{}",
+            refused[0]
+        );
+        assert!(refused[1].contains("imaeg"), "{}", refused[1]);
+        fs::remove_dir_all(&directory).unwrap();
+    }
+}

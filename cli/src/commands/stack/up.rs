@@ -1,0 +1,194 @@
+//! `minictl stack up`.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use api::v1::planned_change::What;
+use api::v1::{CountRequestsReply, DeployStackReply};
+use client::Client;
+use model::http::Site;
+use remote::Hangup;
+use waiting::{OwnDeployment, Target, WaitOptions, WaitOutcome, report_stack, wait_for};
+
+use crate::arguments::reach::Reach;
+use crate::commands::certificate::scope::{self, Scope};
+use crate::failure::{Outcome, print};
+use crate::invocation::Invocation;
+use crate::output::age::parse_age;
+use super::plan::{exit_code, text};
+use super::requests;
+use super::source::{DeployArgs, deploy};
+
+/// Deploy or update a stack from compose files
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl stack up
+  minictl stack up -c compose.yaml -c production.yaml --prune blog
+  minictl stack deploy -d -c - blog < compose.yaml
+  minictl stack up --wait-timeout 2m --with-registry-auth blog
+
+Ctrl-C stops waiting, not the deployment. Exit codes: 0 all services have converged, 1 a service failed or got no certificate, 2 timed out, 3 a service \
+was rolled back, 4 a later deployment or command came before the result was known.")]
+pub(crate) struct Args {
+    #[command(flatten)]
+    deploy: DeployArgs,
+    #[command(flatten)]
+    wait: WaitArgs,
+    /// Print what would change, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// Flags of verbs that stay with a stack.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(super) struct WaitArgs {
+    /// Exit immediately instead of waiting for the services to converge
+    #[arg(short, long, num_args = 0..=1, default_missing_value = "true", default_value = "false", hide_default_value = true, require_equals = true, value_name = "BOOL")]
+    pub(super) detach: bool,
+    /// Wait at most this long: 120 (seconds) or 2m
+    #[arg(long, value_name = "DURATION", value_parser = limit)]
+    pub(super) wait_timeout: Option<Duration>,
+    /// Don't show progress
+    #[arg(short, long)]
+    pub(super) quiet: bool,
+}
+
+fn limit(text: &str) -> Result<Duration, String> {
+    match text.parse() {
+        Ok(seconds) => Ok(Duration::from_secs(seconds)),
+        Err(_) => parse_age(text)
+            .ok_or_else(|| format!("{text:?} is not a valid duration: use 120 (seconds) or 2m")),
+    }
+}
+
+impl Args {
+    pub(super) fn reach(&self) -> Reach {
+        let Args {
+            deploy,
+            wait: _,
+            dry_run: _,
+        } = self;
+        deploy.reach().on_hangup(Hangup::Undo)
+    }
+}
+
+pub(crate) fn up(args: &Args, invocation: &Invocation) -> Outcome {
+    let client = invocation.client()?;
+    let spec = args.deploy.spec(&client, args.dry_run, invocation)?;
+    let name = spec.name.clone();
+    let is_watched =
+        !args.dry_run && !args.wait.detach && spec.services.iter().any(Site::is_served);
+    let hosts = scope::names(&spec.services);
+    let began = Instant::now();
+    let before = is_watched
+        .then(|| requests::count(&client, &name))
+        .flatten();
+    let reply = deploy(&client, spec, args.dry_run)?;
+    if args.dry_run {
+        print(&text(&reply.changes))?;
+        return Ok(exit_code(&reply.changes));
+    }
+    let code = follow(&client, &name, &reply, args.wait, before)?;
+    if !is_watched || code != 0 {
+        return Ok(code);
+    }
+    let limit = args.wait.wait_timeout;
+    let time_left = limit.map(|limit| limit.saturating_sub(began.elapsed()));
+    Scope::Cluster(&client).wait_for(&hosts, false, time_left)
+}
+
+/// Waits for the result of a deployment and prints it, with the requests that have failed since
+/// they were counted `before` it.
+pub(super) fn follow(
+    client: &Client,
+    stack: &str,
+    reply: &DeployStackReply,
+    args: WaitArgs,
+    before: Option<CountRequestsReply>,
+) -> Outcome {
+    let nothing = reply.changes.is_empty();
+    let tell = |state: &str| {
+        print(&format!(
+            "stack {stack}: {state} (deployment {})\n",
+            reply.deployment
+        ))
+    };
+    tell(if nothing {
+        "nothing to change"
+    } else {
+        "deploying"
+    })?;
+    if args.detach {
+        return Ok(0);
+    }
+    let target = Target::Stack {
+        name: stack.to_owned(),
+        deployment: OwnDeployment {
+            stack_id: reply.stack_id.clone(),
+            number: reply.deployment,
+            is_repeated: nothing,
+        },
+        changed: changed(reply),
+    };
+    let options = WaitOptions {
+        limit: args.wait_timeout,
+        quiet: args.quiet,
+    };
+    let ended = wait_for(client, &target, options)?;
+    if !nothing && ended == WaitOutcome::Converged {
+        tell("deployed")?;
+    }
+    let code = report_stack(&format!("stack {stack}"), "the deployment", &ended)?;
+    let is_own = !matches!(ended, WaitOutcome::Interrupted | WaitOutcome::Replaced(_));
+    if let Some(before) = before.filter(|_| is_own && !nothing) {
+        requests::report(client, stack, &before)?;
+    }
+    Ok(code)
+}
+
+/// The services whose tasks are created or replaced.
+fn changed(reply: &DeployStackReply) -> BTreeSet<String> {
+    let services = reply.changes.iter();
+    services
+        .filter(|change| change.noun == "service")
+        .filter(|change| matches!(change.what(), What::Create | What::Update))
+        .map(|change| change.name.clone())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use api::v1::PlannedChange;
+
+    use super::*;
+
+    #[test]
+    fn a_limit_is_seconds_or_a_duration() {
+        assert_eq!(limit("90"), Ok(Duration::from_secs(90)));
+        assert_eq!(limit("2m"), Ok(Duration::from_secs(120)));
+        assert!(limit("soon").is_err());
+    }
+
+    #[test]
+    fn rollouts_are_those_of_services_whose_tasks_are_replaced() {
+        let change = |what: What, noun: &str, name: &str| PlannedChange {
+            what: what.into(),
+            noun: noun.to_owned(),
+            name: name.to_owned(),
+            ..PlannedChange::default()
+        };
+        let reply = DeployStackReply {
+            changes: vec![
+                change(What::Create, "network", "a"),
+                change(What::Create, "service", "b"),
+                change(What::Update, "service", "c"),
+                change(What::Adjust, "service", "e"),
+                change(What::Remove, "service", "d"),
+            ],
+            ..DeployStackReply::default()
+        };
+        let changed: Vec<String> = changed(&reply).into_iter().collect();
+        assert_eq!(changed, ["b", "c"]);
+    }
+}

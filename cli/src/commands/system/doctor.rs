@@ -1,0 +1,143 @@
+//! `minictl system doctor`: prints the lists of problems of this host and its cluster.
+
+use checkup::Daemon;
+use diagnosis::{Kind, Problem, Subject};
+use serde_json::{Value, json};
+
+use crate::arguments::system::DoctorArgs;
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
+use crate::problems;
+
+pub(crate) fn doctor(args: &DoctorArgs, invocation: &Invocation) -> Outcome {
+    let (list, daemon) = gather(invocation)?;
+    let (problems, mut notices): (Vec<_>, Vec<_>) =
+        list.into_iter().partition(Problem::needs_action);
+    let code = i32::from(!problems.is_empty());
+    if args.format.is_some() {
+        let objects: Vec<Value> = problems.iter().map(as_json).collect();
+        print(&format!("{}\n", json!(objects)))?;
+        return Ok(code);
+    }
+    for line in lines(&problems) {
+        print(&format!("{line}\n"))?;
+    }
+    notices.retain(is_of_general_interest);
+    for notice in &notices {
+        match &notice.subject {
+            Subject::Host => print(&format!("note: {notice}\n"))?,
+            subject => print(&format!("note: {subject}: {notice}\n"))?,
+        }
+    }
+    if problems.is_empty() {
+        let host = if invocation.is_local() {
+            "this host"
+        } else {
+            "the daemon of the other host"
+        };
+        print(&format!(
+            "No problems found. Checked: {host}{}\n",
+            scope(&daemon)
+        ))?;
+    }
+    Ok(code)
+}
+
+fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
+    let (mut list, daemon) = if invocation.is_local() {
+        let host = problems::of_host(invocation)?;
+        (host.problems, host.daemon)
+    } else {
+        let client = invocation.client()?;
+        match client.run(Daemon::ask(client.channel())) {
+            Daemon::Silent(status) => return Err(client.error(&status)),
+            daemon => (daemon.problem(true).into_iter().collect(), daemon),
+        }
+    };
+    if matches!(daemon, Daemon::Manager) {
+        match problems::of_cluster(&invocation.client()?, true) {
+            Ok(of_cluster) => list.extend(of_cluster),
+            Err(failure) => list.push(Problem::new(
+                Subject::Cluster,
+                Kind::Unchecked,
+                failure.message(),
+            )),
+        }
+    }
+    Ok((list, daemon))
+}
+
+/// Returns whether a notice is worth a line for someone who has not asked about its subject.
+fn is_of_general_interest(notice: &Problem) -> bool {
+    notice.subject.id().is_none() || matches!(notice.kind, Kind::RolledBack | Kind::Starting)
+}
+
+/// Returns a line for each problem. Nodes that have the same one share a line.
+fn lines(problems: &[Problem]) -> Vec<String> {
+    let mut groups: Vec<(&Problem, Vec<String>)> = Vec::new();
+    for problem in problems {
+        let is_same = |other: &Problem| {
+            matches!(
+                (&other.subject, &problem.subject),
+                (Subject::Node(_), Subject::Node(_))
+            ) && (&other.cause, &other.advice) == (&problem.cause, &problem.advice)
+        };
+        let name = problem.subject.to_string();
+        match groups.iter_mut().find(|(first, _)| is_same(first)) {
+            Some((_, names)) => names.push(name),
+            None => groups.push((problem, vec![name])),
+        }
+    }
+    let line =
+        |(problem, names): (&Problem, Vec<String>)| format!("{}: {problem}", names.join(", "));
+    groups.into_iter().map(line).collect()
+}
+
+fn as_json(problem: &Problem) -> Value {
+    json!({
+        "Subject": problem.subject.to_string(),
+        "Kind": problem.kind,
+        "Problem": problem.to_string(),
+        "Cause": problem.cause,
+        "Advice": problem.advice.as_ref().map(|advice| &advice.text),
+        "Command": problem.command(),
+    })
+}
+
+/// Returns the end of the sentence that says what was checked.
+fn scope(daemon: &Daemon) -> &'static str {
+    match daemon {
+        Daemon::Silent(_) => " (it is not part of a cluster, and minid is not running)",
+        Daemon::Inactive => " (it is not part of a cluster)",
+        Daemon::Worker => " and its session with the managers; the cluster is checked on a manager",
+        Daemon::Manager => " and the nodes and services of its cluster",
+        Daemon::Impaired(_) => "",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use diagnosis::Object;
+
+    use super::*;
+
+    #[test]
+    fn only_nodes_share_a_line() {
+        let problem = |subject: fn(Object) -> Subject, name| {
+            Problem::new(
+                subject(Object::new(name, name)),
+                Kind::Network,
+                "is cut off",
+            )
+        };
+        let problems = [
+            problem(Subject::Node, "a"),
+            problem(Subject::Service, "web"),
+            problem(Subject::Node, "b"),
+        ];
+        assert_eq!(
+            lines(&problems),
+            ["a, b: is cut off", "service web: is cut off"]
+        );
+    }
+}

@@ -1,0 +1,178 @@
+//! The periodic jobs of one host.
+//!
+//! The results of backups are in the histories of the volumes. Those of the other jobs are in the
+//! run root, which is in memory, so they can be noted although the disk is full.
+
+use std::fs;
+use std::path::PathBuf;
+
+use engine::{Config, Engine, ImageUses};
+use jiff::Timestamp;
+use model::ClusterSpec;
+use model::periodic::{PeriodicJob, PeriodicWork};
+use spec::backup::{Attempt, BackupOf};
+use sys::error::at;
+use sys::files::{self, Durable, if_there};
+use sys::lock::{self, Lock};
+
+use crate::arguments::system::HostJob;
+use crate::backups::outcome;
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
+
+const MINUTE_MS: i64 = 60_000;
+
+/// With enough room on the disk, there is a clean-up once in this time.
+const CLEAN_UP_INTERVAL_MS: i64 = 60 * MINUTE_MS;
+
+
+impl HostJob {
+    pub(super) const ALL: [HostJob; 3] = [HostJob::Backups, HostJob::Alerts, HostJob::CleanUp];
+
+    /// Returns its name on the command line.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            HostJob::Backups => "backups",
+            HostJob::Alerts => "alerts",
+            HostJob::CleanUp => "clean-up",
+        }
+    }
+
+    /// Does what is due for it.
+    pub(super) fn run(self, invocation: &Invocation) -> Outcome {
+        invocation.require_local()?;
+        let config = invocation.config()?;
+        let result = match self {
+            HostJob::Backups => return back_up(&invocation.engine()?),
+            HostJob::Alerts if !has_alerts(&config) => return Ok(0),
+            HostJob::Alerts => crate::commands::alert::check_host(invocation),
+            // There, minid knows which images the cluster still needs.
+            HostJob::CleanUp if invocation.is_member() => return Ok(0),
+            HostJob::CleanUp => {
+                let engine = invocation.engine()?;
+                if !is_clean_up_due(&engine)? {
+                    return Ok(0);
+                }
+                clean_up(&engine)
+            }
+        };
+        let error = result
+            .as_ref()
+            .err()
+            .map(|failure| failure.message().to_owned());
+        let noted = self.note(&config, error);
+        result.and(noted).map(|()| 0)
+    }
+
+    /// Notes that it has just ended.
+    pub(super) fn note(self, config: &Config, error: Option<String>) -> Result<(), Failure> {
+        let ended_ms = Timestamp::now().as_millisecond();
+        let json = serde_json::json!(Attempt { ended_ms, error }).to_string();
+        let path = self.result_file(config);
+        Ok(files::replace(&path, json.as_bytes(), Durable::No).map_err(at(&path))?)
+    }
+
+    fn last_attempt(self, config: &Config) -> Result<Option<Attempt>, Failure> {
+        let path = self.result_file(config);
+        let read = || match if_there(fs::read(&path))? {
+            Some(json) => Ok(serde_json::from_slice(&json)?),
+            None => Ok(None),
+        };
+        Ok(read().map_err(at(&path))?)
+    }
+
+    fn result_file(self, config: &Config) -> PathBuf {
+        config.run_root.join(format!("job-{}.json", self.name()))
+    }
+}
+
+/// Lists the jobs of this host.
+pub(super) fn list(invocation: &Invocation) -> Result<Vec<PeriodicJob>, Failure> {
+    let engine = invocation.engine()?;
+    let now_ms = Timestamp::now().as_millisecond();
+    let mut jobs = Vec::new();
+    for volume in engine.volumes()? {
+        if let Some(known) = engine.scheduled_backups(&volume)? {
+            let of = BackupOf::Volume(volume.name);
+            let plan = &known.schedule.plan;
+            jobs.extend(PeriodicJob::of_backups(&of, &known.history, plan, now_ms));
+        }
+    }
+    let describe = |job: HostJob, work, interval_ms| -> Result<PeriodicJob, Failure> {
+        let last = job.last_attempt(engine.config())?.map(Into::into);
+        Ok(PeriodicJob::every(
+            interval_ms,
+            work,
+            "this host".to_owned(),
+            last,
+        ))
+    };
+    if has_alerts(engine.config()) {
+        jobs.push(describe(
+            HostJob::Alerts,
+            PeriodicWork::SendAlerts,
+            MINUTE_MS,
+        )?);
+    }
+    if !invocation.is_member() {
+        jobs.push(describe(
+            HostJob::CleanUp,
+            PeriodicWork::CleanUp,
+            CLEAN_UP_INTERVAL_MS,
+        )?);
+    }
+    Ok(jobs)
+}
+
+/// If that can't be told, the check runs and says why.
+fn has_alerts(config: &Config) -> bool {
+    let files = checkup::alert_files(config);
+    files.iter().any(|path| path.try_exists().unwrap_or(true))
+}
+
+/// One volume that fails doesn't stop the others.
+fn back_up(engine: &Engine) -> Outcome {
+    // Two runs at once would both find a backup due, and make it twice.
+    let path = engine.config().run_root.join("job-backups.lock");
+    let _turn = lock::open(&path).and_then(Lock::wait).map_err(at(&path))?;
+    let mut code = 0;
+    let mut note = |result: Outcome| code = code.max(result.unwrap_or_else(Failure::report));
+    note(
+        engine
+            .remove_abandoned_drill()
+            .map(|()| 0)
+            .map_err(Failure::from),
+    );
+    for volume in engine.volumes()? {
+        let done = engine.carry_out_due_backups(&volume, &mut |volume, duty, outcome| {
+            let of = BackupOf::Volume(volume.name.clone());
+            note(outcome::show(&of, duty, outcome));
+        });
+        note(done.map(|()| 0).map_err(Failure::from));
+    }
+    Ok(code)
+}
+
+fn is_clean_up_due(engine: &Engine) -> Result<bool, Failure> {
+    let last = HostJob::CleanUp.last_attempt(engine.config())?;
+    let now_ms = Timestamp::now().as_millisecond();
+    let is_recent = |last: Attempt| (0..CLEAN_UP_INTERVAL_MS).contains(&(now_ms - last.ended_ms));
+    Ok(!last.is_some_and(is_recent) || engine.missing_space(limits())? > 0)
+}
+
+fn clean_up(engine: &Engine) -> Result<(), Failure> {
+    let trimmed = builder::trim_cache(engine, limits(), true);
+    let unused = engine.unused_task_images()?;
+    for image in engine.remove_old_images(&unused, &ImageUses::default(), limits())? {
+        print(&format!(
+            "Removed the unused image {:.12}\n",
+            image.id.hex()
+        ))?;
+    }
+    trimmed.map(drop).map_err(|error| Failure::of(&error))
+}
+
+/// A host has the default limits of a cluster's nodes.
+fn limits() -> spec::disk::CacheLimits {
+    ClusterSpec::standard().effective_retention().cache_limits()
+}

@@ -1,0 +1,78 @@
+//! `minictl system jobs`: the work that a host and a cluster repeat by themselves.
+//!
+//! In a cluster, `minid` does it. For the containers of one host, `mini-jobs.timer` runs
+//! `system jobs --run` every minute.
+
+mod host;
+mod runner;
+
+use api::v1::ListPeriodicJobsRequest;
+use console::instant::age;
+use console::order::natural;
+use jiff::Timestamp;
+use model::periodic::PeriodicJob;
+use serde_json::{Value, json};
+use spec::duration::rough;
+
+use crate::arguments::system::{HostJob, JobsArgs};
+use crate::failure::{Outcome, print};
+use crate::invocation::Invocation;
+use crate::output::format::{Columns, listing};
+
+const COLUMNS: Columns = Columns {
+    all: &[
+        ("Job", "JOB"),
+        ("Of", "OF"),
+        ("LastRun", "LAST RUN"),
+        ("Next", "NEXT"),
+        ("Result", "RESULT"),
+    ],
+    shown: &["Job", "Of", "LastRun", "Next", "Result"],
+};
+
+pub(crate) fn jobs(args: &JobsArgs, invocation: &Invocation) -> Outcome {
+    if !args.run {
+        return list(args.format.as_deref(), invocation);
+    }
+    match &args.jobs[..] {
+        [] => runner::run(&HostJob::ALL, invocation),
+        [job] => job.run(invocation),
+        jobs => runner::run(jobs, invocation),
+    }
+}
+
+fn list(format: Option<&str>, invocation: &Invocation) -> Outcome {
+    let mut jobs = Vec::new();
+    if let Some(client) = invocation.manager()? {
+        let reply = client.list_periodic_jobs(ListPeriodicJobsRequest {});
+        jobs = reply?.jobs;
+    }
+    if invocation.is_local() {
+        jobs.extend(host::list(invocation)?);
+    }
+    jobs.sort_by_cached_key(|job| (job.work(), natural(&job.subject)));
+    let now_ms = Timestamp::now().as_millisecond();
+    let rows: Vec<Value> = jobs.iter().map(|job| row(job, now_ms)).collect();
+    print(&listing(&rows, &COLUMNS, format)?)?;
+    Ok(0)
+}
+
+fn row(job: &PeriodicJob, now_ms: i64) -> Value {
+    let last = job.last.as_ref();
+    let next = job.due_ms.map(|due_ms| match due_ms - now_ms {
+        ahead_ms @ 1000.. => format!("in {}", rough(ahead_ms)),
+        -60_000..1000 => "now".to_owned(),
+        behind_ms => format!("{} late", rough(-behind_ms)),
+    });
+    let result = last.map(|last| match &last.error {
+        Some(error) => format!("failed: {}", error.replace('\n', " ")),
+        None => "ok".to_owned(),
+    });
+    json!({
+        "Job": job.work().name(),
+        "Of": job.subject,
+        "LastRun": last.map_or("not yet".to_owned(), |last| format!("{} ago", age(last.ended_ms))),
+        "Next": next.as_deref().unwrap_or("-"),
+        "Result": result.as_deref().unwrap_or("-"),
+    })
+}

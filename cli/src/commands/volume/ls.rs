@@ -1,0 +1,208 @@
+//! `minictl volume ls`.
+
+use api::v1::{ListVolumesRequest, VolumeSummary};
+use console::instant::{age, last_verified, last_verified_in, time};
+use console::order::natural;
+use console::warn;
+use engine::docker::volume::{FILTERS, labels, matching};
+use engine::{Engine, Volume};
+use serde_json::{Value, json};
+use spec::backup::History;
+use spec::units::decimal;
+
+use crate::arguments::volume::local::LsArgs;
+use crate::failure::{Failure, Outcome, or_warn, print};
+use crate::invocation::Invocation;
+use crate::output::age::moment_of;
+use crate::output::format::{Columns, listing};
+use crate::output::{filter, joined, one_line};
+use super::cluster;
+
+const COLUMNS: Columns = Columns {
+    all: &[
+        ("Driver", "DRIVER"),
+        ("Name", "VOLUME NAME"),
+        ("Labels", "LABELS"),
+        ("Mountpoint", "MOUNTPOINT"),
+        ("Scope", "SCOPE"),
+        ("Backup", "LAST BACKUP"),
+        ("Verified", "LAST VERIFIED"),
+    ],
+    shown: &["Driver", "Name"],
+};
+
+/// Docker's table, with two more columns.
+const WITH_BACKUPS: Columns = Columns {
+    shown: &["Driver", "Name", "Backup", "Verified"],
+    ..COLUMNS
+};
+
+const IN_CLUSTER: Columns = Columns {
+    all: &[
+        ("Name", "VOLUME NAME"),
+        ("Node", "NODE"),
+        ("Size", "SIZE"),
+        ("Users", "USED BY"),
+        ("Copies", "COPIES"),
+        ("Backup", "LAST BACKUP"),
+        ("Verified", "LAST VERIFIED"),
+        ("Status", "STATUS"),
+        ("Problems", "PROBLEMS"),
+        ("WentBackTo", "WENT BACK TO"),
+    ],
+    shown: &[
+        "Name", "Node", "Size", "Users", "Copies", "Backup", "Verified", "Status",
+    ],
+};
+
+pub(crate) fn list(args: LsArgs, invocation: &Invocation) -> Outcome {
+    let is_plain = !args.quiet && args.format.is_none() && args.filters.is_empty();
+    if args.cluster || (is_plain && !invocation.is_local()) {
+        return show_cluster(cluster::list(&invocation.client()?)?, &args, invocation);
+    } else if is_plain && sys::user_namespace::ordinary_user().is_none() {
+        match invocation.ask_manager(|client| client.list_volumes(ListVolumesRequest {})) {
+            Some(Ok(reply)) => return show_cluster(reply.volumes, &args, invocation),
+            Some(Err(failure)) => or_warn("the volumes of other nodes", Err(failure)),
+            None => {}
+        }
+    }
+    let filters = filter::parse_all(&args.filters, FILTERS)?;
+    let engine = invocation.engine()?;
+    let volumes = matching(&engine, &filters)?;
+    report_problems(&engine)?;
+    show(&engine, &volumes, args.quiet, args.format.as_deref())
+}
+
+/// Prints volumes of this host.
+pub(crate) fn show(
+    engine: &Engine,
+    volumes: &[Volume],
+    quiet: bool,
+    format: Option<&str>,
+) -> Outcome {
+    let mut volumes = Vec::from_iter(volumes);
+    volumes.sort_by_cached_key(|volume| natural(&volume.name));
+    if quiet && format.is_none() {
+        print(
+            &volumes
+                .iter()
+                .map(|volume| format!("{}\n", volume.name))
+                .collect::<String>(),
+        )?;
+        return Ok(0);
+    }
+    // A schedule that can't be read is among the problems.
+    let history = |volume| Some(engine.scheduled_backups(volume).ok()??.history);
+    let histories: Vec<Option<History>> = volumes.iter().copied().map(history).collect();
+    let columns = if histories.iter().any(Option::is_some) {
+        &WITH_BACKUPS
+    } else {
+        &COLUMNS
+    };
+    let rows: Vec<Value> = volumes.into_iter().zip(histories).map(row).collect();
+    print(&listing(&rows, columns, format)?)?;
+    Ok(0)
+}
+
+fn row((volume, history): (&Volume, Option<History>)) -> Value {
+    let backup = history.as_ref().map(|history| match history.good_ms {
+        0 => "none yet".to_owned(),
+        taken_ms => format!("{} ago", age(taken_ms)),
+    });
+    let verified = history.as_ref().and_then(last_verified_in);
+    json!({
+        "Driver": "local",
+        "Name": volume.name,
+        "Labels": joined(&labels(volume)),
+        "Mountpoint": volume.path,
+        "Scope": "local",
+        "Backup": backup.as_deref().unwrap_or("-"),
+        "Verified": verified.as_deref().unwrap_or("-"),
+    })
+}
+
+fn report_problems(engine: &Engine) -> Result<(), Failure> {
+    for error in engine.damaged_volumes()? {
+        Failure::from(error).report();
+    }
+    for volume in engine.volumes()? {
+        for problem in engine.backup_problems(&volume) {
+            warn(&problem.to_string());
+        }
+    }
+    Ok(())
+}
+
+fn show_cluster(mut volumes: Vec<VolumeSummary>, args: &LsArgs, invocation: &Invocation) -> Outcome {
+    if let Some(node) = cluster::own_node(&invocation.client()?, invocation)? {
+        // The managers don't know anonymous volumes, nor the changes of the last seconds.
+        let engine = invocation.engine()?;
+        let own = engine.volumes()?;
+        let is_bare = |volume: &VolumeSummary| {
+            volume.users.is_empty() && volume.copies.is_empty() && volume.snapshots.is_empty()
+        };
+        volumes.retain(|volume| {
+            volume.node != node || !is_bare(volume) || own.iter().any(|own| own.id() == volume.id)
+        });
+        for volume in own {
+            if volumes.iter().all(|listed| listed.id != volume.id()) {
+                volumes.push(VolumeSummary {
+                    name: volume.name,
+                    node: node.clone(),
+                    ..VolumeSummary::default()
+                });
+            }
+        }
+        report_problems(&engine)?;
+    }
+    volumes.sort_by_cached_key(|volume| (natural(&volume.name), natural(&volume.node)));
+    print(&listing(
+        &volumes.iter().map(cluster_row).collect::<Vec<_>>(),
+        &IN_CLUSTER,
+        args.format.as_deref(),
+    )?)?;
+    volumes
+        .iter()
+        .flat_map(|volume| &volume.problems)
+        .for_each(|problem| warn(&one_line(problem)));
+    Ok(0)
+}
+
+fn cluster_row(volume: &VolumeSummary) -> Value {
+    let or_dash = |text: String| {
+        if text.is_empty() {
+            "-".to_owned()
+        } else {
+            text
+        }
+    };
+    let copies = volume
+        .copies
+        .iter()
+        .map(|copy| match (copy.taken_ms, copy.note.as_str()) {
+            (0, note) => format!("{} ({note})", copy.node),
+            (taken_ms, "") => format!("{} ({})", copy.node, age(taken_ms)),
+            (taken_ms, note) => format!("{} ({}, {note})", copy.node, age(taken_ms)),
+        });
+    let backup = match (volume.backup_ms, volume.has_backups) {
+        (0, true) => "none yet".to_owned(),
+        (0, false) => String::new(),
+        (taken_ms, _) => format!("{} ago", age(taken_ms)),
+    };
+    let status = match volume.rewound_to_ms {
+        0 => volume.status.clone(),
+        taken_ms => format!("{}; went back to {}", volume.status, time(taken_ms)),
+    };
+    json!({
+        "Name": volume.name,
+        "Node": volume.node,
+        "Size": if volume.bytes == 0 { "-".to_owned() } else { decimal(volume.bytes) },
+        "Users": or_dash(volume.users.join(", ")),
+        "Copies": or_dash(Vec::from_iter(copies).join(", ")),
+        "Backup": or_dash(backup),
+        "Verified": or_dash(last_verified(volume.verified_ms, volume.drilled_ms).unwrap_or_default()),
+        "Status": or_dash(status),
+        "Problems": volume.problems.join("; "),
+        "WentBackTo": moment_of(volume.rewound_to_ms),
+    })
+}

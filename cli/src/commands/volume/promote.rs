@@ -1,0 +1,26 @@
+//! `minictl volume promote`.
+
+use console::instant::{age, time};
+use model::{OperationKind, VolumeRequest};
+
+use crate::arguments::volume::local::PromoteArgs;
+use crate::failure::{Outcome, print};
+use crate::invocation::Invocation;
+use super::cluster;
+
+pub(crate) fn promote(args: PromoteArgs, invocation: &Invocation) -> Outcome {
+    let request = VolumeRequest {
+        to: args.to.unwrap_or_default(),
+        ..cluster::request(OperationKind::Promote, &args.volume, args.node.as_ref())
+    };
+    let done = cluster::run(&invocation.client()?, &request)?;
+    let names = done.volumes.join(", ");
+    let taken_ms = done.operation.taken_ms;
+    print(&format!(
+        "Promoted the copy of {names} on {}. It is {} old: changes after {} are missing.\n",
+        done.node,
+        age(taken_ms),
+        time(taken_ms)
+    ))?;
+    Ok(0)
+}

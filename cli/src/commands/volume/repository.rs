@@ -1,0 +1,131 @@
+//! Where the backups of a volume are, and which one is meant.
+
+use client::Client;
+use console::warn;
+use engine::copies::Protected;
+use engine::{Engine, ErrorKind, Volume};
+use jiff::Timestamp;
+use model::OperationKind;
+use remote::Caller;
+use spec::backup::{Destination, Keep, Keys, Location, Wanted};
+
+use crate::arguments::volume::backups::RepositoryArgs;
+use crate::backups::ChoiceArgs;
+use crate::failure::Failure;
+use crate::invocation::Invocation;
+use super::cluster;
+
+impl RepositoryArgs {
+    /// The managers, if they are in charge of the backups of this volume.
+    pub(super) fn managers(
+        &self,
+        name: &str,
+        invocation: &Invocation,
+    ) -> Result<Option<Client>, Failure> {
+        match self.repo {
+            Some(_) => Ok(None),
+            None => self.scope.managers(name, invocation),
+        }
+    }
+
+    /// Whether `--repo` was given.
+    pub(super) fn is_given(&self) -> bool {
+        self.repo.is_some()
+    }
+
+    /// The destination that was given.
+    fn given(&self, caller: &Caller) -> Result<Option<Destination>, Failure> {
+        let Some((to, path)) = self.repo.clone().zip(self.secret_file.as_ref()) else {
+            return Ok(None);
+        };
+        let secret = caller
+            .files()
+            .read_to_string(path)
+            .map_err(sys::error::at(path))?;
+        Location::parse(&to)
+            .and_then(|location| Keys::parse(&secret, &location))
+            .map_err(Failure::new)?;
+        Ok(Some(Destination {
+            to,
+            secret,
+            keep: Keep::default(),
+        }))
+    }
+
+    /// Returns a volume of this host with its backups. With `--repo`, it need not exist.
+    pub(super) fn one(
+        &self,
+        engine: &Engine,
+        name: &str,
+        caller: &Caller,
+    ) -> Result<Protected, Failure> {
+        let given = self.given(caller)?;
+        let volume = match given {
+            Some(_) => existing_or_new(engine, name)?,
+            None => engine.volume(name)?,
+        };
+        engine.protected(volume, given)?.ok_or_else(|| Failure::new(format!(
+            "this host has no backups of volume {name}; add `x-backup` to it in the compose file, or use --repo; for a stack, run this on a manager"
+        )))
+    }
+
+    /// Returns the same, and then the other volumes of its containers that have backups.
+    pub(super) fn group(
+        &self,
+        engine: &Engine,
+        name: &str,
+        caller: &Caller,
+    ) -> Result<Vec<Protected>, Failure> {
+        let mut group = vec![self.one(engine, name, caller)?];
+        let others = match engine.volume_group(name) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            found => found?.split_off(1),
+        };
+        // Nobody could find the backups of a volume with a random name again.
+        for other in others.into_iter().filter(|other| !other.is_anonymous()) {
+            group.extend(engine.protected(other, self.given(caller)?)?);
+        }
+        Ok(group)
+    }
+
+    /// Opens a backup in this process, whether the volume is this host's or the cluster's.
+    pub(super) fn browse(
+        &self,
+        name: &str,
+        choice: &ChoiceArgs,
+        invocation: &Invocation,
+    ) -> Result<backup::Browser, Failure> {
+        let (destination, owner_id) = if let Some(client) = self.managers(name, invocation)? {
+            let node = self.scope.node.as_ref();
+            let request = cluster::request(OperationKind::ListBackups, name, node);
+            let access = client.get_backup_access(request)?;
+            (access.policy.destination(&access.secret), access.owner_id)
+        } else {
+            let protected = self.one(&invocation.engine()?, name, &invocation.caller)?;
+            (protected.destination, protected.owner_id)
+        };
+        let name = spec::mount::volume_name(name).map_err(Failure::new)?;
+        let wanted = choice.wanted().unwrap_or(Wanted::Latest);
+        let browser = backup::Browser::open(&destination, &name, &owner_id, &wanted);
+        let browser = browser.map_err(|error| {
+            let repository = destination.repository(&name);
+            format!("repository {repository}: {}", sys::error::chain(&error))
+        })?;
+        if browser.backup().is_incomplete {
+            warn("damage has destroyed some files of this backup; their names end with .repaired");
+        }
+        Ok(browser)
+    }
+}
+
+/// Returns the volume with a name, or one that a restore can create.
+pub(super) fn existing_or_new(engine: &Engine, name: &str) -> engine::Result<Volume> {
+    match engine.volume(name) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Volume::new(
+            name.to_owned(),
+            Timestamp::now(),
+            Default::default(),
+        )),
+        found => found,
+    }
+}

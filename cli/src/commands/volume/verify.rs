@@ -1,0 +1,24 @@
+//! `minictl volume verify`.
+
+use engine::copies::Cancellation;
+use model::OperationKind;
+use spec::backup::{BackupOf, Duty, PARTS};
+
+use crate::arguments::volume::backups::VerifyArgs;
+use crate::backups::outcome;
+use crate::failure::Outcome;
+use crate::invocation::Invocation;
+use super::cluster;
+
+pub(crate) fn verify(args: &VerifyArgs, invocation: &Invocation) -> Outcome {
+    let name = &args.volume;
+    if let Some(client) = args.repository.managers(name, invocation)? {
+        let node = args.repository.scope.node.as_ref();
+        let request = cluster::request(OperationKind::Verify, name, node);
+        return outcome::in_cluster(&client, &request, Duty::ReadBack);
+    }
+    let engine = invocation.engine()?;
+    let protected = args.repository.one(&engine, name, &invocation.caller)?;
+    let read = engine.read_back(&protected, (0..PARTS).collect(), &Cancellation::default());
+    outcome::show(&BackupOf::Volume(args.volume.clone()), Duty::ReadBack, read)
+}

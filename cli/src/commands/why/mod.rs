@@ -1,0 +1,97 @@
+//! `minictl why`: prints the entries of the lists of problems that concern one thing, with its
+//! state and the end of its log.
+
+mod cluster;
+mod host;
+mod report;
+
+use diagnosis::Subject;
+use remote::compose_files;
+
+use crate::arguments::standalone::WhyArgs;
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
+use crate::manager::not_in_cluster;
+use crate::problems;
+
+pub(crate) use self::report::Report;
+
+/// How many lines of a log are shown.
+const LOG_LINES: u64 = 10;
+
+
+pub(crate) fn why(args: &WhyArgs, invocation: &Invocation) -> Outcome {
+    let reports = match &args.name {
+        Some(name) => reports(name, invocation)?,
+        None => of_this_project(invocation)?,
+    };
+    let texts: Vec<String> = reports.iter().map(Report::to_string).collect();
+    print(&texts.join("\n"))?;
+    Ok(i32::from(!reports.iter().all(Report::is_well)))
+}
+
+/// Reports on the project in the working directory.
+fn of_this_project(invocation: &Invocation) -> Result<Vec<Report>, Failure> {
+    invocation.require_local()?;
+    let mut request = compose_files::request(&[], &[], None, &invocation.caller)?;
+    compose_files::require(&request, "").map_err(|_| {
+        Failure::new("there is no compose file here; name a container, project or service, such as `minictl why web`")
+    })?;
+    request.only_printed = true;
+    let (project, _) = compose::load_project(&request).map_err(|error| Failure::of(&error))?;
+    let here = problems::of_host(invocation)?;
+    host::project(&here.engine?, &here.problems, &project)
+}
+
+/// Reports on each object that the name stands for. This host is searched first.
+fn reports(name: &str, invocation: &Invocation) -> Result<Vec<Report>, Failure> {
+    let here = invocation
+        .is_local()
+        .then(|| problems::of_host(invocation))
+        .transpose()?;
+    let mut found = Vec::new();
+    if let Some(here) = &here
+        && let Ok(engine) = &here.engine
+    {
+        found = host::containers(engine, &here.problems, name)?;
+    }
+    if !found.is_empty() {
+        return Ok(found);
+    }
+    let this_host = here.as_ref().filter(|_| name == engine::system::name());
+    // A manager without a leader knows no services, but has a problem of its own.
+    let is_impaired =
+        this_host.is_some_and(|here| matches!(here.daemon, checkup::Daemon::Impaired(_)));
+    if !is_impaired && let Some(client) = invocation.manager()? {
+        found = cluster::services(&client, here.as_ref(), name)?;
+        if !found.is_empty() {
+            return Ok(found);
+        }
+        found = cluster::nodes(&client, name)?;
+    }
+    if let Some(here) = this_host {
+        let mut report = Report::of(Subject::Host, &here.problems);
+        report
+            .entries
+            .extend(Report::of(Subject::Cluster, &here.problems).entries);
+        found.push(report);
+    }
+    if !found.is_empty() {
+        return Ok(found);
+    }
+    let Some(here) = here else {
+        return Err(not_in_cluster("service, task or stack", name));
+    };
+    // Without access to this host's containers, the name may be one of them.
+    here.engine?;
+    Err(Failure::new(format!(
+        "no container, project, service, task or stack is named {name}; see `minictl ps -a`, or `minictl service ls` on a manager"
+    )))
+}
+
+fn lines(log: &[u8]) -> Vec<String> {
+    String::from_utf8_lossy(log)
+        .lines()
+        .map(str::to_owned)
+        .collect()
+}

@@ -1,0 +1,218 @@
+//! Progress for logs and pipes: a line for each new state of a service, and for each new problem.
+//! Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::RolloutState;
+
+use crate::progress::{Progress, ServiceProgress};
+
+/// What was printed already.
+#[derive(Debug, Default)]
+pub(crate) struct PlainOutput {
+    /// The last printed state of each service.
+    states: BTreeMap<String, &'static str>,
+    /// Printed problems by service, without times and counts.
+    problems: BTreeSet<(String, String)>,
+}
+
+impl PlainOutput {
+    /// The lines that are new.
+    pub(crate) fn lines(&mut self, now: &Progress) -> Vec<String> {
+        let mut lines = Vec::new();
+        for service in &now.services {
+            let name = &service.name;
+            // Problems of a service that has converged or is being removed are over.
+            for problem in service
+                .problems
+                .iter()
+                .filter(|_| !service.converged && !service.leaving)
+            {
+                if self
+                    .problems
+                    .insert((name.clone(), without_numbers(&problem.detail)))
+                {
+                    lines.push(format!("{name}: {problem}"));
+                }
+            }
+            let Some(state) = outcome(service) else {
+                self.states.entry(name.clone()).or_insert("");
+                continue;
+            };
+            let known = self.states.insert(name.clone(), state);
+            let is_new = match known {
+                // The initial state of an unchanged service isn't news.
+                None => service.concerned,
+                Some(known) => known != state,
+            };
+            if is_new {
+                lines.push(format!("{name}: {} {state}", service.count()));
+            }
+        }
+        let is_there = |name: &String| now.services.iter().any(|service| service.name == *name);
+        let gone: Vec<String> = self
+            .states
+            .keys()
+            .filter(|name| !is_there(name))
+            .cloned()
+            .collect();
+        for name in gone {
+            self.states.remove(&name);
+            lines.push(format!("{name}: removed"));
+        }
+        lines
+    }
+}
+
+/// The state of a service, if it is worth a line.
+fn outcome(service: &ServiceProgress) -> Option<&'static str> {
+    let is_shown = match service.rollout {
+        _ if service.leaving => false,
+        _ if service.converged => service.unproven.is_zero(),
+        Some(RolloutState::Completed) | None => service.failed || service.failing,
+        Some(_) => true,
+    };
+    is_shown.then(|| service.state())
+}
+
+/// The text without its clocks, which go on though nothing changes.
+pub(crate) fn without_clocks(text: &str) -> String {
+    without(text, |word| word.contains(':'))
+}
+
+/// The text without clocks and counts: `db service_healthy 1/2, 00:12` is no news after
+/// `db service_healthy 0/2, 00:01`.
+fn without_numbers(text: &str) -> String {
+    without(text, |word| word.contains([':', '/']))
+}
+
+/// The text without words that are numbers of that kind.
+fn without(text: &str, is_meant: impl Fn(&str) -> bool) -> String {
+    let is_left = |word: &&str| {
+        let word = word.trim_matches([',', ')', '(']);
+        let is_number = word
+            .chars()
+            .all(|c| c.is_ascii_digit() || matches!(c, ':' | '/'));
+        !(is_number && is_meant(word))
+    };
+    text.split(' ')
+        .filter(is_left)
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use model::{Reason, ReasonKind};
+
+    use super::*;
+
+    fn web(running: u64, problems: &[Reason]) -> ServiceProgress {
+        ServiceProgress {
+            name: "web".to_owned(),
+            concerned: true,
+            running,
+            wanted: 2,
+            converged: running == 2,
+            problems: problems.to_vec(),
+            ..ServiceProgress::default()
+        }
+    }
+
+    fn progress(service: ServiceProgress) -> Progress {
+        Progress {
+            services: vec![service],
+            ..Progress::default()
+        }
+    }
+
+    /// One look after another, with the lines that each adds.
+    fn check(looks: &[(ServiceProgress, &[&str])]) {
+        let mut plain = PlainOutput::default();
+        for (service, expected) in looks {
+            let progress = progress(service.clone());
+            assert_eq!(plain.lines(&progress), *expected, "{progress:?}");
+        }
+    }
+
+    #[test]
+    fn a_service_that_starts_is_one_line() {
+        let unproven = ServiceProgress {
+            unproven: Duration::from_secs(3),
+            ..web(2, &[])
+        };
+        check(&[
+            (web(0, &[]), &[]),
+            (web(1, &[]), &[]),
+            (unproven, &[]),
+            (web(2, &[]), &["web: 2/2 running"]),
+            (web(2, &[]), &[]),
+        ]);
+        let unchanged = ServiceProgress {
+            concerned: false,
+            ..web(2, &[])
+        };
+        check(&[(unchanged, &[])]);
+    }
+
+    #[test]
+    fn what_is_in_the_way_is_told_once() {
+        let gate = ReasonKind::Gate.with("db service_healthy 0/2, 00:01, deadline 04:59");
+        let later = ReasonKind::Gate.with("db service_healthy 1/2, 00:13, deadline 04:47");
+        let crash = ReasonKind::Obstacle.with("failed: task: non-zero exit (3)");
+        let twice = Reason {
+            tasks: 2,
+            ..crash.clone()
+        };
+        let failing = ServiceProgress {
+            failing: true,
+            ..web(0, &[twice])
+        };
+        check(&[
+            (
+                web(0, &[gate]),
+                &["web: waiting: db service_healthy 0/2, 00:01, deadline 04:59"],
+            ),
+            (web(0, &[later]), &[]),
+            (web(0, &[crash]), &["web: failed: task: non-zero exit (3)"]),
+            (web(1, &[]), &[]),
+            (failing, &["web: 0/2 failing"]),
+        ]);
+    }
+
+    #[test]
+    fn an_update_is_told_when_it_begins_and_ends() {
+        let rolls = |state: RolloutState, converged: bool| ServiceProgress {
+            rollout: Some(state),
+            converged,
+            failed: state == RolloutState::Paused,
+            ..web(2, &[])
+        };
+        check(&[
+            (rolls(RolloutState::Updating, false), &["web: 2/2 updating"]),
+            (rolls(RolloutState::Updating, false), &[]),
+            (rolls(RolloutState::Completed, true), &["web: 2/2 running"]),
+        ]);
+        check(&[
+            (rolls(RolloutState::Updating, false), &["web: 2/2 updating"]),
+            (
+                rolls(RolloutState::Paused, false),
+                &["web: 2/2 update paused"],
+            ),
+        ]);
+    }
+
+    #[test]
+    fn a_service_that_is_removed_is_told() {
+        let mut plain = PlainOutput::default();
+        let leaving = ServiceProgress {
+            leaving: true,
+            ..web(2, &[])
+        };
+        assert_eq!(plain.lines(&progress(leaving)), Vec::<String>::new());
+        assert_eq!(plain.lines(&Progress::default()), ["web: removed"]);
+        assert_eq!(plain.lines(&Progress::default()), Vec::<String>::new());
+    }
+}
