@@ -1,4 +1,4 @@
-//! The program: prints plans, and carries out or undoes one group after another.
+//! Prints plans, and carries out or undoes one group after another.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -17,7 +17,7 @@ use crate::plan::{Plan, check_room, list};
 use crate::say;
 use crate::swarm::{self, Swarm};
 
-/// The program `mini-adopt`. Its only argument is the options of `minictl adopt`, as JSON.
+/// Runs the program `mini-adopt`. Its only argument is the options of `minictl adopt`, as JSON.
 pub fn main() -> ExitCode {
     match run() {
         Ok(()) => ExitCode::SUCCESS,
@@ -48,24 +48,18 @@ fn run() -> Result<()> {
     // A lost terminal must not leave a group down.
     let hangups = sys::signals::Signals::catch([rustix::process::Signal::HUP.as_raw()]);
     let _hangups = hangups.map_err(Error::io("catch", "SIGHUP"))?;
-    let swarm = directory.join("swarm");
-    let host = directory.join("host");
-    let (own, other, advice) = if options.swarm {
-        (
-            &swarm,
-            &host,
-            "containers of this host were moved; leave out --swarm",
-        )
-    } else {
-        (&host, &swarm, "stacks of a Swarm were moved; add --swarm")
-    };
-    if options.undo && !has_journals(own)? && has_journals(other)? {
-        fail!("only {advice}");
-    }
+    let of_swarm = directory.join("swarm");
+    let of_host = directory.join("host");
     if options.swarm {
-        drive(&Swarm::open(&context)?, options, own)
+        if options.undo && !has_journals(&of_swarm)? && has_journals(&of_host)? {
+            fail!("only containers of this host were moved; leave out --swarm");
+        }
+        drive(&Swarm::open(&context)?, options, &of_swarm)
     } else {
-        drive(&Host::open(&context)?, options, own)
+        if options.undo && !has_journals(&of_host)? && has_journals(&of_swarm)? {
+            fail!("only stacks of a Swarm were moved; add --swarm");
+        }
+        drive(&Host::open(&context)?, options, &of_host)
     }
 }
 
@@ -166,7 +160,7 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
         say(format!("{}\n{}", list(&plan.names), plan.report));
     }
     if options.apply {
-        plans.iter().try_for_each(|plan| check(plan, options))?;
+        check_all(&plans, options)?;
         for plan in plans {
             apply(
                 mover,
@@ -174,7 +168,7 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
             )?;
         }
     } else if !plans.is_empty() {
-        let next = match plans.iter().try_for_each(|plan| check(plan, options)) {
+        let next = match check_all(&plans, options) {
             Ok(()) => "Add --apply to carry out this plan.".to_owned(),
             Err(why) => format!("--apply would refuse, because {why}."),
         };
@@ -185,12 +179,20 @@ fn drive<M: Mover>(mover: &M, options: &Options, directory: &Path) -> Result<()>
     Ok(())
 }
 
+fn check_all<G>(plans: &[Plan<G>], options: &Options) -> Result<()> {
+    for plan in plans {
+        check(plan, options)?;
+    }
+    Ok(())
+}
+
+/// Fails if a plan has an obstacle, or a loss that was not accepted.
 fn check<G>(plan: &Plan<G>, options: &Options) -> Result<()> {
     let names = list(&plan.names);
     if let Some(obstacle) = plan.report.obstacles.first() {
         fail!("{names} can't move: {obstacle}");
     }
-    let losses: BTreeSet<_> = plan.report.losses.iter().map(|loss| loss.0).collect();
+    let losses: BTreeSet<_> = plan.report.losses.keys().copied().collect();
     if !losses.is_subset(&options.accept) {
         let words = list(losses).replace(' ', "");
         fail!(
@@ -253,7 +255,8 @@ fn undo<M: Mover>(mover: &M, journal: &mut Journal<M::Group>) -> Result<()> {
     journal.remove()
 }
 
-/// The journal is gone by now, so a container that can't start does not block other moves.
+/// Says whether Docker's side has come up after an undo. The journal is gone by now, so a container
+/// that can't start does not block other moves.
 fn report_return<M: Mover>(mover: &M, journal: &Journal<M::Group>) -> Result<()> {
     let names = list(&journal.names);
     if journal.phase > Phase::Preparing

@@ -1,4 +1,4 @@
-//! Errors. They are all printed by this crate.
+//! Defines the errors of this crate, which also prints them all.
 
 use std::fmt::Display;
 use std::io;
@@ -13,6 +13,11 @@ pub(crate) enum Error {
     Network(#[from] network::Error),
     #[error("read or write JSON")]
     Json(#[from] serde_json::Error),
+    #[error("read {answer}")]
+    Unreadable {
+        answer: String,
+        source: serde_json::Error,
+    },
     #[error("{operation}")]
     Io {
         operation: String,
@@ -35,6 +40,11 @@ impl Error {
             source,
         }
     }
+
+    /// Wraps the reason why another program's `answer` can't be understood.
+    pub(crate) fn unreadable(answer: String) -> impl FnOnce(serde_json::Error) -> Error {
+        move |source| Error::Unreadable { answer, source }
+    }
 }
 
 /// Returns an error with a formatted message.
@@ -45,7 +55,7 @@ macro_rules! fail {
 }
 pub(crate) use fail;
 
-/// `None` if the engine says that the object doesn't exist.
+/// Turns the engine's answer that an object doesn't exist into `None`.
 pub(crate) fn if_found<T>(result: engine::Result<T>) -> Result<Option<T>> {
     match result {
         Err(error) if error.kind() == engine::ErrorKind::NotFound => Ok(None),

@@ -1,106 +1,103 @@
-//! Looks at the files of containers; at those of Docker through the roots of their processes.
+//! Looks at the files of containers. Those of Docker are found through the root of a process.
 
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use engine::{Container, Engine};
+use engine::Engine;
+use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use sys::root::{Links, OFlag, Root};
 
-use crate::docker::{Docker, Json};
+use crate::docker::{Container, Docker, Mount};
 use crate::error::Result;
 use crate::plan::own_files;
 
-/// The facts about a container's files that a plan needs.
+/// Holds the facts about a container's files that a plan needs.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Files {
-    /// The paths that it has changed in its own layer; if it runs, without directories.
+    /// The container has changed these paths in its own layer. If it runs, none is a directory.
     pub(crate) changes: Vec<PathBuf>,
-    /// The directories that are left out of these.
+    /// The container has also changed these directories.
     pub(crate) directories: Vec<PathBuf>,
-    /// The sources of its mounts at which this process finds other files, or none.
+    /// At these paths of the host, this process finds other files than the container, or none.
     pub(crate) hidden: Vec<String>,
-    /// The room that its image needs in mini, which keeps the layers and their archives.
+    /// The image needs this much room in mini, which keeps the layers and their archives.
     pub(crate) image_bytes: u64,
 }
 
 impl Files {
-    pub(crate) fn of(docker: &Docker, inspect: &Value) -> Result<Files> {
-        let status = |path: &Path| open(inspect, path, OFlag::O_PATH)?.metadata();
-        let (directories, changes) = changes(docker, inspect["Id"].text())?
+    pub(crate) fn of(docker: &Docker, container: &Container) -> Result<Files> {
+        let (directories, changes) = docker
+            .changed_paths(container.id())?
             .into_iter()
-            .partition(|path| {
-                open(
-                    inspect,
-                    path,
-                    OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_DIRECTORY,
-                )
-                .is_ok()
-            });
-        // Docker may be a snap, or behind a forwarded socket. What can't be compared is hidden.
-        let is_visible = |mount: &Value| {
-            let source = Path::new(mount["Source"].text());
-            let target = Path::new(mount["Destination"].text());
-            let given = inspect["HostConfig"]["Mounts"]
-                .items()
-                .find(|mount| Path::new(mount["Target"].text()) == target);
-            let subpath = given.and_then(|mount| mount["VolumeOptions"]["Subpath"].as_str());
-            let ours =
-                fs::metadata(subpath.map_or(source.to_owned(), |subpath| source.join(subpath)));
-            // An editor replaces a mounted file, and a restart in Docker would get the new one too.
-            let identity =
-                |metadata: Metadata| metadata.is_dir().then(|| (metadata.dev(), metadata.ino()));
-            spec::mount::is_system_path(source)
-                || ours.is_ok_and(|ours| {
-                    status(target).is_ok_and(|theirs| identity(ours) == identity(theirs))
-                })
-        };
-        let hidden = if inspect["State"]["Status"] == "running" {
-            let mounts = inspect["Mounts"]
-                .items()
-                .filter(|mount| mount["Type"] != "tmpfs" && !is_visible(mount));
-            mounts.map(|mount| mount["Source"].string()).collect()
-        } else {
-            let own = format!(
-                "{}/containers/{}",
-                docker.info["DockerRootDir"].text(),
-                inspect["Id"].text()
-            );
-            Vec::from_iter((!Path::new(&own).exists()).then_some(own))
-        };
-        let image = docker.find(&format!("/images/{}/json", inspect["Image"].text()))?;
+            .partition(|path| is_directory(container, path));
+        let hidden = hidden_paths(docker, container);
+        let image = docker.find_image(container.image_id())?;
+        let bytes = image.and_then(|image| image.bytes());
         Ok(Files {
             changes,
             directories,
             hidden,
-            image_bytes: image
-                .and_then(|image| image["Size"].as_u64())
-                .map_or(0, |size| 2 * size),
+            image_bytes: bytes.map_or(0, |bytes| 2 * bytes),
         })
     }
 
-    /// All paths that it has changed in its own layer.
+    /// Returns all paths that the container has changed in its own layer.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
         self.changes.iter().chain(&self.directories)
     }
 }
 
-/// The paths that a container has changed in its own layer.
-pub(crate) fn changes(docker: &Docker, id: &str) -> Result<Vec<PathBuf>> {
-    let changes = docker.get(&format!("/containers/{id}/changes"))?;
-    Ok(changes
-        .items()
-        .map(|change| change["Path"].text().into())
-        .collect())
+fn is_directory(container: &Container, path: &Path) -> bool {
+    let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_DIRECTORY;
+    open(container, path, flags).is_ok()
+}
+
+/// Returns the paths at which this process does not see what dockerd sees. That happens if Docker
+/// is a snap, or behind a forwarded socket.
+fn hidden_paths(docker: &Docker, container: &Container) -> Vec<String> {
+    if container.status() == "running" {
+        return container
+            .lasting_mounts()
+            .filter(|mount| !is_visible(container, mount))
+            .map(|mount| mount.source().to_owned())
+            .collect();
+    }
+    let root = docker.info.docker_root_dir.display();
+    let directory = format!("{root}/containers/{}", container.id());
+    if Path::new(&directory).exists() {
+        Vec::new()
+    } else {
+        vec![directory]
+    }
+}
+
+/// Returns whether the source of a mount has the files that the container has at its target. What
+/// can't be compared counts as hidden.
+fn is_visible(container: &Container, mount: &Mount) -> bool {
+    let source = Path::new(mount.source());
+    if spec::mount::is_system_path(source) {
+        return true;
+    }
+    let ours = match container.spec_of(mount).and_then(|spec| spec.subpath()) {
+        Some(subpath) => fs::metadata(source.join(subpath)),
+        None => fs::metadata(source),
+    };
+    // An editor replaces a mounted file, and a restart in Docker would get the new one too.
+    let identity = |metadata: Metadata| metadata.is_dir().then(|| (metadata.dev(), metadata.ino()));
+    ours.is_ok_and(|ours| {
+        open(container, mount.target(), OFlag::O_PATH)
+            .and_then(|file| file.metadata())
+            .is_ok_and(|theirs| identity(ours) == identity(theirs))
+    })
 }
 
 /// Lists the files that a container of mini has written outside its volumes.
 pub(crate) fn written_in_mini(
     engine: &Engine,
-    container: &Container,
+    container: &engine::Container,
 ) -> engine::Result<Vec<String>> {
     let mut changes: Vec<_> = engine
         .changes(container.id())?
@@ -121,17 +118,17 @@ pub(crate) fn written_in_mini(
 }
 
 /// Reads a file of a running container. For a secret, `docker cp` would give an empty file.
-pub(crate) fn read(inspect: &Value, path: &Path) -> io::Result<Vec<u8>> {
-    /// Far more than any secret or config has.
+pub(crate) fn read(container: &Container, path: &Path) -> io::Result<Vec<u8>> {
+    /// This is far more than any secret or config has.
     const LIMIT: u64 = 16 << 20;
-    root_of(inspect)?.read(path, LIMIT)
+    root_of(container)?.read(path, LIMIT)
 }
 
-fn open(inspect: &Value, path: &Path, flags: OFlag) -> io::Result<File> {
-    Ok(root_of(inspect)?.open(path, flags)?.into())
+fn open(container: &Container, path: &Path, flags: OFlag) -> io::Result<File> {
+    Ok(root_of(container)?.open(path, flags)?.into())
 }
 
-fn root_of(inspect: &Value) -> io::Result<Root> {
-    let path = format!("/proc/{}/root", inspect["State"]["Pid"]);
-    Root::at(path.as_ref(), Links::AsInContainer)
+fn root_of(container: &Container) -> io::Result<Root> {
+    let pid = container.pid().ok_or(Errno::NOENT)?;
+    Root::at(format!("/proc/{pid}/root").as_ref(), Links::AsInContainer)
 }

@@ -1,4 +1,4 @@
-//! One file for each group whose move has begun and has not been undone.
+//! Keeps one file for each group whose move has begun and has not been undone.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use sys::files::{self, Durable};
 
 use crate::error::{Error, Result};
 
-/// The work that may have begun.
+/// Names the work of a move that may have begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Phase {
     /// Objects are created and data is copied. Docker serves as before.
@@ -22,15 +22,15 @@ pub(crate) enum Phase {
     Done,
 }
 
-/// One attempt to move a group.
+/// Records one attempt to move a group.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Journal<G> {
-    /// The value of [`crate::LABEL`].
+    /// What the attempt creates has this ID in the label [`crate::LABEL`].
     pub(crate) id: String,
     pub(crate) names: BTreeSet<String>,
     pub(crate) phase: Phase,
     pub(crate) is_undoing: bool,
-    /// The plan. It can't be made again once Docker's side has stopped.
+    /// The plan is stored because it can't be made again once Docker's side has stopped.
     pub(crate) group: G,
     #[serde(skip)]
     pub(crate) path: PathBuf,
@@ -54,7 +54,7 @@ impl<G: Serialize + DeserializeOwned> Journal<G> {
         Ok(journal)
     }
 
-    /// All journals in a directory, an unfinished one first.
+    /// Reads all journals in a directory. An unfinished one comes first.
     pub(crate) fn all(directory: &Path) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         for path in paths(directory)? {
@@ -85,7 +85,7 @@ impl<G: Serialize + DeserializeOwned> Journal<G> {
     }
 }
 
-/// The files of the journals in a directory.
+/// Returns the files of the journals in a directory.
 pub(crate) fn paths(directory: &Path) -> Result<Vec<PathBuf>> {
     let names = files::names(directory).map_err(Error::io("list", directory.display()))?;
     let names = names.iter().filter(|name| name.ends_with(".json"));

@@ -1,4 +1,4 @@
-//! The interface of the two kinds of moves, and what both work with.
+//! Defines the interface of the two kinds of moves, and what both work with.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -8,12 +8,12 @@ use engine::{Config, Engine};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::docker::{Docker, Json};
+use crate::docker::Docker;
 use crate::error::{Result, fail};
 use crate::journal::Journal;
 use crate::plan::{DockerPaths, Loss, Plan};
 
-/// How long everything must stay ready before a move counts as successful.
+/// Everything must stay ready for this long before a move counts as successful.
 pub(crate) const SETTLING: Duration = Duration::from_secs(3);
 
 /// Moves the groups of a host, or of a Swarm.
@@ -22,7 +22,7 @@ pub(crate) trait Mover {
 
     /// Plans all that has no journal yet, and prints what belongs to no group. Changes nothing.
     fn plan(&self, begun: &[Journal<Self::Group>]) -> Result<Vec<Plan<Self::Group>>>;
-    /// The bytes that are available for copies, by host.
+    /// Returns the bytes that are available for copies, by host.
     fn free_bytes(&self) -> Result<BTreeMap<String, u64>>;
     /// Continues from the journal's phase until the group is ready under mini.
     fn apply(&self, journal: &mut Journal<Self::Group>) -> Result<()>;
@@ -32,11 +32,11 @@ pub(crate) trait Mover {
     fn missing(&self, journal: &Journal<Self::Group>) -> Result<Option<String>>;
     /// Goes back from any phase.
     fn undo(&self, journal: &Journal<Self::Group>) -> Result<()>;
-    /// After an undo, fails unless Docker's side comes up.
+    /// Fails unless Docker's side comes up after an undo.
     fn check_running(&self, journal: &Journal<Self::Group>) -> Result<()>;
 }
 
-/// See `cli/src/adopt.rs`.
+/// Holds the options of `minictl adopt`, which `cli/src/adopt.rs` explains and sends.
 #[derive(Deserialize)]
 pub(crate) struct Options {
     pub(crate) names: BTreeSet<String>,
@@ -54,7 +54,7 @@ pub(crate) struct Options {
     minictl: PathBuf,
 }
 
-/// The options, and both engines of this host.
+/// Holds the options, and both engines of this host.
 pub(crate) struct Context {
     pub(crate) options: Options,
     pub(crate) docker: Docker,
@@ -78,7 +78,7 @@ impl Context {
         })
     }
 
-    /// The directory with the lock, the journals and the compose files.
+    /// Returns the directory with the lock, the journals and the compose files.
     pub(crate) fn directory(&self) -> PathBuf {
         self.engine.config().data_root.join("adopt")
     }
@@ -86,7 +86,7 @@ impl Context {
     pub(crate) fn docker_paths(&self) -> DockerPaths {
         DockerPaths {
             socket: self.docker.socket.clone(),
-            root: self.docker.info["DockerRootDir"].text().into(),
+            root: self.docker.info.docker_root_dir.clone(),
         }
     }
 }

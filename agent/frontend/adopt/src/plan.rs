@@ -1,31 +1,31 @@
-//! What the plans for a host and for a Swarm have in common. Pure.
+//! Holds what the plans for a host and for a Swarm have in common. It has no side effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use spec::units::decimal;
 
-use crate::docker::Json;
+use crate::docker::Container;
 use crate::files::Files;
+use crate::object::{Kind, Object};
 use crate::volumes::Volume;
 
-/// A cautious guess of the bytes that the last pass over a volume compares in a second.
+/// The last pass over a volume compares this many bytes in a second, by a cautious guess.
 const BYTES_PER_SECOND: u64 = 500_000_000;
 
-/// The plan for one group.
+/// Describes how one group moves.
 pub(crate) struct Plan<G> {
-    /// Its projects, stacks and single containers. Each of these names selects the whole group.
+    /// These are the group's projects, stacks and single containers. Each selects the whole group.
     pub(crate) names: BTreeSet<String>,
-    /// Nothing of it runs, so it only moves if it is named.
+    /// Nothing of the group runs, so it only moves if it is named.
     pub(crate) is_idle: bool,
     pub(crate) report: Report,
     pub(crate) group: G,
 }
 
-/// A kind of thing that is not carried over. These are the values of `--accept`.
+/// Names a kind of thing that is not carried over. These are the values of `--accept`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Loss {
@@ -43,16 +43,19 @@ impl Display for Loss {
     }
 }
 
-/// The text of a plan, with its losses and obstacles.
+/// Holds the text of a plan, with its losses and obstacles.
 #[derive(Default)]
 pub(crate) struct Report {
     lines: Vec<String>,
-    pub(crate) losses: BTreeSet<(Loss, String)>,
-    /// Why the group can't move at all.
+    pub(crate) losses: BTreeMap<Loss, BTreeSet<String>>,
+    /// These are the reasons why the group can't move at all.
     pub(crate) obstacles: BTreeSet<String>,
-    /// The bytes that each host needs for each volume and image.
-    pub(crate) room: BTreeMap<(String, String), u64>,
+    /// Each host needs room for these volumes and images.
+    room: BTreeMap<String, Sizes>,
 }
+
+/// Maps the names of volumes and the IDs of images to their sizes in bytes.
+type Sizes = BTreeMap<String, u64>;
 
 impl Report {
     pub(crate) fn line(&mut self, kind: &str, text: impl Display) {
@@ -63,25 +66,28 @@ impl Report {
     }
 
     pub(crate) fn lose(&mut self, loss: Loss, text: String) {
-        self.losses.insert((loss, text));
+        self.losses.entry(loss).or_default().insert(text);
     }
 
     pub(crate) fn refuse(&mut self, text: String) {
         self.obstacles.insert(text);
     }
 
-    pub(crate) fn refuse_taken(&mut self, kind: &str, name: &str) {
+    pub(crate) fn refuse_taken(&mut self, kind: Kind, name: &str) {
         self.refuse(format!(
             "mini already has the {kind} {name}; save what you need from it, then remove it"
         ));
     }
 
+    /// Notes that `host` needs room for a volume or an image. Each of these counts only once.
+    pub(crate) fn reserve(&mut self, host: &str, name: &str, bytes: u64) {
+        let sizes = self.room.entry(host.to_owned()).or_default();
+        sizes.insert(name.to_owned(), bytes);
+    }
+
     /// Notes the image of a container on `host`, and refuses mounts that can't be seen.
-    pub(crate) fn files(&mut self, host: &str, inspect: &Value, files: &Files) {
-        self.room.insert(
-            (host.to_owned(), inspect["Image"].string()),
-            files.image_bytes,
-        );
+    pub(crate) fn files(&mut self, host: &str, container: &Container, files: &Files) {
+        self.reserve(host, container.image_id(), files.image_bytes);
         for path in &files.hidden {
             self.refuse(format!("{path} on {host} is not what Docker's container has there; dockerd must see the same files as this command"));
         }
@@ -96,8 +102,7 @@ impl Report {
         {
             self.refuse(format!("volume {name} leads to Docker's own files in {device}; mount those volumes by their names"));
         }
-        self.room
-            .insert((host.to_owned(), volume.name.clone()), volume.bytes);
+        self.reserve(host, &volume.name, volume.bytes);
         if volume.has_mounts {
             self.lose(
                 Loss::Volumes,
@@ -107,7 +112,7 @@ impl Report {
             );
         }
         if volume.is_taken {
-            self.refuse_taken("volume", name);
+            self.refuse_taken(Kind::Volume, name);
         }
         if volume.driver != "local" {
             self.refuse(format!(
@@ -165,7 +170,8 @@ impl Report {
 
     pub(crate) fn pause<'a>(&mut self, volumes: impl Iterator<Item = &'a Volume>) {
         let mut text = "as long as the programs take to stop and to start".to_owned();
-        if let busy @ 1.. = volumes.map(|volume| volume.busy_bytes).sum::<u64>() {
+        let busy: u64 = volumes.map(|volume| volume.busy_bytes).sum();
+        if busy > 0 {
             let seconds = busy.div_ceil(BYTES_PER_SECOND);
             text += &format!(
                 ", and about {seconds} s to compare {} of files in use",
@@ -178,15 +184,18 @@ impl Report {
 
 impl Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.lines
-            .iter()
-            .try_for_each(|line| writeln!(f, "  {line}"))?;
-        for (loss, text) in &self.losses {
-            writeln!(f, "  needs --accept {loss}: {text}")?;
+        for line in &self.lines {
+            writeln!(f, "  {line}")?;
         }
-        self.obstacles
-            .iter()
-            .try_for_each(|text| writeln!(f, "  can't move: {text}"))
+        for (loss, texts) in &self.losses {
+            for text in texts {
+                writeln!(f, "  needs --accept {loss}: {text}")?;
+            }
+        }
+        for text in &self.obstacles {
+            writeln!(f, "  can't move: {text}")?;
+        }
+        Ok(())
     }
 }
 
@@ -195,15 +204,12 @@ impl Display for Report {
 pub(crate) fn check_room<G>(plans: &mut [Plan<G>], free: &BTreeMap<String, u64>) {
     /// These bytes must stay free, because containers keep writing during the copy.
     const MARGIN: u64 = 1 << 30;
-    let mut room = BTreeMap::new();
+    let mut room: BTreeMap<&String, Sizes> = BTreeMap::new();
     for Plan { report, .. } in plans {
-        room.append(&mut report.room);
         for (host, free) in free {
-            let bytes: u64 = room
-                .iter()
-                .filter(|((on, _), _)| on == host)
-                .map(|entry| entry.1)
-                .sum();
+            let sizes = room.entry(host).or_default();
+            sizes.extend(report.room.remove(host).unwrap_or_default());
+            let bytes: u64 = sizes.values().sum();
             if bytes + MARGIN > *free {
                 report.refuse(format!("{host} needs {} for the copies and a margin, but has {}; make room, or move fewer groups", decimal(bytes + MARGIN), decimal(*free)));
             }
@@ -211,31 +217,34 @@ pub(crate) fn check_room<G>(plans: &mut [Plan<G>], free: &BTreeMap<String, u64>)
     }
 }
 
-/// The socket and the data directory of dockerd.
+/// Says where dockerd has its socket and its data directory.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct DockerPaths {
     pub(crate) socket: PathBuf,
     pub(crate) root: PathBuf,
 }
 
-/// The objects and paths that a container or a service may share with others.
+/// Lists the objects and paths that a container or a service may share with others.
 #[derive(Default)]
 pub(crate) struct Ties {
-    /// The kinds and names of the objects that it uses.
-    pub(crate) objects: BTreeSet<(&'static str, String)>,
-    /// The paths of the host that it mounts, and whether it can write to them.
-    pub(crate) paths: Vec<(PathBuf, bool)>,
+    pub(crate) objects: BTreeSet<Object>,
+    pub(crate) paths: Vec<MountedPath>,
+}
+
+/// Describes a path of the host that a container or a service mounts.
+pub(crate) struct MountedPath {
+    pub(crate) path: PathBuf,
+    pub(crate) is_writable: bool,
 }
 
 impl Ties {
     fn meet(&self, other: &Ties) -> bool {
-        let shares = |(path, writes): &(PathBuf, bool)| {
-            other
-                .paths
-                .iter()
-                .any(|(theirs, they_write)| (*writes || *they_write) && share_data(path, theirs))
+        let is_shared = |ours: &MountedPath| {
+            other.paths.iter().any(|theirs| {
+                (ours.is_writable || theirs.is_writable) && share_data(&ours.path, &theirs.path)
+            })
         };
-        !self.objects.is_disjoint(&other.objects) || self.paths.iter().any(shares)
+        !self.objects.is_disjoint(&other.objects) || self.paths.iter().any(is_shared)
     }
 }
 
@@ -243,32 +252,36 @@ fn overlap(one: &Path, other: &Path) -> bool {
     one.starts_with(other) || other.starts_with(one)
 }
 
-/// Whether bind mounts of these two paths can have the same data.
+/// Returns whether bind mounts of these two paths can have the same data.
 pub(crate) fn share_data(one: &Path, other: &Path) -> bool {
     overlap(one, other) && !spec::mount::is_system_path(one) && !spec::mount::is_system_path(other)
 }
 
 /// Splits items into the groups that are tied together, directly or through others.
 pub(crate) fn groups<T>(items: &[T], ties: impl Fn(&T) -> Ties) -> Vec<Vec<&T>> {
-    let mut groups: Vec<Vec<(&T, Ties)>> = Vec::new();
+    struct Member<'a, T> {
+        item: &'a T,
+        ties: Ties,
+    }
+    let mut groups: Vec<Vec<Member<'_, T>>> = Vec::new();
     for item in items {
-        let own = ties(item);
+        let ties = ties(item);
         let tied = groups.extract_if(.., |group| {
-            group.iter().any(|(_, other_ties)| other_ties.meet(&own))
+            group.iter().any(|member| member.ties.meet(&ties))
         });
         let mut merged: Vec<_> = tied.flatten().collect();
-        merged.push((item, own));
+        merged.push(Member { item, ties });
         groups.push(merged);
     }
     groups
         .iter()
-        .map(|group| group.iter().map(|member| member.0).collect())
+        .map(|group| group.iter().map(|member| member.item).collect())
         .collect()
 }
 
 /// Orders items so that each only `needs` those of earlier waves. A cycle shares the last wave.
 pub(crate) fn waves<T>(items: &[T], needs: impl Fn(&T, &T) -> bool) -> Vec<Vec<&T>> {
-    let mut left = Vec::from_iter(items);
+    let mut left: Vec<_> = items.iter().collect();
     let mut waves = Vec::new();
     while !left.is_empty() {
         let (waiting, free): (Vec<&T>, Vec<&T>) = left
@@ -284,8 +297,9 @@ pub(crate) fn waves<T>(items: &[T], needs: impl Fn(&T, &T) -> bool) -> Vec<Vec<&
     waves
 }
 
-/// The changes of a container's layer that its programs have made, without parent directories,
-/// mount points, Python's compiled modules, and the PID files, locks and sockets in `/run`.
+/// Returns the changes of a container's layer that its programs have made. It leaves out parent
+/// directories, mount points, Python's compiled modules, and PID files, locks and sockets in
+/// `/run`.
 pub(crate) fn own_files(changes: &[PathBuf], mount_points: &[PathBuf]) -> Vec<String> {
     // In most images, `/var/run` is a link to `/run`.
     let linked = mount_points
@@ -308,8 +322,8 @@ pub(crate) fn own_files(changes: &[PathBuf], mount_points: &[PathBuf]) -> Vec<St
     own.map(|path| path.display().to_string()).collect()
 }
 
-/// Whether a program creates this file again when it starts. Not everything in `/run` is such a
-/// file: Compose copies secrets there, to a path that the compose file may choose.
+/// Returns whether a program creates this file again when it starts. Not everything in `/run` is
+/// such a file: Compose copies secrets there, to a path that the compose file may choose.
 fn is_runtime_file(path: &Path) -> bool {
     let Some(below) = ["/run", "/var/run"]
         .iter()
@@ -331,28 +345,7 @@ fn is_runtime_file(path: &Path) -> bool {
     !below.starts_with("secrets") && name.split(['.', '-', '_']).any(is_marker)
 }
 
-/// The mount points in the output of `docker inspect`.
-pub(crate) fn mount_points(inspect: &Value) -> Vec<PathBuf> {
-    let mounts = inspect["Mounts"]
-        .items()
-        .map(|mount| mount["Destination"].text().into());
-    mounts
-        .chain(
-            inspect["HostConfig"]["Tmpfs"]
-                .entries()
-                .map(|entry| entry.0.into()),
-        )
-        .collect()
-}
-
-/// Whether a container can write to a volume or to a directory of the host.
-pub(crate) fn has_writable_mounts(inspect: &Value) -> bool {
-    inspect["Mounts"]
-        .items()
-        .any(|mount| mount["RW"] == true && mount["Type"] != "tmpfs")
-}
-
-/// Words, separated by commas.
+/// Joins words with commas.
 pub(crate) fn list(words: impl IntoIterator<Item: Display>) -> String {
     words
         .into_iter()
@@ -361,7 +354,7 @@ pub(crate) fn list(words: impl IntoIterator<Item: Display>) -> String {
         .join(", ")
 }
 
-/// The first few of some paths.
+/// Lists the first few paths, and says how many more there are.
 pub(crate) fn sample(paths: &[String]) -> String {
     let first = list(paths.iter().take(5).map(|path| path.escape_debug()));
     match paths.len().saturating_sub(5) {

@@ -1,4 +1,4 @@
-//! The listening ports and the connections of containers.
+//! Looks at the listening ports and the connections of containers.
 
 use std::collections::BTreeSet;
 use std::thread::sleep;
@@ -6,28 +6,21 @@ use std::time::{Duration, Instant};
 
 use engine::Listeners;
 use network::conntrack::{self, FlowFilter};
-use serde_json::Value;
 
-use crate::docker::Json;
+use crate::docker::Container;
 use crate::error::Result;
 
-/// From here on, the kernel may have chosen a port, which differs after each start: see ip(7).
+/// The kernel may have chosen a port from this number on, and chooses anew at each start: ip(7).
 pub(crate) const EPHEMERAL_PORTS: u16 = 32768;
-/// How long open connections may last before their container stops.
+/// Open connections may last this long before their container stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The main process of a container of Docker, if it runs.
-pub(crate) fn pid_of(inspect: &Value) -> Option<i32> {
-    i32::try_from(inspect["State"]["Pid"].as_i64()?)
-        .ok()
-        .filter(|pid| *pid > 0)
-}
-
-/// The TCP ports on which a container of Docker listens, if its network namespace is its own.
-pub(crate) fn listening(inspect: &Value) -> BTreeSet<u16> {
-    let mode = inspect["HostConfig"]["NetworkMode"].text();
-    let pid = pid_of(inspect).filter(|_| mode != "host" && !mode.starts_with("container:"));
-    pid.map(Listeners::of_process).unwrap_or_default().ports
+/// Returns the TCP ports on which a container of Docker listens, if it has its own network stack.
+pub(crate) fn listening(container: &Container) -> BTreeSet<u16> {
+    match container.pid() {
+        Some(pid) if !container.network_namespace().is_shared() => Listeners::of_process(pid).ports,
+        _ => BTreeSet::new(),
+    }
 }
 
 /// Names one of these TCP ports on which a container of mini does not listen.
@@ -59,9 +52,11 @@ pub(crate) fn drain(pids: &[i32]) {
     }
 }
 
-/// A UDP flow would stay with its old target for as long as its client keeps sending.
+/// Ends the UDP flows to these ports. Otherwise, a flow would stay with its old target for as long
+/// as its client keeps sending.
 pub(crate) fn forget_udp_flows(ports: &BTreeSet<u16>) -> Result<()> {
     Ok(conntrack::forget(FlowFilter::Udp, |flow| {
-        ports.contains(&flow.destination.1)
+        let (_address, port) = flow.destination;
+        ports.contains(&port)
     })?)
 }

@@ -19,7 +19,7 @@ use spec::volume::{VolumeOptions, VolumeSpec};
 use sys::files::if_there;
 
 use crate::LABEL;
-use crate::docker::{Docker, Json};
+use crate::docker::Docker;
 use crate::error::{Error, Result, fail, if_found};
 use crate::plan::sample;
 
@@ -27,10 +27,10 @@ use crate::plan::sample;
 const BUSY: Duration = Duration::from_secs(60);
 /// Each pass is shorter than the one before, and so leaves less for the pause.
 const EARLY_PASSES: usize = 3;
-/// How often the last pass writes its changes to the disk.
+/// The last pass writes its changes to the disk this often.
 const SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A volume of Docker.
+/// Describes a volume of Docker, and what it takes to copy it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Volume {
     pub(crate) name: String,
@@ -39,11 +39,11 @@ pub(crate) struct Volume {
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) options: BTreeMap<String, String>,
     pub(crate) bytes: u64,
-    /// The size of the files that have changed recently.
+    /// The files that have changed recently have this size.
     pub(crate) busy_bytes: u64,
-    /// Whether a file system is mounted at its directory, or below it.
+    /// A file system is mounted at the volume's directory, or below it.
     pub(crate) has_mounts: bool,
-    /// Whether mini had a volume with this name before.
+    /// There was a volume with this name in mini before the move.
     pub(crate) is_taken: bool,
 }
 
@@ -53,19 +53,19 @@ impl Volume {
     }
 }
 
-/// All volumes of Docker, by name.
+/// Returns all volumes of Docker, by name.
 pub(crate) fn survey(docker: &Docker, engine: &Engine) -> Result<BTreeMap<String, Volume>> {
     let mut all = BTreeMap::new();
     let mounts = fs::read("/proc/self/mounts").map_err(Error::io("read", "the mounts"))?;
     let mounts = String::from_utf8_lossy(&mounts);
-    for listed in docker.get("/volumes")?["Volumes"].items() {
+    for listed in docker.volumes()? {
         let mut volume = Volume {
-            name: listed["Name"].string(),
-            driver: listed["Driver"].string(),
-            path: listed["Mountpoint"].text().into(),
-            labels: listed["Labels"].strings(),
-            options: listed["Options"].strings(),
-            is_taken: if_found(engine.volume(listed["Name"].text()))?.is_some(),
+            is_taken: if_found(engine.volume(&listed.name))?.is_some(),
+            name: listed.name,
+            driver: listed.driver,
+            path: listed.mountpoint,
+            labels: listed.labels,
+            options: listed.options,
             ..Volume::default()
         };
         if volume.is_copied() {
@@ -75,14 +75,14 @@ pub(crate) fn survey(docker: &Docker, engine: &Engine) -> Result<BTreeMap<String
             let mut points = mounts.lines().filter_map(|line| line.split(' ').nth(1));
             volume.has_mounts = points.any(|point| Path::new(point).starts_with(&volume.path));
             volume.bytes = engine::size_of_tree(&volume.path);
-            volume.busy_bytes = changed_since(&volume.path, Timestamp::now() - BUSY)?.1;
+            volume.busy_bytes = changed_since(&volume.path, Timestamp::now() - BUSY)?.bytes;
         }
         all.insert(volume.name.clone(), volume);
     }
     Ok(all)
 }
 
-/// The bytes that are available for mini's volumes.
+/// Returns the bytes that are available for mini's volumes.
 pub(crate) fn free_bytes(engine: &Engine) -> Result<u64> {
     let path = engine.config().data_root.join("volumes");
     let disk = rustix::fs::statvfs(&path).map_err(io::Error::from);
@@ -90,14 +90,23 @@ pub(crate) fn free_bytes(engine: &Engine) -> Result<u64> {
         .map_err(Error::io("examine", path.display()))
 }
 
-/// The copies that one attempt makes on this host.
+/// Holds the copies that one attempt makes on this host.
 #[derive(Default)]
-pub(crate) struct Copies(Vec<(Volume, PathBuf, Mirror)>);
+pub(crate) struct Copies {
+    copies: Vec<VolumeCopy>,
+}
+
+struct VolumeCopy {
+    original: Volume,
+    /// This is the directory of mini's volume.
+    path: PathBuf,
+    mirror: Mirror,
+}
 
 impl Copies {
     /// Creates the volumes in mini, unless this attempt has done so before.
     pub(crate) fn create(engine: &Engine, attempt: &str, volumes: &[Volume]) -> Result<Copies> {
-        let mut copies = Copies::default();
+        let mut copies = Vec::new();
         for volume in volumes {
             let name = &volume.name;
             let mut labels = volume.labels.clone();
@@ -115,17 +124,22 @@ impl Copies {
                     let why = "its copy from Docker is incomplete; finish that with `minictl adopt --apply`, or use --undo";
                     engine.set_volume_incomplete(name, Some(why))?;
                 }
-                copies
-                    .0
-                    .push((volume.clone(), copy.path.clone(), Mirror::new(copy.path)));
+                copies.push(VolumeCopy {
+                    original: volume.clone(),
+                    path: copy.path.clone(),
+                    mirror: Mirror::new(copy.path),
+                });
             }
         }
-        Ok(copies)
+        Ok(Copies { copies })
     }
 
     /// Copies most of the data while Docker's containers run.
     pub(crate) fn fill(&mut self, engine: &Engine) -> Result<()> {
-        (0..EARLY_PASSES).try_for_each(|_| self.update(engine, Pass::Early))
+        for _ in 0..EARLY_PASSES {
+            self.update(engine, Pass::Early)?;
+        }
+        Ok(())
     }
 
     /// Makes the copies exact and durable, and returns when that was. Fails if a container of
@@ -134,29 +148,20 @@ impl Copies {
         self.refuse_writers(docker)?;
         self.update(engine, Pass::Last)?;
         self.refuse_writers(docker)?;
-        for (volume, ..) in &self.0 {
-            engine.set_volume_incomplete(&volume.name, None)?;
+        for copy in &self.copies {
+            engine.set_volume_incomplete(&copy.original.name, None)?;
         }
         Ok(Timestamp::now())
     }
 
     fn refuse_writers(&self, docker: &Docker) -> Result<()> {
-        for container in docker.get("/containers/json")?.items() {
-            for mount in container["Mounts"]
-                .items()
-                .filter(|mount| mount["RW"] == true)
-            {
-                if self
-                    .0
-                    .iter()
-                    .any(|(volume, ..)| mount["Name"] == volume.name)
-                    && docker.is_running(container)?
-                {
-                    let name = container["Names"][0].text().trim_start_matches('/');
-                    fail!(
-                        "Docker's container {name} still uses volume {}; stop it",
-                        mount["Name"].text()
-                    );
+        for container in docker.running_containers()? {
+            let writable = container.mounts.iter().filter(|mount| mount.is_writable());
+            for volume in writable.filter_map(|mount| mount.name()) {
+                let is_copied = self.copies.iter().any(|copy| copy.original.name == volume);
+                if is_copied && docker.is_running(&container)? {
+                    let name = container.name();
+                    fail!("Docker's container {name} still uses volume {volume}; stop it");
                 }
             }
         }
@@ -164,7 +169,8 @@ impl Copies {
     }
 
     fn update(&mut self, engine: &Engine, pass: Pass) -> Result<()> {
-        for (Volume { name, path, .. }, copy, mirror) in &mut self.0 {
+        for copy in &mut self.copies {
+            let Volume { name, path, .. } = &copy.original;
             if was_written(engine, name)? {
                 fail!(
                     "a container of mini was started with volume {name} before its copy was complete"
@@ -175,8 +181,8 @@ impl Copies {
                 Pass::Early => Duration::MAX,
                 Pass::Last => SYNC_INTERVAL,
             };
-            synced(copy, interval, || mirror.update(path, pass))
-                .map_err(Error::io("copy volume", &name))?;
+            synced(&copy.path, interval, || copy.mirror.update(path, pass))
+                .map_err(Error::io("copy volume", name))?;
         }
         Ok(())
     }
@@ -208,7 +214,7 @@ fn synced(
 /// Fails if Docker's volumes were written to after their copies were `completed`.
 pub(crate) fn check_unchanged(volumes: &[Volume], completed: Timestamp) -> Result<()> {
     for Volume { name, path, .. } in volumes.iter().filter(|volume| volume.is_copied()) {
-        let (paths, _) = changed_since(path, completed)?;
+        let paths = changed_since(path, completed)?.paths;
         if !paths.is_empty() {
             fail!(
                 "Docker's volume {name} was written to after it was copied: {}",
@@ -219,12 +225,12 @@ pub(crate) fn check_unchanged(volumes: &[Volume], completed: Timestamp) -> Resul
     Ok(())
 }
 
-/// Whether an attempt has created the object with these labels.
+/// Returns whether an attempt has created the object with these labels.
 pub(crate) fn is_from(labels: &BTreeMap<String, String>, attempt: &str) -> bool {
     labels.get(LABEL).is_some_and(|label| label == attempt)
 }
 
-/// Whether a container of mini can write to a volume.
+/// Returns whether a container of mini can write to a volume.
 pub(crate) fn writes_to(container: &Container, volume: &str) -> bool {
     let mut writable = container
         .record
@@ -241,7 +247,7 @@ fn was_written(engine: &Engine, volume: &str) -> Result<bool> {
         .any(|container| container.state.started_at.is_some() && writes_to(container, volume)))
 }
 
-/// After an undo, removes the copies that were never in use, and describes the others.
+/// Removes the copies that were never in use after an undo, and describes the others.
 /// `completed` is the result of [`Copies::complete`].
 pub(crate) fn release(
     engine: &Engine,
@@ -269,7 +275,7 @@ pub(crate) fn release(
 /// Says that mini keeps a volume after an undo, and what was written to it since a time.
 pub(crate) fn describe_kept(volume: &engine::Volume, time: Timestamp) -> Result<String> {
     let written = if volume.options.is_empty() {
-        match &changed_since(&volume.path, time)?.0[..] {
+        match &changed_since(&volume.path, time)?.paths[..] {
             [] => "nothing was written to it".to_owned(),
             paths => format!(
                 "Docker lacks what was written to it since {time:.0}: {}",
@@ -282,9 +288,14 @@ pub(crate) fn describe_kept(volume: &engine::Volume, time: Timestamp) -> Result<
     Ok(format!("mini keeps its volume {}; {written}", volume.name))
 }
 
-/// The paths in a tree that have changed since a time, and the size of these files. A removal shows
-/// as a change of its directory.
-fn changed_since(root: &Path, since: Timestamp) -> Result<(Vec<String>, u64)> {
+/// Lists what has changed in a tree, and how large these files are.
+struct Changes {
+    paths: Vec<String>,
+    bytes: u64,
+}
+
+/// Finds what has changed in a tree since a time. A removal shows as a change of its directory.
+fn changed_since(root: &Path, since: Timestamp) -> Result<Changes> {
     let mut paths = Vec::new();
     let mut bytes = 0;
     let mut left = vec![PathBuf::new()];
@@ -308,5 +319,5 @@ fn changed_since(root: &Path, since: Timestamp) -> Result<(Vec<String>, u64)> {
         if_there(visit()).map_err(Error::io("read", full.display()))?;
     }
     paths.sort();
-    Ok((paths, bytes))
+    Ok(Changes { paths, bytes })
 }

@@ -17,19 +17,19 @@ use crate::say;
 impl Host<'_> {
     /// Stops containers of mini so that a reboot does not start them beside Docker's.
     pub(super) fn retire(&self, containers: &[Container]) -> Result<()> {
-        let engine = &self.0.engine;
+        let engine = &self.context.engine;
         for container in containers {
             // Someone may start it again, and `minictl up` would not restore its policy.
-            let (policy, shown) = match container.record.spec.restart {
+            let policy = match container.record.spec.restart {
                 RestartPolicy::Always | RestartPolicy::UnlessStopped if container.is_active() => {
-                    (RestartPolicy::UnlessStopped, "unless-stopped")
+                    RestartPolicy::UnlessStopped
                 }
-                _ => (RestartPolicy::No, "no"),
+                _ => RestartPolicy::No,
             };
             if policy != container.record.spec.restart {
                 engine.update(container.id(), &Resources::default(), Some(policy))?;
                 say(format!(
-                    "  mini's {} gets the restart policy {shown}",
+                    "  mini's {} gets the restart policy {policy}",
                     container.name()
                 ));
             }
@@ -45,7 +45,7 @@ impl Host<'_> {
     pub(super) fn start_in_docker(&self, journal: &Journal<Group>) -> Result<()> {
         let mut started = Vec::new();
         for wave in journal.group.waves() {
-            let awaited = journal.group.awaited_by(&wave).collect::<Vec<_>>();
+            let awaited: Vec<_> = journal.group.awaited_by(&wave).collect();
             if let Err(error) = self.wait_in_docker(&awaited, Duration::ZERO) {
                 say(format!("  {}", sys::error::chain(&error)));
             }
@@ -56,12 +56,12 @@ impl Host<'_> {
 
     /// Waits until these containers of Docker run, and listen on the same ports as before.
     pub(super) fn wait_in_docker(&self, members: &[&Member], settling: Duration) -> Result<()> {
-        wait(self.0.options.wait_timeout, settling, || {
+        wait(self.context.options.wait_timeout, settling, || {
             for Member { name, listens, .. } in members {
-                let now = self.0.docker.get(&format!("/containers/{name}/json"))?;
-                if now["State"]["Running"] != true {
+                let now = self.context.docker.container(name)?;
+                if !now.is_running() {
                     fail!("{name} has exited; see `docker logs {name}`");
-                } else if now["State"]["Restarting"] == true {
+                } else if now.is_restarting() {
                     return Ok(Some(format!("{name} keeps restarting")));
                 } else if let Some(port) = listens.difference(&listening(&now)).next() {
                     return Ok(Some(format!("{name} does not listen on port {port}")));

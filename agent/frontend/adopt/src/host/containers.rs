@@ -9,27 +9,35 @@ use spec::restart::RestartPolicy;
 use sys::parallel::in_parallel;
 
 use super::plan::{Group, Member};
-use crate::docker::{Docker, Json, load_image};
+use crate::docker::{Docker, load_image};
 use crate::error::{Result, fail};
 use crate::journal::{Journal, Phase};
 use crate::mover::{SETTLING, wait};
 use crate::volumes::is_from;
 use crate::{LABEL, ports, say};
 
-/// The end of the names of stand-ins and their networks.
+/// This ends the names of stand-ins and their networks.
 pub(super) const STAND_IN: &str = "-stand-in";
 /// A container may exit because another one is not ready yet. It is started again this often, each
 /// time a second later.
 const RESTARTS: u32 = 10;
-/// Docker's default for the time before the first health check.
+/// By default, Docker waits this long before the first health check.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The final containers of a group, or its stand-ins: a second set with networks of its own.
+/// Manages the final containers of a group, or its stand-ins.
 pub(super) struct Containers<'a> {
     pub(super) engine: &'a Engine,
     pub(super) journal: &'a Journal<Group>,
-    /// Empty, or [`STAND_IN`].
-    pub(super) suffix: &'static str,
+    pub(super) role: Role,
+}
+
+/// Says what a set of containers is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// These containers stay when the move is over.
+    Final,
+    /// These containers serve while the ports change their owner. They have networks of their own.
+    StandIn,
 }
 
 impl Containers<'_> {
@@ -38,7 +46,7 @@ impl Containers<'_> {
         let Journal { id, group, .. } = self.journal;
         let existing = self.engine.networks()?;
         for network in &group.networks {
-            let name = format!("{}{}", network.name, self.suffix);
+            let name = self.name(&network.name);
             if !existing
                 .iter()
                 .any(|other| other.name == name && is_from(&other.labels, id))
@@ -54,7 +62,7 @@ impl Containers<'_> {
             }
         }
         for member in group.waves().concat() {
-            if (self.suffix.is_empty() || member.was_running()) && self.find(member)?.is_none() {
+            if (self.role == Role::Final || member.was_running()) && self.find(member)?.is_none() {
                 self.engine
                     .create(&self.spec(member, self.image(member, docker)?))?;
             }
@@ -64,7 +72,7 @@ impl Containers<'_> {
 
     /// Copies the image, and returns its name. A tag of another image in mini is left alone.
     fn image(&self, member: &Member, docker: &Docker) -> Result<String> {
-        let theirs = member.inspect["Image"].text();
+        let theirs = member.inspect.image_id();
         let id = load_image(self.engine, theirs, || docker.save(theirs))?;
         match &member.tag {
             Some(tag) if self.engine.image_id(tag)?.is_none_or(|tagged| tagged == id) => {
@@ -82,9 +90,18 @@ impl Containers<'_> {
         }
     }
 
-    /// Stand-ins have no labels by which `minictl up` or a proxy would find them.
+    /// Returns the name that a container or a network of Docker has in this set.
+    fn name(&self, in_docker: &str) -> String {
+        match self.role {
+            Role::Final => in_docker.to_owned(),
+            Role::StandIn => format!("{in_docker}{STAND_IN}"),
+        }
+    }
+
+    /// Returns the labels for a container or a network. Stand-ins have none by which `minictl up`
+    /// or a proxy would find them.
     fn labels(&self, given: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-        let mut labels = if self.suffix.is_empty() {
+        let mut labels = if self.role == Role::Final {
             given.clone()
         } else {
             BTreeMap::new()
@@ -95,12 +112,12 @@ impl Containers<'_> {
 
     fn spec(&self, member: &Member, image: String) -> RunSpec {
         let mut spec = member.spec.clone();
-        spec.name = Some(format!("{}{}", member.name, self.suffix));
+        spec.name = Some(self.name(&member.name));
         spec.container.image = image;
         spec.container.labels = self.labels(&spec.container.labels);
         // A reboot must not start it before the move is complete.
         spec.restart = RestartPolicy::No;
-        if self.suffix == STAND_IN {
+        if self.role == Role::StandIn {
             spec.ports.clear();
             for attachment in &mut spec.networks {
                 if let NetworkAttach::Network(endpoint) = attachment
@@ -114,13 +131,13 @@ impl Containers<'_> {
         spec
     }
 
-    /// The container that this attempt has created for a member.
+    /// Returns the container that this attempt has created for a member.
     pub(super) fn find(&self, member: &Member) -> Result<Option<Container>> {
         // The engine would also take a name such as `db` for the beginning of an ID.
-        let name = format!("{}{}", member.name, self.suffix);
+        let name = self.name(&member.name);
         let mut all = self.engine.containers(true)?.into_iter();
         // After an interruption, `minictl up` may have replaced it.
-        let may_be_replaced = self.suffix.is_empty() && self.journal.phase >= Phase::Starting;
+        let may_be_replaced = self.role == Role::Final && self.journal.phase >= Phase::Starting;
         Ok(all.find(|found| {
             found.name() == name
                 && (may_be_replaced || is_from(&found.record.labels, &self.journal.id))
@@ -131,14 +148,13 @@ impl Containers<'_> {
         match self.find(member)? {
             Some(container) => Ok(container),
             None => fail!(
-                "mini's container {}{} was removed or replaced",
-                member.name,
-                self.suffix
+                "mini's container {} was removed or replaced",
+                self.name(&member.name)
             ),
         }
     }
 
-    /// Starts those that ran in Docker, and waits until they are as ready as they were there.
+    /// Starts the members that ran in Docker, and waits until they are as ready as they were there.
     pub(super) fn start(&self, timeout: Duration) -> Result<()> {
         let group = &self.journal.group;
         let mut restarts = BTreeMap::new();
@@ -182,9 +198,7 @@ impl Containers<'_> {
             let name = &member.name;
             let container = self.get(member)?;
             let state = &container.state;
-            let needs_health = with_health
-                && ["healthy", "starting"]
-                    .contains(&member.inspect["State"]["Health"]["Status"].text());
+            let needs_health = with_health && member.inspect.is_healthy_or_starting();
             let health = state.health.as_ref().map(|health| health.status);
             if !container.is_alive() {
                 let why = format!("{name} exits with code {}", state.exit_code.unwrap_or(-1));
@@ -224,18 +238,22 @@ impl Containers<'_> {
     pub(super) fn remove_networks(&self) -> Result<()> {
         let containers = self.engine.containers(true)?;
         for network in self.engine.networks()? {
-            if !is_from(&network.labels, &self.journal.id) || !network.name.ends_with(self.suffix) {
+            let has_role = self.role == Role::Final || network.name.ends_with(STAND_IN);
+            if !is_from(&network.labels, &self.journal.id) || !has_role {
                 continue;
             }
-            let mut attachments = containers
+            let is_used = containers
                 .iter()
-                .flat_map(|container| &container.record.spec.networks);
-            if attachments
-                .any(|attachment| matches!(attachment, NetworkAttach::Network(on) if on.network == network.name)) {
-say(format!("  mini keeps its network {}", network.name))
-} else {
-self.engine.remove_network(&network.name)?
-}
+                .flat_map(|container| &container.record.spec.networks)
+                .any(|attachment| match attachment {
+                    NetworkAttach::Network(endpoint) => endpoint.network == network.name,
+                    _ => false,
+                });
+            if is_used {
+                say(format!("  mini keeps its network {}", network.name));
+            } else {
+                self.engine.remove_network(&network.name)?;
+            }
         }
         Ok(())
     }

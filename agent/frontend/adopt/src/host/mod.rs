@@ -14,34 +14,39 @@ mod request;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use engine::{COMPOSE_PROJECT_LABEL, Container, MountKind};
-use serde_json::{Value, json};
+use serde_json::json;
 use spec::resources::Resources;
 use sys::files::if_there;
 use sys::parallel::in_parallel;
 
-use self::containers::{Containers, STAND_IN};
+use self::containers::{Containers, Role, STAND_IN};
 use self::plan::{Group, Member, Observed, Survey, THIS_HOST};
-use crate::docker::Json;
+use self::redirect::Target;
+use crate::docker::{self, ListedContainer};
 use crate::error::{Error, Result, fail};
 use crate::files::{Files, written_in_mini};
 use crate::journal::{Journal, Phase};
 use crate::mover::{Context, Mover, SETTLING, wait};
+use crate::object::Kind;
 use crate::plan::{Plan, list, sample, share_data};
-use crate::ports::{drain, listening, pid_of};
+use crate::ports::{drain, listening};
 use crate::volumes::{self, Copies, is_from, writes_to};
 use crate::{HOLDER_SUFFIX, LABEL, say};
 
-pub(crate) struct Host<'a>(&'a Context);
+pub(crate) struct Host<'a> {
+    context: &'a Context,
+}
 
 impl Mover for Host<'_> {
     type Group = Group;
 
     fn plan(&self, begun: &[Journal<Group>]) -> Result<Vec<Plan<Group>>> {
         let survey = self.survey(begun)?;
-        let plans = survey.plans(self.0.options.stop_first);
+        let plans = survey.plans(self.context.options.stop_first);
         let groups = plans
             .iter()
             .map(|plan| &plan.group)
@@ -56,14 +61,18 @@ impl Mover for Host<'_> {
                 list(others.keys())
             ));
         }
-        if self.0.docker.info["Swarm"]["LocalNodeState"] == "active" {
+        if self.context.docker.info.is_in_swarm() {
             say("This host is in a Swarm. To move its services, use --swarm on a manager.");
         }
         Ok(plans)
     }
 
     fn free_bytes(&self) -> Result<BTreeMap<String, u64>> {
-        Ok([(THIS_HOST.to_owned(), volumes::free_bytes(&self.0.engine)?)].into())
+        Ok([(
+            THIS_HOST.to_owned(),
+            volumes::free_bytes(&self.context.engine)?,
+        )]
+        .into())
     }
 
     fn apply(&self, journal: &mut Journal<Group>) -> Result<()> {
@@ -71,18 +80,18 @@ impl Mover for Host<'_> {
             docker,
             engine,
             options,
-        } = self.0;
+        } = self.context;
         if journal.phase < Phase::Starting {
             say("  copying volumes and images");
             // The volumes must exist before the containers, but a slow image would outdate them.
             let mut copies = Copies::create(engine, &journal.id, &journal.group.volumes)?;
-            self.containers(journal, "").create(docker)?;
+            self.containers(journal, Role::Final).create(docker)?;
             copies.fill(engine)?;
             if journal.group.overlaps {
                 say("  starting stand-ins");
                 copies.complete(engine, docker)?;
-                self.containers(journal, STAND_IN).create(docker)?;
-                self.containers(journal, STAND_IN)
+                self.containers(journal, Role::StandIn).create(docker)?;
+                self.containers(journal, Role::StandIn)
                     .start(options.wait_timeout)?;
             }
             self.check_unchanged(journal)?;
@@ -100,7 +109,7 @@ impl Mover for Host<'_> {
         self.check_unchanged(journal)?;
         self.check_stopped(journal)?;
         say("  starting mini's containers");
-        let containers = self.containers(journal, "");
+        let containers = self.containers(journal, Role::Final);
         containers.start(options.wait_timeout)?;
         // Something like a systemd unit may have started them again meanwhile.
         self.check_stopped(journal)?;
@@ -115,13 +124,12 @@ impl Mover for Host<'_> {
     }
 
     fn check_stopped(&self, journal: &Journal<Group>) -> Result<()> {
-        for running in self.0.docker.get("/containers/json")?.items() {
-            for member @ Member { name, .. } in &journal.group.members {
-                let is_member = running["Id"] == member.id()
-                    || running["Names"]
-                        .items()
-                        .any(|name| *name == member.inspect["Name"]);
-                if is_member && self.0.docker.is_running(running)? {
+        let docker = &self.context.docker;
+        for running in docker.running_containers()? {
+            for member in &journal.group.members {
+                let name = &member.name;
+                let is_member = running.id == member.id() || running.has_name(name);
+                if is_member && docker.is_running(&running)? {
                     fail!(
                         "{name} was started again in Docker; it must not run on both sides, so run `docker stop {name}`, and turn off what starts it there"
                     );
@@ -132,7 +140,7 @@ impl Mover for Host<'_> {
     }
 
     fn missing(&self, journal: &Journal<Group>) -> Result<Option<String>> {
-        let docker = &self.0.docker;
+        let docker = &self.context.docker;
         let group = &journal.group;
         let is_idle = group.running().next().is_none();
         for member in group
@@ -140,7 +148,9 @@ impl Mover for Host<'_> {
             .iter()
             .filter(|member| is_idle || member.was_running())
         {
-            if docker.container(member.id())?.is_none() && self.holder(journal, member)?.is_none() {
+            if docker.find_container(member.id())?.is_none()
+                && self.holder(journal, member)?.is_none()
+            {
                 return Ok(Some(format!(
                     "the container {} with the ID {:.12}",
                     member.name,
@@ -149,8 +159,10 @@ impl Mover for Host<'_> {
             }
             // A stopped container doesn't keep its network from being pruned.
             for name in group.networks.iter().map(|network| &network.name) {
-                let id = member.inspect["NetworkSettings"]["Networks"][name]["NetworkID"].text();
-                if !id.is_empty() && docker.find(&format!("/networks/{id}"))?.is_none() {
+                if let Some(endpoint) = member.inspect.networks().get(name)
+                    && let Some(id) = endpoint.network_id()
+                    && !docker.exists(&format!("/networks/{id}"))?
+                {
                     return Ok(Some(format!("the network {name}")));
                 }
             }
@@ -159,11 +171,12 @@ impl Mover for Host<'_> {
     }
 
     fn check_running(&self, journal: &Journal<Group>) -> Result<()> {
-        self.wait_in_docker(&journal.group.running().collect::<Vec<_>>(), SETTLING)
+        let running: Vec<_> = journal.group.running().collect();
+        self.wait_in_docker(&running, SETTLING)
     }
 
     fn undo(&self, journal: &Journal<Group>) -> Result<()> {
-        let engine = &self.0.engine;
+        let engine = &self.context.engine;
         self.retire(&self.successors(journal)?)?;
         if journal.phase > Phase::Preparing {
             self.start_in_docker(journal)?;
@@ -179,7 +192,7 @@ impl Mover for Host<'_> {
                 self.remove_unless_written(&container)?;
             }
         }
-        self.containers(journal, "").remove_networks()?;
+        self.containers(journal, Role::Final).remove_networks()?;
         for line in volumes::release(engine, &journal.id, journal.group.completed)? {
             say(format!("  {line}"));
         }
@@ -189,97 +202,81 @@ impl Mover for Host<'_> {
 
 impl<'a> Host<'a> {
     pub(crate) fn open(context: &'a Context) -> Result<Self> {
-        context.engine.heal()?.problems.into_iter().for_each(say);
-        Ok(Host(context))
+        for problem in context.engine.heal()?.problems {
+            say(problem);
+        }
+        Ok(Host { context })
     }
 
-    fn containers(&self, journal: &'a Journal<Group>, suffix: &'static str) -> Containers<'a> {
+    fn containers(&self, journal: &'a Journal<Group>, role: Role) -> Containers<'a> {
         Containers {
-            engine: &self.0.engine,
+            engine: &self.context.engine,
             journal,
-            suffix,
+            role,
         }
     }
 
     fn survey(&self, begun: &[Journal<Group>]) -> Result<Survey> {
-        let Context { docker, engine, .. } = self.0;
+        let Context { docker, engine, .. } = self.context;
         let mut survey = Survey {
-            docker: self.0.docker_paths(),
+            docker: self.context.docker_paths(),
             ..Survey::default()
         };
-        for listed in docker.get("/containers/json?all=1")?.items() {
-            let id = listed["Id"].text();
+        for listed in docker.all_containers()? {
             let is_begun = begun
                 .iter()
                 .flat_map(|journal| &journal.group.members)
-                .any(|member| member.id() == id);
+                .any(|member| member.id() == listed.id);
             if !is_begun
-                && !listed["Names"][0].text().ends_with(HOLDER_SUFFIX)
-                && let Some(inspect) = docker.container(id)?
+                && !listed.name().ends_with(HOLDER_SUFFIX)
+                && let Some(inspect) = docker.find_container(&listed.id)?
             {
                 survey.containers.insert(0, self.observe(inspect)?);
             }
         }
-        for network in docker.get("/networks")?.items() {
-            if !["bridge", "host", "none"].contains(&network["Name"].text()) {
-                survey
-                    .networks
-                    .insert(network["Name"].string(), network.clone());
+        for network in docker.get::<Vec<docker::Network>>("/networks")? {
+            if !network.is_predefined() {
+                survey.networks.insert(network.name().to_owned(), network);
             }
         }
         survey.volumes = volumes::survey(docker, engine)?;
-        let mounts = survey
-            .containers
-            .iter()
-            .flat_map(|container| container.inspect["Mounts"].items());
-        let devices = survey
-            .volumes
-            .values()
-            .filter_map(|volume| volume.options.get("device").cloned());
-        for path in mounts
-            .map(|mount| mount["Source"].string())
-            .chain(devices)
-            .filter(|path| !spec::mount::is_system_path(path.as_ref()))
-        {
-            let real =
-                if_there(std::fs::canonicalize(&path)).map_err(Error::io("resolve", &path))?;
-            survey.real_paths.extend(real.map(|real| (path, real)));
-        }
+        survey.real_paths = real_paths(&survey)?;
         for container in engine.containers(true)? {
-            survey
-                .taken
-                .insert(("container", container.name().to_owned()));
-            survey
-                .taken
-                .extend(project_of(&container.record.spec).map(|name| ("project", name.clone())));
+            survey.taken.insert(Kind::Container.named(container.name()));
+            if let Some(project) = project_of(&container.record.spec) {
+                survey.taken.insert(Kind::Project.named(project));
+            }
         }
-        survey.taken.extend(
-            engine
-                .networks()?
-                .into_iter()
-                .map(|network| ("network", network.name)),
-        );
+        for network in engine.networks()? {
+            survey.taken.insert(Kind::Network.named(network.name));
+        }
         Ok(survey)
     }
 
-    fn observe(&self, inspect: Value) -> Result<Observed> {
-        let docker = &self.0.docker;
-        let name = inspect["Config"]["Image"].string();
-        let is_tag = !name.contains('@')
-            && !inspect["Image"]
-                .text()
-                .trim_start_matches("sha256:")
-                .starts_with(name.trim_start_matches("sha256:"));
-        let is_current = is_tag
-            && docker
-                .find(&format!("/images/{name}/json"))?
-                .is_some_and(|image| image["Id"] == inspect["Image"]);
+    fn observe(&self, inspect: docker::Container) -> Result<Observed> {
         Ok(Observed {
-            files: Files::of(docker, &inspect)?,
+            tag: self.current_tag(&inspect)?,
+            files: Files::of(&self.context.docker, &inspect)?,
             listens: listening(&inspect),
-            tag: is_current.then_some(name),
             inspect,
         })
+    }
+
+    /// Returns the tag by which a container names its image, unless that is another image by now.
+    fn current_tag(&self, container: &docker::Container) -> Result<Option<String>> {
+        let Some(name) = container.image_name() else {
+            return Ok(None);
+        };
+        let id = container.image_id();
+        let is_id = id
+            .trim_start_matches("sha256:")
+            .starts_with(name.trim_start_matches("sha256:"));
+        if is_id || name.contains('@') {
+            return Ok(None);
+        }
+        let tagged = self.context.docker.find_image(name)?;
+        let is_current = tagged.is_some_and(|image| image.id == id);
+        Ok(is_current.then(|| name.to_owned()))
     }
 
     fn redirect(&self, journal: &Journal<Group>) -> Result<()> {
@@ -291,7 +288,7 @@ impl<'a> Host<'a> {
                 .filter(|member| !member.spec.ports.is_empty())
         };
         for member in publishers() {
-            let stand_in = self.containers(journal, STAND_IN).get(member)?;
+            let stand_in = self.containers(journal, Role::StandIn).get(member)?;
             let Some(endpoint) = stand_in
                 .endpoints
                 .iter()
@@ -300,14 +297,16 @@ impl<'a> Host<'a> {
             else {
                 fail!("{} has ended", stand_in.name());
             };
-            targets.extend(member.spec.ports.iter().map(|port| (port, endpoint.ip)));
+            targets.extend(member.spec.ports.iter().map(|port| Target {
+                port,
+                address: endpoint.ip,
+            }));
         }
         redirect::install(&targets)?;
-        drain(
-            &publishers()
-                .filter_map(|member| pid_of(&member.inspect))
-                .collect::<Vec<_>>(),
-        );
+        let pids: Vec<_> = publishers()
+            .filter_map(|member| member.inspect.pid())
+            .collect();
+        drain(&pids);
         Ok(())
     }
 
@@ -321,7 +320,7 @@ impl<'a> Host<'a> {
                 .running()
                 .flat_map(|member| &member.spec.ports),
         )?;
-        let stand_ins = self.containers(journal, STAND_IN);
+        let stand_ins = self.containers(journal, Role::StandIn);
         let mut members = journal.group.waves().concat();
         // Those with ports end first, because their last requests may need the others.
         members.sort_by_key(|member| !member.spec.ports.is_empty());
@@ -334,7 +333,7 @@ impl<'a> Host<'a> {
                         .filter(|_| !member.spec.ports.is_empty())
                         .as_slice(),
                 );
-                self.0.engine.stop(stand_in.id(), None)?;
+                self.context.engine.stop(stand_in.id(), None)?;
                 self.remove_unless_written(&stand_in)?;
             }
         }
@@ -343,7 +342,7 @@ impl<'a> Host<'a> {
 
     /// Removes a stopped container of mini, unless it has written files of its own.
     fn remove_unless_written(&self, container: &Container) -> Result<()> {
-        let engine = &self.0.engine;
+        let engine = &self.context.engine;
         let name = container.name();
         match &written_in_mini(engine, container)?[..] {
             [] => engine.remove(container.id(), false, false)?,
@@ -356,20 +355,20 @@ impl<'a> Host<'a> {
     }
 
     fn stop_docker(&self, journal: &Journal<Group>) -> Result<()> {
-        let docker = &self.0.docker;
+        let docker = &self.context.docker;
         for member in &journal.group.members {
             if !member.is_temporary() {
                 // With `always`, the next start of dockerd would start it too.
                 docker.post(
                     &format!("/containers/{}/update", member.id()),
-                    &json!({"RestartPolicy": {"Name": "no"}}),
+                    Some(&json!({"RestartPolicy": {"Name": "no"}})),
                 )?;
             } else if self.holder(journal, member)?.is_none() {
                 let mut request = member.request.clone();
                 request["Labels"][LABEL] = json!(journal.id);
                 docker.post(
                     &format!("/containers/create?name={}{HOLDER_SUFFIX}", member.name),
-                    &request,
+                    Some(&request),
                 )?;
             }
         }
@@ -383,52 +382,43 @@ impl<'a> Host<'a> {
     }
 
     fn stop_one(&self, member: &Member) -> Result<()> {
-        match self
-            .0
-            .docker
-            .post(&format!("/containers/{}/stop", member.id()), &Value::Null)
-        {
+        let path = format!("/containers/{}/stop", member.id());
+        match self.context.docker.post(&path, None) {
             Err(Error::Docker { status: 404, .. }) => Ok(()),
             other => other,
         }
     }
 
-    /// The copy in Docker of a container with `--rm`. It keeps Docker from deleting the anonymous
-    /// volumes, and takes the original's place in an undo.
-    fn holder(&self, journal: &Journal<Group>, member: &Member) -> Result<Option<Value>> {
-        let names = [HOLDER_SUFFIX, ""].map(|suffix| json!(format!("/{}{suffix}", member.name)));
-        let all = self.0.docker.get("/containers/json?all=1")?;
-        Ok(all
-            .items()
-            .find(|container| {
-                container["Labels"][LABEL] == journal.id
-                    && container["Names"].items().any(|name| names.contains(name))
-            })
-            .cloned())
+    /// Finds the copy in Docker of a container with `--rm`. The copy keeps Docker from deleting the
+    /// anonymous volumes, and takes the original's place in an undo.
+    fn holder(&self, journal: &Journal<Group>, member: &Member) -> Result<Option<ListedContainer>> {
+        let first_name = format!("{}{HOLDER_SUFFIX}", member.name);
+        let mut all = self.context.docker.all_containers()?.into_iter();
+        Ok(all.find(|container| {
+            is_from(&container.labels, &journal.id)
+                && (container.has_name(&first_name) || container.has_name(&member.name))
+        }))
     }
 
     fn start_docker(&self, journal: &Journal<Group>, member: &Member) -> Result<()> {
-        let docker = &self.0.docker;
+        let docker = &self.context.docker;
         let name = &member.name;
         let mut id = member.id().to_owned();
-        let now = docker.container(member.id())?;
+        let now = docker.find_container(member.id())?;
         // dockerd goes on with a stop whose client was killed, and would end the container later.
-        let is_first_run = now.as_ref().is_some_and(|container| {
-            container["State"]["StartedAt"] == member.inspect["State"]["StartedAt"]
-        });
+        let is_first_run = now
+            .as_ref()
+            .is_some_and(|container| container.is_same_run(&member.inspect));
         if let Some(holder) = self.holder(journal, member)? {
             self.stop_one(member)?;
-            wait(self.0.options.wait_timeout, Duration::ZERO, || {
+            wait(self.context.options.wait_timeout, Duration::ZERO, || {
                 Ok(docker
-                    .container(&id)?
+                    .find_container(&id)?
                     .map(|_| format!("Docker has not removed {name}")))
             })?;
-            id = holder["Id"].string();
-            if holder["Names"][0].text().ends_with(HOLDER_SUFFIX) {
-                docker.post(
-                    &format!("/containers/{id}/rename?name={name}"),
-                    &Value::Null,
-                )?;
+            id = holder.id.clone();
+            if holder.name().ends_with(HOLDER_SUFFIX) {
+                docker.post(&format!("/containers/{id}/rename?name={name}"), None)?;
             }
         } else if now.is_some() && !member.is_temporary() {
             if is_first_run {
@@ -436,19 +426,19 @@ impl<'a> Host<'a> {
             }
             docker.post(
                 &format!("/containers/{id}/update"),
-                &json!({"RestartPolicy": member.inspect["HostConfig"]["RestartPolicy"]}),
+                Some(&json!({"RestartPolicy": member.inspect.host_config().restart_policy})),
             )?;
         }
         if member.was_running() {
-            docker.post(&format!("/containers/{id}/start"), &Value::Null)?;
+            docker.post(&format!("/containers/{id}/start"), None)?;
         }
         Ok(())
     }
 
-    /// The containers of mini that do the group's work, the newest first. `minictl up` or a person
-    /// may have replaced the adopted ones.
+    /// Returns the containers of mini that do the group's work, the newest first. `minictl up` or a
+    /// person may have replaced the adopted ones.
     fn successors(&self, journal: &Journal<Group>) -> Result<Vec<Container>> {
-        let mut all = self.0.engine.containers(true)?;
+        let mut all = self.context.engine.containers(true)?;
         all.retain(|container| {
             let project = project_of(&container.record.spec);
             let is_newer = journal
@@ -476,6 +466,31 @@ impl<'a> Host<'a> {
     }
 }
 
+/// Resolves the symbolic links in the paths of the host that containers and volumes mount.
+fn real_paths(survey: &Survey) -> Result<BTreeMap<String, PathBuf>> {
+    let sources = survey
+        .containers
+        .iter()
+        .flat_map(|container| container.inspect.mounts())
+        .map(|mount| mount.source());
+    let devices = survey
+        .volumes
+        .values()
+        .filter_map(|volume| volume.options.get("device"))
+        .map(String::as_str);
+    let mut real_paths = BTreeMap::new();
+    for path in sources.chain(devices) {
+        if spec::mount::is_system_path(path.as_ref()) {
+            continue;
+        }
+        let real = if_there(std::fs::canonicalize(path)).map_err(Error::io("resolve", path))?;
+        if let Some(real) = real {
+            real_paths.insert(path.to_owned(), real);
+        }
+    }
+    Ok(real_paths)
+}
+
 fn writes_to_binds_of(container: &Container, member: &Member) -> bool {
     let mut writable = container
         .record
@@ -483,10 +498,12 @@ fn writes_to_binds_of(container: &Container, member: &Member) -> bool {
         .iter()
         .filter(|mount| !mount.read_only);
     writable.any(|ours| match &ours.kind {
-        MountKind::Bind { source, .. } => member.inspect["Mounts"]
-            .items()
-            .filter(|mount| mount["RW"] == true && mount["Type"] == "bind")
-            .any(|mount| share_data(source, mount["Source"].text().as_ref())),
+        MountKind::Bind { source, .. } => member
+            .inspect
+            .mounts()
+            .iter()
+            .filter(|theirs| theirs.is_writable() && theirs.is_bind())
+            .any(|theirs| share_data(source, theirs.source().as_ref())),
         _ => false,
     })
 }

@@ -1,4 +1,4 @@
-//! Divides Docker's containers into groups, and plans the move of each. Pure.
+//! Divides Docker's containers into groups, and plans the move of each. It has no side effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -9,69 +9,68 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use spec::network_driver::DriverOptions;
 
-use super::request::{self, NAMESPACES, project};
-use crate::docker::Json;
+use super::request;
+use crate::docker::{self, Container};
 use crate::files::Files;
+use crate::object::{Kind, Object};
 use crate::plan::{
-    DockerPaths, Loss, Plan, Report, Ties, groups, has_writable_mounts, list, mount_points,
-    own_files, sample, waves,
+    DockerPaths, Loss, MountedPath, Plan, Report, Ties, groups, list, own_files, sample, waves,
 };
 use crate::ports::EPHEMERAL_PORTS;
 use crate::volumes::Volume;
 
 pub(super) const THIS_HOST: &str = "this host";
 
-/// What was read from Docker and from mini.
+/// Holds what was read from Docker and from mini.
 #[derive(Default)]
 pub(super) struct Survey {
     pub(super) containers: Vec<Observed>,
-    /// The networks that people have created, by name.
-    pub(super) networks: BTreeMap<String, Value>,
+    /// These are the networks that people have created, by name.
+    pub(super) networks: BTreeMap<String, docker::Network>,
     pub(super) volumes: BTreeMap<String, Volume>,
-    /// Mounted paths of the host, and the same without symbolic links.
+    /// This maps each mounted path of the host to the same path without symbolic links.
     pub(super) real_paths: BTreeMap<String, PathBuf>,
-    /// The kinds and names of mini's containers, projects and networks.
-    pub(super) taken: BTreeSet<(&'static str, String)>,
+    /// These containers, projects and networks exist in mini.
+    pub(super) taken: BTreeSet<Object>,
     pub(super) docker: DockerPaths,
 }
 
-/// A container of Docker.
-#[derive(Default)]
+/// Holds what was found out about a container of Docker.
 pub(super) struct Observed {
-    pub(super) inspect: Value,
+    pub(super) inspect: Container,
     pub(super) files: Files,
-    /// The TCP ports that it listens on.
+    /// The container listens on these TCP ports.
     pub(super) listens: BTreeSet<u16>,
-    /// The name of its image, unless that means another image by now.
+    /// This is the name of the container's image, unless that means another image by now.
     pub(super) tag: Option<String>,
 }
 
-/// Containers that move together.
+/// Describes containers that move together.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Group {
     pub(super) members: Vec<Member>,
     pub(super) networks: Vec<Network>,
     pub(super) volumes: Vec<Volume>,
-    /// Whether stand-ins serve its ports meanwhile, so that there is no pause.
+    /// Stand-ins serve the group's ports during the move, so that there is no pause.
     pub(super) overlaps: bool,
-    /// When the copies of the volumes were complete.
+    /// The copies of the volumes were complete at this time.
     pub(super) completed: Option<Timestamp>,
 }
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Member {
     pub(super) name: String,
-    /// The output of `docker inspect` before the move.
-    pub(super) inspect: Value,
-    /// The request that creates it again in Docker.
+    /// This is what `docker inspect` said before the move.
+    pub(super) inspect: Container,
+    /// This request creates the container again in Docker.
     pub(super) request: Value,
     pub(super) spec: RunSpec,
     pub(super) tag: Option<String>,
-    /// The TCP ports that it listens on when it is ready.
+    /// The container listens on these TCP ports when it is ready.
     pub(super) listens: BTreeSet<u16>,
-    /// The paths of its layer that had changed when the plan was made.
+    /// These paths of the container's layer had changed when the plan was made.
     pub(super) changes: BTreeSet<PathBuf>,
-    /// The containers that start before it, and whether it waits until they listen.
+    /// These containers start before this one. The value says whether it waits until they listen.
     pub(super) needs: BTreeMap<String, bool>,
 }
 
@@ -85,7 +84,7 @@ pub(super) struct Network {
 }
 
 impl Group {
-    /// The running members that must listen before those of a wave start.
+    /// Returns the running members that must listen before those of a wave start.
     pub(super) fn awaited_by(&self, wave: &[&Member]) -> impl Iterator<Item = &Member> {
         self.running().filter(move |other| {
             wave.iter()
@@ -93,7 +92,7 @@ impl Group {
         })
     }
 
-    /// The members in the order in which they start.
+    /// Returns the members in the order in which they start.
     pub(super) fn waves(&self) -> Vec<Vec<&Member>> {
         waves(&self.members, |one, other| {
             one.needs.contains_key(&other.name)
@@ -106,27 +105,25 @@ impl Group {
 }
 
 impl Member {
-    /// Its ID in Docker.
+    /// Returns the container's ID in Docker.
     pub(super) fn id(&self) -> &str {
-        self.inspect["Id"].text()
+        self.inspect.id()
     }
 
     pub(super) fn was_running(&self) -> bool {
-        self.inspect["State"]["Running"] == true
+        self.inspect.is_running()
     }
 
-    /// Whether Docker removes it when it stops.
+    /// Returns whether Docker removes the container when it stops.
     pub(super) fn is_temporary(&self) -> bool {
-        self.was_running() && self.inspect["HostConfig"]["AutoRemove"] == true
+        self.was_running() && self.inspect.host_config().auto_remove
     }
 
-    /// Whether a second copy can run beside it, under another name.
+    /// Returns whether a second copy can run beside the container, under another name.
     fn can_run_twice(&self) -> bool {
-        let host = &self.inspect["HostConfig"];
-        let is_shared =
-            |field: &&str| host[field] == "host" || host[field].text().starts_with("container:");
-        !has_writable_mounts(&self.inspect)
-            && !NAMESPACES.iter().any(is_shared)
+        let namespaces = self.inspect.namespaces();
+        !self.inspect.has_writable_mounts()
+            && !namespaces.iter().any(|namespace| namespace.is_shared())
             && self.spec.links.is_empty()
             && self.spec.mac_address.is_none()
             && self.spec.container.devices.is_empty()
@@ -136,27 +133,19 @@ impl Member {
 
 impl Observed {
     fn name(&self) -> &str {
-        self.inspect["Name"].text().trim_start_matches('/')
+        self.inspect.name()
     }
 
-    /// The name that selects it on the command line.
+    /// Returns the name that selects the container on the command line.
     fn selector(&self) -> &str {
-        project(&self.inspect).unwrap_or(self.name())
-    }
-
-    fn label(&self, key: &str) -> &str {
-        self.inspect["Config"]["Labels"][key].text()
-    }
-
-    fn is_task(&self) -> bool {
-        !self.label("com.docker.swarm.task.id").is_empty()
+        self.inspect.project().unwrap_or(self.name())
     }
 }
 
 impl Survey {
     pub(super) fn plans(&self, stop_first: bool) -> Vec<Plan<Group>> {
         let mut groups = groups(&self.containers, |container| self.ties(container));
-        groups.retain(|group| !group.iter().all(|container| container.is_task()));
+        groups.retain(|group| !group.iter().all(|container| container.inspect.is_task()));
         groups
             .iter()
             .map(|group| self.plan(group, stop_first))
@@ -165,33 +154,28 @@ impl Survey {
 
     fn ties(&self, container: &Observed) -> Ties {
         let mut ties = Ties::default();
-        let own = [container.name(), container.selector()].map(str::to_owned);
-        ties.objects.extend(
-            self.needs(container)
-                .into_keys()
-                .chain(own)
-                .map(|name| ("name", name)),
-        );
-        let networks = container.inspect["NetworkSettings"]["Networks"].entries();
-        ties.objects.extend(
-            networks
-                .filter(|entry| self.networks.contains_key(entry.0))
-                .map(|entry| ("network", entry.0.clone())),
-        );
-        for mount in container.inspect["Mounts"]
-            .items()
-            .filter(|mount| mount["Type"] != "tmpfs")
-        {
-            let volume = self.volumes.get(mount["Name"].text());
-            ties.objects
-                .extend(volume.map(|volume| ("volume", volume.name.clone())));
+        ties.objects.insert(Kind::Name.named(container.name()));
+        ties.objects.insert(Kind::Name.named(container.selector()));
+        for name in self.needs(container).into_keys() {
+            ties.objects.insert(Kind::Name.named(name));
+        }
+        for name in container.inspect.networks().keys() {
+            if self.networks.contains_key(name) {
+                ties.objects.insert(Kind::Network.named(name));
+            }
+        }
+        for mount in container.inspect.lasting_mounts() {
+            let volume = mount.name().and_then(|name| self.volumes.get(name));
+            if let Some(volume) = volume {
+                ties.objects.insert(Kind::Volume.named(&volume.name));
+            }
             let device = volume
                 .and_then(|volume| volume.options.get("device"))
                 .filter(|device| device.contains('/'));
-            ties.paths.push((
-                self.real_path(device.map_or(mount["Source"].text(), |device| device)),
-                mount["RW"] == true,
-            ));
+            ties.paths.push(MountedPath {
+                path: self.real_path(device.map_or(mount.source(), String::as_str)),
+                is_writable: mount.is_writable(),
+            });
         }
         ties
     }
@@ -205,30 +189,29 @@ impl Survey {
     fn name_of(&self, id: &str) -> String {
         self.containers
             .iter()
-            .find(|container| container.inspect["Id"] == id)
+            .find(|container| container.inspect.id() == id)
             .map_or(id, Observed::name)
             .to_owned()
     }
 
-    /// See [`Member::needs`].
+    /// Finds the containers that start before this one, in the form of [`Member::needs`].
     fn needs(&self, container: &Observed) -> BTreeMap<String, bool> {
-        let host = &container.inspect["HostConfig"];
-        let owners = NAMESPACES
-            .iter()
-            .filter_map(|field| host[field].text().strip_prefix("container:"));
-        let linked = host["Links"]
-            .items()
-            .filter_map(|link| link.text().trim_start_matches('/').split(':').next());
+        let inspect = &container.inspect;
+        let namespaces = inspect.namespaces().into_iter();
+        let owners = namespaces.filter_map(|namespace| namespace.owner());
+        let links = inspect.host_config().links.iter();
+        let linked = links.filter_map(|link| link.trim_start_matches('/').split(':').next());
         let mut needs: BTreeMap<_, _> = owners
             .chain(linked)
             .map(|id| (self.name_of(id), false))
             .collect();
-        let dependencies = container.label("com.docker.compose.depends_on").split(',');
+        let depends_on = inspect.label("com.docker.compose.depends_on");
+        let dependencies = depends_on.into_iter().flat_map(|all| all.split(','));
         for (service, condition) in dependencies.filter_map(|dependency| dependency.split_once(':'))
         {
             for other in &self.containers {
                 if other.selector() == container.selector()
-                    && other.label(COMPOSE_SERVICE_LABEL) == service
+                    && other.inspect.label(COMPOSE_SERVICE_LABEL) == Some(service)
                 {
                     needs.insert(
                         other.name().to_owned(),
@@ -247,25 +230,30 @@ impl Survey {
         for container in containers {
             group.members.extend(self.member(container, &mut report));
             objects.extend(self.ties(container).objects);
-            objects.insert(("container", container.name().to_owned()));
-            objects.extend(project(&container.inspect).map(|name| ("project", name.to_owned())));
+            objects.insert(Kind::Container.named(container.name()));
+            if let Some(project) = container.inspect.project() {
+                objects.insert(Kind::Project.named(project));
+            }
         }
-        for (kind, name) in objects.intersection(&self.taken) {
-            report.refuse_taken(kind, name);
+        for object in objects.intersection(&self.taken) {
+            report.refuse_taken(object.kind, &object.name);
         }
-        for (kind, name) in &objects {
-            if *kind == "network" {
-                group
-                    .networks
-                    .push(network(&self.networks[name], &mut report));
-            } else if *kind == "volume" {
-                report.volume(THIS_HOST, name, &self.volumes[name], &self.docker);
-                group.volumes.push(self.volumes[name].clone());
+        for Object { kind, name } in &objects {
+            match kind {
+                Kind::Network => {
+                    let network = network(&self.networks[name], &mut report);
+                    group.networks.push(network);
+                }
+                Kind::Volume => {
+                    report.volume(THIS_HOST, name, &self.volumes[name], &self.docker);
+                    group.volumes.push(self.volumes[name].clone());
+                }
+                _ => {}
             }
         }
         let is_idle = containers
             .iter()
-            .all(|container| container.inspect["State"]["Running"] != true);
+            .all(|container| !container.inspect.is_running());
         let publishes = group.running().any(|member| !member.spec.ports.is_empty());
         let overlaps = !stop_first && publishes && group.running().all(Member::can_run_twice);
         if overlaps {
@@ -288,8 +276,8 @@ impl Survey {
     fn member(&self, container: &Observed, report: &mut Report) -> Option<Member> {
         let name = container.name();
         let inspect = &container.inspect;
-        let status = inspect["State"]["Status"].text();
-        if container.is_task() {
+        let status = inspect.status();
+        if inspect.is_task() {
             report.refuse(format!("{name} is a task of a Swarm; see --swarm"));
         } else if !["running", "exited", "created"].contains(&status) {
             report.refuse(format!("{name} is {status}; let it run, or stop it"));
@@ -303,12 +291,12 @@ impl Survey {
             report.lose(Loss::Options, format!("{name}: {warning}"));
         }
         // Docker adds these at each start, so `inspect` does not show them.
-        for link in inspect["HostConfig"]["Links"].items() {
-            let alias = link.text().rsplit('/').next().unwrap_or_default();
+        for link in &inspect.host_config().links {
+            let alias = link.rsplit('/').next().unwrap_or_default();
             let prefix = alias.to_uppercase().replace('-', "_");
             report.lose(Loss::Options, format!("{name} loses the variables {prefix}_* of its link; the name {alias} still resolves"));
         }
-        let image = container.tag.as_deref().unwrap_or(inspect["Image"].text());
+        let image = container.tag.as_deref().unwrap_or(inspect.image_id());
         let mut facts = vec![format!(
             "{name}: {status}, image {image}, restart {}",
             spec.restart
@@ -321,39 +309,21 @@ impl Survey {
         );
         report.line("container", list(facts));
 
-        for mount in inspect["Mounts"].items() {
-            if mount["Type"] == "bind" {
-                report.bind(
-                    name,
-                    &self.real_path(mount["Source"].text()),
-                    mount["RW"] == true,
-                    &self.docker,
-                );
-            } else if mount["Type"] == "volume" && !self.volumes.contains_key(mount["Name"].text())
-            {
-                report.refuse(format!(
-                    "Docker doesn't list the volume {} of {name}; check its driver",
-                    mount["Name"].text()
-                ));
-            }
-        }
-        for (network, endpoint) in inspect["NetworkSettings"]["Networks"].entries() {
-            // Link-local addresses are a list.
-            let fixed = endpoint["IPAMConfig"].entries();
-            let fixed =
-                fixed.flat_map(|setting| setting.1.items().chain([setting.1]).map(Json::text));
-            for address in fixed.filter(|address| !address.is_empty()) {
+        self.report_mounts(inspect, report);
+        for (network, endpoint) in inspect.networks() {
+            for address in endpoint.fixed_addresses() {
                 report.lose(Loss::Addresses, format!("{name} loses its fixed address {address} in {network}, whose subnet stays Docker's"));
             }
         }
         report.files(THIS_HOST, inspect, &container.files);
-        let files = own_files(&container.files.changes, &mount_points(inspect));
+        let files = own_files(&container.files.changes, &inspect.mount_points());
         if !files.is_empty() {
             report.lose(Loss::Files, format!("{name} starts without what it has written outside its volumes: {} (see `docker diff {name}`)", sample(&files)));
         }
         let mut listens = container.listens.clone();
-        listens
-            .retain(|port| *port < EPHEMERAL_PORTS || published.iter().any(|pair| pair.1 == *port));
+        listens.retain(|port| {
+            *port < EPHEMERAL_PORTS || published.iter().any(|(_outer, inner)| inner == port)
+        });
         let member = Member {
             name: name.to_owned(),
             inspect: inspect.clone(),
@@ -369,27 +339,41 @@ impl Survey {
         }
         Some(member)
     }
+
+    /// Describes the bind mounts of a container, and refuses volumes that Docker doesn't list.
+    fn report_mounts(&self, container: &Container, report: &mut Report) {
+        let name = container.name();
+        for mount in container.mounts() {
+            if mount.is_bind() {
+                let source = self.real_path(mount.source());
+                report.bind(name, &source, mount.is_writable(), &self.docker);
+            } else if mount.is_volume() {
+                let volume = mount.name().unwrap_or_default();
+                if !self.volumes.contains_key(volume) {
+                    report.refuse(format!(
+                        "Docker doesn't list the volume {volume} of {name}; check its driver"
+                    ));
+                }
+            }
+        }
+    }
 }
 
-fn network(inspect: &Value, report: &mut Report) -> Network {
-    let name = inspect["Name"].string();
-    if inspect["Driver"] != "bridge" {
+fn network(theirs: &docker::Network, report: &mut Report) -> Network {
+    let name = theirs.name().to_owned();
+    if theirs.driver() != "bridge" {
         report.refuse(format!(
             "network {name} has the driver {}; create its containers by hand",
-            inspect["Driver"].text()
+            theirs.driver()
         ));
     }
-    let subnets = list(
-        inspect["IPAM"]["Config"]
-            .items()
-            .map(|config| config["Subnet"].text()),
-    );
+    let subnets = list(theirs.subnets());
     report.line(
         "network",
         format!("{name}: the same names, but another subnet than {subnets}"),
     );
-    let mut options = inspect["Options"].strings();
-    let mut labels = inspect["Labels"].strings();
+    let mut options = theirs.options();
+    let mut labels = theirs.labels();
     options.retain(|key, value| {
         // Docker's bridge keeps its name.
         let is_kept = !key.ends_with(".bridge.name")
@@ -406,8 +390,8 @@ fn network(inspect: &Value, report: &mut Report) -> Network {
     labels.remove("com.docker.compose.config-hash");
     Network {
         name,
-        internal: inspect["Internal"] == true,
-        ipv6: inspect["EnableIPv6"] == true,
+        internal: theirs.is_internal(),
+        ipv6: theirs.has_ipv6(),
         labels,
         options,
     }

@@ -1,4 +1,4 @@
-//! An nftables table that leads published ports to stand-ins. It comes before Docker's rules and
+//! Leads published ports to stand-ins, with an nftables table. It comes before Docker's rules and
 //! before mini's, so the ports can change their owner behind it.
 
 use std::collections::BTreeSet;
@@ -15,8 +15,14 @@ use crate::ports::forget_udp_flows;
 
 const TABLE: &str = "mini-adopt";
 
+/// Says which address gets the connections to a published port.
+pub(super) struct Target<'a> {
+    pub(super) port: &'a PortSpec,
+    pub(super) address: Ipv4Addr,
+}
+
 /// Sends new IPv4 connections for each port to a container's address.
-pub(super) fn install(targets: &[(&PortSpec, Ipv4Addr)]) -> Result<()> {
+pub(super) fn install(targets: &[Target<'_>]) -> Result<()> {
     let map = |name, key| Set {
         name,
         key,
@@ -26,11 +32,16 @@ pub(super) fn install(targets: &[(&PortSpec, Ipv4Addr)]) -> Result<()> {
     };
     let mut of_one = map("ports", &[Type::Address, Type::Protocol, Type::Port]);
     let mut of_any = map("ports_any", &[Type::Protocol, Type::Port]);
-    for (port, target) in targets {
-        let (map, address) = match port.host_ip {
+    for target in targets {
+        let port = target.port;
+        let address = match port.host_ip {
             Some(IpAddr::V6(_)) => continue,
-            Some(address) if !address.is_unspecified() => (&mut of_one, Some(address)),
-            _ => (&mut of_any, None),
+            address => address.filter(|address| !address.is_unspecified()),
+        };
+        let map = if address.is_some() {
+            &mut of_one
+        } else {
+            &mut of_any
         };
         let protocol = match port.protocol {
             spec::port::Protocol::Tcp => network::Protocol::Tcp,
@@ -45,7 +56,7 @@ pub(super) fn install(targets: &[(&PortSpec, Ipv4Addr)]) -> Result<()> {
                     .into_iter()
                     .chain([Datum::Protocol(protocol), Datum::Port(outer)])
                     .collect(),
-                value: vec![Datum::Address((*target).into()), Datum::Port(inner)],
+                value: vec![Datum::Address(target.address.into()), Datum::Port(inner)],
             }
         }));
     }
@@ -72,7 +83,7 @@ pub(super) fn install(targets: &[(&PortSpec, Ipv4Addr)]) -> Result<()> {
         chains: chains.into(),
     };
     Nft::open()?.replace(&table)?;
-    forget_udp(targets.iter().map(|target| target.0))
+    forget_udp(targets.iter().map(|target| target.port))
 }
 
 /// Removes the table, if it exists.
@@ -85,7 +96,7 @@ fn forget_udp<'a>(ports: impl Iterator<Item = &'a PortSpec>) -> Result<()> {
     let udp = ports.filter(|port| port.protocol == spec::port::Protocol::Udp);
     forget_udp_flows(
         &udp.flat_map(|port| port.pairs())
-            .map(|pair| pair.0)
+            .map(|(outer, _inner)| outer)
             .collect(),
     )
 }

@@ -1,144 +1,172 @@
-//! From the output of `docker inspect` to the request that creates the same container. Pure.
+//! Turns the output of `docker inspect` into the request that creates the same container. It has no
+//! side effects.
 //!
-//! `Config` and `HostConfig` are not enough: they lack the names of anonymous volumes, the networks
-//! that were connected later, and the ports that Docker has chosen.
+//! The request starts as the JSON of `Config` and `HostConfig`, so that it has the fields that this
+//! crate doesn't know. These two are not enough: they lack the names of anonymous volumes, the
+//! networks that were connected later, and the ports that Docker has chosen.
 
-use std::path::Path;
+use std::collections::BTreeMap;
 
-use serde_json::{Map, Value, json};
+use bollard_stubs::models::PortBinding;
+use serde_json::{Value, json};
 
-use crate::docker::Json;
+use crate::docker::{Container, Mount, MountSpec};
 
-/// The fields of `HostConfig` that can be `container:ID`.
-pub(super) const NAMESPACES: [&str; 3] = ["NetworkMode", "PidMode", "IpcMode"];
-
-/// The compose project of a container. The images that Compose builds have the project's label too,
-/// but not that of the hash.
-pub(super) fn project(inspect: &Value) -> Option<&str> {
-    let labels = &inspect["Config"]["Labels"];
-    labels.get("com.docker.compose.config-hash")?;
-    labels[engine::COMPOSE_PROJECT_LABEL].as_str()
-}
-
-/// The body of `POST /containers/create`. `name_of` finds the name of another container.
-pub(super) fn of(inspect: &Value, name_of: impl Fn(&str) -> String) -> Value {
-    let mut body = inspect["Config"].clone();
-    let mut host = inspect["HostConfig"].clone();
+/// Returns the body of `POST /containers/create`. `name_of` finds the name of another container.
+pub(super) fn of(container: &Container, name_of: impl Fn(&str) -> String) -> Value {
+    let mut body = container.config_json().clone();
     // The tag may have moved on.
-    body["Image"] = inspect["Image"].clone();
+    body["Image"] = json!(container.image_id());
     // `--entrypoint ''` is reported as null, which would bring back the image's entrypoint.
-    if body["Entrypoint"][0].is_null() {
+    if !container.has_entrypoint() {
         body["Entrypoint"] = json!([""]);
     }
-    let mut labels = body["Labels"].strings();
-    labels.retain(|key, _| project(inspect).is_some() || !key.starts_with("com.docker.compose."));
-    labels.remove(engine::docker::REPLACES_LABEL);
-    body["Labels"] = json!(labels);
-
-    host["Mounts"] = mounts(inspect);
-    body["Volumes"].take();
-    for field in ["Binds", "VolumesFrom", "AutoRemove"] {
-        host[field].take();
-    }
-    // Docker fills in its defaults, while empty lists turn the protection off.
-    for field in ["MaskedPaths", "ReadonlyPaths"] {
-        if host[field] != json!([]) {
-            host[field].take();
-        }
-    }
-    if host["Runtime"] == "runc" {
-        host["Runtime"].take();
-    }
-    for field in NAMESPACES {
-        if let Some(other) = host[field].text().strip_prefix("container:") {
-            host[field] = json!(format!("container:{}", name_of(other)));
-        }
-    }
+    body["Labels"] = json!(labels(container));
+    body["Volumes"] = Value::Null;
+    let joins_other = container.network_namespace().owner().is_some();
     // A generated host name stays, because programs such as RabbitMQ name their data after it.
-    let mode = host["NetworkMode"].string();
-    if mode.starts_with("container:") || host["UTSMode"] == "host" {
-        body["Hostname"].take();
+    if joins_other || container.host_config().uts_mode == "host" {
+        body["Hostname"] = Value::Null;
     }
-    if mode.starts_with("container:") {
-        body["ExposedPorts"].take();
-    } else {
-        let networks = &inspect["NetworkSettings"]["Networks"];
-        let primary = networks
-            .entries()
-            .min_by_key(|(name, endpoint)| **name != mode && endpoint["NetworkID"] != mode);
-        host["NetworkMode"] = json!(primary.map_or("none", |entry| entry.0));
-        for (name, endpoint) in networks.entries() {
-            for field in ["Aliases", "Links", "DriverOpts", "GwPriority"] {
-                body["NetworkingConfig"]["EndpointsConfig"][name][field] = endpoint[field].clone();
-            }
-        }
+    if joins_other {
+        body["ExposedPorts"] = Value::Null;
+    } else if !container.networks().is_empty() {
+        let endpoints: BTreeMap<_, _> = container
+            .networks()
+            .iter()
+            .map(|(name, endpoint)| (name, endpoint.settings_without_addresses()))
+            .collect();
+        body["NetworkingConfig"] = json!({"EndpointsConfig": endpoints});
     }
-    // `/db:/web/alias` stands for `db:alias`.
-    let last = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
-    host["Links"] = host["Links"]
-        .items()
-        .map(|link| {
-            link.text()
-                .split(':')
-                .map(last)
-                .collect::<Vec<_>>()
-                .join(":")
-        })
-        .collect();
-    if inspect["State"]["Running"] == true {
-        host["PortBindings"] = ports(&inspect["NetworkSettings"]["Ports"]);
-        host["PublishAllPorts"].take();
-    }
-    body["HostConfig"] = host;
+    body["HostConfig"] = host_config(container, name_of);
     body
 }
 
-fn mounts(inspect: &Value) -> Value {
-    let given = || inspect["HostConfig"]["Mounts"].items();
-    let mut mounts: Vec<_> = given()
-        .filter(|mount| mount["Type"] == "tmpfs")
-        .cloned()
-        .collect();
-    for actual in inspect["Mounts"]
-        .items()
-        .filter(|mount| mount["Type"] != "tmpfs")
-    {
-        let target = Path::new(actual["Destination"].text());
-        let given = given().find(|mount| Path::new(mount["Target"].text()) == target);
-        let mut mount =
-            json!({"Type": actual["Type"], "Target": target, "ReadOnly": actual["RW"] == false});
-        if actual["Type"] == "volume" {
-            mount["Source"] = actual["Name"].clone();
-            mount["VolumeOptions"] = json!({"NoCopy": true, "Subpath": given.map(|mount| &mount["VolumeOptions"]["Subpath"])});
-        } else {
-            mount["Source"] = actual["Source"].clone();
-            mount["BindOptions"] = match given {
-                Some(given) => given["BindOptions"].clone(),
-                None => json!({"Propagation": actual["Propagation"], "CreateMountpoint": true}),
-            };
-        }
-        mounts.push(mount);
+/// Returns the labels of a container, without those of Compose that it only has from its image.
+fn labels(container: &Container) -> BTreeMap<String, String> {
+    let mut labels = container.labels();
+    if container.project().is_none() {
+        labels.retain(|key, _| !key.starts_with("com.docker.compose."));
     }
-    mounts.into()
+    labels.remove(engine::docker::REPLACES_LABEL);
+    labels
 }
 
-/// Docker reports a port of all addresses twice: for `0.0.0.0` and for `::`.
-fn ports(actual: &Value) -> Value {
-    let mut bindings = Map::new();
-    for (port, all) in actual.entries().filter(|entry| !entry.1[0].is_null()) {
-        let merged = all.items().filter_map(|one| {
-            let has = |address: &str| {
-                all.items().any(|binding| {
-                    binding["HostIp"] == address && binding["HostPort"] == one["HostPort"]
-                })
-            };
-            match one["HostIp"].text() {
-                "::" if has("0.0.0.0") => None,
-                "0.0.0.0" if has("::") => Some(json!({"HostPort": one["HostPort"]})),
-                _ => Some(one.clone()),
-            }
-        });
-        bindings.insert(port.clone(), merged.collect());
+fn host_config(container: &Container, name_of: impl Fn(&str) -> String) -> Value {
+    let given = container.host_config();
+    let mut host = given.json.clone();
+    host["Mounts"] = mounts(container);
+    host["Binds"] = Value::Null;
+    host["VolumesFrom"] = Value::Null;
+    host["AutoRemove"] = Value::Null;
+    // Docker fills in its defaults, while empty lists turn the protection off.
+    host["MaskedPaths"] = json!(given.masked_paths.as_ref().filter(|paths| paths.is_empty()));
+    host["ReadonlyPaths"] = json!(
+        given
+            .readonly_paths
+            .as_ref()
+            .filter(|paths| paths.is_empty())
+    );
+    if given.runtime.as_deref() == Some("runc") {
+        host["Runtime"] = Value::Null;
     }
-    bindings.into()
+    for namespace in container.namespaces() {
+        if let Some(owner) = namespace.owner() {
+            host[namespace.field] = json!(format!("container:{}", name_of(owner)));
+        }
+    }
+    if container.network_namespace().owner().is_none() {
+        host["NetworkMode"] = json!(primary_network(container).unwrap_or("none"));
+    }
+    host["Links"] = given.links.iter().map(|link| short_link(link)).collect();
+    if container.is_running() {
+        host["PortBindings"] = json!(port_bindings(container));
+        host["PublishAllPorts"] = Value::Null;
+    }
+    host
+}
+
+/// Returns the network that a container was created with, or another one if it has left that.
+fn primary_network(container: &Container) -> Option<&str> {
+    let mode = container.host_config().network_mode.as_str();
+    let networks = container.networks();
+    let (name, _endpoint) = networks
+        .iter()
+        .find(|(name, endpoint)| *name == mode || endpoint.network_id() == Some(mode))
+        .or(networks.first_key_value())?;
+    Some(name)
+}
+
+/// Turns a link as it is reported, `/db:/web/alias`, into the form of a request, `db:alias`.
+fn short_link(link: &str) -> String {
+    let names: Vec<_> = link
+        .split(':')
+        .filter_map(|path| path.rsplit('/').next())
+        .collect();
+    names.join(":")
+}
+
+fn mounts(container: &Container) -> Value {
+    let given = container.host_config().mounts.iter();
+    let tmpfs = given
+        .filter(|spec| spec.is_tmpfs())
+        .map(|spec| spec.json.clone());
+    let lasting = container
+        .lasting_mounts()
+        .map(|actual| mount(actual, container.spec_of(actual)));
+    tmpfs.chain(lasting).collect()
+}
+
+/// Asks for a mount that a container has, with the options that were `given` for it.
+fn mount(actual: &Mount, given: Option<&MountSpec>) -> Value {
+    if actual.is_volume() {
+        return json!({
+            "Type": actual.kind(),
+            "Source": actual.name(),
+            "Target": actual.target(),
+            "ReadOnly": !actual.is_writable(),
+            "VolumeOptions": {"NoCopy": true, "Subpath": given.and_then(MountSpec::subpath)},
+        });
+    }
+    let options = match given {
+        Some(given) => given.bind_options.clone(),
+        None => json!({"Propagation": actual.propagation(), "CreateMountpoint": true}),
+    };
+    json!({
+        "Type": actual.kind(),
+        "Source": actual.source(),
+        "Target": actual.target(),
+        "ReadOnly": !actual.is_writable(),
+        "BindOptions": options,
+    })
+}
+
+fn port_bindings(container: &Container) -> BTreeMap<&String, Vec<PortBinding>> {
+    container
+        .port_bindings()
+        .iter()
+        .filter(|(_, bindings)| !bindings.is_empty())
+        .map(|(port, bindings)| (port, merge_families(bindings)))
+        .collect()
+}
+
+/// Makes one binding of the two that Docker reports for a port on all addresses: one for `0.0.0.0`
+/// and one for `::`.
+fn merge_families(bindings: &[PortBinding]) -> Vec<PortBinding> {
+    let merged = bindings.iter().filter_map(|binding| {
+        let is_also_on = |address: &str| {
+            bindings.iter().any(|other| {
+                other.host_ip.as_deref() == Some(address) && other.host_port == binding.host_port
+            })
+        };
+        match binding.host_ip.as_deref() {
+            Some("::") if is_also_on("0.0.0.0") => None,
+            Some("0.0.0.0") if is_also_on("::") => Some(PortBinding {
+                host_ip: None,
+                host_port: binding.host_port.clone(),
+            }),
+            _ => Some(binding.clone()),
+        }
+    });
+    merged.collect()
 }

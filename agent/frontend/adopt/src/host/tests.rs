@@ -7,31 +7,34 @@
 //! docker network connect back web; docker update --pids-limit 50 web
 //! ```
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::plan::{Observed, Survey};
 use super::request;
-use crate::docker::Json;
+use crate::docker::Container;
+use crate::files::Files;
+use crate::json::{entry, read};
+use crate::object::Kind;
 use crate::volumes::Volume;
 
-/// The real container, with the values at some paths replaced.
+/// Returns the real container, with the values at some paths replaced.
 fn web(changes: &Value) -> Value {
     let mut inspect: Value = serde_json::from_str(include_str!("inspect.json")).unwrap();
-    for (path, value) in changes.entries() {
-        *path
-            .split('/')
-            .fold(&mut inspect, |object, key| &mut object[key]) = value.clone();
+    for (path, value) in changes.as_object().unwrap() {
+        *entry(&mut inspect, path) = value.clone();
     }
     inspect
 }
 
-/// The same under another name, without mounts and on the default network.
+/// Returns the real container under another name, without mounts and on the default network.
 fn plain(name: &str, changes: &Value) -> Value {
     let mut all = json!({"Name": format!("/{name}"), "Id": format!("id-{name}"), "Mounts": []});
     all["NetworkSettings/Networks"] = json!({"bridge": {}});
-    changes
-        .entries()
-        .for_each(|(path, value)| all[path] = value.clone());
+    for (path, value) in changes.as_object().unwrap() {
+        all[path] = value.clone();
+    }
     web(&all)
 }
 
@@ -39,15 +42,12 @@ fn survey(containers: &[Value]) -> Survey {
     let mut survey = Survey::default();
     survey.docker.root = "/var/lib/docker".into();
     for name in ["front", "back"] {
-        survey
-            .networks
-            .insert(name.into(), json!({"Name": name, "Driver": "bridge"}));
+        let network = read(&json!({"Name": name, "Driver": "bridge"})).unwrap();
+        survey.networks.insert(name.into(), network);
     }
     for inspect in containers {
-        for name in inspect["Mounts"]
-            .items()
-            .filter_map(|mount| mount["Name"].as_str())
-        {
+        let inspect: Container = read(inspect).unwrap();
+        for name in inspect.mounts().iter().filter_map(|mount| mount.name()) {
             survey.volumes.insert(
                 name.into(),
                 Volume {
@@ -58,8 +58,10 @@ fn survey(containers: &[Value]) -> Survey {
             );
         }
         survey.containers.push(Observed {
-            inspect: inspect.clone(),
-            ..Observed::default()
+            inspect,
+            files: Files::default(),
+            listens: BTreeSet::new(),
+            tag: None,
         });
     }
     survey
@@ -73,7 +75,7 @@ fn bind(source: &str, is_writable: bool) -> Value {
 #[rustfmt::skip]
 fn the_request_has_what_runs() {
     let none = json!({});
-let real = web(&json!({}));
+    let real = web(&json!({}));
     let shared = json!({"HostConfig/NetworkMode": "container:1234"});
     for (changes, pointer, expected) in [
         (&none, "/Entrypoint", json!([""])),
@@ -94,7 +96,7 @@ let real = web(&json!({}));
         (&json!({"HostConfig/Links": ["/db:/web/alias"]}), "/HostConfig/Links", json!(["db:alias"])),
         (&json!({"Config/Labels/com.docker.compose.project": "of-image"}), "/Labels", json!({})),
     ] {
-        let request = request::of(&web(changes), |_| "owner".into());
+        let request = request::of(&read(&web(changes)).unwrap(), |_| "owner".into());
         assert_eq!(request.pointer(pointer), Some(&expected), "{pointer} with {changes}");
     }
 }
@@ -175,6 +177,6 @@ fn what_is_not_carried_over_is_named() {
     check(json!({}), |survey| data(survey).options = [("type".into(), "nfs".into())].into(), "--accept volumes");
     check(json!({}), |survey| data(survey).is_taken = true, "already has the volume data");
     check(json!({}), |survey| data(survey).options = [("device".into(), "/var/lib/docker/volumes/a".into())].into(), "leads to Docker's own");
-    check(json!({}), |survey| survey.taken = [("network", "back".into())].into(), "already has the network");
-    check(json!({}), |survey| survey.taken = [("container", "web".into())].into(), "already has the container");
+    check(json!({}), |survey| survey.taken = [Kind::Network.named("back")].into(), "already has the network");
+    check(json!({}), |survey| survey.taken = [Kind::Container.named("web")].into(), "already has the container");
 }

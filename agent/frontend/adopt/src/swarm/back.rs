@@ -1,9 +1,8 @@
 //! Removes mini's stacks and starts Swarm's services again, for an undo.
 
 use super::Swarm;
-use super::node::Request;
+use super::node::Session;
 use super::plan::{Group, Service};
-use crate::docker::Json;
 use crate::error::{Error, Result, fail};
 use crate::journal::{Journal, Phase};
 use crate::plan::Loss;
@@ -21,7 +20,9 @@ impl Swarm<'_> {
         };
         // If Swarm's tasks have stopped for certain, this need not be part of the pause.
         if *phase == Phase::Done {
-            group.services.iter().try_for_each(save)?;
+            for service in &group.services {
+                save(service)?;
+            }
         }
         if *phase >= Phase::Starting {
             self.remove_stacks(journal)?;
@@ -29,7 +30,7 @@ impl Swarm<'_> {
         if *phase > Phase::Preparing {
             say("  starting Swarm's services");
             for service in &group.services {
-                if self.inspect(service)?["Spec"]["Labels"][LABEL] == *id {
+                if self.inspect(service)?.spec.label(LABEL) == Some(id) {
                     // An old or manually started task may still run.
                     self.stop(service, id)?;
                     self.wait_until_stopped(service)?;
@@ -47,26 +48,21 @@ impl Swarm<'_> {
     fn remove_stacks(&self, journal: &Journal<Group>) -> Result<()> {
         let Journal { id, group, .. } = journal;
         if group.overlaps() {
-            self.set_bypass(group, false)?;
-            self.ask_all::<()>(|_| Request::Share(group.handed_over.clone(), false))?;
+            self.ask_all(|node| node.bypass(&group.handed_over, false))?;
+            self.ask_all(|node| node.share(&group.handed_over, false))?;
         }
-        self.ask_all::<()>(|_| Request::Protect(journal.names.clone()))?;
+        self.ask_all(|node| node.protect(&journal.names))?;
         let grace = group.services.iter().map(Service::grace_period).max();
         let timeout = self.context.options.wait_timeout + grace.unwrap_or_default();
         let timeout = format!("--wait-timeout={}", timeout.as_secs());
-        for stack in self
-            .rows(&["stack", "ls"])?
-            .iter()
-            .map(|row| row["Name"].text())
-            .filter(|name| journal.names.contains(*name))
-        {
-            self.minictl(&["stack", "down", "--quiet", &timeout, stack], &[])?;
+        for stack in self.minictl.stack_names()? {
+            if journal.names.contains(&stack) {
+                self.minictl
+                    .run(&["stack", "down", "--quiet", &timeout, &stack])?;
+            }
         }
         // The managers don't wait for a node whose daemon is down.
-        for (node, writer) in self.ask_all::<Option<String>>(|_| Request::Writer {
-            attempt: id.clone(),
-            stacks: journal.names.clone(),
-        })? {
+        for (node, writer) in self.ask_all(|node| node.writer(id, &journal.names))? {
             if let Some(name) = writer {
                 fail!(
                     "mini's container {name} still runs on {node}; stop it, and use --undo again"
@@ -81,18 +77,18 @@ impl Swarm<'_> {
         let options = &self.context.options;
         // With --apply, the caller has only accepted to lose the files of Swarm's tasks.
         let save = !(options.undo && options.accept.contains(&Loss::Files));
-        self.report_all(|_| Request::WrittenInMini {
-            stacks: journal.names.clone(),
-            save,
-        })
-        .map_err(can_be_skipped)?;
-        self.ask_all::<()>(|_| Request::RemoveTasks(journal.names.clone()))
-            .map(drop)
+        self.report_all(|node| node.written_in_mini(&journal.names, save))
+            .map_err(can_be_skipped)?;
+        self.ask_all(|node| node.remove_tasks(&journal.names))?;
+        Ok(())
     }
 
     /// Sends a request to all nodes, and prints the lines of their answers.
-    pub(super) fn report_all(&self, request: impl Fn(&str) -> Request + Sync) -> Result<()> {
-        for (node, lines) in self.ask_all::<Vec<String>>(request)? {
+    pub(super) fn report_all(
+        &self,
+        ask: impl Fn(&Session) -> Result<Vec<String>> + Sync,
+    ) -> Result<()> {
+        for (node, lines) in self.ask_all(ask)? {
             for line in lines {
                 say(format!("  {node}: {line}"));
             }

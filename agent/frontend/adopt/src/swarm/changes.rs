@@ -2,14 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
 use super::Swarm;
-use super::node::Request;
-use super::plan::{Group, Service, stack_of, task_files};
-use crate::docker::Json;
+use super::plan::{Group, Service, task_files};
+use super::written::StoppedTask;
+use crate::docker::{ServiceSpec, SwarmService};
 use crate::error::{Result, fail};
-use crate::files::Files;
 use crate::journal::{Journal, Phase};
 use crate::plan::{Loss, sample};
 use crate::{LABEL, say};
@@ -19,7 +16,7 @@ impl Swarm<'_> {
     pub(super) fn check_unchanged(&self, journal: &Journal<Group>) -> Result<()> {
         let services = &journal.group.services;
         for service in services {
-            let spec = &self.inspect(service)?["Spec"];
+            let spec = &self.inspect(service)?.spec;
             check_spec(service, spec, &journal.id)?;
             if *spec == service.original && !self.context.options.accept.contains(&Loss::Files) {
                 self.check_late_files(service)?;
@@ -38,24 +35,19 @@ impl Swarm<'_> {
         Ok(())
     }
 
-    /// Like [`Swarm::tasks`], also for services that were added to the stacks after the plan.
+    /// Maps the ID of each running task of a group's stacks to its node. That includes the services
+    /// that were added to the stacks after the plan was made.
     pub(super) fn tasks_of_stacks(
         &self,
         journal: &Journal<Group>,
     ) -> Result<BTreeMap<String, String>> {
-        let all = self.context.docker.get("/services")?;
+        let all: Vec<SwarmService> = self.context.docker.get("/services")?;
         let current = all
-            .items()
-            .filter(|service| journal.names.contains(stack_of(service)));
-        let current: Vec<_> = current.map(|service| service["ID"].string()).collect();
-        self.tasks(
-            journal
-                .group
-                .services
-                .iter()
-                .map(|service| &service.id)
-                .chain(&current),
-        )
+            .iter()
+            .filter(|service| journal.names.contains(service.stack()))
+            .map(|service| &service.id);
+        let planned = journal.group.services.iter().map(|service| &service.id);
+        self.tasks(planned.chain(current))
     }
 
     /// Saves the stopped tasks of a service that have written files since the plan, unless the loss
@@ -65,19 +57,17 @@ impl Swarm<'_> {
             return Ok(());
         }
         for (container, node) in &service.tasks {
-            let request = Request::WrittenInSwarm {
-                container: container.clone(),
-                known: service.changes.clone(),
-            };
-            match self.node(node)?.1.ask::<Option<Vec<String>>>(&request)? {
-                Some(lines) => lines
-                    .iter()
-                    .for_each(|line| say(format!("  {node}: {line}"))),
+            match self
+                .session(node)?
+                .written_in_swarm(container, &service.changes)?
+            {
+                StoppedTask::Saved { line } => say(format!("  {node}: {line}")),
+                StoppedTask::Unchanged => {}
                 // The end of the move has examined it.
-                None if phase == Phase::Done => {}
-                None => say(format!(
+                StoppedTask::Removed if phase == Phase::Done => {}
+                StoppedTask::Removed => say(format!(
                     "  {node}: warning: Docker has removed a task of {} before its files could be examined",
-                    service.spec["Name"].text()
+                    service.spec.name()
                 )),
             }
         }
@@ -86,15 +76,14 @@ impl Swarm<'_> {
 
     fn check_late_files(&self, service: &Service) -> Result<()> {
         for (container, node) in &service.tasks {
-            let task: Option<(Value, Files)> = self
-                .node(node)?
-                .1
-                .ask(&Request::Observe(container.clone()))?;
-            let written = task.map(|(inspect, files)| task_files(&service.spec, &inspect, &files));
-            if let Some(files) = written.filter(|files| !files.is_empty()) {
+            let Some(task) = self.session(node)?.observe(container)? else {
+                continue;
+            };
+            let files = task_files(&service.spec, &task.inspect, &task.files);
+            if !files.is_empty() {
                 fail!(
                     "{} has written outside its volumes on {node} after the plan was made: {}; use a volume, or add --accept files",
-                    service.spec["Name"].text(),
+                    service.spec.name(),
                     sample(&files)
                 );
             }
@@ -104,11 +93,11 @@ impl Swarm<'_> {
 }
 
 /// Fails unless `spec` is the one that was planned with, or one that this attempt has stopped.
-pub(super) fn check_spec(service: &Service, spec: &Value, attempt: &str) -> Result<()> {
-    if *spec != service.original && spec["Labels"][LABEL] != attempt {
+pub(super) fn check_spec(service: &Service, spec: &ServiceSpec, attempt: &str) -> Result<()> {
+    if *spec != service.original && spec.label(LABEL) != Some(attempt) {
         fail!(
             "{} was updated in the Swarm after the plan was made, so a new plan is needed",
-            spec["Name"].text()
+            spec.name()
         );
     }
     Ok(())

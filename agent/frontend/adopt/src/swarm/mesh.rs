@@ -14,11 +14,11 @@ use crate::ports::forget_udp_flows;
 
 const CHAIN: &str = "DOCKER-INGRESS";
 
-/// Published ports, each with its protocol.
+/// Lists published ports, each with its protocol.
 pub(super) type Ports = BTreeSet<(Protocol, u16)>;
 
-/// Whether `iptables` shows the rules of the mesh on this node. It doesn't if dockerd brings its
-/// own program for other tables.
+/// Returns whether `iptables` shows the rules of the mesh on this node. It doesn't if dockerd
+/// brings its own program for other tables.
 pub(super) fn can_bypass() -> Result<bool> {
     Ok(sys::program::find("iptables").is_some() && has_chain(&iptables("-S")?))
 }
@@ -31,16 +31,18 @@ fn has_chain(rules: &str) -> bool {
 
 /// Lets mini's node prepare its rules for these ports while dockerd holds them, or ends that.
 pub(super) fn share(networks: &Networks, ports: &Ports, is_wanted: bool) -> Result<()> {
-    ports.iter().try_for_each(|port| {
-        takeover::set_allowed(networks, *port, is_wanted).map_err(Error::io("share port", port.1))
-    })
+    for &(protocol, number) in ports {
+        takeover::set_allowed(networks, (protocol, number), is_wanted)
+            .map_err(Error::io("share port", number))?;
+    }
+    Ok(())
 }
 
-/// One of these ports for which mini's node has no rules yet.
+/// Returns one of these ports for which mini's node has no rules yet.
 pub(super) fn not_forwarded(ports: &Ports) -> Result<Option<u16>> {
-    for port in ports {
-        if !takeover::is_forwarded(*port)? {
-            return Ok(Some(port.1));
+    for &(protocol, number) in ports {
+        if !takeover::is_forwarded((protocol, number))? {
+            return Ok(Some(number));
         }
     }
     Ok(None)
@@ -60,11 +62,13 @@ pub(super) fn set_bypass(ports: &Ports, is_wanted: bool) -> Result<()> {
             iptables(&format!("{} {rule}", if is_wanted { "-I" } else { "-D" }))?;
         }
     }
-    let udp = ports.iter().filter(|port| port.0 == Protocol::Udp);
-    forget_udp_flows(&udp.map(|port| port.1).collect())
+    let udp = ports
+        .iter()
+        .filter(|(protocol, _)| *protocol == Protocol::Udp);
+    forget_udp_flows(&udp.map(|(_, number)| *number).collect())
 }
 
-/// Uses the same program as dockerd, which may be for nftables or for the legacy tables.
+/// Runs the same `iptables` as dockerd, which may be for nftables or for the legacy tables.
 fn iptables(words: &str) -> Result<String> {
     let output = Command::new("iptables")
         .args(["--wait", "--table", "nat"])

@@ -2,31 +2,39 @@
 
 use serde_json::{Value, json};
 
-use super::compose::{add_service, render};
-use super::node::SERVICE_ID;
+use super::compose::ComposeFile;
+use super::node::{Inventory, Observed};
 use super::plan::{Node, Survey};
 use super::written::copy_tar;
-use crate::docker::Json;
+use crate::docker::{SERVICE_ID_LABEL, SwarmService};
+use crate::files::Files;
+use crate::json::read;
 use crate::volumes::Volume;
 
-/// The nodes a, b and c all have the volumes, and those in `nodes` have a task.
-fn survey(nodes: &str, change: fn(&mut Value)) -> Survey {
+/// Returns the real service, which wants a task on each of `nodes`.
+fn service(nodes: &str, change: fn(&mut Value)) -> Value {
     let mut service: Value = serde_json::from_str(include_str!("service.json")).unwrap();
     service["ServiceStatus"]["DesiredTasks"] = json!(nodes.len());
     change(&mut service["Spec"]);
+    service
+}
+
+/// The nodes a, b and c all have the volumes, and those in `nodes` have a task.
+fn survey(nodes: &str, change: fn(&mut Value)) -> Survey {
+    let service: SwarmService = read(&service(nodes, change)).unwrap();
     let mut survey = Survey::default();
-    let network = service["Spec"]["TaskTemplate"]["Networks"][0]["Target"].string();
-    survey
-        .objects
-        .insert(network, json!({"Name": "shared", "Driver": "overlay"}));
+    let network_id = service.spec.networks().next().unwrap().network_id();
+    let network = read(&json!({"Name": "shared", "Driver": "overlay"})).unwrap();
+    survey.networks.insert(network_id.into(), network);
     for name in ["a", "b", "c"] {
+        let in_mini = json!({"ID": format!("new-{name}"), "Status": {"State": "ready"}});
         let mut node = Node {
             name: name.into(),
-            ..Node::default()
+            in_swarm: read(&json!({"ID": format!("old-{name}")})).unwrap(),
+            in_mini: Some(read(&in_mini).unwrap()),
+            inventory: Inventory::default(),
         };
         node.inventory.docker.root = "/var/lib/docker".into();
-        node.in_swarm["ID"] = json!(format!("old-{name}"));
-        node.in_mini = json!({"ID": format!("new-{name}"), "Status": {"State": "ready"}});
         let mounts = [("shop_data", "/data"), ("f00d", "/image")].map(|(name, target)| {
             node.inventory.volumes.insert(
                 name.into(),
@@ -39,10 +47,13 @@ fn survey(nodes: &str, change: fn(&mut Value)) -> Survey {
             json!({"Type": "volume", "Name": name, "Destination": target, "RW": true})
         });
         let mut task = json!({"Id": name, "Image": "sha256:1234", "Mounts": mounts});
-        task["Config"]["Labels"][SERVICE_ID] = service["ID"].clone();
-        node.inventory
-            .containers
-            .extend(nodes.contains(name).then_some((task, Default::default())));
+        task["Config"]["Labels"][SERVICE_ID_LABEL] = json!(service.id);
+        if nodes.contains(name) {
+            node.inventory.containers.push(Observed {
+                inspect: read(&task).unwrap(),
+                files: Files::default(),
+            });
+        }
         survey.nodes.push(node);
     }
     survey.services.push(service);
@@ -55,7 +66,9 @@ fn tasks_find_their_data_again_or_the_plan_says_why_not() {
     let check = |nodes, change, expected: &[&str]| {
         let plan = survey(nodes, change).plans(false).remove(0);
         let text = format!("{}{}", plan.report, plan.group.files["shop"]);
-        for part in expected.iter() { assert!(text.contains(part), "{part}\n{text}"); }
+        for part in expected {
+            assert!(text.contains(part), "{part}\n{text}");
+        }
     };
     check("b", |_| {}, &[
         "node.hostname==b", "shop_data on b: 0B", "f00d on b: 0B", "shop_data on a, c: not in use",
@@ -88,7 +101,7 @@ fn volumes_that_mini_has_kept_are_not_used_again() {
 #[test]
 fn a_global_service_between_two_crashes_is_refused() {
     let mut survey = survey("", |spec| spec["Mode"] = json!({"Global": {}}));
-    survey.restarting.insert(survey.services[0]["ID"].string());
+    survey.restarting.insert(survey.services[0].id.clone());
     let report = survey.plans(false).remove(0).report.to_string();
     assert!(report.contains("lacks tasks"), "{report}");
 }
@@ -119,9 +132,13 @@ fn an_archive_that_breaks_off_is_an_error() {
 fn only_services_that_can_run_twice_move_without_a_pause() {
     let overlaps = |stop_first, change: fn(&mut Value, &mut Value)| {
         let mut survey = survey("a", |_| {});
-        let task = &mut survey.nodes[0].inventory.containers[0].0;
+        let mut service = service("a", |_| {});
+        let observed = &mut survey.nodes[0].inventory.containers[0];
+        let mut task = json!(observed.inspect);
         task["Mounts"] = json!([{"Type": "bind", "Source": "/srv", "RW": false}]);
-        change(&mut survey.services[0]["Endpoint"]["Ports"], task);
+        change(&mut service["Endpoint"]["Ports"], &mut task);
+        observed.inspect = read(&task).unwrap();
+        survey.services[0] = read(&service).unwrap();
         survey.plans(stop_first)[0].group.overlaps()
     };
     assert!(overlaps(false, |_, _| {}));
@@ -136,8 +153,8 @@ fn only_services_that_can_run_twice_move_without_a_pause() {
 #[test]
 fn each_field_is_translated_or_named() {
     let spec = include_str!("../../../docker-objects/src/spec/complete.json");
-    let mut file = Value::Null;
-    let mut left = add_service(&mut file, "web", serde_json::from_str(spec).unwrap());
+    let mut file = ComposeFile::default();
+    let mut left = file.add_service("web", &serde_json::from_str(spec).unwrap());
     left.sort();
     left.dedup();
     let expected = [
@@ -151,7 +168,7 @@ fn each_field_is_translated_or_named() {
         left,
         expected.map(|field| format!("Spec.TaskTemplate.{field}"))
     );
-    let text = render(&file, 0);
+    let text = file.to_yaml();
     for part in [
         "parallelism: 0\n",
         "cpus: 0.5\n",

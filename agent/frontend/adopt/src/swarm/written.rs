@@ -9,21 +9,21 @@ use std::io::{self, Read, Write};
 use std::path::PathBuf;
 
 use engine::{Container, Engine};
+use serde::{Deserialize, Serialize};
 use sys::files::{Draft, Durable};
 
-use super::plan::STACK;
-use crate::docker::Json;
+use crate::docker::STACK_LABEL;
 use crate::error::{Error, Result, if_found};
 use crate::files;
 use crate::mover::Context;
-use crate::plan::{mount_points, own_files, sample};
+use crate::plan::{own_files, sample};
 
-/// Whether a container of mini is a task of one of these stacks.
+/// Returns whether a container of mini is a task of one of these stacks.
 pub(super) fn is_task_of(stacks: &BTreeSet<String>, container: &Container) -> bool {
     let labels = &container.record.labels;
     labels.contains_key(engine::TASK_LABEL)
         && labels
-            .get(STACK)
+            .get(STACK_LABEL)
             .is_some_and(|stack| stacks.contains(stack))
 }
 
@@ -78,29 +78,40 @@ pub(super) fn in_mini(
     Ok(lines)
 }
 
-/// Saves a stopped task of the Swarm if it has written paths that are not `known`, and describes
-/// them. `None` if its container is gone: dockerd removes it at its next start.
+/// Says what was found in a task of the Swarm after it has stopped.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum StoppedTask {
+    /// The task's container is gone, as after each start of dockerd.
+    Removed,
+    /// The task has written no new files outside its volumes.
+    Unchanged,
+    /// The task was saved to an archive, and this line says where and why.
+    Saved { line: String },
+}
+
+/// Saves a stopped task of the Swarm if it has written paths that are not `known`.
 pub(super) fn in_swarm(
     context: &Context,
     id: &str,
     known: &BTreeSet<PathBuf>,
-) -> Result<Option<Vec<String>>> {
+) -> Result<StoppedTask> {
     let docker = &context.docker;
-    let Some(inspect) = docker.container(id)? else {
-        return Ok(None);
+    let Some(container) = docker.find_container(id)? else {
+        return Ok(StoppedTask::Removed);
     };
-    let mut changes = files::changes(docker, id)?;
+    let mut changes = docker.changed_paths(id)?;
     changes.retain(|path| !known.contains(path));
-    let files = own_files(&changes, &mount_points(&inspect));
+    let files = own_files(&changes, &container.mount_points());
     if files.is_empty() {
-        return Ok(Some(Vec::new()));
+        return Ok(StoppedTask::Unchanged);
     }
-    let name = inspect["Name"].text().trim_start_matches('/');
+    let name = container.name();
     let path = archive(context, name, |out| {
         copy_tar(docker.export(id)?, out).map_err(Error::io("export", name))
     })?;
     let what = describe(name, &files);
-    Ok(Some(vec![format!("{} has {what}", path.display())]))
+    let line = format!("{} has {what}", path.display());
+    Ok(StoppedTask::Saved { line })
 }
 
 fn describe(task: &str, files: &[String]) -> String {

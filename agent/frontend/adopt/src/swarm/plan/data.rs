@@ -1,128 +1,112 @@
-//! Which volumes are copied on which node, how new tasks find them, and which files stay behind.
-//! Pure.
+//! Decides which volumes are copied on which node, how new tasks find them, and which files stay
+//! behind. It has no side effects.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use serde_json::{Value, json};
-
-use super::{Node, Planner, STACK, Task, add, container_of, task_files};
-use crate::docker::Json;
-use crate::plan::{Loss, list, sample};
+use super::Planner;
+use super::survey::{Node, Running};
+use crate::docker::{Container, Mode, Mount, MountSpec, STACK_LABEL, ServiceSpec};
+use crate::files::Files;
+use crate::object::Kind;
+use crate::plan::{Loss, list, own_files, sample};
 use crate::swarm::node::Work;
 
 impl Planner<'_> {
     /// Plans the volumes of a service, and changes its spec so that new tasks get the same data, in
     /// mini and after an undo. Returns whether it has any.
-    pub(super) fn data(&mut self, spec: &mut Value, tasks: &[Task<'_>]) -> bool {
-        let name = spec["Name"].string();
-        let given = container_of(spec)["Mounts"].clone();
+    pub(super) fn add_data(&mut self, spec: &mut ServiceSpec, tasks: &[Running<'_>]) -> bool {
+        let given = spec.clone();
+        let name = given.name();
+        let nodes: BTreeSet<_> = tasks.iter().map(|task| &task.node.name).collect();
         let mut has_data = false;
-        let nodes: BTreeSet<_> = tasks.iter().map(|task| &task.0.name).collect();
-        for (node, inspect, _) in tasks {
-            self.work(node).images.insert(inspect["Image"].string());
-            for mount in inspect["Mounts"].items() {
-                let source = Path::new(mount["Source"].text());
-                let target = mount["Destination"].text();
-                if mount["Type"] == "bind" {
-                    self.report
-                        .bind(&name, source, mount["RW"] == true, &node.inventory.docker);
-                    has_data |= mount["RW"] == true && !spec::mount::is_system_path(source);
+        for task in tasks {
+            let image = task.container.image_id();
+            self.work(task.node).images.insert(image.to_owned());
+            for mount in task.container.mounts() {
+                if mount.is_bind() {
+                    let source = Path::new(mount.source());
+                    let docker = &task.node.inventory.docker;
+                    self.report.bind(name, source, mount.is_writable(), docker);
+                    has_data |= mount.is_writable() && !spec::mount::is_system_path(source);
                 }
-                let Some(volume) = mount["Name"].as_str() else {
+                let Some(volume) = mount.name() else {
                     continue;
                 };
-                let is_here =
-                    |mount: &&Value| Path::new(mount["Target"].text()) == Path::new(target);
-                let pattern = given
-                    .items()
-                    .find(is_here)
-                    .map_or("", |mount| mount["Source"].text());
-                let varies = [".ID", ".Task.Name"]
-                    .iter()
-                    .any(|variable| pattern.contains(variable))
-                    || (pattern.contains(".Task.Slot") && nodes.len() > 1)
-                    || (pattern.contains(".Service.") && spec["Labels"][STACK].is_null());
-                if varies && pattern.contains("{{") {
-                    self.report.refuse(format!("new tasks of {name} might not find their volumes {pattern}; move this service by hand"));
-                } else if pattern.is_empty() {
-                    self.work(node).held.insert(volume.to_owned());
-                    if tasks.len() > 1 {
-                        self.report.lose(Loss::Volumes, format!("the tasks of {name} start with other anonymous volumes at {target}, also after --undo; Docker keeps the old ones"));
-                        continue;
+                match volume_pattern(&given, mount) {
+                    Some(pattern) if may_vary(pattern, &given, nodes.len()) => {
+                        self.report.refuse(format!("new tasks of {name} might not find their volumes {pattern}; move this service by hand"));
                     }
-                    let named = json!({"Type": "volume", "Source": volume, "Target": target, "ReadOnly": mount["RW"] == false});
-                    let mounts = &mut spec["TaskTemplate"]["ContainerSpec"]["Mounts"];
-                    *mounts = mounts
-                        .items()
-                        .filter(|mount| !is_here(mount))
-                        .cloned()
-                        .chain([named])
-                        .collect();
+                    Some(_) => {}
+                    None => {
+                        self.work(task.node).held.insert(volume.to_owned());
+                        if tasks.len() > 1 {
+                            let target = mount.target().display();
+                            self.report.lose(Loss::Volumes, format!("the tasks of {name} start with other anonymous volumes at {target}, also after --undo; Docker keeps the old ones"));
+                            continue;
+                        }
+                        spec.mount_volume(volume, mount.target(), !mount.is_writable());
+                    }
                 }
-                self.volume(node, volume);
+                self.add_volume(task.node, volume);
                 has_data = true;
             }
         }
-        if has_data && spec["Mode"].get("Global").is_none() {
-            // Swarm would start a task on any node, with an empty volume.
-            let constraints = &mut spec["TaskTemplate"]["Placement"]["Constraints"];
-            self.report.line(
-                "placement",
-                format!(
-                    "{name} gets a constraint for {}, also after --undo",
-                    list(&nodes)
-                ),
-            );
-            if nodes.len() == 1 {
-                add(
-                    constraints,
-                    json!(format!("node.hostname=={}", list(&nodes))),
-                );
-            } else {
-                self.report.lose(Loss::Volumes, format!("{name} has data on several nodes, and its replicas may be distributed differently among them"));
-                for other in self
-                    .survey
-                    .nodes
-                    .iter()
-                    .filter(|node| !nodes.contains(&node.name))
-                {
-                    add(constraints, json!(format!("node.hostname!={}", other.name)));
-                }
-            }
+        if has_data && spec.mode() != Mode::Global {
+            self.pin(spec, &nodes);
         }
         has_data
     }
 
+    /// Keeps a service on the nodes that have its data. Otherwise, Swarm would start a task on any
+    /// node, with an empty volume.
+    fn pin(&mut self, spec: &mut ServiceSpec, nodes: &BTreeSet<&String>) {
+        let name = spec.name();
+        let listed = list(nodes);
+        self.report.line(
+            "placement",
+            format!("{name} gets a constraint for {listed}, also after --undo"),
+        );
+        if nodes.len() == 1 {
+            spec.add_constraint(format!("node.hostname=={listed}"));
+            return;
+        }
+        self.report.lose(Loss::Volumes, format!("{name} has data on several nodes, and its replicas may be distributed differently among them"));
+        for node in &self.survey.nodes {
+            if !nodes.contains(&node.name) {
+                spec.add_constraint(format!("node.hostname!={}", node.name));
+            }
+        }
+    }
+
     /// Refuses the volumes of mini, such as those that an undo has kept, which the service `name`
     /// would start with.
-    pub(super) fn refuse_old_volumes(&mut self, name: &str, spec: &Value) {
-        let mounts = || container_of(spec)["Mounts"].items();
+    pub(super) fn refuse_old_volumes(&mut self, name: &str, spec: &ServiceSpec) {
         for node in &self.survey.nodes {
             for volume in &node.inventory.volumes_in_mini {
                 if model::is_anonymous_volume_of(name, volume)
-                    || mounts().any(|mount| mount["Source"] == *volume)
+                    || spec.mounts().any(|mount| mount.source() == Some(volume))
                 {
                     self.report
-                        .refuse_taken("volume", &format!("{volume} on {}", node.name));
+                        .refuse_taken(Kind::Volume, &format!("{volume} on {}", node.name));
                 }
             }
         }
     }
 
     /// Reserves room for the images of tasks, and names the files that tasks have written.
-    pub(super) fn layers(&mut self, spec: &Value, tasks: &[Task<'_>]) {
-        let name = spec["Name"].text();
-        for (node, inspect, files) in tasks {
-            self.report.files(&node.name, inspect, files);
+    pub(super) fn add_layers(&mut self, spec: &ServiceSpec, tasks: &[Running<'_>]) {
+        let name = spec.name();
+        for task in tasks {
+            self.report
+                .files(&task.node.name, task.container, task.files);
             // The managers keep the image, and the task may start on any node.
-            for other in &self.survey.nodes {
-                self.report.room.insert(
-                    (other.name.clone(), inspect["Image"].string()),
-                    files.image_bytes,
-                );
+            let image = task.container.image_id();
+            for node in &self.survey.nodes {
+                self.report
+                    .reserve(&node.name, image, task.files.image_bytes);
             }
-            let files = task_files(spec, inspect, files);
+            let files = task_files(spec, task.container, task.files);
             if !files.is_empty() {
                 self.report.lose(
                     Loss::Files,
@@ -140,61 +124,46 @@ impl Planner<'_> {
 
     /// Plans the volumes that no task has mounted. Swarm leaves a volume on each node where a task
     /// has run, so only a single one is certain to have the current data.
-    pub(super) fn unused_volumes(&mut self, spec: &Value) {
-        for name in container_of(spec)["Mounts"]
-            .items()
-            .map(|mount| mount["Source"].text())
-        {
+    pub(super) fn add_unused_volumes(&mut self, spec: &ServiceSpec) {
+        for name in spec.mounts().filter_map(MountSpec::source) {
             let owners = self
                 .survey
                 .nodes
                 .iter()
                 .filter(|node| node.inventory.volumes.contains_key(name));
-            let (used, unused): (Vec<&Node>, Vec<&Node>) = owners.partition(|node| {
-                self.work(node)
-                    .volumes
-                    .iter()
-                    .any(|volume| volume.name == name)
-            });
+            let (used, unused): (Vec<&Node>, Vec<&Node>) =
+                owners.partition(|node| self.work(node).has_volume(name));
             let text = format!(
                 "{name} on {}: not in use, and stays with Docker",
-                list(unused.iter().map(|unused_node| &unused_node.name))
+                list(unused.iter().map(|node| &node.name))
             );
             match (&used[..], &unused[..]) {
                 (_, []) => {}
-                ([], [only]) => self.volume(only, name),
+                ([], [only]) => self.add_volume(only, name),
                 ([], _) => self.report.lose(Loss::Volumes, format!("volume {text}")),
                 _ => self.report.line("volume", text),
             }
         }
     }
 
-    fn volume(&mut self, node: &Node, name: &str) {
+    fn add_volume(&mut self, node: &Node, name: &str) {
         let shown = format!("{name} on {}", node.name);
         let Some(volume) = node.inventory.volumes.get(name) else {
             return self.report.refuse(format!(
                 "Docker doesn't list the volume {shown}; check its driver"
             ));
         };
-        if self
-            .work(node)
-            .volumes
-            .iter()
-            .all(|volume| volume.name != name)
-        {
+        if !self.work(node).has_volume(name) {
             self.report
                 .volume(&node.name, &shown, volume, &node.inventory.docker);
             self.work(node).volumes.push(volume.clone());
         }
-        for (_, other, _) in self
-            .survey
-            .plain_containers()
-            .filter(|container| container.0.name == node.name)
-        {
-            if other["Mounts"].items().any(|mount| mount["Name"] == name) {
+        for other in self.survey.plain_containers() {
+            let mut mounts = other.container.mounts().iter();
+            if other.node.name == node.name && mounts.any(|mount| mount.name() == Some(name)) {
                 self.report.refuse(format!(
                     "the container {} also uses the volume {shown}; stop it",
-                    other["Name"].text()
+                    other.container.name_with_slash()
                 ));
             }
         }
@@ -203,4 +172,33 @@ impl Planner<'_> {
     fn work(&mut self, node: &Node) -> &mut Work {
         self.group.work.entry(node.name.clone()).or_default()
     }
+}
+
+/// Returns the name or template by which a spec asks for a task's volume, unless it is anonymous.
+fn volume_pattern<'a>(spec: &'a ServiceSpec, mount: &Mount) -> Option<&'a str> {
+    spec.mounts()
+        .find(|given| given.is_at(mount.target()))?
+        .source()
+}
+
+/// Returns whether a template may give a new task another volume than the old task had.
+fn may_vary(pattern: &str, spec: &ServiceSpec, node_count: usize) -> bool {
+    // A service outside any stack gets another name in mini.
+    let is_renamed = spec.label(STACK_LABEL).is_none();
+    pattern.contains("{{")
+        && (pattern.contains(".ID")
+            || pattern.contains(".Task.Name")
+            || (pattern.contains(".Task.Slot") && node_count > 1)
+            || (pattern.contains(".Service.") && is_renamed))
+}
+
+/// Lists the files that a task has written outside its volumes.
+pub(crate) fn task_files(spec: &ServiceSpec, container: &Container, files: &Files) -> Vec<String> {
+    let mut mounted = container.mount_points();
+    for reference in spec.secrets().chain(spec.configs()) {
+        // A relative name is below `/run/secrets` for a secret, and below `/` for a config.
+        mounted.push(Path::new("/").join(reference.path));
+        mounted.push(Path::new("/run/secrets").join(reference.path));
+    }
+    own_files(&files.changes, &mounted)
 }
