@@ -23,7 +23,7 @@ macro_rules! kinds {
         }
 
         impl Kind {
-            /// All kinds.
+            /// All kinds of problems.
             pub const ALL: &[Kind] = &[$(Kind::$variant),*];
 
             /// Returns its name in metrics, webhooks and JSON.

@@ -15,9 +15,9 @@ const ELSEWHERE_LIMIT: Duration = Duration::from_secs(20);
 /// A port inside a container. It is displayed as `80/tcp`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Port {
-    /// Its protocol.
+    /// The protocol of the port.
     pub transport: Transport,
-    /// Its number.
+    /// The number of the port.
     pub number: u16,
 }
 
@@ -33,7 +33,7 @@ pub enum Transport {
 /// A socket that accepts connections or datagrams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Listener {
-    /// Its port.
+    /// The port that the socket listens on.
     pub port: Port,
     /// The address that it is bound to.
     pub address: IpAddr,

@@ -15,8 +15,8 @@ pub struct Problem {
     pub kind: Kind,
     /// What is wrong, as one line that follows the subject: `is down after exit code 1`.
     pub cause: String,
-    /// What to do. It is `None` if there is nothing to do, or if the cause is the message of an
-    /// error that says it already.
+    /// The advice on what to do. It is `None` if there is nothing to do, or if the cause is the
+    /// message of an error that says it already.
     pub advice: Option<Advice>,
     /// The IDs of the containers and services that suffer from it, apart from the subject.
     pub affects: Vec<String>,
@@ -41,9 +41,9 @@ pub enum Subject {
 /// Identifies a node, a service or a container.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Object {
-    /// Its ID.
+    /// The ID of the object.
     pub id: String,
-    /// Its name.
+    /// The name of the object.
     pub name: String,
 }
 

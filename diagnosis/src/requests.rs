@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::{Advice, Kind, Problem, Subject};
 
-/// All requests of this time are judged. It covers one heartbeat of every node.
+/// The recent time whose requests are all judged. It covers one heartbeat of every node.
 const RECENT_MS: i64 = 6_000;
-/// If there are fewer requests than this, earlier ones fill up the sample.
+/// The size of a sample. If there are fewer recent requests, earlier ones fill it up.
 const SAMPLE: u64 = 10;
 /// Fewer failures than this are not a problem.
 const MIN_FAILURES: u64 = 5;
@@ -22,16 +22,16 @@ const MAX_AGE_MS: i64 = 30 * 60_000;
 /// A number of requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Count {
-    /// All of them.
+    /// The number of all requests.
     pub total: u64,
-    /// Those that have failed.
+    /// The number of requests that have failed.
     pub failed: u64,
 }
 
 /// The counters that one proxy has for one site, since the proxy started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// All failed requests, including those that reached no task.
+    /// The number of failed requests, including those that reached no task.
     pub failed: u64,
     /// The requests of each task that the proxy still knows, by its ID.
     pub tasks: BTreeMap<String, Count>,
@@ -42,7 +42,7 @@ pub struct Counters {
 pub struct History {
     /// The last counters, by the name of the proxy.
     counters: BTreeMap<String, Counters>,
-    /// The oldest first.
+    /// The batches of requests, the oldest first.
     batches: VecDeque<Batch>,
 }
 

@@ -33,7 +33,7 @@ pub struct ImageDraft {
     pub platform: Platform,
     /// Its configuration (image-spec, config.md), without `rootfs`.
     pub config: Value,
-    /// Bottom first.
+    /// The layers of the image, the lowest first.
     pub layers: Vec<Layer>,
 }
 
@@ -44,9 +44,9 @@ pub struct Annotation {
     pub level: AnnotationLevel,
     /// The only image that gets it; `None` is all.
     pub platform: Option<Platform>,
-    /// Such as `org.opencontainers.image.source`.
+    /// The key of the annotation, such as `org.opencontainers.image.source`.
     pub key: String,
-    /// Any text.
+    /// The value of the annotation, which may be any text.
     pub value: String,
 }
 
@@ -175,7 +175,7 @@ impl Artifact {
         Ok(image)
     }
 
-    /// All its blobs, each after those that it refers to.
+    /// Returns all blobs of the artifact, each after those that it refers to.
     pub(crate) fn blobs(&self) -> Vec<Blob> {
         let of_images = self.images.iter().flat_map(|image| {
             image
@@ -215,8 +215,8 @@ impl Layer {
         }
     }
 
-    /// The same layer with a blob that zstd has compressed at `level`; 0 is its default. The blob
-    /// is added to the lease.
+    /// Returns the layer with a blob that zstd has compressed at `level`; 0 is its default. The
+    /// blob is added to the lease.
     ///
     /// # Errors
     /// I/O errors.

@@ -66,7 +66,8 @@ impl DiskUsage {
         })
     }
 
-    /// The same, if the build cache is pruned too.
+    /// Returns the bytes that a garbage collection frees after these images were removed and the
+    /// build cache was pruned.
     pub fn reclaimable_without(&self, removed: &BTreeSet<Digest>) -> u64 {
         self.sum(|object| {
             let is_unused = object.users.iter().all(|user| user == BUILD_CACHE);

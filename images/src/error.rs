@@ -39,7 +39,7 @@ pub enum Error {
         "{operation}: the file system of {store} is full; make room there, or remove unused images"
     )]
     NoSpace {
-        /// `pull redis:7`.
+        /// The operation that failed, such as `pull redis:7`.
         operation: String,
         /// The store's directory.
         store: String,
@@ -67,7 +67,7 @@ pub enum Error {
         "{object} not found: {registry} has no such {noun} ({detail}); check the name and the tag"
     )]
     NotFound {
-        /// `image localhost:5000/web:9`.
+        /// The object that was not found, such as `image localhost:5000/web:9`.
         object: String,
         /// The host that was asked.
         registry: String,
@@ -133,9 +133,9 @@ pub enum Error {
     /// A document that is malformed, too large, or of an unsupported type.
     #[error("{object}: {reason}")]
     Invalid {
-        /// `manifest sha256:...`.
+        /// The invalid object, such as `manifest sha256:...`.
         object: String,
-        /// Why.
+        /// The reason why the object is invalid.
         reason: String,
     },
     /// Content that does not match its digest.
@@ -143,7 +143,7 @@ pub enum Error {
         "{object}: expected digest {expected}, got {actual}; the registry or a proxy in between is faulty"
     )]
     DigestMismatch {
-        /// `manifest of redis:7`.
+        /// The object that was checked, such as `manifest of redis:7`.
         object: String,
         /// The expected digest.
         expected: String,
@@ -165,7 +165,7 @@ pub enum Error {
     Configuration {
         /// The file or setting.
         object: String,
-        /// Why.
+        /// The reason why the file or setting can't be used.
         reason: String,
     },
 }

@@ -20,11 +20,11 @@ pub type KeepImage<'a> = &'a dyn Fn(&Image) -> Option<String>;
 /// What to collect besides unreachable objects.
 #[derive(Default)]
 pub struct GcOptions<'a> {
-    /// Only report what would be removed.
+    /// Whether to only report what would be removed.
     pub dry_run: bool,
-    /// Also remove untagged images that no container uses.
+    /// Whether to remove untagged images that no container uses.
     pub untagged: bool,
-    /// Also remove tagged images that no container uses.
+    /// Whether to remove tagged images that no container uses.
     pub unused: bool,
     /// Asked about each image that would be removed. It is called under the store's lock.
     pub keep: Option<KeepImage<'a>>,
@@ -33,11 +33,11 @@ pub struct GcOptions<'a> {
     /// The canonical names that containers were created with. If they are given, `unused` also
     /// removes the other names of an image in use, but never its last one.
     pub names_in_use: Option<BTreeSet<String>>,
-    /// Also remove partial downloads that were not written to for this long.
+    /// If set, partial downloads that were not written to for this long are removed.
     pub downloads_older_than: Option<Duration>,
-    /// Also remove snapshots of containers for which this returns false. It is called under the
-    /// store's lock, which is needed to create a snapshot too. So containers are safe if they are
-    /// recorded before their snapshot is created.
+    /// If set, the snapshots of containers for which this returns false are removed. It is called
+    /// under the store's lock, which is needed to create a snapshot too. So containers are safe if
+    /// they are recorded before their snapshot is created.
     pub container_exists: Option<&'a dyn Fn(&str) -> bool>,
 }
 

@@ -27,7 +27,7 @@ mod tests {
     use crate::registry::tests::{FakeRegistry, Request, Response, respond};
     use crate::{CredentialSource, Error};
 
-    /// `me:it`.
+    /// The `Authorization` header for the credentials `me:it`.
     const BASIC: &str = "Basic bWU6aXQ=";
 
     /// A registry that accepts the user `me`, with or without a token server.

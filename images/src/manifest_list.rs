@@ -42,9 +42,9 @@ pub struct ListEntry {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ListPlatform {
-    /// `amd64`, `arm64`, ...
+    /// The architecture, such as `amd64` or `arm64`.
     pub architecture: String,
-    /// `linux`, `windows`, ...
+    /// The operating system, such as `linux` or `windows`.
     pub os: String,
     /// The version of the operating system that the image needs.
     #[serde(rename = "os.version", skip_serializing_if = "Option::is_none")]
@@ -52,7 +52,7 @@ pub struct ListPlatform {
     /// The features of the operating system that the image needs.
     #[serde(rename = "os.features", skip_serializing_if = "Option::is_none")]
     pub os_features: Option<Vec<String>>,
-    /// `v7`, ...
+    /// The variant of the architecture, such as `v7`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub variant: Option<String>,
 }
@@ -90,7 +90,7 @@ impl ManifestList {
         &self.name
     }
 
-    /// Its images, in the order in which they were added.
+    /// Returns the images of the list, in the order in which they were added.
     pub fn entries(&self) -> &[ListEntry] {
         &self.entries
     }

@@ -95,8 +95,8 @@ pub enum Policy {
     /// Always, but content that the store has is not downloaded again.
     #[default]
     Always,
-    /// Only if the store does not have the image.
+    /// The registry is asked only if the store does not have the image.
     Missing,
-    /// Never.
+    /// The registry is never asked.
     Never,
 }

@@ -26,18 +26,18 @@ const MAX_DOCUMENTS: usize = 64;
 /// code.
 #[derive(Debug)]
 pub enum Origin {
-    /// In a registry.
+    /// The image is in a registry.
     Registry(Reference, Box<PullOptions>),
-    /// In a layout.
+    /// The image is in an OCI layout.
     Layout(Arc<dyn Layout>),
 }
 
 /// An image of an [`Origin`].
 #[derive(Debug)]
 pub struct OfferedImage {
-    /// Its configuration.
+    /// The configuration of the image.
     pub config: Value,
-    /// Bottom first.
+    /// The layers of the image, the lowest first.
     pub layers: Vec<OfferedLayer>,
 }
 
@@ -50,7 +50,7 @@ pub struct OfferedLayer {
 }
 
 impl Origin {
-    /// Its images, of all platforms. Stores nothing.
+    /// Returns the origin's images, of all platforms. Stores nothing.
     ///
     /// # Errors
     /// It can't be read, or a document is invalid.

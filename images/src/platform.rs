@@ -8,9 +8,9 @@ use oci_spec::image::ImageConfiguration;
 /// A platform, such as `linux/amd64` or `linux/arm/v7`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Platform {
-    /// `linux`, `windows`, ...
+    /// The operating system, such as `linux` or `windows`.
     pub os: String,
-    /// `amd64`, `arm64`, ...
+    /// The architecture, such as `amd64` or `arm64`.
     pub architecture: String,
     /// `v7`, ...; `None` stands for the lowest or only one.
     pub variant: Option<String>,

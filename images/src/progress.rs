@@ -39,14 +39,14 @@ pub enum PullEvent {
         attempt: u32,
         /// The delay before it.
         wait: Duration,
-        /// What went wrong.
+        /// The reason why the request failed.
         why: String,
     },
     /// The image for the platform was selected.
     Resolved {
-        /// Its manifest.
+        /// The digest of the image's manifest.
         manifest: Digest,
-        /// Its platform.
+        /// The platform of the image.
         platform: Platform,
         /// Its layers, the lowest first, with their compressed sizes.
         layers: Vec<(Digest, u64)>,
@@ -62,7 +62,7 @@ pub enum PullEvent {
     Committing,
     /// The image is in the store.
     Done {
-        /// Its manifest.
+        /// The digest of the image's manifest.
         manifest: Digest,
         /// False if the store had everything already.
         fetched: bool,
@@ -74,7 +74,7 @@ pub enum PullEvent {
 pub enum LayerState {
     /// It waits for other layers.
     Waiting,
-    /// Another pull is downloading it. If that one fails, this one takes over.
+    /// Another pull is downloading the layer. If that one fails, this one takes over.
     Shared,
     /// It was in the store already.
     Exists,
@@ -87,7 +87,7 @@ pub enum LayerState {
     },
     /// The download is complete, and unpacking continues.
     Extracting {
-        /// Compressed bytes unpacked.
+        /// The number of compressed bytes that are unpacked.
         done: u64,
         /// Total of compressed bytes.
         total: u64,
@@ -98,7 +98,7 @@ pub enum LayerState {
         attempt: u32,
         /// The delay before it.
         wait: Duration,
-        /// What went wrong.
+        /// The reason why the download failed.
         why: String,
     },
     /// Downloaded, checked and unpacked.
@@ -121,7 +121,7 @@ pub enum PushEvent {
         attempt: u32,
         /// The delay before it.
         wait: Duration,
-        /// What went wrong.
+        /// The reason why the request failed.
         why: String,
     },
 }
@@ -135,7 +135,7 @@ pub enum UploadState {
     Exists,
     /// The registry took it from another repository, so nothing was uploaded.
     Mounted {
-        /// That repository.
+        /// The repository that the layer was taken from.
         from: String,
     },
     /// It is being uploaded.
@@ -151,7 +151,7 @@ pub enum UploadState {
         attempt: u32,
         /// The delay before it.
         wait: Duration,
-        /// What went wrong.
+        /// The reason why the upload failed.
         why: String,
     },
     /// It was uploaded, and the registry has checked its digest.

@@ -280,7 +280,7 @@ const DESCRIPTORS: &str = "/proc/self/fd";
 enum LayerParameter {
     /// `lowerdir+`, from Linux 6.7 on.
     OneByOne,
-    /// All in one parameter, `7:8:9`, relative to [`DESCRIPTORS`]: a parameter is short.
+    /// All layers in one parameter, `7:8:9`, relative to [`DESCRIPTORS`]: a parameter is short.
     Numbered,
 }
 

@@ -30,7 +30,7 @@ pub struct VerifyOptions {
 pub struct Damage {
     /// What it is: a blob, a layer, an image's name.
     pub object: String,
-    /// What is wrong.
+    /// The description of what is wrong.
     pub finding: String,
     /// What was done about it.
     pub remedy: Remedy,
@@ -227,7 +227,7 @@ impl Store {
         Ok(None)
     }
 
-    /// All layers, each after its parent, since repairing a layer needs the layers below it.
+    /// Lists all layers, each after its parent, since repairing a layer needs the layers below it.
     fn layers_bottom_first(&self) -> StoreResult<Vec<Digest>> {
         let mut parents: BTreeMap<Digest, Option<Digest>> = BTreeMap::new();
         for name in names_in(&self.root().join("layers"))? {

@@ -113,8 +113,8 @@ impl Sets {
     }
 }
 
-/// Those of the `sets` that this process can grant: permitted, and in its bounding set. A user
-/// namespace has all that the kernel knows.
+/// Returns the capabilities of the `sets` that this process can grant: permitted, and in its
+/// bounding set. A user namespace has all that the kernel knows.
 pub(crate) fn available(sets: Sets, user_namespace: bool) -> Result<u64> {
     let asked = sets.bounding | sets.effective | sets.permitted | sets.inheritable | sets.ambient;
     let [_, permitted, _] =

@@ -111,7 +111,8 @@ impl Error {
         Error::new(ErrorKind::InvalidSpec, message)
     }
 
-    /// For `map_err` after a system call: `operation` on `object` has failed.
+    /// Returns a function for `map_err` after a system call, which says that `operation` on
+    /// `object` has failed.
     pub(crate) fn sys<E: Into<std::io::Error>>(
         operation: &str,
         object: impl Display,
@@ -131,7 +132,7 @@ impl Error {
         self.kind
     }
 
-    /// The same error with another kind.
+    /// Returns the error with another kind.
     pub(crate) fn with_kind(mut self, kind: ErrorKind) -> Error {
         self.kind = kind;
         self

@@ -64,8 +64,8 @@ pub(crate) enum Point<'a> {
     Prestart,
     CreateRuntime,
     CreateContainer,
-    /// With the environment of the container's program. That of the runtime must not get into the
-    /// container.
+    /// The `startContainer` hooks, with the environment of the container's program. That of the
+    /// runtime must not get into the container.
     StartContainer(&'a [CString]),
     Poststart,
     Poststop,

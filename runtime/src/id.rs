@@ -40,7 +40,7 @@ impl FromStr for ContainerId {
     }
 }
 
-/// For messages: IDs of 64 hexadecimal digits are shortened to twelve.
+/// Formats the ID for messages: IDs of 64 hexadecimal digits are shortened to twelve.
 impl fmt::Display for ContainerId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let id = self.as_str();

@@ -12,7 +12,7 @@ pub fn mount_below(directory: &Path) -> io::Result<Option<PathBuf>> {
     find_mount(|target| target.starts_with(&directory))
 }
 
-/// The same as [`mount_below`], but the directory itself may be a mount point.
+/// Finds a mount like [`mount_below`], but the directory itself may be a mount point.
 pub fn mount_inside(directory: &Path) -> io::Result<Option<PathBuf>> {
     let directory = fs::canonicalize(directory)?;
     find_mount(|target| target.starts_with(&directory) && *target != directory)

@@ -54,7 +54,7 @@ pub(crate) fn set_loopback_up() -> Result<()> {
         .map_err(Error::sys("bring up", "the loopback interface"))
 }
 
-/// The same in the network namespace of process `pid`.
+/// Brings up the loopback interface in the network namespace of process `pid`.
 pub(crate) fn set_loopback_up_for(pid: i32) -> Result<()> {
     in_namespace_of(pid, |_| set_loopback_up())
 }

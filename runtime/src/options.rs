@@ -11,11 +11,11 @@ use crate::error::{Error, Result};
 pub struct CreateOptions {
     /// The streams of init if it has no terminal.
     pub stdio: Stdio,
-    /// Who gets the terminal if `process.terminal` is set.
+    /// The receiver of the terminal if `process.terminal` is set.
     pub terminal: Terminal,
-    /// Who can start it.
+    /// The rule for who can start the container.
     pub start_gate: StartGate,
-    /// Who creates its cgroup.
+    /// The driver that creates the container's cgroup.
     pub cgroup_driver: CgroupDriver,
     /// Kill init when the caller of [`crate::Runtime::create`] ends.
     pub die_with_parent: bool,
@@ -85,7 +85,7 @@ impl Default for CheckpointOptions {
 pub struct ExecOptions {
     /// Its streams if it has no terminal.
     pub stdio: Stdio,
-    /// Who gets the terminal if `process.terminal` is set.
+    /// The receiver of the terminal if `process.terminal` is set.
     pub terminal: Terminal,
     /// Descriptors 3 to 2 + n of the caller stay open in the process.
     pub preserve_fds: u32,
@@ -109,7 +109,7 @@ pub enum Stdio {
     /// of the host, because the container could open them again as `/dev/stdout`.
     #[default]
     Inherit,
-    /// These three.
+    /// The given descriptors for standard input, output and error.
     Given([OwnedFd; 3]),
 }
 
@@ -131,7 +131,7 @@ impl Stdio {
     }
 }
 
-/// Who gets the master of a terminal.
+/// The receiver of the master of a terminal.
 #[derive(Debug, Default)]
 pub enum Terminal {
     /// The caller: [`crate::Created::terminal`].
@@ -143,7 +143,7 @@ pub enum Terminal {
     Socket(PathBuf),
 }
 
-/// Who creates the cgroup of a container.
+/// The driver that creates the cgroup of a container.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CgroupDriver {
     /// This library, at `linux.cgroupsPath` below each hierarchy.
@@ -154,13 +154,13 @@ pub enum CgroupDriver {
     Systemd,
 }
 
-/// Who can start a created container.
+/// The rule for who can start a created container.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StartGate {
-    /// Only [`crate::Created::start`]. If [`crate::Created`] is dropped or its process dies, the
-    /// container ends.
+    /// Only [`crate::Created::start`] can start the container. If [`crate::Created`] is dropped or
+    /// its process dies, the container ends.
     #[default]
     Held,
-    /// Any process, with [`crate::Runtime::start`].
+    /// Any process can start the container, with [`crate::Runtime::start`].
     Open,
 }

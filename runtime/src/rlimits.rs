@@ -14,11 +14,12 @@ use crate::{Error, ErrorKind, Result};
 /// A limit ready for setrlimit(2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Rlimit {
-    /// RLIMIT_*.
+    /// The resource that is limited (`RLIMIT_*`).
     pub(crate) resource: u32,
-    /// In the resource's unit; `u64::MAX` means no limit.
+    /// The soft limit, in the resource's unit; `u64::MAX` means no limit.
     pub(crate) soft: u64,
-    /// In the same unit. The soft limit can be raised to this without privileges.
+    /// The hard limit, in the resource's unit. The soft limit can be raised to this without
+    /// privileges.
     pub(crate) hard: u64,
 }
 
@@ -62,7 +63,7 @@ pub(crate) fn reset() -> Result<(), Errno> {
     reset_open_files()
 }
 
-/// Like [`reset`], only for the number of open files.
+/// Resets only the limit of open files, in the same way as [`reset`].
 pub(crate) fn reset_open_files() -> Result<(), Errno> {
     let files = most_descriptors().min(1 << 20);
     set_at_most(libc::RLIMIT_NOFILE, files, files)

@@ -22,7 +22,8 @@ pub(crate) struct RootPlan {
     /// An overlay to mount on that directory.
     pub(crate) overlay: Option<MountPlan>,
     pub(crate) read_only: bool,
-    /// `linux.rootfsPropagation`. Only if it is shared can a bind mount pass mounts on to the host.
+    /// The propagation of the root (`linux.rootfsPropagation`). Only if it is shared can a bind
+    /// mount pass mounts on to the host.
     pub(crate) propagation: Option<MsFlags>,
     pub(crate) mounts: Vec<MountPlan>,
     pub(crate) devices: Vec<devices::Device>,

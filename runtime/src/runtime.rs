@@ -130,7 +130,7 @@ impl Runtime {
         })
     }
 
-    /// All containers, sorted by ID.
+    /// Lists all containers, sorted by ID.
     ///
     /// # Errors
     /// The directory can't be read.

@@ -62,7 +62,7 @@ pub struct State {
     pub oci_version: String,
     /// The container's id.
     pub id: String,
-    /// Its status.
+    /// The status of the container.
     pub status: Status,
     /// Process ID of init; 0 if there is none.
     pub pid: i32,
@@ -115,8 +115,8 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// The other runtime that runs the container, if there is one. `directory` is the container's
-    /// state directory.
+    /// Returns the other runtime that runs the container, if there is one. `directory` is the
+    /// container's state directory.
     pub(crate) fn external_runtime(&self, directory: &Path) -> Option<External> {
         let program = self.external.as_ref()?;
         Some(External::new(program, directory, &self.id))
@@ -241,7 +241,7 @@ impl StateDir {
         &self.path
     }
 
-    /// The directory itself.
+    /// Returns the open directory itself.
     pub(crate) fn file(&self) -> &File {
         &self.lock
     }

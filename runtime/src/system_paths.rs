@@ -25,15 +25,15 @@ const READ_ONLY: [&str; 5] = [
     "/proc/sysrq-trigger",
 ];
 
-/// Masked paths (`linux.maskedPaths`). They include the thermal throttling counters of each
-/// processor, which could reveal what others compute.
+/// Returns the paths that are masked (`linux.maskedPaths`). They include the thermal throttling
+/// counters of each processor, which could reveal what others compute.
 pub fn masked() -> Vec<String> {
     let mut paths = MASKED.map(str::to_owned).to_vec();
     paths.extend(throttles(Path::new("/sys/devices/system/cpu")));
     paths
 }
 
-/// Read-only paths (`linux.readonlyPaths`).
+/// Returns the paths that are read-only (`linux.readonlyPaths`).
 pub fn read_only() -> Vec<String> {
     READ_ONLY.map(str::to_owned).to_vec()
 }

@@ -67,19 +67,19 @@ pub struct ContainerConfig {
     pub user: Option<String>,
     /// Further groups, names or numbers.
     pub group_add: Vec<String>,
-    /// Working directory.
+    /// The working directory.
     pub workdir: Option<String>,
     /// `None` is the short id.
     pub hostname: Option<String>,
     /// NIS domain name.
     pub domainname: Option<String>,
-    /// With a terminal.
+    /// Whether the container has a terminal.
     pub tty: bool,
     /// Standard input stays open.
     pub stdin: bool,
     /// Run an init process that reaps zombies.
     pub init: bool,
-    /// From `-v`, `--mount`, `--tmpfs`.
+    /// The mounts given with `-v`, `--mount` and `--tmpfs`.
     pub mounts: Vec<MountSpec>,
     /// The root file system is read-only.
     pub read_only: bool,
@@ -93,17 +93,18 @@ pub struct ContainerConfig {
     pub dns_options: Vec<String>,
     /// Further lines of /etc/hosts.
     pub extra_hosts: Vec<ExtraHost>,
-    /// Limits.
+    /// The resource limits of the container.
     pub resources: Resources,
     /// Limits of each process.
     pub ulimits: Vec<Ulimit>,
-    /// -1000 to 1000.
+    /// The adjustment of the OOM killer's score, from -1000 to 1000.
     pub oom_score_adj: Option<i32>,
     /// Capabilities in addition to the default ones.
     pub cap_add: Vec<CapabilityName>,
     /// Capabilities to do without.
     pub cap_drop: Vec<CapabilityName>,
-    /// All capabilities and devices, no seccomp filter, no AppArmor profile, and no masked paths.
+    /// Whether the container has all capabilities and devices, no seccomp filter, no AppArmor
+    /// profile, and no masked paths.
     pub privileged: bool,
     /// Security options.
     pub security_opt: Vec<SecurityOption>,

@@ -6,7 +6,7 @@ use std::path::Path;
 /// How a path ends, as it was typed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// With a name.
+    /// The path ends with a name.
     Name,
     /// `dir/`: it must be a directory.
     Slash,
@@ -54,9 +54,9 @@ impl Existing {
 /// Where the copy is created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Placement {
-    /// In the target directory, with the name of the source.
+    /// The copy is created in the target directory, with the name of the source.
     InTarget,
-    /// With the path of the target.
+    /// The copy gets the path of the target.
     AsTarget,
 }
 

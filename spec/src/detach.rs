@@ -8,7 +8,7 @@ use std::str::FromStr;
     "invalid detach keys {text:?}: write keys separated by commas, such as ctrl-p,ctrl-q or ctrl-x,a"
 )]
 pub struct DetachKeysError {
-    /// As they were typed.
+    /// The keys as they were typed.
     pub text: String,
 }
 
@@ -17,7 +17,7 @@ pub struct DetachKeysError {
 pub struct DetachKeys(Vec<u8>);
 
 impl Default for DetachKeys {
-    /// ctrl-p ctrl-q.
+    /// Returns the default keys: ctrl-p ctrl-q.
     fn default() -> Self {
         DetachKeys(vec![0x10, 0x11])
     }

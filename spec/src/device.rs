@@ -8,20 +8,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::ParseError;
 
-/// `--device`.
+/// The value of `--device`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum DeviceSpec {
-    /// `/dev/X[:/dev/Y][:rwm]`.
+    /// A device given by its path: `/dev/X[:/dev/Y][:rwm]`.
     Path {
-        /// On the host.
+        /// The path of the device on the host.
         source: PathBuf,
-        /// In the container.
+        /// The path of the device in the container.
         target: PathBuf,
-        /// Of `r`, `w` and `m`.
+        /// The allowed access, made of the letters `r`, `w` and `m`.
         access: String,
     },
-    /// `vendor.com/class=name`.
+    /// A device given by its CDI name: `vendor.com/class=name`.
     Cdi(CdiDevice),
 }
 
@@ -31,7 +31,7 @@ pub enum DeviceSpec {
 pub struct CdiDevice {
     /// Vendor and class, such as `nvidia.com/gpu`.
     pub kind: String,
-    /// Which of them, such as `0` or `all`.
+    /// The name of the device within its kind, such as `0` or `all`.
     pub name: String,
 }
 

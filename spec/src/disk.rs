@@ -25,7 +25,7 @@ pub fn is_nearly_full(used: u64, total: u64) -> bool {
 pub struct CacheLimits {
     /// How long they stay after their last use.
     pub age: Duration,
-    /// With fewer free bytes than this, they are removed earlier.
+    /// The free bytes below which images and the build cache are removed earlier.
     pub min_free_bytes: u64,
 }
 

@@ -11,7 +11,8 @@ pub struct Span(pub Duration);
 
 const EXAMPLES: &str = "30s, 1m30s or 500ms";
 
-/// Units in nanoseconds. If one unit is the beginning of another, the longer one comes first.
+/// The units of durations, each with its length in nanoseconds. If one unit is the beginning of
+/// another, the longer one comes first.
 const UNITS: [(&str, u64); 9] = [
     ("ns", 1),
     ("us", 1_000),

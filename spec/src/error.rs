@@ -6,11 +6,11 @@
 pub struct ParseError {
     /// What the value should be.
     pub what: &'static str,
-    /// As it was typed.
+    /// The value as it was typed.
     pub value: String,
     /// What is wrong with it.
     pub why: String,
-    /// A correct one.
+    /// An example of a correct value.
     pub example: &'static str,
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::ParseError;
 use crate::size::ByteSize;
 
-/// CPUs, in billionths.
+/// A number of CPUs, in billionths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Cpus(pub u64);

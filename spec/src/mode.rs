@@ -54,7 +54,7 @@ pub fn file_mode(text: &str) -> Result<u32, ParseError> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum UsernsMode {
-    /// Those of the host: root in the container is root.
+    /// The container has the IDs of the host: root in the container is root.
     #[default]
     Host,
     /// A range of its own, in a new user namespace.
@@ -82,12 +82,12 @@ impl FromStr for UsernsMode {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Sharing {
-    /// Not shared.
+    /// The namespace is not shared.
     #[default]
     Private,
-    /// With the host.
+    /// The namespace is shared with the host.
     Host,
-    /// With another container, by name or id.
+    /// The namespace is shared with another container, given by name or ID.
     Container(String),
 }
 
@@ -122,15 +122,15 @@ sharing!(
     IpcMode, "ipc mode", container: true, also: ["shareable"], "private, host or container:NAME"
 );
 sharing!(
-    /// `--pid`.
+    /// `--pid`: whose PID namespace a container has.
     PidMode, "pid mode", container: true, also: [], "private, host or container:NAME"
 );
 sharing!(
-    /// `--uts`.
+    /// `--uts`: whose UTS namespace a container has.
     UtsMode, "uts mode", container: false, also: [], "private or host"
 );
 sharing!(
-    /// `--cgroupns`.
+    /// `--cgroupns`: whose cgroup namespace a container has.
     CgroupMode, "cgroup namespace mode", container: false, also: [], "private or host"
 );
 

@@ -13,7 +13,7 @@ use crate::fields::{fields, pair};
 /// Docker's name for the default network.
 pub const DEFAULT_NETWORK: &str = "bridge";
 
-/// One `--network`.
+/// The value of one `--network` option.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NetworkAttach {
@@ -146,7 +146,7 @@ pub struct ContainerLink {
 impl FromStr for ContainerLink {
     type Err = ParseError;
 
-    /// Also reads `/db:/web/alias`, as `inspect` shows it.
+    /// Parses `CONTAINER` or `CONTAINER:ALIAS`, and also `/db:/web/alias`, as `inspect` shows it.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let (container, alias) = text.split_once(':').unwrap_or((text, text));
         let container = container.trim_start_matches('/').to_owned();
@@ -235,7 +235,7 @@ impl fmt::Display for ExtraHost {
     }
 }
 
-/// `--dns ADDRESS`.
+/// The address of a name server, as given with `--dns`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct NameServer(pub IpAddr);

@@ -73,9 +73,9 @@ pub struct DriverOptions {
     pub no_masquerade: bool,
     /// The host's address for published ports that name none.
     pub host_binding: Option<IpAddr>,
-    /// Of macvlan and ipvlan: the interface of the host.
+    /// The interface of the host that a macvlan or ipvlan network uses.
     pub parent: Option<String>,
-    /// Of macvlan and ipvlan: how frames get from one container to another.
+    /// The way that frames get from one container to another in a macvlan or ipvlan network.
     pub switching: Switching,
 }
 
@@ -83,12 +83,12 @@ pub struct DriverOptions {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Switching {
-    /// Within the host.
+    /// Frames are switched within the host.
     #[default]
     Bridge,
     /// Through the switch outside.
     Vepa,
-    /// Not at all.
+    /// Frames don't get from one container to another.
     Private,
 }
 

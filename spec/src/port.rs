@@ -60,7 +60,7 @@ pub struct PortSpec {
     pub host_ports: Option<(u16, u16)>,
     /// First and last port of the container.
     pub container_ports: (u16, u16),
-    /// tcp or udp.
+    /// The protocol of the ports: TCP or UDP.
     pub protocol: Protocol,
 }
 
@@ -69,7 +69,7 @@ pub struct PortSpec {
 pub struct PublishedPorts {
     /// A name for people.
     pub name: String,
-    /// Where.
+    /// The mode, which says where the ports are published.
     pub mode: PublishMode,
     /// The only address on which it is published; `None` for all.
     pub host_ip: Option<IpAddr>,
@@ -77,19 +77,19 @@ pub struct PublishedPorts {
     pub host_ports: Option<(u16, u16)>,
     /// First and last port of the container.
     pub container_ports: (u16, u16),
-    /// Which protocol.
+    /// The protocol of the ports.
     pub protocol: Protocol,
 }
 
 /// Where the ports of a service are published.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum PublishMode {
-    /// On every node.
+    /// The ports are published on every node.
     #[default]
     Ingress,
-    /// On the nodes that run its tasks.
+    /// The ports are published on the nodes that run the service's tasks.
     Host,
-    /// On every node, by the HTTP proxy.
+    /// The ports are published on every node, by the HTTP proxy.
     Http,
 }
 
@@ -128,7 +128,7 @@ impl PortSpec {
 impl FromStr for PortSpec {
     type Err = ParseError;
 
-    /// As for services, but for what only they can have.
+    /// Parses ports as for services, but refuses what only services can have.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         PortSpec::try_from(read(text)?).map_err(|why| ParseError::new("port", text, why, EXAMPLE))
     }
@@ -170,7 +170,7 @@ impl PublishedPorts {
 impl FromStr for PublishedPorts {
     type Err = ParseError;
 
-    /// `[ADDRESS:][HOST_PORT[-LAST]:]PORT[-LAST][/PROTOCOL]`, or
+    /// Parses `[ADDRESS:][HOST_PORT[-LAST]:]PORT[-LAST][/PROTOCOL]`, or
     /// `published=8080,target=80,protocol=tcp,mode=host`.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let mut ports = read(text)?;
@@ -283,7 +283,7 @@ pub struct ExposedPort {
     pub first: u16,
     /// The last port.
     pub last: u16,
-    /// Which protocol.
+    /// The protocol of the ports.
     pub protocol: Protocol,
 }
 

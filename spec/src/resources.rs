@@ -44,19 +44,19 @@ pub const MIN_MEMORY: u64 = 6 << 20;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Resources {
-    /// Memory.
+    /// The limit of memory.
     pub memory: Option<ByteSize>,
     /// Limit of memory and swap together. The default is twice the memory limit.
     pub memory_swap: Option<SwapLimit>,
     /// Memory reservation, used when the host runs short.
     pub memory_reservation: Option<ByteSize>,
-    /// 0 to 100.
+    /// The tendency to swap, from 0 to 100.
     pub memory_swappiness: Option<u64>,
-    /// No OOM killer.
+    /// Whether the OOM killer is disabled.
     pub oom_kill_disable: bool,
-    /// Processor time.
+    /// The limit of processor time, as a number of CPUs.
     pub cpus: Option<Cpus>,
-    /// Weight.
+    /// The container's weight when processor time is shared out.
     pub cpu_shares: Option<CpuShares>,
     /// Period of `cpu_quota` in microseconds.
     pub cpu_period: Option<u64>,
@@ -66,11 +66,11 @@ pub struct Resources {
     pub cpu_rt_period: Option<u64>,
     /// Microseconds of processor time for real-time processes in each period.
     pub cpu_rt_runtime: Option<i64>,
-    /// Processors.
+    /// The processors that the container may run on.
     pub cpuset_cpus: Option<CpuList>,
-    /// Memory nodes.
+    /// The memory nodes that the container may use.
     pub cpuset_mems: Option<CpuList>,
-    /// Processes and threads.
+    /// The limit of processes and threads.
     pub pids_limit: Option<PidsLimit>,
     /// Weight of input and output, 10 to 1000.
     pub blkio_weight: Option<u16>,

@@ -11,7 +11,7 @@ use crate::ParseError;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RestartPolicy {
-    /// Never.
+    /// The container is never restarted.
     #[default]
     No,
     /// After an exit code other than 0.
@@ -19,7 +19,8 @@ pub enum RestartPolicy {
         /// The maximum number of restarts; 0 for no limit.
         max_retries: u32,
     },
-    /// After every exit. If a person has stopped it, at the next boot.
+    /// The container is restarted after every exit. If a person has stopped it, it starts at the
+    /// next boot.
     Always,
     /// After every exit and at boot, unless a person has stopped it.
     UnlessStopped,

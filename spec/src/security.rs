@@ -8,20 +8,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::ParseError;
 
-/// `--cap-add` and `--cap-drop`.
+/// The value of `--cap-add` or `--cap-drop`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CapabilityName {
     /// Every capability.
     All,
-    /// One of them.
+    /// A single capability.
     One(Capability),
 }
 
 impl FromStr for CapabilityName {
     type Err = ParseError;
 
-    /// With or without `CAP_`, in either case.
+    /// Parses `ALL` or the name of a capability, with or without `CAP_`, in upper or lower case.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         match text.to_ascii_uppercase().as_str() {
             "ALL" | "CAP_ALL" => Ok(CapabilityName::All),
@@ -35,7 +35,7 @@ impl FromStr for CapabilityName {
 #[serde(into = "String", try_from = "String")]
 pub struct Capability(u8);
 
-/// In the order of their numbers in linux/capability.h.
+/// The names of all capabilities, in the order of their numbers in linux/capability.h.
 const CAPABILITIES: [&str; 41] = [
     "CHOWN",
     "DAC_OVERRIDE",
@@ -81,7 +81,7 @@ const CAPABILITIES: [&str; 41] = [
 ];
 
 impl Capability {
-    /// Its number in linux/capability.h.
+    /// Returns the capability's number in linux/capability.h.
     pub fn number(self) -> u8 {
         self.0
     }
@@ -115,13 +115,13 @@ impl From<Capability> for String {
     }
 }
 
-/// `--security-opt`.
+/// The value of `--security-opt`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SecurityOption {
-    /// `no-new-privileges[=true|false]`.
+    /// `no-new-privileges[=true|false]`: whether processes are kept from gaining privileges.
     NoNewPrivileges(bool),
-    /// `seccomp=unconfined`.
+    /// `seccomp=unconfined`: the container has no seccomp filter.
     SeccompUnconfined,
     /// `seccomp=FILE`: a filter in OCI format.
     SeccompFile(PathBuf),
@@ -185,9 +185,9 @@ impl fmt::Display for SecurityOption {
 /// `--sysctl NAME=VALUE`: a kernel parameter of the container's own namespaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sysctl {
-    /// With dots.
+    /// The name of the parameter, with dots between its parts.
     pub name: String,
-    /// As it is written into the file.
+    /// The value, as it is written into the parameter's file.
     pub value: String,
 }
 

@@ -12,7 +12,7 @@ use crate::network::address;
 /// A subnet, and how its addresses are used.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subnet {
-    /// All its addresses.
+    /// The range of all addresses of the subnet.
     pub cidr: IpNet,
     /// The address of the router, if one is chosen.
     pub gateway: Option<IpAddr>,
@@ -62,11 +62,11 @@ impl Subnet {
 /// The settings of subnets as people write them. Each belongs to the subnet that contains it.
 #[derive(Debug, Clone, Default)]
 pub struct SubnetKeys {
-    /// `--subnet`.
+    /// The values of `--subnet`.
     pub subnets: Vec<String>,
-    /// `--gateway`.
+    /// The values of `--gateway`.
     pub gateways: Vec<String>,
-    /// `--ip-range`.
+    /// The values of `--ip-range`.
     pub ip_ranges: Vec<String>,
     /// `--aux-address`: names with their addresses.
     pub aux_addresses: Vec<(String, String)>,

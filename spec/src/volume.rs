@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The label of a container with a shell command that runs in it before a snapshot of its volumes.
 pub const BEFORE_SNAPSHOT_LABEL: &str = "mini.snapshot.before";
 
-/// The same for afterwards.
+/// The label of a container with a shell command that runs in it after a snapshot of its volumes.
 pub const AFTER_SNAPSHOT_LABEL: &str = "mini.snapshot.after";
 
 /// The label of a container with the longest time for which a snapshot may freeze it.
@@ -83,7 +83,7 @@ pub struct VolumeOptions(BTreeMap<String, String>);
 /// How a volume is made.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeSpec {
-    /// Labels.
+    /// The labels of the volume.
     pub labels: BTreeMap<String, String>,
     /// What to mount as this volume; `None` for a directory.
     pub options: VolumeOptions,
@@ -269,13 +269,13 @@ fn address<E>(host: &str, address_of: impl Fn(&str) -> Result<IpAddr, E>) -> Res
     }
 }
 
-/// `nas` of `nas:/export`.
+/// Returns the server of an NFS device: `nas` for `nas:/export`.
 fn nfs_server(device: &str) -> Option<&str> {
     let (host, _) = device.split_once(":/")?;
     (!host.is_empty()).then_some(host)
 }
 
-/// `nas` of `//nas/share`.
+/// Returns the server of a CIFS device: `nas` for `//nas/share`.
 fn cifs_server(device: &str) -> Option<&str> {
     let host = device.strip_prefix("//")?.split('/').next()?;
     (!host.is_empty()).then_some(host)

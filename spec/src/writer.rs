@@ -24,7 +24,7 @@ pub enum Owner {
 /// A service, as a writer of one volume.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Writer {
-    /// Its application.
+    /// The application that the service belongs to.
     pub owner: Owner,
     /// The name of the service.
     pub service: String,
@@ -48,22 +48,23 @@ pub enum WriteAccess {
 /// Whether two writers may run at the same time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// They belong together, or one has asked to share the volume.
+    /// The writers belong together, or one has asked to share the volume.
     Allowed,
-    /// They are two projects of one host. Docker Compose allows that too, with a warning.
+    /// The writers are in two projects of one host. Docker Compose allows that too, with a warning.
     Warned,
-    /// They must not.
+    /// The writers must not run at the same time.
     Refused(Conflict),
 }
 
 /// Why two writers must not run at the same time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Conflict {
-    /// They are in different versions of one application: one was renamed, or has left the file.
+    /// The writers are in different versions of one application: one was renamed, or has left the
+    /// file.
     OtherVersion,
     /// One application runs twice: as a project, and as a stack.
     ProjectAndStack,
-    /// They belong to different applications.
+    /// The writers belong to different applications.
     OtherOwner,
 }
 

@@ -30,14 +30,14 @@ pub fn get(path: &Path, name: &CStr) -> io::Result<Option<Vec<u8>>> {
     fill(|buffer| lgetxattr(path, name, buffer))
 }
 
-/// All attributes of a file, sorted by name. A link is not followed.
+/// Returns all extended attributes of a file, sorted by name. A link is not followed.
 pub fn all(path: &Path) -> io::Result<Vec<(CString, Vec<u8>)>> {
     with_values(fill(|buffer| llistxattr(path, buffer))?, |name| {
         get(path, name)
     })
 }
 
-/// All attributes of an open file, sorted by name.
+/// Returns all extended attributes of an open file, sorted by name.
 pub fn all_of(file: impl AsFd) -> io::Result<Vec<(CString, Vec<u8>)>> {
     with_values(fill(|buffer| flistxattr(&file, buffer))?, |name| {
         fill(|buffer| fgetxattr(&file, name, buffer))

@@ -40,7 +40,7 @@ pub fn root<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     root
 }
 
-/// For `map_err`: names the file that an error is about.
+/// Returns a function for `map_err` that names the file that an error is about.
 pub fn at(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
     let path = path.display().to_string();
     move |error| io::Error::new(error.kind(), format!("{path}: {error}"))

@@ -23,8 +23,8 @@ pub fn find(name: &str) -> Option<PathBuf> {
         .find(|program| program.is_file())
 }
 
-/// Like [`Child::wait_with_output`], for a program that prints what another party sends: a command
-/// in a container, `git` or `ssh`. Of its standard error, only the end is kept.
+/// Waits like [`Child::wait_with_output`], for a program that prints what another party sends: a
+/// command in a container, `git` or `ssh`. Of its standard error, only the end is kept.
 ///
 /// # Errors
 /// Its standard output has more than 16 MiB. It is killed then.

@@ -118,7 +118,7 @@ impl<Directory: AsFd> Root<Directory> {
     fn open_step_by_step(&self, path: &Path, flags: OFlag) -> nix::Result<OwnedFd> {
         use nix::fcntl::{openat, readlinkat};
         use nix::sys::stat::Mode;
-        /// As many as Linux follows in one path (path_resolution(7)).
+        /// The most links that Linux follows in one path (path_resolution(7)).
         const MAX_LINKS: usize = 40;
 
         let mut rest: Vec<std::ffi::OsString> = path.iter().rev().map(Into::into).collect();

@@ -25,7 +25,8 @@ const HAPROXY: &str = "global\n maxconn 2000\n log stdout format raw local0\nlis
  http-reuse always\n bind :8081\n bind :8441 ssl crt site.pem\n server app 127.0.0.1:9000\n";
 const CADDY: &str = "{\nadmin off\nauto_https off\n}\n(app) {\nlog\nreverse_proxy 127.0.0.1:9000\n}\n:8083 {\nimport app\n}\n:8443 {\ntls site.pem site.pem.key\nimport app\n}\n";
 
-/// With a port, a count and a PID: prints the MB of that process while so many connections idle.
+/// A script that takes a port, a count and a PID, and prints the MB of that process while that many
+/// connections idle.
 const HOLD: &str = r#"import socket, ssl, sys
 port, count, pid = map(int, sys.argv[1:]); context = ssl._create_unverified_context(); held = []
 def ask(client): client.sendall(b"GET / HTTP/1.1\r\nhost: localhost\r\n\r\n"); assert b" 200 " in client.recv(4096)
@@ -149,7 +150,8 @@ pub(crate) fn beside_earlier_build() -> Vec<Row> {
     works.map(row).into()
 }
 
-/// For each of the first `count` proxies, the median of what a client prints. `$N` is the proxy.
+/// Returns for each of the first `count` proxies the median of what a client prints. `$N` is the
+/// proxy.
 fn medians(host: &Host, count: usize, client: &str) -> Vec<f64> {
     let mut values = vec![Vec::new(); count];
     for proxy in (0..count).cycle().take(count * ROUNDS.get()) {

@@ -22,7 +22,7 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// The same, with what must be done before each time.
+    /// Sets what must be done before each run of the command.
     pub(crate) fn after(mut self, prepare: impl Fn() + 'a) -> Candidate<'a> {
         self.prepare = Box::new(prepare);
         self
@@ -148,7 +148,7 @@ pub(crate) fn proportional_memory(pid: i32) -> f64 {
     memory_in(&format!("/proc/{pid}/smaps_rollup"), "Pss:")
 }
 
-/// The same in MB.
+/// Returns a process's proportional set size (PSS), in MB.
 pub(crate) fn memory(pid: u32) -> f64 {
     proportional_memory(pid.cast_signed()) * 1.048_576
 }

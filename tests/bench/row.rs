@@ -4,11 +4,11 @@ use crate::table::{Cell, Table};
 
 /// One line of the table.
 pub(crate) struct Row {
-    /// What was done.
+    /// The work that was measured.
     pub(crate) work: String,
     /// How it was measured: rounds, trials.
     pub(crate) rounds: String,
-    /// Ours, in `unit`.
+    /// Our result, in `unit`.
     pub(crate) ours: f64,
     /// The peer's name and value, if it was measured too.
     pub(crate) peer: Option<(&'static str, f64)>,
@@ -21,15 +21,15 @@ pub(crate) struct Row {
 /// When a row is good.
 #[derive(Clone, Copy)]
 pub(crate) enum Bar {
-    /// At most this part of the peer's.
+    /// Our result is at most this part of the peer's.
     AtMost(f64),
-    /// At least this multiple of the peer's.
+    /// Our result is at least this multiple of the peer's.
     AtLeast(f64),
     /// Less than so much.
     Below(f64),
-    /// At least so much.
+    /// Our result is at least this value.
     Above(f64),
-    /// For information.
+    /// The row has no bar, and is only for information.
     None,
 }
 

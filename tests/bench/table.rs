@@ -38,7 +38,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// Without rows yet.
+    /// Creates a table without rows.
     pub(crate) fn new(title: impl Into<String>, head: &[&'static str]) -> Table {
         Table {
             title: title.into(),

@@ -16,7 +16,7 @@ pub(crate) const ROWS: [(&str, Measure); 2] = [
     ("volume-snapshot", snapshots),
 ];
 
-/// About 1 GB.
+/// The scale of the database, which makes it about 1 GB.
 pub(crate) const SCALE: Count = Count(65);
 const MOVES: Count = Count(3);
 const SNAPSHOTS: Count = Count(20);

@@ -8,19 +8,19 @@ use ::tests::random::Random;
 /// ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Service {
-    /// By connection, connections that stay, servers that close them when they are told to end.
+    /// Balanced by connection. Connections stay open, and servers close them when told to end.
     Keep,
-    /// By connection, one for each request, servers that die at once.
+    /// Balanced by connection. Each request has a new connection, and servers die at once.
     Once,
-    /// By request (mode `http`), connections that stay, servers that die at once.
+    /// Balanced by request (mode `http`). Connections stay open, and servers die at once.
     Http,
 }
 
-/// All of them.
+/// All services under load.
 pub(crate) const SERVICES: [Service; 3] = [Service::Keep, Service::Once, Service::Http];
 
 impl Service {
-    /// Its name.
+    /// Returns the name of the service.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Service::Keep => "keep",
@@ -39,25 +39,25 @@ impl Service {
     }
 }
 
-/// Which packets between two nodes are lost.
+/// The packets between two nodes that are lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wire {
-    /// All.
+    /// All packets.
     All,
     /// What tasks say to each other.
     Vxlan,
     /// Sessions, agreement and gossip.
     Control,
-    /// Gossip.
+    /// Only the packets of gossip.
     Gossip,
 }
 
 /// How a node is when it joins again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Return {
-    /// With everything that it had, its address too.
+    /// The node returns with everything that it had, including its address.
     AsItWas,
-    /// With another address.
+    /// The node returns with another address.
     AnotherAddress,
     /// Reinstalled: it has forgotten the cluster, which was never told.
     AnotherDisk,
@@ -116,7 +116,7 @@ impl Return {
 }
 
 impl Wire {
-    /// What is lost.
+    /// Returns the name of the traffic that is lost.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Wire::All => "everything",
@@ -206,15 +206,15 @@ pub(crate) fn draw(random: &mut Random, managers: &[String], workers: &[String])
     }
 }
 
-/// Which failures an event excuses.
+/// The failures that an event excuses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Excused {
-    /// None.
+    /// No failure is excused.
     Nothing,
     /// Requests in flight: this many per client may be cut short, reset or unanswered; none
     /// refused.
     OnTheirWay(usize),
-    /// Any number, of any kind.
+    /// Any number of failures of any kind is excused.
     Everything,
 }
 

@@ -29,7 +29,7 @@ use tests::random::Random;
 /// Between two events, with the same load: nothing may fail then.
 const REST: Duration = Duration::from_millis(1500);
 
-/// So often it is drawn for an event that is wanted.
+/// The most draws that are made to get an event that is wanted.
 const DRAWS: usize = 10_000;
 
 struct Options {

@@ -24,9 +24,9 @@ pub(crate) const QUESTIONS: [(&str, f64); 4] = [
 /// How long one of the [`QUESTIONS`] had to wait for its yes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Waited {
-    /// From the end of the event on.
+    /// The seconds of waiting, counted from the end of the event.
     pub(crate) seconds: f64,
-    /// The last no.
+    /// What was missing the last time that the answer was no.
     pub(crate) missing: String,
 }
 
@@ -63,11 +63,11 @@ impl Span {
 /// The load on one service by way of one node: a phase for each [`Span`].
 #[derive(Debug)]
 pub(crate) struct LoadResult {
-    /// Its target.
+    /// The service that gets the load.
     pub(crate) service: Service,
-    /// By which node.
+    /// The node that the requests are sent to.
     pub(crate) entry: String,
-    /// With how many clients.
+    /// The number of clients.
     pub(crate) clients: usize,
     /// What came of it.
     pub(crate) phases: Vec<Phase>,

@@ -41,9 +41,9 @@ fn few_files_refer_to_each_other_in_a_circle() {
 #[derive(Default)]
 struct Files {
     modules: BTreeSet<String>,
-    /// Which module refers to which path, as written in the source.
+    /// Pairs of a module and a path that it refers to, as written in the source.
     references: Vec<(String, String)>,
-    /// The same for `pub use`.
+    /// Pairs of a module and a path that it exports with `pub use`.
     exports: Vec<(String, String)>,
 }
 
@@ -161,7 +161,7 @@ impl Files {
     }
 }
 
-/// All files that a file uses, directly or indirectly.
+/// Returns all files that a file uses, directly or indirectly.
 fn reachable<'a>(
     uses: &'a BTreeMap<&'a str, BTreeSet<String>>,
     from: &'a str,

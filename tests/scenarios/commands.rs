@@ -17,7 +17,7 @@ const WAIT: &str = "--wait-timeout 15s";
 /// After this time, the operator interrupts a command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(75);
 
-/// The same for a command whose result the model does not judge.
+/// The time after which the operator interrupts a command whose result the model does not judge.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(15);
 
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(60);

@@ -52,7 +52,7 @@ pub(crate) struct State {
     pub(crate) links: [Link; 3],
     pub(crate) disks: [Disk; 3],
     pub(crate) has_left: [bool; 3],
-    /// One for each host; none while the registry is away.
+    /// The registries, one for each host; none while the registry is away.
     pub(crate) registries: Vec<Registry>,
     /// The process that sends requests to the site while that fails.
     pub(crate) visitor: Option<Running>,

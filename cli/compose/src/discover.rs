@@ -8,7 +8,7 @@ use crate::location::Notes;
 use crate::project;
 use crate::request::{Request, Source};
 
-/// In each directory, the first of these that exists is used.
+/// The names of the main compose file. In each directory, the first one that exists is used.
 const MAIN_FILES: [&str; 4] = [
     "compose.yaml",
     "compose.yml",

@@ -123,7 +123,7 @@ impl Document {
         write::write(&self.arranged())
     }
 
-    /// The same as JSON.
+    /// Returns the document as JSON.
     pub fn to_json(&self) -> serde_json::Value {
         json(&self.arranged())
     }

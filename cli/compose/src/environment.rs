@@ -9,7 +9,7 @@ use crate::error::{Error, Fault, Result};
 use crate::location::{File, Notes, Path, TextRange};
 use crate::request::Request;
 
-/// Variables. Existing ones take precedence.
+/// A set of variables, in which existing ones take precedence.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Environment(Rc<BTreeMap<String, String>>);
 

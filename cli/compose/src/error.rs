@@ -32,7 +32,7 @@ pub struct Location {
 /// A part of a file that is ignored or interpreted differently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// Its location.
+    /// The location of the part in its file.
     pub location: Location,
     /// What happens instead.
     pub message: String,

@@ -29,7 +29,7 @@ pub(crate) struct Extender<'a> {
 struct Base {
     origin: Origin,
     name: String,
-    /// Of the name.
+    /// The place where the name is written.
     at: TextRange,
     path: Path,
 }

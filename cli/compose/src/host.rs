@@ -101,7 +101,7 @@ pub struct Service {
     pub name: String,
     /// What it has in common with a service of a cluster.
     pub spec: ServiceSpec,
-    /// The rest.
+    /// The settings that only apply on one host.
     pub host: HostOptions,
 }
 
@@ -134,7 +134,7 @@ pub struct HostOptions {
     pub cgroupns: CgroupMode,
     /// User namespace.
     pub userns: UsernsMode,
-    /// Another OCI runtime.
+    /// The OCI runtime, if it is not the default one.
     pub runtime: Option<String>,
     /// Its MAC address on its first network.
     pub mac_address: Option<MacAddress>,
@@ -173,7 +173,7 @@ impl HostOptions {
             .flatten()
     }
 
-    /// The same, and those whose volumes it mounts.
+    /// Returns the containers whose namespaces the service joins, or whose volumes it mounts.
     pub fn owners(&self) -> impl Iterator<Item = &Owner> {
         let of_volumes = self.volumes_from.iter().map(|(owner, _)| owner);
         self.namespace_owners().chain(of_volumes)
@@ -187,15 +187,15 @@ impl HostOptions {
 pub struct Hook {
     /// The program and its arguments.
     pub command: Vec<String>,
-    /// `USER[:GROUP]`.
+    /// The user of the command, as `USER[:GROUP]`.
     pub user: Option<String>,
     /// Whether it has all capabilities.
     pub privileged: bool,
-    /// Its working directory.
+    /// The working directory of the command.
     pub working_dir: Option<String>,
     /// `NAME=VALUE`, or `NAME` for the value that the caller has.
     pub environment: Vec<String>,
-    /// For `pre_start`: another image than that of the service.
+    /// The image of a `pre_start` hook, if it is not that of the service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
 }
@@ -231,13 +231,13 @@ pub struct Network {
     pub external: bool,
     /// Whether it has no way out.
     pub internal: bool,
-    /// Any but `Overlay`.
+    /// The driver of the network, which is never `Overlay`.
     pub driver: Driver,
     /// Its subnets, as far as they are chosen.
     pub subnets: Vec<Subnet>,
     /// Whether it has IPv6.
     pub ipv6: bool,
-    /// Labels.
+    /// The labels of the network.
     pub labels: BTreeMap<String, String>,
     /// Options of the driver.
     pub options: BTreeMap<String, String>,
@@ -254,7 +254,7 @@ pub struct Volume {
     pub external: bool,
     /// Its labels and options.
     pub spec: VolumeSpec,
-    /// Its backups. Their secret is among those of the project.
+    /// The backup policy of the volume. Its secret is among those of the project.
     pub backup: Option<model::volume::BackupPolicy>,
 }
 
@@ -267,7 +267,7 @@ pub struct Build {
     pub dockerfile: Option<PathBuf>,
     /// The text of the Dockerfile.
     pub dockerfile_inline: Option<String>,
-    /// Values for `ARG`.
+    /// The values for `ARG` instructions.
     pub args: BTreeMap<String, String>,
     /// The stage to build.
     pub target: Option<String>,
@@ -291,7 +291,7 @@ pub struct Build {
     pub contexts: BTreeMap<String, String>,
     /// Whether to build without the cache.
     pub no_cache: bool,
-    /// The same for these stages only.
+    /// The stages that are built without the cache.
     pub no_cache_stages: Vec<String>,
     /// Values of `minictl build --cache-from`.
     pub cache_from: Vec<String>,
@@ -299,7 +299,7 @@ pub struct Build {
     pub cache_to: Vec<String>,
     /// Whether to pull base images even if they are here.
     pub pull: bool,
-    /// `os/arch[/variant]`.
+    /// The platform to build for, as `os/arch[/variant]`.
     pub platform: Option<String>,
     /// Whether `up` builds every time (`pull_policy: build`), not only when the image is missing.
     pub always: bool,
@@ -329,7 +329,7 @@ pub struct WatchRule {
     pub target: Option<PathBuf>,
     /// Patterns as in .dockerignore, relative to `path`, of files whose changes are ignored.
     pub ignore: Vec<String>,
-    /// If there are any: patterns of the only files whose changes count.
+    /// Patterns of the only files whose changes count. If it is empty, there is no such limit.
     pub include: Vec<String>,
     /// Whether to copy all files when watching begins.
     pub initial_sync: bool,

@@ -10,7 +10,7 @@ use crate::environment::Environment;
 use crate::file_system::FileSystem;
 use crate::request::{Request, Unresolved};
 
-/// One of the files that were read.
+/// Identifies one of the files that were read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct FileId(u32);
 
@@ -36,7 +36,7 @@ impl TextRange {
 }
 
 pub(crate) struct File {
-    /// As a person named it.
+    /// The name of the file as a person gave it.
     pub(crate) name: String,
     pub(crate) text: String,
     /// What its relative paths are relative to; absolute.
@@ -88,7 +88,7 @@ pub(crate) struct Notes {
 }
 
 impl Notes {
-    /// For files that are to run on one host.
+    /// Creates the notes for files that are to run on one host.
     pub(crate) fn for_host(request: &Request) -> Notes {
         Notes {
             on_host: true,
@@ -100,7 +100,7 @@ impl Notes {
         }
     }
 
-    /// For files that are to run in a cluster, or whose use doesn't matter.
+    /// Creates the notes for files that are to run in a cluster, or whose use doesn't matter.
     pub(crate) fn new(request: &Request) -> Notes {
         Notes {
             only_printed: request.only_printed,
@@ -151,7 +151,7 @@ impl Notes {
             .push((at, path.clone(), message.into()));
     }
 
-    /// All warnings, in the order of files and lines, without duplicates.
+    /// Returns all warnings, in the order of files and lines, without duplicates.
     pub(crate) fn warnings(&self) -> Vec<(TextRange, Path, String)> {
         let mut warnings = self.warnings.borrow().clone();
         warnings.sort_by(|a, b| (a.0, &a.1.0, &a.2).cmp(&(b.0, &b.1.0, &b.2)));

@@ -10,7 +10,7 @@ use crate::error::{Fault, Result};
 use crate::location::{Notes, Path};
 use crate::tree::{Key, Map, Mark, Node, Value};
 
-/// Which thing an item of a list is about.
+/// A function that returns which thing an item of a list is about.
 type ItemKey = fn(&Node) -> Option<String>;
 
 /// How two values of one key become one.

@@ -138,7 +138,7 @@ pub(crate) fn parent(path: &FilePath) -> PathBuf {
 /// A file that is laid over others.
 pub(crate) struct InputFile {
     pub(crate) name: String,
-    /// None for standard input.
+    /// The path of the file; `None` for standard input.
     pub(crate) path: Option<PathBuf>,
     pub(crate) text: String,
 }

@@ -17,7 +17,7 @@ const MAX_COPIES: Size = Size {
     nodes: 200_000,
     bytes: 16 << 20,
 };
-/// Deepest nesting.
+/// The deepest nesting that a file may have.
 const MAX_DEPTH: usize = 100;
 
 pub(crate) fn read(text: &str, file: FileId) -> Result<Vec<Node>> {

@@ -12,7 +12,7 @@ pub struct Request {
     pub stack: String,
     /// The files; later ones override earlier ones. Paths in them are relative to the first.
     pub files: Vec<Source>,
-    /// Variables. They take precedence over those of `env_files`.
+    /// The variables for interpolation. They take precedence over those of `env_files`.
     pub env: BTreeMap<String, String>,
     /// Files with variables, of which later ones take precedence; by default `.env` next to the
     /// first file, if it exists.
@@ -46,9 +46,9 @@ pub struct Request {
 pub struct Unresolved {
     /// `${NAME}`, and names without a value in `environment` and `args`.
     pub variables: bool,
-    /// Relative paths.
+    /// Whether relative paths are left as they are written.
     pub paths: bool,
-    /// `env_file` of services.
+    /// Whether the `env_file` of services is left as it is written.
     pub env_files: bool,
     /// The default network, and the defaults of dependencies.
     pub defaults: bool,

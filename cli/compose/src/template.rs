@@ -97,8 +97,8 @@ enum Modifier<'text> {
 
 struct Argument<'text> {
     parts: Vec<Part<'text>>,
-    /// As it is written, where a dollar sign in it can begin no name: a hash of a password, rather
-    /// than a template.
+    /// The argument as it is written, if a dollar sign in it can begin no name. It is then the hash
+    /// of a password, rather than a template.
     literal: Option<&'text str>,
 }
 

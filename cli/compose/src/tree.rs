@@ -33,7 +33,7 @@ pub(crate) enum Mark {
     Reset,
     /// `!override`: replaces the value of earlier files.
     Override,
-    /// Not in the file, but implied by a short form.
+    /// The node is not in the file, but implied by a short form.
     Implied,
 }
 
@@ -118,7 +118,7 @@ impl Node {
         }
     }
 
-    /// For people.
+    /// Describes the kind of the node for people, such as `a list`.
     pub(crate) fn kind(&self) -> &'static str {
         match &self.value {
             Value::Null => "empty",
@@ -161,7 +161,7 @@ impl Map {
         }
     }
 
-    /// The same with a key that is not written anywhere.
+    /// Replaces or adds the value of a key that is not written in any file.
     pub(crate) fn put(&mut self, key: &str, node: Node) {
         let at = node.at;
         let text = key.to_owned();

@@ -227,7 +227,7 @@ impl<'a> Fields<'a> {
         Some(self.view.below(node, self.view.path.key(key)))
     }
 
-    /// The same, read.
+    /// Reads the value of a key with `read`. Returns `None` if it is missing or empty.
     pub(crate) fn maybe<T>(
         &self,
         key: &'static str,

@@ -12,9 +12,9 @@ pub(crate) fn write(node: &Node) -> String {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Position {
     Top,
-    /// After `key:`.
+    /// The value follows `key:`.
     Key,
-    /// After `- `.
+    /// The value follows `- `.
     Item,
 }
 
@@ -102,8 +102,8 @@ fn block(text: &str) -> Option<&'static str> {
     }
 }
 
-/// In quotes where another reader could take it for something else. `plain`: it may be a number or
-/// truth.
+/// Puts text in quotes if another reader could take it for something else. With `plain`, it may be
+/// read as a number or a boolean.
 fn quoted(text: &str, plain: bool) -> String {
     if plain && (number(text) || matches!(text, "true" | "false")) {
         return text.to_owned();

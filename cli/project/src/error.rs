@@ -20,7 +20,7 @@ pub enum Error {
     Service {
         /// The name of the service.
         name: String,
-        /// What failed.
+        /// The error that occurred.
         source: Box<Error>,
     },
     /// The files and the command line ask for something that can't be done.

@@ -61,7 +61,7 @@ pub fn service(container: &Container) -> &str {
     get(container, SERVICE)
 }
 
-/// Which replica of its service the container is, from 1; 0 if it is none.
+/// Returns which replica of its service the container is, from 1; 0 if it is none.
 pub fn number(container: &Container) -> u64 {
     get(container, NUMBER).parse().unwrap_or(0)
 }

@@ -18,9 +18,10 @@ use crate::{desired, labels};
 /// Options of [`Runner::down`].
 #[derive(Clone, Debug, Default)]
 pub struct DownOptions {
-    /// Also remove anonymous volumes, and the named volumes that the project has created.
+    /// Whether to also remove anonymous volumes, and the named volumes that the project has
+    /// created.
     pub volumes: bool,
-    /// Also remove the images of the services.
+    /// The images of the services that are removed too, if any.
     pub images: Option<RemoveImages>,
     /// The names of networks and volumes that are external now. They stay even if the project has
     /// once created them.
@@ -260,7 +261,7 @@ impl Runner<'_> {
         }
     }
 
-    /// With `remove`, returns the orphans among the containers. Otherwise warns about them.
+    /// Returns the orphans among the containers if `remove` is set. Otherwise warns about them.
     pub(crate) fn orphans<'c>(
         &self,
         project: &Project,

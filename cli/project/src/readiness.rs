@@ -43,8 +43,8 @@ pub(crate) fn of_condition(condition: DependencyCondition, state: &State) -> Ver
     }
 }
 
-/// For `up --wait`: a container is healthy, has exited with 0 by itself, or has no health
-/// check and has survived its start, which was `age` ago.
+/// Judges a container for `up --wait`. It is ready if it is healthy, has exited with 0 by itself,
+/// or has no health check and has survived its start, which was `age` ago.
 pub(crate) fn of_result(state: &State, age: Duration) -> Verdict {
     match (state.status, state.exit_code) {
         // Many programs exit with 0 when they are stopped, as they are by the next `up`.

@@ -169,7 +169,7 @@ impl<'a> Replica<'a> {
             .then(|| "another tool has created it, so it can't share its ports".to_owned())
     }
 
-    /// If a dependency fails, a successor that has not run yet is of no use.
+    /// Waits at the gate. If a dependency fails, it discards a successor that has not run yet.
     fn pass_gate(&mut self) -> Result<()> {
         let passed = (self.rules.pass_gate)();
         if passed.is_err() && self.containers.len() > 1 {
@@ -572,7 +572,8 @@ impl<'a> Replica<'a> {
     }
 }
 
-/// If this is the mount of a volume: its name, and how another container mounts it in the same way.
+/// Returns the name of a mount's volume, and how another container mounts it in the same way.
+/// Returns `None` for other mounts.
 fn same_volume(mount: &engine::Mount) -> Option<(String, MountSpec)> {
     let MountKind::Volume { name, .. } = &mount.kind else {
         return None;

@@ -21,7 +21,7 @@ const FULL_MARGIN: u32 = 100;
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     of_site: Requests,
-    /// By short container ID.
+    /// The requests of each container, by short container ID.
     of_containers: BTreeMap<String, Requests>,
 }
 

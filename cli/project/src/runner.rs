@@ -30,9 +30,9 @@ pub enum Event<'a> {
     Progress {
         /// `Container`, `Network`, `Volume`, `Service` or `Project`.
         kind: &'a str,
-        /// Its name.
+        /// The name of the object.
         name: &'a str,
-        /// What happened: `Started`.
+        /// The text that says what happened, such as `Started`.
         text: &'a str,
     },
     /// Something is not as the files say, but the command goes on.

@@ -29,7 +29,8 @@ pub(crate) struct Goal {
     pub(crate) start_first: bool,
 }
 
-/// One step. "Old" is the only container of the replica, or the earlier of two.
+/// One step that brings a replica closer to the wanted state. "Old" is the only container of the
+/// replica, or the earlier of two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     Create,

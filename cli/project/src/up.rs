@@ -30,11 +30,11 @@ pub struct UpOptions {
     pub scale: BTreeMap<String, u64>,
     /// Leave the other services as many replicas as they have, if they have any.
     pub keep_other_scales: bool,
-    /// Which containers are replaced.
+    /// The choice of containers that are replaced.
     pub recreate: Recreate,
     /// Create networks again whose settings have changed. Their containers are restarted.
     pub recreate_networks: bool,
-    /// Only create the containers.
+    /// Whether to only create the containers, without starting them.
     pub no_start: bool,
     /// Give new containers empty anonymous volumes, not those of their predecessors.
     pub renew_anonymous_volumes: bool,
@@ -49,15 +49,15 @@ pub struct UpOptions {
     pub stop_timeout: Option<i64>,
 }
 
-/// Which existing containers are replaced.
+/// The choice of existing containers that are replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Recreate {
-    /// Those whose configuration or image has changed.
+    /// Containers whose configuration or image has changed are replaced.
     #[default]
     Changed,
-    /// Those, and all containers of these services.
+    /// Containers that have changed are replaced, and so are all containers of these services.
     Also(Vec<String>),
-    /// None.
+    /// No container is replaced.
     Never,
 }
 
@@ -305,7 +305,7 @@ pub(crate) fn of_service(containers: &[Container], name: &str) -> Vec<Container>
     own.cloned().collect()
 }
 
-/// One `up`.
+/// One run of `up`.
 struct Run<'a> {
     runner: &'a Runner<'a>,
     project: &'a Project,
@@ -313,7 +313,7 @@ struct Run<'a> {
     /// The containers at its beginning.
     existing: Vec<Container>,
     directory: PathBuf,
-    /// For each of its services, once that is done: its containers, or `None` if it failed.
+    /// The result of each service, once it is done: its containers, or `None` if it failed.
     results: BTreeMap<&'a str, OnceLock<Option<Vec<Container>>>>,
 }
 

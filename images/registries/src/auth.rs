@@ -25,7 +25,7 @@ pub enum Credentials {
 }
 
 impl fmt::Debug for Credentials {
-    /// Prints no secrets.
+    /// Prints the kind of the credentials, without any secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Credentials::Anonymous => "Anonymous",
@@ -41,9 +41,9 @@ impl fmt::Debug for Credentials {
 pub enum CredentialSource {
     /// No credentials.
     Anonymous,
-    /// These, for the registry of the image.
+    /// The given credentials, for the registry of the image.
     Given(Credentials),
-    /// Those of the image's registry, such as `docker.io` or `localhost:5000`; none for other
+    /// Credentials by the image's registry, such as `docker.io` or `localhost:5000`; none for other
     /// registries.
     ByRegistry(BTreeMap<String, Credentials>),
     /// Docker's configuration: `$DOCKER_CONFIG/config.json`, or else `~/.docker/config.json`. The
@@ -52,12 +52,12 @@ pub enum CredentialSource {
     DockerConfig,
     /// Asked for each registry when it is needed.
     Provider(Arc<dyn CredentialProvider>),
-    /// Another file in the format of Docker's configuration.
+    /// The given file, in the format of Docker's configuration.
     File(PathBuf),
 }
 
 /// Keeps credentials elsewhere, such as in the client of a build.
 pub trait CredentialProvider: fmt::Debug + Send + Sync {
-    /// Those of a registry, such as `docker.io`. It may block.
+    /// Returns the credentials of a registry, such as `docker.io`. It may block.
     fn credentials(&self, registry: &str) -> std::io::Result<Credentials>;
 }

@@ -26,7 +26,7 @@ pub(super) struct ArchivedImage<'a> {
     /// Docker archives have no manifests.
     pub(super) manifest: Option<(&'a SpooledFile, Manifest)>,
     pub(super) config: &'a SpooledFile,
-    /// The lowest first.
+    /// The layers of the image, the lowest first.
     pub(super) layers: Vec<ArchivedLayer<'a>>,
     platform: Platform,
 }

@@ -39,7 +39,7 @@ pub struct LoadOptions {
 pub struct Loaded {
     /// The name, if the archive has one for it.
     pub reference: Option<Reference>,
-    /// Its ID.
+    /// The ID of the image.
     pub id: Digest,
     /// The digest of its manifest.
     pub manifest: Digest,

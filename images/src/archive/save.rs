@@ -32,7 +32,8 @@ pub fn save(store: &Store, images: &[Image], output: impl Write) -> Result<()> {
     save_without(store, images, &[], output)
 }
 
-/// Like [`save`], but leaves out the layers with these chain IDs, for a store that has them.
+/// Saves images like [`save`], but leaves out the layers with these chain IDs, for a store that has
+/// them.
 ///
 /// # Errors
 /// As [`save`].
@@ -99,7 +100,7 @@ struct Listing {
     /// The entries of `manifest.json`: one for each image.
     docker: Vec<DockerImage>,
     manifests: BTreeMap<Digest, Vec<u8>>,
-    /// Configurations and layers.
+    /// The digests of the configurations and layers.
     blobs: BTreeSet<Digest>,
 }
 

@@ -27,7 +27,7 @@ pub(crate) struct Attributes {
     pub(crate) mode: u32,
     pub(crate) uid: u32,
     pub(crate) gid: u32,
-    /// Seconds and nanoseconds.
+    /// The time of the last modification, in seconds and nanoseconds.
     pub(crate) mtime: (i64, u32),
     pub(crate) xattrs: Vec<(CString, Vec<u8>)>,
 }
@@ -78,7 +78,8 @@ impl Attributes {
         Ok(Attributes::new(stat, xattrs))
     }
 
-    /// Those of a file with this status and these extended attributes, without those of overlayfs.
+    /// Returns the attributes of a file with this status and these extended attributes, without
+    /// those of overlayfs.
     pub(super) fn new(stat: &FileStat, mut xattrs: Vec<(CString, Vec<u8>)>) -> Attributes {
         xattrs.retain(|(name, _)| !belongs_to_overlay(name));
         Attributes {
@@ -291,8 +292,8 @@ pub(crate) fn is_opaque(directory: BorrowedFd<'_>, name: &[u8]) -> io::Result<bo
     Ok(xattr::get(&path, opaque_attribute())?.as_deref() == Some(b"y"))
 }
 
-/// In a user namespace, overlays are mounted with `userxattr`, because `trusted.*` needs the host's
-/// root.
+/// Returns the extended attribute that marks a directory as opaque. In a user namespace, overlays
+/// are mounted with `userxattr`, because `trusted.*` needs the host's root.
 fn opaque_attribute() -> &'static CStr {
     if user_namespace::is_inside() {
         c"user.overlay.opaque"

@@ -29,7 +29,7 @@ use super::walk::{HardLinks, Next, failed, walk};
 use super::{path, stream};
 use crate::store::{StoreResult, unique_name};
 
-/// Who owns the copies.
+/// The owner of the copies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Owner {
     /// The owner and group of the originals.

@@ -24,7 +24,7 @@ pub(crate) struct Lower {
 
 /// A file or directory in one of the layers.
 pub(super) struct LowerEntry {
-    /// Its parent directory.
+    /// The parent directory of the entry.
     pub(super) above: OwnedFd,
     /// Its name there, empty for the layer's root.
     pub(super) name: Vec<u8>,

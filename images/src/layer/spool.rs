@@ -36,7 +36,7 @@ pub(crate) struct SpooledArchive {
 pub(crate) struct SpooledFile {
     pub(crate) path: PathBuf,
     pub(crate) digest: Digest,
-    /// Bytes.
+    /// The size of the file in bytes.
     pub(crate) size: u64,
     pub(crate) compression: Compression,
 }

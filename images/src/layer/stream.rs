@@ -27,7 +27,7 @@ const QUEUE: usize = 4;
 /// Decompressing and hashing take as long as writing files, so they have their own thread.
 pub(super) struct Stream<'a> {
     incoming: Receiver<Message>,
-    /// Returns used buffers.
+    /// The channel that takes used buffers back.
     used: Sender<Vec<u8>>,
     buffer: Vec<u8>,
     start: usize,

@@ -35,7 +35,7 @@ pub(super) enum OpenError {
     NotDirectory,
     /// A component does not exist.
     Absent,
-    /// Another error.
+    /// Any other I/O error.
     Io(io::Error),
 }
 

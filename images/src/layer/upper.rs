@@ -52,7 +52,7 @@ pub enum ChangeKind {
     Changed,
     /// The image does not have it.
     Added,
-    /// Only the image has it.
+    /// Only the image has the path.
     Deleted,
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct Upper {
 /// What writing the archive does to the upper directory.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Afterwards {
-    /// Nothing. A container may be using it.
+    /// The directory stays unchanged. A container may be using it.
     Unchanged,
     /// It becomes what unpacking the archive would give. Nobody else may be using it.
     Unpacked,
@@ -130,7 +130,7 @@ impl Upper {
         Ok(writer.totals)
     }
 
-    /// All changes, sorted by path. The content of a deleted directory is not listed.
+    /// Lists all changes, sorted by path. The content of a deleted directory is not listed.
     pub(crate) fn changes(&self) -> StoreResult<Vec<Change>> {
         let mut changes = Vec::new();
         let mut report = |path: &[u8], kind| {
@@ -317,8 +317,8 @@ impl<W: Write> LayerWriter<'_, W> {
         Ok(())
     }
 
-    /// In place, removes what the archive does not have, or puts a whiteout in its place. The time
-    /// of its directory stays.
+    /// Removes from the upper directory what the archive does not have, or puts a whiteout in its
+    /// place. The time of its directory stays.
     fn remove(&self, found: &Found<'_>, whiteout: bool) -> StoreResult<()> {
         let remove = || -> io::Result<()> {
             let before = fstat(found.directory)?;

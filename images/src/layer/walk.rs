@@ -36,7 +36,7 @@ pub(super) struct Found<'a> {
     /// Its name in `directory`.
     pub(super) name: &'a [u8],
     pub(super) stat: FileStat,
-    /// Opened with `O_PATH`.
+    /// A descriptor of the file, opened with `O_PATH`.
     handle: OwnedFd,
     xattrs: OnceCell<Vec<(CString, Vec<u8>)>>,
 }
@@ -139,7 +139,7 @@ impl<'a> Found<'a> {
         Ok(Attributes::new(&self.stat, xattrs.to_vec()))
     }
 
-    /// All its extended attributes, as they were at the first call.
+    /// Returns all extended attributes of the file, as they were at the first call.
     pub(super) fn xattrs(&self) -> io::Result<&[(CString, Vec<u8>)]> {
         if let Some(known) = self.xattrs.get() {
             return Ok(known);
@@ -198,7 +198,7 @@ fn is_kernel_interface(directory: &OwnedFd) -> bool {
         .is_ok_and(|fs| [PROC_SUPER_MAGIC, SYSFS_MAGIC].contains(&fs.filesystem_type()))
 }
 
-/// For `map_err` on operations with a path in a tree.
+/// Returns a function for `map_err` that adds the operation and a path in a tree to an error.
 pub(super) fn failed<E: Into<io::Error>>(
     operation: &'static str,
     path: &[u8],

@@ -69,7 +69,7 @@ pub(crate) struct Manifest {
     /// Whether it is Docker's schema 2, not an OCI manifest.
     pub(crate) is_docker: bool,
     pub(crate) config: Blob,
-    /// The lowest first.
+    /// The layers of the image, the lowest first.
     pub(crate) layers: Vec<Blob>,
 }
 
@@ -109,9 +109,9 @@ pub(crate) fn oci_manifest(config: &Blob, layers: &[Blob]) -> serde_json::Value 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Blob {
-    /// Of its content.
+    /// The digest of the content.
     pub digest: Digest,
-    /// Bytes.
+    /// The size of the content in bytes.
     pub size: u64,
     /// The media type of the content.
     pub media_type: String,

@@ -41,7 +41,8 @@ pub fn look_up(reference: &Reference, options: &PullOptions) -> Result<RemoteIma
     describe(reference, options).map(|descriptor| descriptor.image)
 }
 
-/// Like [`look_up`], but also returns the media type and the size of the manifest.
+/// Looks up an image like [`look_up`], but also returns the media type and the size of the
+/// manifest.
 pub fn describe(reference: &Reference, options: &PullOptions) -> Result<RemoteDescriptor> {
     let credentials = credentials(reference, &options.credentials)?;
     let client = Client::new(reference, options, &credentials)?;

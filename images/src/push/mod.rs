@@ -26,13 +26,13 @@ use crate::reference::Reference;
 use crate::registry::{BlobUpload, Client, Uploader, block_on};
 use crate::store::{Image, ImageContent, Store, StoreError};
 
-/// From how many repositories the registry is asked to mount a layer.
+/// The most repositories from which the registry is asked to mount a layer.
 const MAX_SOURCES: usize = 3;
 
 /// The manifest or index that a tag refers to after a push.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pushed {
-    /// Its digest.
+    /// The digest of the manifest or index.
     pub digest: Digest,
     /// Its size in bytes.
     pub size: usize,
@@ -286,8 +286,8 @@ fn tag_of(reference: &Reference) -> Result<&str> {
     }
 }
 
-/// The other repositories of the registry of `target` in which an image of this host has the layer.
-/// Old names come first: a base image was pulled before anything was built on it.
+/// Returns the other repositories of the registry of `target` in which an image of this host has
+/// the layer. Old names come first: a base image was pulled before anything was built on it.
 fn mount_sources(
     known: &[(Reference, Vec<String>)],
     target: &Reference,

@@ -18,7 +18,7 @@ use crate::registry::tests::{FakeRegistry, Request, Response, SampleImage, respo
 /// gets, and names relative addresses.
 #[derive(Default)]
 struct Storage {
-    /// Repositories and digests.
+    /// The stored blobs, each as its repository and its digest.
     blobs: BTreeSet<(String, String)>,
     uploads: Vec<Vec<u8>>,
     manifests: BTreeMap<String, Vec<u8>>,

@@ -70,7 +70,7 @@ pub(super) fn choose<'h>(headers: impl Iterator<Item = &'h str>) -> Option<Chall
     found
 }
 
-/// All supported challenges of one header.
+/// Parses all supported challenges of one header.
 fn parse(header: &str) -> Vec<Challenge> {
     let mut challenges = Vec::new();
     let mut current: Option<(String, Vec<(String, String)>)> = None;

@@ -18,7 +18,7 @@ pub(super) enum Trust {
     Verified,
     /// TLS with any certificate, or plain HTTP, because the user allows it.
     Insecure,
-    /// Like `Insecure`, but without a proxy, since it stays on this machine.
+    /// TLS with any certificate, or plain HTTP, and no proxy: the connection stays on this machine.
     Loopback,
 }
 

@@ -33,7 +33,7 @@ pub(crate) struct Failure {
 pub(crate) struct ErrorContext {
     /// `get manifest of redis:7`.
     pub(crate) operation: String,
-    /// `image redis:7`.
+    /// The object of the request, such as `image redis:7`.
     pub(crate) object: String,
     /// What is missing if the status is 404.
     pub(crate) noun: &'static str,

@@ -56,7 +56,7 @@ pub(crate) const CONFIG_LIMIT: u64 = 8 << 20;
 /// A client for one repository, at the mirrors and at the registry itself.
 pub(crate) struct Client {
     transport: Transport,
-    /// Mirrors first.
+    /// The sessions with the mirrors, followed by that with the registry.
     sessions: Vec<Session>,
     /// The index of the session in use; the mirrors before it have failed.
     current: Cell<usize>,

@@ -7,7 +7,7 @@ pub(super) enum RangeResponse {
     Rest,
     /// The complete blob.
     Complete,
-    /// Something else. Requesting the complete blob may help.
+    /// The response has nothing that can be used. Requesting the complete blob may help.
     Nothing,
 }
 

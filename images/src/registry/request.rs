@@ -6,7 +6,7 @@ use reqwest::{Method, Response, Url};
 use super::failure::ErrorContext;
 use super::transport::Body;
 
-/// One request.
+/// One request to a registry.
 pub(super) struct Request<'a> {
     pub(super) method: Method,
     pub(super) target: Target,

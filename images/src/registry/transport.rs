@@ -58,7 +58,7 @@ pub(super) struct FilePart<'a> {
 
 /// Sends single requests, without redirects or retries.
 pub(super) struct Transport {
-    /// By the directory of their certificates.
+    /// The HTTP clients, by their trust and the directory of their certificates.
     clients: RefCell<BTreeMap<(Trust, Option<PathBuf>), reqwest::Client>>,
     insecure: Vec<String>,
     certificates: Vec<PathBuf>,

@@ -31,7 +31,7 @@ pub struct CachedStep {
 pub struct CacheEntry {
     /// The key that the builder chose.
     pub key: Digest,
-    /// Its result.
+    /// The result of the step.
     pub step: CachedStep,
     /// When it was added or last found.
     pub last_used: SystemTime,
@@ -78,7 +78,7 @@ impl Store {
         remove_file(&self.step_path(key))
     }
 
-    /// All steps, sorted by key.
+    /// Lists all steps of the build cache, sorted by key.
     ///
     /// # Errors
     /// I/O errors.

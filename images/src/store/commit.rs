@@ -26,8 +26,8 @@ pub struct ImageCommit<'a> {
     pub target: &'a Digest,
     /// The manifest of the chosen platform.
     pub manifest: &'a Digest,
-    /// One for each layer of the manifest, bottom first; `None` for layers that the store has
-    /// already.
+    /// The unpacked layers, one for each layer of the manifest, bottom first; `None` for layers
+    /// that the store has already.
     pub layers: Vec<Option<(StagingDir, Unpacked)>>,
 }
 

@@ -14,17 +14,17 @@ pub(crate) struct ImageContent {
     pub(crate) manifest: Vec<u8>,
     pub(crate) media_type: &'static str,
     pub(crate) config: Blob,
-    /// The lowest first.
+    /// The layers of the image, the lowest first.
     pub(crate) layers: Vec<Blob>,
 }
 
 impl ImageContent {
-    /// That of its manifest.
+    /// Returns the descriptor of the manifest.
     pub(crate) fn descriptor(&self) -> Blob {
         Blob::of(self.media_type, &self.manifest)
     }
 
-    /// The same content with a new OCI manifest.
+    /// Returns the content with a new OCI manifest.
     pub(crate) fn with_oci_manifest(self) -> ImageContent {
         ImageContent {
             manifest: manifest::write_oci(&self.config, &self.layers),

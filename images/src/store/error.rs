@@ -9,7 +9,7 @@ pub enum StoreError {
     /// The kernel refused an operation on a file.
     #[error("{operation} {object}")]
     Io {
-        /// What was tried.
+        /// The operation that was tried.
         operation: &'static str,
         /// The path, or what stands for one.
         object: String,
@@ -33,25 +33,25 @@ pub enum StoreError {
     /// Bytes are not what their descriptor says.
     #[error("{object}: expected {expected}, got {actual}")]
     Mismatch {
-        /// What was checked.
+        /// The object that was checked.
         object: String,
         /// The promised digest or size.
         expected: String,
-        /// The real one.
+        /// The actual digest or size.
         actual: String,
     },
     /// Something that has to be in the store is not.
     #[error("{object} not found on this host")]
     Missing {
-        /// What is missing.
+        /// The object that is missing.
         object: String,
     },
     /// A stored document can't be understood.
     #[error("{object} is malformed: {reason}")]
     Malformed {
-        /// Which document.
+        /// The document that is malformed.
         object: String,
-        /// Why.
+        /// The reason why the document is malformed.
         reason: String,
     },
     /// A short id that fits several images.
@@ -67,7 +67,7 @@ pub enum StoreError {
     InUse {
         /// The image's name or id.
         image: String,
-        /// One of the containers.
+        /// One of the containers that use the image.
         container: String,
     },
     /// The record of a container's snapshot is damaged, so any image may be in use.
@@ -75,7 +75,7 @@ pub enum StoreError {
         "can't tell which image container {container:.12} uses, because its snapshot is damaged; remove the container, then prune images"
     )]
     DamagedSnapshot {
-        /// Its ID.
+        /// The ID of the container.
         container: String,
     },
     /// More layers than the kernel's overlay file system takes.
@@ -108,7 +108,7 @@ impl StoreError {
         )
     }
 
-    /// For `map_err` on operations that have a path.
+    /// Returns a function for `map_err` that adds the operation and a path to an I/O error.
     pub(crate) fn io<E: Into<io::Error>>(
         operation: &'static str,
         path: &Path,

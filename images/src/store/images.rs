@@ -22,7 +22,7 @@ pub struct Image {
     pub manifest: Digest,
     /// The digest that its name refers to at the registry: of an index, or of the manifest.
     pub digest: Digest,
-    /// Its configuration.
+    /// The configuration of the image.
     pub config: ImageConfiguration,
     /// Chain ids, bottom first.
     pub layers: Vec<Digest>,
@@ -41,7 +41,7 @@ pub struct ImageSummary {
     pub manifest: Digest,
     /// The digest that its first name refers to at the registry: of an index, or of the manifest.
     pub digest: Digest,
-    /// The same for each of its names.
+    /// The digest that each of its names refers to at the registry.
     pub digests: BTreeMap<Reference, Digest>,
     /// When it was created, from its configuration (RFC 3339).
     pub created: Option<String>,
@@ -63,7 +63,7 @@ pub enum Removed {
 }
 
 impl Image {
-    /// Its name, or else its ID, for messages.
+    /// Returns the image's name, or else its ID, for messages.
     pub fn name(&self) -> String {
         match &self.reference {
             Some(reference) => reference.to_string(),
@@ -130,7 +130,7 @@ impl Store {
         Ok(fits.into_values().next())
     }
 
-    /// All images, sorted by ID, without damaged ones, which `verify` reports.
+    /// Lists all images, sorted by ID, without damaged ones, which `verify` reports.
     ///
     /// # Errors
     /// I/O errors.
@@ -295,7 +295,7 @@ impl Store {
         })
     }
 
-    /// For each manifest in use, one of the containers that use it. Fails if the image of a
+    /// Returns for each manifest in use one of the containers that use it. Fails if the image of a
     /// container that `exists` is unknown, because it could be any. The caller holds the lock.
     pub(crate) fn users(
         &self,

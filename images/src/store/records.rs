@@ -60,7 +60,7 @@ pub(crate) struct LayerMeta {
     pub(crate) opaque_root: bool,
 }
 
-/// `active/CONTAINER/snapshot.json`.
+/// The record of a snapshot: `active/CONTAINER/snapshot.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotRecord {
     /// The image's id: the digest of its configuration.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::{Store, StoreResult};
 
-/// Between two syncs.
+/// The time between two syncs.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 impl Store {

@@ -17,7 +17,7 @@ pub enum Error {
     /// The authority has refused the order, and may count that against its limits.
     #[error("the ACME server has refused: {0}")]
     Rejected(String),
-    /// The same, because a limit is reached.
+    /// The ACME server has refused a request because a rate limit is reached.
     #[error("a rate limit of the ACME server is reached: {0}")]
     RateLimited(String),
     /// The account has to be created again.

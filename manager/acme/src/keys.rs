@@ -11,7 +11,7 @@ use crate::error::Result;
 
 const ROOT_LIFE: Duration = Duration::days(30 * 365);
 const LEAF_LIFE: Duration = Duration::days(90);
-/// For clients whose clock is behind.
+/// How far a certificate is backdated, for clients whose clock is behind.
 const BACKDATE: Duration = Duration::HOUR;
 
 /// An ECDSA key on P-256, in PEM format.

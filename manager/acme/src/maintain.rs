@@ -208,7 +208,8 @@ impl<S: Store> Work<'_, S> {
         Ok(account)
     }
 
-    /// Without advice, the time of the renewal stays as it is.
+    /// Asks the authority when to renew the certificate. Without advice, the time of the renewal
+    /// stays as it is.
     async fn ask_advice(&self) -> Result<()> {
         let advice = async {
             self.account()

@@ -49,7 +49,8 @@ pub(crate) async fn leads_to_us(name: &str, thumbprint: &str, is_urgent: bool) -
     Ok(())
 }
 
-/// Like an authority, it follows redirects and accepts any certificate.
+/// Checks whether `address` answers a challenge for `name` as we would. Like an authority, it
+/// follows redirects and accepts any certificate.
 async fn ask(name: &str, address: SocketAddr, thumbprint: &str) -> reqwest::Result<bool> {
     let client = trust::Trusted::Anything
         .http_client()

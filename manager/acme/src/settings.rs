@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 pub(crate) const LETS_ENCRYPT: &str = LetsEncrypt::Production.url();
 pub(crate) const STAGING: &str = LetsEncrypt::Staging.url();
 const DEFAULT_DNS_DELAY_MS: u64 = 30_000;
-/// By how many seconds the clock of the name server may differ (RFC 8945, section 10).
+/// The number of seconds by which the clock of the name server may differ (RFC 8945, section 10).
 const TSIG_FUDGE: u16 = 300;
 
 pub(crate) fn directory(settings: &AcmeSettings) -> &str {

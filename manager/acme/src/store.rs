@@ -12,7 +12,7 @@ use model::{HttpRules, SiteCertificate};
 pub struct State {
     /// The settings and the keys of the authorities.
     pub issuer: Issuer,
-    /// By name.
+    /// The certificates, by name.
     pub certificates: BTreeMap<String, Arc<SiteCertificate>>,
     /// The names that need a certificate, each with its services.
     pub wanted: BTreeMap<String, (Authority, Vec<String>)>,
@@ -52,7 +52,7 @@ pub trait Store: Sync {
         name: &str,
         edit: impl Fn(&mut SiteCertificate) + Send + Sync,
     ) -> impl Future<Output = io::Result<()>> + Send;
-    /// Removes it.
+    /// Removes the certificate with this name.
     fn remove(&self, name: &str) -> impl Future<Output = io::Result<()>> + Send;
     /// Waits until every ingress that can be reached serves what is stored.
     fn published(&self) -> impl Future<Output = ()> + Send;

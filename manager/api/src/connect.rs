@@ -58,7 +58,7 @@ pub fn tls(
     tls_with(endpoint(), address, config, server)
 }
 
-/// Like [`tls`], for images and volumes.
+/// Returns a channel like [`tls`], with settings for transfers of images and volumes.
 pub fn tls_for_transfers(
     address: &str,
     config: impl Fn() -> Arc<ClientConfig> + Send + Sync + Clone + 'static,

@@ -54,12 +54,12 @@ pub enum TimingsError {
         "the longest election timer, {max:?}, must be above the shortest, {min:?}: members that draw the same number block each other"
     )]
     NoElectionRange {
-        /// The shortest.
+        /// The shortest election timeout.
         min: Duration,
-        /// The longest.
+        /// The longest election timeout.
         max: Duration,
     },
-    /// Below a millisecond.
+    /// The heartbeat interval is below 10 ms.
     #[error("a heartbeat of {0:?} is too short: use at least 10 ms")]
     TooShort(Duration),
 }

@@ -42,7 +42,7 @@ pub(crate) struct Distances {
 
 #[derive(Default)]
 struct Known {
-    /// By Raft ID.
+    /// The paths to the other members, by Raft ID.
     paths: BTreeMap<u64, Path>,
     /// The longest round trip of the last leader, unless that is this member.
     of_leader: Duration,

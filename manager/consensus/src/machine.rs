@@ -19,7 +19,7 @@ type Snapshot<D> = openraft::type_config::alias::SnapshotOf<Group, StoredSnapsho
 pub struct Position {
     /// Term of the leader that wrote it.
     pub term: u64,
-    /// Counted from 0.
+    /// The index in the log, counted from 0.
     pub index: u64,
 }
 
@@ -65,7 +65,7 @@ pub trait StateMachine: Send + Sync + 'static {
 /// How many entries of a long batch are published together. After a restart, there may be a
 /// million.
 const PUBLISH_AFTER: usize = 1000;
-/// The same in bytes.
+/// How many bytes of a long batch are published together.
 const PUBLISH_AFTER_BYTES: usize = 2 << 20;
 /// Batches of more bytes are applied on another thread, so that they don't delay heartbeats.
 const LARGE_BATCH: usize = 16 << 10;

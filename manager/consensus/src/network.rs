@@ -35,7 +35,8 @@ const MIN_BYTES_PER_SECOND: f64 = 20_000.0;
 /// Requests between members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rpc {
-    /// Entries. They can be large, so a transport should not let other requests wait behind them.
+    /// An append with entries. They can be large, so a transport should not let other requests wait
+    /// behind them.
     Append,
     /// An append without entries.
     Heartbeat,

@@ -81,7 +81,7 @@ pub struct LogIdRecord {
     /// Term of the leader that wrote it.
     #[prost(uint64, tag = "1")]
     pub term: u64,
-    /// Counted from 0.
+    /// The index in the log, counted from 0.
     #[prost(uint64, tag = "2")]
     pub index: u64,
 }
@@ -103,13 +103,13 @@ pub struct VoteRecord {
 /// A member with its Raft id.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct MemberRecord {
-    /// Raft id.
+    /// The Raft ID of the member.
     #[prost(uint64, tag = "1")]
     pub id: u64,
     /// Id of the node.
     #[prost(string, tag = "2")]
     pub node_id: String,
-    /// `host:port`.
+    /// The address of the member, as `host:port`.
     #[prost(string, tag = "3")]
     pub address: String,
 }
@@ -117,7 +117,7 @@ pub struct MemberRecord {
 /// Voters of one configuration.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct VotersRecord {
-    /// Raft ids.
+    /// The Raft IDs of the voters.
     #[prost(uint64, repeated, tag = "1")]
     pub ids: Vec<u64>,
 }
@@ -125,10 +125,10 @@ pub struct VotersRecord {
 /// The membership: two configurations during a change (joint consensus), otherwise one.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct MembershipRecord {
-    /// Configurations.
+    /// The voters of each configuration.
     #[prost(message, repeated, tag = "1")]
     pub voters: Vec<VotersRecord>,
-    /// Voters and learners.
+    /// All members, both voters and learners.
     #[prost(message, repeated, tag = "2")]
     pub members: Vec<MemberRecord>,
 }
@@ -136,13 +136,13 @@ pub struct MembershipRecord {
 /// One entry of the log.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LogEntry {
-    /// Term.
+    /// The term of the entry.
     #[prost(uint64, tag = "1")]
     pub term: u64,
-    /// Index.
+    /// The index of the entry.
     #[prost(uint64, tag = "2")]
     pub index: u64,
-    /// What it holds.
+    /// The content of the entry.
     #[prost(oneof = "LogPayload", tags = "3, 4, 5")]
     pub payload: Option<LogPayload>,
 }
@@ -198,7 +198,7 @@ pub struct SnapshotTrailer {
 /// One record of a snapshot, on disk and on the wire.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SnapshotRecord {
-    /// The part.
+    /// The part of the snapshot that the record holds.
     #[prost(oneof = "SnapshotPart", tags = "1, 2, 3")]
     pub part: Option<SnapshotPart>,
 }
@@ -206,13 +206,13 @@ pub struct SnapshotRecord {
 /// Parts of a snapshot, in this order.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum SnapshotPart {
-    /// First.
+    /// The first record of a snapshot.
     #[prost(message, tag = "1")]
     Header(SnapshotHeader),
     /// The state machine's own bytes.
     #[prost(bytes = "bytes", tag = "2")]
     Body(Bytes),
-    /// Last.
+    /// The last record of a snapshot.
     #[prost(message, tag = "3")]
     Trailer(SnapshotTrailer),
 }
@@ -264,7 +264,7 @@ pub struct AppendReply {
 /// Outcomes of an append.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum Appended {
-    /// All of it.
+    /// All entries were appended.
     #[prost(bool, tag = "1")]
     All(bool),
     /// The previous entry is missing or different.

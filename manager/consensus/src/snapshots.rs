@@ -16,7 +16,7 @@ use crate::record::{
 
 const SNAPSHOT_PREFIX: &str = "snapshot-";
 const DRAFT_PREFIX: &str = "draft-";
-/// Length and checksum.
+/// The size of the length and the checksum that frame a record, in bytes.
 const FRAME: usize = 8;
 /// The longest record. Longer ones are damaged.
 const MAX_RECORD: usize = 256 << 20;
@@ -43,7 +43,7 @@ pub enum SnapshotError {
     Damaged {
         /// The file.
         name: String,
-        /// Where.
+        /// The offset of the damage in the file.
         offset: u64,
         /// The symptom.
         reason: String,
@@ -69,7 +69,7 @@ pub enum SnapshotError {
     Refused {
         /// The file.
         name: String,
-        /// Its message.
+        /// The message of the state machine.
         reason: String,
     },
 }
@@ -275,14 +275,14 @@ pub(crate) struct Draft<D: Disk> {
 }
 
 impl<D: Disk> Draft<D> {
-    /// The first record.
+    /// Writes the header, which is the first record.
     pub(crate) fn begin(&mut self, meta: SnapshotMeta) -> Result<(), SnapshotError> {
         let head: SnapshotHeader = header(&self.store.group, &meta, None);
         self.meta = Some(meta);
         self.put(SnapshotPart::Header(head))
     }
 
-    /// One record of the state machine.
+    /// Writes one record of the state machine.
     pub(crate) fn add(&mut self, body: Bytes) -> Result<(), SnapshotError> {
         self.records += 1;
         self.crc = crc32c::crc32c_append(self.crc, &body);

@@ -13,7 +13,8 @@ use crate::record::Group;
 
 /// A member that is close by and has not answered for this long counts as silent.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
-/// At a distance it gets this many round trips more, which TCP needs to repair two losses in a row.
+/// How many more round trips a distant member gets before it counts as silent. TCP needs them to
+/// repair two losses in a row.
 const SILENT_ROUND_TRIPS: u32 = 6;
 
 /// The role of a member.
@@ -23,11 +24,11 @@ pub enum MemberRole {
     Learner,
     /// It follows a leader.
     Follower,
-    /// It requests votes.
+    /// The member requests votes.
     Candidate,
-    /// It leads.
+    /// The member is the leader.
     Leader,
-    /// It has stopped.
+    /// The member has stopped.
     Stopped,
 }
 
@@ -45,7 +46,7 @@ pub struct Leadership {
 /// The status of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Raft id.
+    /// The Raft ID of the member.
     pub id: u64,
     /// Its node and address.
     pub member: Member,
@@ -67,9 +68,9 @@ pub struct MemberStatus {
 pub struct Status {
     /// Raft ID of this member.
     pub id: u64,
-    /// Its role.
+    /// The role of this member.
     pub role: MemberRole,
-    /// Who leads.
+    /// What this member knows about who leads.
     pub leadership: Leadership,
     /// Last entry in its log.
     pub last_index: Option<u64>,

@@ -25,14 +25,14 @@ pub(crate) const BACKDATED: SignedDuration = SignedDuration::from_hours(1);
 /// The validity of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
-    /// Its beginning.
+    /// The time when the certificate becomes valid.
     pub not_before: Timestamp,
-    /// Its end.
+    /// The time when the certificate expires.
     pub not_after: Timestamp,
 }
 
 impl Validity {
-    /// From an hour ago, for clocks that are behind, until `life` from now.
+    /// Returns a validity from an hour ago, for clocks that are behind, until `life` from now.
     pub fn from(now: Timestamp, life: SignedDuration) -> Self {
         Validity {
             not_before: now - BACKDATED,
@@ -77,12 +77,12 @@ impl RootCa {
         })
     }
 
-    /// Its certificate, PEM.
+    /// Returns the root's certificate as PEM.
     pub fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }
 
-    /// Its key, PEM (PKCS #8).
+    /// Returns the root's key as PEM (PKCS #8).
     pub fn key_pem(&self) -> String {
         self.key.serialize_pem()
     }

@@ -22,7 +22,7 @@ impl NodeKey {
             .map_err(|error| unreadable(&error))
     }
 
-    /// PKCS #8, PEM.
+    /// Returns the key as PEM (PKCS #8).
     pub fn pem(&self) -> String {
         self.0.serialize_pem()
     }

@@ -11,7 +11,7 @@ use crate::error::IdentityError;
 /// The role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// Run tasks.
+    /// The node runs tasks.
     Worker,
     /// Run tasks and manage the cluster.
     Manager,
@@ -52,11 +52,11 @@ impl FromStr for Role {
 pub struct Peer {
     /// Id of the node.
     pub node_id: String,
-    /// Its role.
+    /// The role of the node.
     pub role: Role,
     /// Id of its cluster.
     pub cluster_id: String,
-    /// Serial number, hexadecimal.
+    /// The serial number of the certificate, in hexadecimal.
     pub serial: String,
     /// Start of the certificate's validity.
     pub not_before: Timestamp,

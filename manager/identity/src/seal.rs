@@ -91,7 +91,7 @@ impl GossipKey {
         Some(GossipKey(bytes.try_into().ok()?))
     }
 
-    /// Its bytes.
+    /// Returns the bytes of the key.
     pub fn bytes(&self) -> [u8; 32] {
         self.0
     }

@@ -21,7 +21,7 @@ pub enum SiteError {
         "the key can't be read; use an RSA, ECDSA or Ed25519 key in PEM format, without a password"
     )]
     Key,
-    /// Both are valid, but not a pair.
+    /// The key and the certificate are both valid, but not a pair.
     #[error("the key doesn't belong to the certificate; use the one that it was issued for")]
     Mismatch,
     /// It has expired at this time.

@@ -65,7 +65,7 @@ pub fn client_config(credential: &Credential) -> Result<Arc<ClientConfig>, Ident
     Ok(into_config(config))
 }
 
-/// The same client for Raft messages.
+/// Returns a copy of a client's configuration for Raft messages.
 pub fn raft_config(client: &ClientConfig) -> Arc<ClientConfig> {
     let mut config = client.clone();
     config.alpn_protocols = vec![RAFT_ALPN.to_vec(), HTTP2.to_vec()];

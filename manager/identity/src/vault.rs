@@ -94,7 +94,7 @@ impl Locked {
         .peer()
     }
 
-    /// Decrypts it.
+    /// Decrypts the identity with the unlock key.
     pub fn unlock(&self, key: &UnlockKey) -> Result<Identity, WrongKey> {
         let secrets: Secrets =
             serde_json::from_slice(&key.unwrap(&self.wrapped)?).map_err(|_| WrongKey)?;

@@ -12,7 +12,7 @@ pub struct Alerting {
     /// The ID of the cluster.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
     /// The pause between two checks, in milliseconds; 0 if alerts are off.

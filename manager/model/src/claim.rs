@@ -6,10 +6,10 @@ use crate::Meta;
 /// stacks, so that a service of the same name returns to its data.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct DataClaim {
-    /// `<service>.<slot>:<source>`.
+    /// The ID of the claim: `<service>.<slot>:<source>`.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
     /// The name of the service.

@@ -13,10 +13,10 @@ pub struct Cluster {
     /// Drawn by `cluster init`.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
-    /// Settings.
+    /// The settings of the cluster.
     #[prost(message, required, tag = "3")]
     pub spec: ClusterSpec,
     /// The certificate authority.
@@ -118,7 +118,7 @@ pub struct ClusterSpec {
     /// The interval of node heartbeats, in milliseconds.
     #[prost(uint32, tag = "8")]
     pub node_heartbeat_ms: u32,
-    /// Labels.
+    /// The labels of the cluster.
     #[prost(btree_map = "string, string", tag = "9")]
     pub labels: BTreeMap<String, String>,
     /// Whether new workers wait until a person approves them. `None` if an earlier `minictl` sent
@@ -140,7 +140,7 @@ pub struct RootCa {
     /// The certificate of the issuing root, PEM.
     #[prost(string, tag = "1")]
     pub certificate_pem: String,
-    /// Its key, PEM.
+    /// The private key of the authority, as PEM.
     #[prost(string, tag = "2")]
     pub key_pem: String,
     /// All trusted roots, PEM. There are several while the root is being rotated.
@@ -171,10 +171,10 @@ pub struct RootRotation {
 /// What lets nodes in.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct JoinTokens {
-    /// As a worker.
+    /// The token to join as a worker.
     #[prost(string, tag = "1")]
     pub worker: String,
-    /// As a manager.
+    /// The token to join as a manager.
     #[prost(string, tag = "2")]
     pub manager: String,
 }

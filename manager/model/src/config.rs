@@ -12,7 +12,7 @@ pub struct Config {
     /// Drawn when it was made.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
     /// Its name, labels and content.
@@ -23,7 +23,7 @@ pub struct Config {
 /// What a configuration file is.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ConfigSpec {
-    /// Unique.
+    /// The unique name of the config.
     #[prost(string, tag = "1")]
     pub name: String,
     /// Labels, the only part that can be changed later.

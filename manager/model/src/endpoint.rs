@@ -15,7 +15,7 @@ pub struct Peer {
     /// The node.
     #[prost(string, tag = "1")]
     pub node_id: String,
-    /// Its name.
+    /// The name of the node.
     #[prost(string, tag = "2")]
     pub hostname: String,
     /// Its number in the cluster, from 1; see [`Node::number`](crate::Node::number).
@@ -88,10 +88,10 @@ pub struct ServiceEndpoints {
     /// The service.
     #[prost(string, tag = "1")]
     pub service_id: String,
-    /// Its full name.
+    /// The full name of the service.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// By one address, or by those of its tasks.
+    /// Whether the service is reached by one address, or by those of its tasks.
     #[prost(enumeration = "EndpointMode", tag = "3")]
     pub mode: i32,
     /// The networks that it is attached to.
@@ -116,7 +116,7 @@ pub struct ServiceEndpoints {
     /// 10 s.
     #[prost(uint64, optional, tag = "10")]
     pub drain_ms: Option<u64>,
-    /// Its automatic certificates. Nodes keep them in memory only.
+    /// The automatic certificates of the service. Nodes keep them in memory only.
     #[prost(message, optional, tag = "11")]
     pub site_keys: Option<crate::site::SiteKeys>,
     /// Whether all tasks get the same share, however far away they are.
@@ -147,13 +147,13 @@ pub struct Endpoint {
     /// What people call it: `web.1`.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Its node.
+    /// The ID of the task's node.
     #[prost(string, tag = "3")]
     pub node_id: String,
     /// Whether it is given new connections.
     #[prost(enumeration = "EndpointState", tag = "4")]
     pub state: i32,
-    /// Its addresses.
+    /// The addresses of the task.
     #[prost(message, repeated, tag = "5")]
     pub addresses: Vec<EndpointAddress>,
     /// The host name that its service sets; empty if it sets none.
@@ -176,7 +176,7 @@ pub struct EndpointAddress {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum EndpointState {
-    /// It is.
+    /// The task is given new connections.
     Ready = 0,
     /// Keeps existing connections, and only gets new ones while no task is ready.
     Draining = 1,

@@ -14,7 +14,7 @@ pub struct ClusterImage {
     /// Its name and the digest of its configuration: `cluster.local/web:2@sha256:...`.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
     /// The platform that it was built for.
@@ -33,7 +33,8 @@ pub struct ClusterImage {
     /// The IDs of the nodes that have it, sorted.
     #[prost(string, repeated, tag = "7")]
     pub nodes: Vec<String>,
-    /// By node ID, why a node could not fetch it. Such a node tries again, but nobody waits for it.
+    /// The reason why a node could not fetch the image, by node ID. Such a node tries again, but
+    /// nobody waits for it.
     #[prost(btree_map = "string, string", tag = "8")]
     pub failures: BTreeMap<String, String>,
 }
@@ -50,7 +51,7 @@ pub struct ImageBlob {
 }
 
 impl ClusterImage {
-    /// Its name without the image ID: `cluster.local/web:2`.
+    /// Returns the image's name without its ID: `cluster.local/web:2`.
     pub fn name(&self) -> &str {
         self.id.split_once('@').map_or(&self.id, |(name, _)| name)
     }

@@ -14,7 +14,7 @@ pub struct DeployKey {
     /// Random, so that a new key with the same name doesn't make a revoked one valid again.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Unique.
+    /// The unique name of the key.
     #[prost(string, tag = "2")]
     pub name: String,
     /// The name of its stack, which need not exist.
@@ -29,7 +29,7 @@ pub struct DeployKey {
     /// When it expires: milliseconds since 1970 (UTC).
     #[prost(int64, tag = "6")]
     pub expires_ms: i64,
-    /// Who created it.
+    /// The actor who created the key.
     #[prost(string, tag = "7")]
     pub creator: String,
     /// The quotas that differ from the defaults, by the [name](Resource::name) of their resource.
@@ -40,15 +40,15 @@ pub struct DeployKey {
 /// Something of which a stack with a deploy key may only have so much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Resource {
-    /// Services.
+    /// The number of services.
     Services,
     /// Tasks, when all services are scaled as far as they can be.
     Tasks,
-    /// Networks.
+    /// The number of networks.
     Networks,
-    /// Published ports.
+    /// The number of published ports.
     Ports,
-    /// Volumes.
+    /// The number of volumes.
     Volumes,
     /// The bytes of secrets and configs, including those of earlier deployments.
     Files,
@@ -59,7 +59,7 @@ pub enum Resource {
 }
 
 impl Resource {
-    /// All of them.
+    /// All resources.
     pub const ALL: [Resource; 8] = [
         Resource::Services,
         Resource::Tasks,

@@ -10,7 +10,7 @@ pub struct Meta {
     /// Milliseconds since 1970 (UTC), by the leader's clock.
     #[prost(int64, tag = "2")]
     pub created_ms: i64,
-    /// The same, of the last change.
+    /// The time of the last change: milliseconds since 1970 (UTC), by the leader's clock.
     #[prost(int64, tag = "3")]
     pub updated_ms: i64,
 }

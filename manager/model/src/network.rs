@@ -32,10 +32,10 @@ pub struct Network {
     /// Drawn when it was made.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
-    /// What is wanted.
+    /// The wanted configuration of the network.
     #[prost(message, required, tag = "3")]
     pub spec: NetworkSpec,
     /// Its range in CIDR notation, allocated by the managers; empty before.
@@ -72,7 +72,7 @@ impl Network {
         self.ipv6_range().map(|(prefix, _)| prefix)
     }
 
-    /// Its IPv6 range in CIDR notation.
+    /// Returns the network's IPv6 range in CIDR notation.
     pub fn ipv6_subnet(&self) -> Option<String> {
         let (prefix, length) = self.ipv6_range()?;
         Some(format!("{prefix}/{length}"))
@@ -165,19 +165,19 @@ pub struct Slice {
 /// The spec of a network.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct NetworkSpec {
-    /// Unique.
+    /// The unique name of the network.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// Labels.
+    /// The labels of the network.
     #[prost(btree_map = "string, string", tag = "2")]
     pub labels: BTreeMap<String, String>,
-    /// Without a way out.
+    /// Whether the network has no way out.
     #[prost(bool, tag = "3")]
     pub internal: bool,
     /// Whether containers that are not tasks may join it.
     #[prost(bool, tag = "4")]
     pub attachable: bool,
-    /// With IPv6: see [`Network::ipv6_prefix`].
+    /// Whether the network has IPv6: see [`Network::ipv6_prefix`].
     #[prost(bool, tag = "5")]
     pub ipv6: bool,
     /// Ranges in CIDR notation, at most one of IPv4 and one of IPv6. The managers choose the

@@ -12,10 +12,10 @@ pub struct Node {
     /// Given by the certificate authority, never used again.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
-    /// What is wanted.
+    /// The wanted configuration of the node.
     #[prost(message, required, tag = "3")]
     pub spec: NodeSpec,
     /// What it says of itself.
@@ -24,7 +24,7 @@ pub struct Node {
     /// What the leader sees of it.
     #[prost(message, required, tag = "5")]
     pub status: NodeStatus,
-    /// Its certificate.
+    /// The certificate that the node was last given.
     #[prost(message, required, tag = "6")]
     pub certificate: Certificate,
     /// Its place in the managers' group, when it has one.
@@ -54,7 +54,7 @@ pub struct NodeSpec {
     /// Labels for placement.
     #[prost(btree_map = "string, string", tag = "1")]
     pub labels: BTreeMap<String, String>,
-    /// Worker or manager.
+    /// The role of the node: worker or manager.
     #[prost(enumeration = "NodeRole", tag = "2")]
     pub role: i32,
     /// Whether it is given tasks.
@@ -140,10 +140,10 @@ pub struct AddressRange {
 /// Operating system and architecture, as in the OCI image specification.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Platform {
-    /// `linux`.
+    /// The operating system, such as `linux`.
     #[prost(string, tag = "1")]
     pub os: String,
-    /// `amd64`, `arm64`, ...
+    /// The architecture, such as `amd64` or `arm64`.
     #[prost(string, tag = "2")]
     pub architecture: String,
 }
@@ -151,7 +151,7 @@ pub struct Platform {
 /// What a node has.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct Resources {
-    /// Processors, in billionths.
+    /// The number of processors, in billionths.
     #[prost(int64, tag = "1")]
     pub nano_cpus: i64,
     /// Memory, in bytes.
@@ -162,7 +162,7 @@ pub struct Resources {
 /// The leader's view of a node.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct NodeStatus {
-    /// Whether it answers.
+    /// Whether the node answers.
     #[prost(enumeration = "NodeState", tag = "1")]
     pub state: i32,
     /// The reason for the state, if it isn't obvious.
@@ -198,7 +198,7 @@ impl NodeStatus {
 /// The certificate that a node was last given.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Certificate {
-    /// Serial number, hexadecimal.
+    /// The serial number of the certificate, in hexadecimal.
     #[prost(string, tag = "1")]
     pub serial: String,
     /// The role that it vouches for.
@@ -226,13 +226,13 @@ pub struct ManagerMember {
     pub address: String,
 }
 
-/// Worker or manager. Managers are workers too.
+/// The role of a node: worker or manager. Managers are workers too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum NodeRole {
-    /// Runs tasks.
+    /// The node runs tasks.
     Worker = 0,
-    /// Decides besides.
+    /// The node also keeps the state of the cluster, and takes part in decisions.
     Manager = 1,
 }
 
@@ -240,11 +240,11 @@ pub enum NodeRole {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum Availability {
-    /// Yes.
+    /// The node is given tasks.
     Active = 0,
-    /// No new ones.
+    /// The node is given no new tasks.
     Pause = 1,
-    /// None: those it has are moved.
+    /// The node is given no tasks, and those that it has are moved.
     Drain = 2,
 }
 
@@ -252,11 +252,11 @@ pub enum Availability {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum NodeState {
-    /// Not seen yet, or not since the last change of the leader.
+    /// The node was not seen yet, or not since the last change of the leader.
     Unknown = 0,
-    /// It answers.
+    /// The node answers.
     Ready = 1,
-    /// It doesn't answer. Its tasks may still be running.
+    /// The node doesn't answer. Its tasks may still be running.
     Down = 2,
     /// It has stopped its tasks and left.
     Disconnected = 3,

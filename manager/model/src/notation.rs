@@ -45,7 +45,7 @@ pub enum NotationError {
 pub struct SettingError {
     /// What is wrong with it.
     pub why: NotationError,
-    /// A correct one.
+    /// An example of a correct setting.
     pub example: &'static str,
 }
 
@@ -89,9 +89,9 @@ pub fn word(condition: DependencyCondition) -> &'static str {
 /// Automatic scaling, or `none`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Scaling {
-    /// `none`.
+    /// Automatic scaling is off, written as `none`.
     Off,
-    /// Limits and targets.
+    /// Automatic scaling is on, with these limits and targets.
     On(Autoscale),
 }
 
@@ -144,10 +144,10 @@ fn read(text: &str) -> Result<Autoscale, NotationError> {
     Ok(autoscale)
 }
 
-/// Canaries, or `none`.
+/// The setting for canaries, which may be `none`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Canaries {
-    /// `none`.
+    /// Updates have no canaries, written as `none`.
     Off,
     /// How many, and for how long.
     On(Canary),

@@ -7,7 +7,7 @@ use crate::volume::StoredAttempt;
 /// One periodic job, with its last result. Times are milliseconds since 1970 (UTC).
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct PeriodicJob {
-    /// What it does.
+    /// The kind of work that the job does.
     #[prost(enumeration = "PeriodicWork", tag = "1")]
     pub work: i32,
     /// What it works on, for people: `volume shop_db`, `node node2`.

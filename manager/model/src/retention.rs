@@ -21,7 +21,7 @@ pub struct DiskRetention {
     /// How long images and the build cache are kept after their last use, in seconds.
     #[prost(uint64, tag = "3")]
     pub image_age_s: u64,
-    /// With fewer free bytes than this, they are removed earlier.
+    /// The free bytes below which images and the build cache are removed earlier.
     #[prost(uint64, tag = "4")]
     pub min_free_bytes: u64,
 }

@@ -3,7 +3,7 @@
 /// A rollout. It is stored, so that a new leader continues it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Rollout {
-    /// What it does.
+    /// The state of the rollout.
     #[prost(enumeration = "RolloutState", tag = "1")]
     pub state: i32,
     /// The revision that it leads to.
@@ -47,9 +47,9 @@ pub struct Rollout {
 pub enum RolloutWait {
     /// Nothing, or something that its message explains, such as a gate or a slow task.
     Other = 0,
-    /// Only for its tasks, which are replaced at the usual pace.
+    /// The rollout only waits for its tasks, which are replaced at the usual pace.
     Tasks = 1,
-    /// For a person to promote its canaries.
+    /// The rollout waits for a person to promote its canaries.
     Promotion = 2,
 }
 
@@ -71,7 +71,7 @@ impl Rollout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum RolloutState {
-    /// It goes on.
+    /// The rollout is in progress.
     Updating = 0,
     /// Too many tasks failed, and a person has to act.
     Paused = 1,

@@ -13,7 +13,7 @@ pub struct Secret {
     /// Drawn when it was made.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
     /// Its name, labels and content.
@@ -25,7 +25,7 @@ pub struct Secret {
 #[derive(Clone, PartialEq, prost::Message)]
 #[prost(skip_debug)]
 pub struct SecretSpec {
-    /// Unique.
+    /// The unique name of the secret.
     #[prost(string, tag = "1")]
     pub name: String,
     /// Labels, the only part that can be changed later.

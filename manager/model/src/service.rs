@@ -10,10 +10,10 @@ pub struct Service {
     /// Drawn when it was made.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
-    /// What is wanted.
+    /// The wanted configuration of the service.
     #[prost(message, required, tag = "3")]
     pub spec: ServiceSpec,
     /// The previous specification, for `service rollback`.
@@ -37,7 +37,7 @@ pub struct Service {
     /// Whether it is being removed.
     #[prost(bool, tag = "10")]
     pub removing: bool,
-    /// Which run of a job this is, from 1. Raised by an update of the job and by its schedule.
+    /// The number of a job's run, from 1. Raised by an update of the job and by its schedule.
     #[prost(uint64, tag = "11")]
     pub job_iteration: u64,
     /// What the managers gave it.
@@ -52,7 +52,7 @@ pub struct Service {
     /// The next scheduled run: milliseconds since 1970 (UTC); 0 for none.
     #[prost(int64, tag = "15")]
     pub next_run_ms: i64,
-    /// Which nodes delay the end of old tasks, for people; empty if there are none.
+    /// A text for people that names the nodes that delay the end of old tasks; empty if none does.
     #[prost(string, tag = "16")]
     pub holdup: String,
     /// Tasks that had failed up to this version of the cluster's state are tried again at once.
@@ -116,7 +116,7 @@ pub struct ServiceSpec {
 /// The first tasks of a new revision, watched before the others follow.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct Canary {
-    /// How many.
+    /// The number of canaries.
     #[prost(uint64, tag = "1")]
     pub replicas: u64,
     /// How long they have to run before the others follow, in milliseconds; 0 to wait for a person.
@@ -130,7 +130,7 @@ pub enum ServiceMode {
     /// A number of tasks, on any nodes.
     #[prost(message, tag = "4")]
     Replicated(Replicated),
-    /// One on each node that fits.
+    /// One task on each suitable node.
     #[prost(message, tag = "5")]
     Global(Global),
     /// Tasks that run until a number of them has completed.
@@ -144,12 +144,12 @@ pub enum ServiceMode {
 /// A fixed number of tasks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct Replicated {
-    /// How many.
+    /// The number of tasks.
     #[prost(uint64, tag = "1")]
     pub replicas: u64,
 }
 
-/// One task on each node.
+/// The mode with one task on each node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct Global {}
 
@@ -194,19 +194,19 @@ pub struct TaskSpec {
 /// What tasks of a service run. It never changes. Tasks refer to it by service and number.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Revision {
-    /// `<service id>.<number>`.
+    /// The ID of the revision: `<service id>.<number>`.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
     /// The service.
     #[prost(string, tag = "3")]
     pub service_id: String,
-    /// From 1.
+    /// The number of the revision, from 1.
     #[prost(uint64, tag = "4")]
     pub number: u64,
-    /// What they run.
+    /// The spec of the revision's tasks.
     #[prost(message, required, tag = "5")]
     pub task: TaskSpec,
     /// Its ports that a node publishes for its own tasks.
@@ -259,11 +259,11 @@ pub struct RestartPolicy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum RestartCondition {
-    /// Always. Of jobs: as on failure.
+    /// A task is always restarted. For jobs, this is the same as `OnFailure`.
     Any = 0,
     /// When it ended with another code than 0.
     OnFailure = 1,
-    /// Never.
+    /// A task is never restarted.
     None = 2,
 }
 
@@ -296,7 +296,7 @@ pub struct Placement {
 /// Tasks are spread evenly over the values of a label.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct SpreadPreference {
-    /// `node.labels.zone`, `engine.labels.rack`, `node.hostname`.
+    /// The node attribute, such as `node.labels.zone`, `engine.labels.rack` or `node.hostname`.
     #[prost(string, tag = "1")]
     pub over: String,
     /// The maximum difference between two values. Tasks wait rather than exceed it. 0 for a
@@ -385,13 +385,13 @@ pub struct UpdateConfig {
 pub enum FailureAction {
     /// It waits for a person.
     Pause = 0,
-    /// It goes on.
+    /// The update continues.
     Continue = 1,
     /// The service returns to what it was before.
     Rollback = 2,
 }
 
-/// Which goes first.
+/// The order in which an update stops the old task and starts the new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum UpdateOrder {
@@ -406,10 +406,10 @@ pub enum UpdateOrder {
 /// How a service is reached.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct EndpointSpec {
-    /// By one address, or by those of its tasks.
+    /// Whether the service is reached by one address, or by those of its tasks.
     #[prost(enumeration = "EndpointMode", tag = "1")]
     pub mode: i32,
-    /// What it publishes.
+    /// The ports that the service publishes.
     #[prost(message, repeated, tag = "2")]
     pub ports: Vec<PortSpec>,
     /// Whether tasks of the node that is asked are preferred while there is one.
@@ -436,11 +436,11 @@ impl EndpointSpec {
     pub const DEFAULT_DRAIN_MS: u64 = 10_000;
 }
 
-/// By one address, or by those of its tasks.
+/// Whether a service is reached by one address, or by those of its tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum EndpointMode {
-    /// One virtual address, balanced.
+    /// The service has one virtual address, whose connections are balanced.
     Vip = 0,
     /// The name answers with the addresses of the tasks.
     Dnsrr = 1,
@@ -452,7 +452,7 @@ pub struct PortSpec {
     /// A name for people.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// Which protocol.
+    /// The protocol of the port.
     #[prost(enumeration = "PortProtocol", tag = "2")]
     pub protocol: i32,
     /// Port of the container.
@@ -461,7 +461,7 @@ pub struct PortSpec {
     /// Port of the nodes; 0 for one that the managers choose.
     #[prost(uint32, tag = "4")]
     pub published: u32,
-    /// On every node, or where the task is.
+    /// Whether the port is published on every node, or where the task is.
     #[prost(enumeration = "PublishMode", tag = "5")]
     pub mode: i32,
     /// The only address of the nodes on which the port is published; empty for all. With mode
@@ -486,11 +486,11 @@ pub enum PortProtocol {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum PublishMode {
-    /// On every node.
+    /// The port is published on every node.
     Ingress = 0,
-    /// On the node of each task.
+    /// The port is published on the node of each task.
     Host = 1,
-    /// On every node, by a proxy that understands HTTP.
+    /// The port is published on every node, by a proxy that understands HTTP.
     Http = 2,
 }
 
@@ -517,9 +517,9 @@ pub struct Dependency {
 pub enum DependencyCondition {
     /// A task of it has a live process.
     Started = 0,
-    /// All its replicas, or as many as it says, are healthy.
+    /// All replicas of the dependency, or the given number of them, are healthy.
     Healthy = 1,
-    /// All its tasks have ended with 0.
+    /// All tasks of the dependency have ended with 0.
     CompletedSuccessfully = 2,
 }
 
@@ -540,10 +540,10 @@ pub struct GateSpec {
 /// Limits and targets of automatic scaling. A target of 0 is none.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct Autoscale {
-    /// Fewest replicas.
+    /// The minimum number of replicas.
     #[prost(uint64, tag = "1")]
     pub min: u64,
-    /// Most replicas.
+    /// The maximum number of replicas.
     #[prost(uint64, tag = "2")]
     pub max: u64,
     /// The target CPU usage of a task, as a ratio of its reservation or limit, or of one CPU: 0.6.
@@ -566,13 +566,13 @@ pub struct Autoscaled {
     /// When: milliseconds since 1970 (UTC).
     #[prost(int64, tag = "1")]
     pub at_ms: i64,
-    /// From how many replicas.
+    /// The number of replicas before the change.
     #[prost(uint64, tag = "2")]
     pub from: u64,
-    /// To how many.
+    /// The number of replicas after the change.
     #[prost(uint64, tag = "3")]
     pub to: u64,
-    /// Why, for people.
+    /// The reason for the change, for people.
     #[prost(string, tag = "4")]
     pub reason: String,
 }

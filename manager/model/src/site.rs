@@ -11,7 +11,7 @@ pub const HTTPS_LEVEL: u32 = 10;
 /// The feature level from which a service can have several sites, and tasks can speak HTTPS.
 pub const SEVERAL_SITES_LEVEL: u32 = 13;
 
-/// Who issues a certificate.
+/// The authority that issues a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Authority {
     /// The ACME server of the [`AcmeSettings`].
@@ -108,7 +108,7 @@ pub struct Issuer {
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 #[prost(skip_debug)]
 pub struct AcmeOrder {
-    /// Its URL.
+    /// The URL of the order.
     #[prost(string, tag = "1")]
     pub url: String,
     /// The URL of its account.
@@ -122,10 +122,10 @@ pub struct AcmeOrder {
 /// The TXT record of a DNS-01 challenge.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct DnsRecord {
-    /// With the final dot.
+    /// The name of the record, with the final dot.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// Its text.
+    /// The text of the record.
     #[prost(string, tag = "2")]
     pub value: String,
 }
@@ -136,7 +136,7 @@ pub struct SiteCertificate {
     /// The name, such as `example.org` or `*.example.org`.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
     /// What is served; `None` before the first one is issued.
@@ -148,7 +148,7 @@ pub struct SiteCertificate {
     /// When it was obtained.
     #[prost(int64, tag = "5")]
     pub issued_ms: i64,
-    /// When it expires.
+    /// The time when the certificate expires.
     #[prost(int64, tag = "6")]
     pub end_ms: i64,
     /// When it is renewed; 0 if a person has asked for that.
@@ -221,7 +221,7 @@ pub struct CertificateSummary {
 /// What the ingress needs for the automatic certificates of a service.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct SiteKeys {
-    /// By name.
+    /// The certificates with their keys, by name.
     #[prost(btree_map = "string, message", tag = "1")]
     pub pairs: BTreeMap<String, KeyPair>,
     /// See [`Issuer::thumbprint`].
@@ -230,7 +230,7 @@ pub struct SiteKeys {
 }
 
 impl SiteKeys {
-    /// Those of a service. `find` returns the certificate of a name.
+    /// Returns the keys for the sites of a service. `find` returns the certificate of a name.
     pub fn of(
         sites: &[HttpRules],
         issuer: &Issuer,

@@ -10,10 +10,10 @@ pub struct Stack {
     /// Drawn when it was made.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
-    /// Unique.
+    /// The unique name of the stack.
     #[prost(string, tag = "3")]
     pub name: String,
     /// Number of the newest deployment, from 1; 0 if it has none.
@@ -35,32 +35,33 @@ impl Stack {
 /// One deployment of a stack. The newest ten are kept, and the last one that worked.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Deployment {
-    /// `<stack id>.<number>`.
+    /// The ID of the deployment: `<stack id>.<number>`.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
     /// The stack.
     #[prost(string, tag = "3")]
     pub stack_id: String,
-    /// From 1.
+    /// The number of the deployment, from 1.
     #[prost(uint64, tag = "4")]
     pub number: u64,
     /// What was asked for.
     #[prost(message, required, tag = "5")]
     pub spec: StackSpec,
-    /// For people: `stack up`, `rollback to 3`.
+    /// The reason for the deployment, for people: `stack up`, `rollback to 3`.
     #[prost(string, tag = "6")]
     pub reason: String,
     /// How it ended and why, for people: `rolled back: shop_web: 1 of 3 tasks failed`. It is empty
     /// if the deployment is pending or has succeeded.
     #[prost(string, tag = "7")]
     pub trouble: String,
-    /// Who requested it, such as `root@node1` or `key ci`; empty if that is unknown.
+    /// The actor who requested the deployment, such as `root@node1` or `key ci`; empty if that is
+    /// unknown.
     #[prost(string, tag = "8")]
     pub actor: String,
-    /// Its result. Once that is final, it never changes.
+    /// The result of the deployment. Once that is final, it never changes.
     #[prost(enumeration = "DeploymentOutcome", tag = "9")]
     pub outcome: i32,
     /// The [generation](crate::Service::generation) that it gave each of its services, by name.
@@ -131,17 +132,18 @@ pub struct StackSpec {
     /// Name of the stack.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// Its services.
+    /// The services of the stack.
     #[prost(message, repeated, tag = "2")]
     pub services: Vec<ServiceSpec>,
-    /// Its networks.
+    /// The networks of the stack.
     #[prost(message, repeated, tag = "3")]
     pub networks: Vec<NetworkSpec>,
-    /// Its secrets. Their names end with a version, so that changed content makes a
+    /// The secrets of the stack. Their names end with a version, so that changed content makes a
     /// new secret. In stored deployments, the content is empty.
     #[prost(message, repeated, tag = "4")]
     pub secrets: Vec<SecretSpec>,
-    /// Its configs, likewise.
+    /// The configs of the stack. Their names end with a version, so that changed content makes a
+    /// new config. In stored deployments, the content is empty.
     #[prost(message, repeated, tag = "5")]
     pub configs: Vec<ConfigSpec>,
     /// Whether services that are no longer listed are removed.

@@ -9,13 +9,13 @@ pub struct Task {
     /// Drawn when it was made.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
     /// The service that it belongs to.
     #[prost(string, tag = "3")]
     pub service_id: String,
-    /// Which of the service's revisions it runs.
+    /// The number of the service's revision that the task runs.
     #[prost(uint64, tag = "4")]
     pub revision: u64,
     /// Number among the service's replicas, from 1; 0 where it is one per node.
@@ -42,7 +42,7 @@ pub struct Task {
     /// The delay after the task that it restarts, in milliseconds; 0 for none.
     #[prost(int64, tag = "18")]
     pub delay_ms: i64,
-    /// Which run of a job it belongs to.
+    /// The run of a job that the task belongs to.
     #[prost(uint64, tag = "13")]
     pub job_iteration: u64,
     /// Why it was stopped, for people.
@@ -77,10 +77,10 @@ pub struct TaskStatus {
     /// When that was seen: milliseconds since 1970 (UTC).
     #[prost(int64, tag = "2")]
     pub at_ms: i64,
-    /// What goes on.
+    /// A message that says what is going on.
     #[prost(string, tag = "3")]
     pub message: String,
-    /// What went wrong.
+    /// A message that says what went wrong.
     #[prost(string, tag = "4")]
     pub error: String,
     /// How its process ended.
@@ -175,9 +175,9 @@ pub enum Health {
     Unprobed = 0,
     /// No check has succeeded yet.
     Starting = 1,
-    /// It does.
+    /// The container passes its health check.
     Healthy = 2,
-    /// It does not.
+    /// The container fails its health check.
     Unhealthy = 3,
 }
 
@@ -185,7 +185,7 @@ pub enum Health {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum TaskState {
-    /// Made.
+    /// The task was created.
     New = 0,
     /// Waiting for a node, addresses or ports.
     Pending = 64,

@@ -8,7 +8,8 @@ use store::View;
 /// The version of the view up to which each node has programmed the endpoints of services.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acks {
-    /// By node id; none when everything counts as programmed.
+    /// The version that each node has programmed, by node ID; `None` when everything counts as
+    /// programmed.
     covered: Option<BTreeMap<String, u64>>,
 }
 
@@ -50,7 +51,8 @@ impl Acks {
         self.lowest(self.lagging(view, u64::MAX))
     }
 
-    /// The same without the nodes that have stopped answering.
+    /// Returns the newest version that every node has programmed, except those that are down or
+    /// have stopped answering.
     pub fn of_reachable(&self, view: &View) -> u64 {
         self.lowest(
             self.lagging(view, u64::MAX)

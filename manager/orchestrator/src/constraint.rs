@@ -11,7 +11,7 @@ use model::Node;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("constraint `{expression}`: {why}")]
 pub struct ConstraintError {
-    /// As it was typed.
+    /// The constraint as it was typed.
     pub expression: String,
     /// What is wrong with it.
     pub why: SyntaxError,
@@ -55,17 +55,17 @@ pub struct Constraint {
 /// An attribute of nodes, for constraints and spread preferences.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Key {
-    /// `node.id`
+    /// `node.id`: the ID of the node.
     Id,
-    /// `node.hostname`
+    /// `node.hostname`: the name of the node.
     Hostname,
     /// `node.ip`: the address that it was seen from.
     Ip,
-    /// `node.role`
+    /// `node.role`: worker or manager.
     Role,
-    /// `node.platform.os`
+    /// `node.platform.os`: the operating system of the node.
     Os,
-    /// `node.platform.arch`
+    /// `node.platform.arch`: the architecture of the node.
     Architecture,
     /// `node.labels.X`: given by people.
     Label(String),

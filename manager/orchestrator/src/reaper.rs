@@ -33,7 +33,7 @@ pub fn reap(view: &View, service_id: &str, now_ms: i64) -> Plan {
     }
 }
 
-/// The same, with the tasks at hand.
+/// Plans the removal of a service's old tasks and revisions, given its slots.
 pub(crate) fn forget(view: &View, service: &Service, slots: &Slots<'_>, now_ms: i64) -> Plan {
     let mut plan = Plan::default();
     let history = view

@@ -45,7 +45,7 @@ pub(crate) struct Budget {
 pub(crate) enum Work {
     /// Plans or makes a deployment.
     Deployment,
-    /// Only reads.
+    /// Only reads the state.
     Question,
 }
 

@@ -23,7 +23,8 @@ const SEGMENT_BYTES: usize = 256 << 10;
 const MAX_BYTES: u64 = 64 << 20;
 const MAX_AGE_MS: i64 = 30 * DAY_MS;
 
-/// Its methods block. Times are milliseconds since 1970 (UTC).
+/// The journal of events on a manager's disk. Its methods block. Times are milliseconds since 1970
+/// (UTC).
 pub(crate) struct EventJournal {
     directory: PathBuf,
     key: DataKey,
@@ -136,7 +137,7 @@ impl EventJournal {
         })
     }
 
-    /// The oldest first.
+    /// Lists the segments, the oldest first.
     fn segments(&self) -> io::Result<Vec<Segment>> {
         let mut segments = Vec::new();
         for name in files::names(&self.directory)? {

@@ -279,9 +279,9 @@ fn date() -> Option<String> {
         .ok()
 }
 
-/// Who begins a node's session.
+/// The manager that begins a node's session.
 enum Begun {
-    /// The leader has.
+    /// The leader has begun the session.
     There(Response<Body>),
     /// This manager is to: it leads by now.
     Here(Request<Body>),

@@ -16,18 +16,18 @@ use tokio::sync::{Notify, watch};
 
 /// How long the holders of a blob are remembered after its last download.
 const IDLE_TIME: Duration = Duration::from_secs(300);
-/// With more blobs than this, those that nobody is downloading are forgotten.
+/// The number of blobs above which those that nobody is downloading are forgotten.
 const MAX_BLOBS: usize = 4096;
 
 #[derive(Default)]
 pub(crate) struct ImageTracker {
-    /// By node ID.
+    /// The inventories, by node ID.
     inventories: Mutex<BTreeMap<String, Inventory>>,
     reported: Notify,
     /// Changes when nodes may have something to fetch or remove.
     work: watch::Sender<()>,
-    /// By image and digest. The same layer in another image is tracked apart, because other nodes
-    /// may have access to that one.
+    /// The tracked blobs, by image and digest. The same layer in another image is tracked apart,
+    /// because other nodes may have access to that one.
     blobs: Mutex<BTreeMap<(String, String), TrackedBlob>>,
 }
 

@@ -164,15 +164,15 @@ impl Listening {
     }
 }
 
-/// Connections, by peer.
+/// The incoming connections, sorted by the kind of peer.
 pub(crate) struct Connections {
     /// Connections without a certificate, or with one of a removed node.
     pub(crate) strangers: mpsc::Receiver<io::Result<Incoming>>,
-    /// Those of workers.
+    /// Connections of workers.
     pub(crate) nodes: mpsc::Receiver<io::Result<Incoming>>,
     /// Connections of managers, which also carry the forwarded requests of many nodes.
     pub(crate) managers: mpsc::Receiver<io::Result<Incoming>>,
-    /// Those of managers, for Raft messages.
+    /// Connections of managers, for Raft messages.
     pub(crate) raft: mpsc::Receiver<io::Result<Incoming>>,
 }
 
@@ -276,7 +276,7 @@ impl AsyncWrite for Socket {
 pub(crate) struct Incoming {
     stream: TlsStream<Socket>,
     connection: Connection,
-    /// That of a worker, for as long as it is connected.
+    /// Counts the connection of a worker for as long as it is connected.
     _counted: Option<WorkerConnection>,
 }
 

@@ -46,7 +46,7 @@ use crate::services::{certificates, diagnose};
 /// A number under a name.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Metric {
-    /// `mini_...`.
+    /// The name of the metric: `mini_...`.
     pub name: &'static str,
     /// What it is, for people.
     pub help: &'static str,
@@ -68,7 +68,7 @@ pub enum MetricKind {
 }
 
 impl Manager {
-    /// Its metrics as they are now.
+    /// Returns the manager's current metrics.
     pub fn metrics(&self) -> Vec<Metric> {
         let mut metrics = Vec::new();
         self.add_raft(&mut metrics);

@@ -269,7 +269,7 @@ impl Sessions {
         }
     }
 
-    /// For each node, the version up to which it has nothing left to program.
+    /// Returns for each node the version up to which it has nothing left to program.
     pub(crate) fn covered(&self, looked: u64) -> BTreeMap<String, u64> {
         self.nodes
             .iter()

@@ -64,17 +64,17 @@ impl Tls {
         self.now.load().credential.bundle.clone()
     }
 
-    /// For a server.
+    /// Returns the current TLS configuration for a server.
     pub fn server(&self) -> Arc<ServerConfig> {
         self.now.load().server.clone()
     }
 
-    /// For a client.
+    /// Returns the current TLS configuration for a client.
     pub fn client(&self) -> Arc<ClientConfig> {
         self.now.load().client.clone()
     }
 
-    /// For a client that sends Raft messages.
+    /// Returns the current TLS configuration for a client that sends Raft messages.
     pub(crate) fn raft_client(&self) -> Arc<ClientConfig> {
         self.now.load().raft_client.clone()
     }

@@ -29,7 +29,7 @@ const MIN_TIME: Duration = Duration::from_secs(1);
 /// An address that has opened more connections than this without showing a node's certificate gets
 /// no minimum time. Otherwise some hundred addresses could keep all others waiting.
 const MAX_PROTECTED: usize = 4;
-/// For how many addresses these attempts are counted. Then all are forgotten.
+/// The most addresses whose attempts are counted. Then all are forgotten.
 const MAX_ADDRESSES: usize = 16_384;
 /// The maximum number of connections of one worker. It needs at most two, but broken ones count
 /// until they are noticed.
@@ -45,7 +45,7 @@ struct Inner {
     /// How many connections each address has opened since one of them showed a node's certificate.
     /// Locked after `all`.
     attempts: Mutex<HashMap<Client, usize>>,
-    /// One of them has gone.
+    /// Notified when one of the connections has gone.
     left: Notify,
 }
 
@@ -53,7 +53,7 @@ struct Connection {
     since: Instant,
     /// The bytes received and sent so far.
     traffic: usize,
-    /// To end it.
+    /// The socket, which is kept to end the connection.
     socket: TcpStream,
 }
 
@@ -248,7 +248,7 @@ mod tests {
         address.into()
     }
 
-    /// So many connections of an address that nobody looks at.
+    /// Adds `count` connections of an address that nobody looks at.
     fn crowd(
         connections: &UnauthenticatedConnections,
         address: &str,

@@ -10,7 +10,7 @@ use model::{
 /// An object of any kind.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Object {
-    /// Which.
+    /// The object itself, as the variant of its kind.
     #[prost(
         oneof = "Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 50"
@@ -74,7 +74,7 @@ pub enum Kind {
 /// A change of an object.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Change {
-    /// Which.
+    /// The action that the change carries out.
     #[prost(oneof = "Action", tags = "1, 2, 3")]
     pub action: Option<Action>,
 }
@@ -82,13 +82,13 @@ pub struct Change {
 /// The kinds of changes.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum Action {
-    /// Create it. Its ID and name must not exist.
+    /// Create the object. Its ID and name must not exist.
     #[prost(message, tag = "1")]
     Create(Object),
     /// Replace it, if its version is still `meta.version`.
     #[prost(message, tag = "2")]
     Update(Object),
-    /// Remove it.
+    /// Remove the object.
     #[prost(message, tag = "3")]
     Remove(Removal),
 }
@@ -99,7 +99,7 @@ pub struct Removal {
     /// The table, as [`Kind`] numbers them.
     #[prost(uint32, tag = "1")]
     pub table: u32,
-    /// Its id.
+    /// The ID of the object.
     #[prost(string, tag = "2")]
     pub id: String,
     /// The version it must have; 0 for any.

@@ -25,11 +25,11 @@ pub enum EventKind {
 pub struct Event {
     /// Index of the log entry; events of one transaction share it.
     pub version: u64,
-    /// What.
+    /// The kind of the change.
     pub kind: EventKind,
     /// The object after the change.
     pub object: EventObject,
-    /// Who requested the change; `None` for the cluster itself.
+    /// The actor who requested the change; `None` for the cluster itself.
     pub actor: Option<Arc<str>>,
     /// The time of its transaction: milliseconds since 1970 (UTC).
     pub at_ms: i64,
@@ -121,7 +121,7 @@ pub struct Compacted {
 pub struct EventRing {
     events: VecDeque<Event>,
     capacity: usize,
-    /// All events after this version are kept.
+    /// The version after which all events are kept.
     complete_after: u64,
     newest: u64,
 }

@@ -29,7 +29,7 @@ pub struct Key(Form);
 enum Form {
     /// The number's upper and lower half.
     Random(u64, u64),
-    /// The same for the part before the dot, and the number after it.
+    /// The upper and lower half of the part before the dot, and the number after it.
     Numbered(u64, u64, u32),
     Other(Arc<str>),
 }

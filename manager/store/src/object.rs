@@ -23,19 +23,19 @@ pub trait Stored: Clone + Send + Sync + 'static {
     /// Its name in messages.
     const NOUN: &'static str;
 
-    /// Its id.
+    /// Returns the ID of the object.
     fn id(&self) -> &str;
-    /// Its version and times.
+    /// Returns the version and times of the object.
     fn meta(&self) -> &Meta;
-    /// The same, mutable.
+    /// Returns the version and times of the object, to change them.
     fn meta_mut(&mut self) -> &mut Meta;
-    /// Its name, if names are unique in the table.
+    /// Returns the name of the object, if names are unique in the table.
     fn unique_name(&self) -> Option<&str> {
         None
     }
     /// The number of indexes.
     const GROUPS: usize = 0;
-    /// Its key in an index, counted from 0.
+    /// Returns the object's key in an index. Indexes are counted from 0.
     fn group(&self, _index: usize) -> Option<&str> {
         None
     }

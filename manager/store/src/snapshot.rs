@@ -56,15 +56,15 @@ pub enum RestoreError {
         "the state has feature level {found}, but this version supports only {FEATURE_LEVEL}: install the previous version again, or a later one"
     )]
     TooNew {
-        /// Its feature level.
+        /// The feature level of the snapshot.
         found: u32,
     },
     /// A record is invalid.
     #[error("record {number} of the snapshot is not understood: {reason}")]
     Malformed {
-        /// Counted from 1.
+        /// The number of the record, counted from 1.
         number: u64,
-        /// Why not.
+        /// The reason why the record is not understood.
         reason: String,
     },
     /// It is empty.

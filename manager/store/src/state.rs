@@ -51,7 +51,7 @@ pub type View = State;
 pub struct Applied {
     /// The reply to the proposer.
     pub reply: TransactionReply,
-    /// What changed.
+    /// The events that describe what changed.
     pub events: Vec<Event>,
 }
 

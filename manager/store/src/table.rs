@@ -61,12 +61,12 @@ impl<T: Stored> Table<T> {
             .filter_map(|id| self.by_id.get(id))
     }
 
-    /// All objects, by ID.
+    /// Returns all objects, ordered by ID.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<T>> {
         self.by_id.values()
     }
 
-    /// All objects, without borrowing the table.
+    /// Returns all objects, without borrowing the table.
     pub(crate) fn into_objects(self) -> impl Iterator<Item = Arc<T>> + Send + Sync + use<T> {
         self.by_id.into_iter().map(|(_, object)| object)
     }

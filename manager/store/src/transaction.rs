@@ -21,7 +21,8 @@ pub struct Transaction {
     /// The changes, in order.
     #[prost(message, repeated, tag = "5")]
     pub changes: Vec<Change>,
-    /// Who requested it, such as `root@node1` or `key ci`; empty for the cluster itself.
+    /// The actor who requested the transaction, such as `root@node1` or `key ci`; empty for the
+    /// cluster itself.
     #[prost(string, tag = "6")]
     pub actor: String,
 }
@@ -29,7 +30,7 @@ pub struct Transaction {
 /// A log entry: independent transactions that were proposed together.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Batch {
-    /// In order.
+    /// The transactions, in the order in which they are applied.
     #[prost(message, repeated, tag = "1")]
     pub transactions: Vec<Transaction>,
 }
@@ -48,7 +49,7 @@ pub struct TransactionReply {
 /// The replies to a batch.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct BatchReply {
-    /// In the order of the batch.
+    /// The replies, in the order of the batch.
     #[prost(message, repeated, tag = "1")]
     pub replies: Vec<TransactionReply>,
 }
@@ -56,7 +57,7 @@ pub struct BatchReply {
 /// Why a transaction was refused.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Refusal {
-    /// Its [`RefusalKind`].
+    /// The [`RefusalKind`] of the refusal.
     #[prost(enumeration = "RefusalKind", tag = "1")]
     pub kind: i32,
     /// The message for people.

@@ -29,7 +29,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn sync_directory(&self) -> io::Result<()>;
 }
 
-/// One file.
+/// An open file of a [`Disk`].
 pub trait DiskFile: Send + Sync + 'static {
     /// Reads up to the length of the buffer; returns 0 at the end.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
@@ -37,7 +37,7 @@ pub trait DiskFile: Send + Sync + 'static {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
     /// Syncs the file.
     fn sync_data(&self) -> io::Result<()>;
-    /// Its length in bytes.
+    /// Returns the length of the file in bytes.
     fn length(&self) -> io::Result<u64>;
 }
 

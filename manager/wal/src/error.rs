@@ -22,7 +22,7 @@ pub enum WalError {
     Corrupt {
         /// The file.
         segment: String,
-        /// Where in it.
+        /// The offset of the damage in the file.
         offset: u64,
         /// The symptom.
         reason: String,
@@ -47,7 +47,7 @@ pub enum WalError {
     /// The positions are not consecutive.
     #[error("entry {found} can't follow entry {last}")]
     Gap {
-        /// The last one.
+        /// The position of the last entry.
         last: u64,
         /// The position after it.
         found: u64,
@@ -57,7 +57,7 @@ pub enum WalError {
         "an entry, a vote or a marker of {bytes} bytes is too long for the log: it takes {limit}"
     )]
     TooLong {
-        /// Its length.
+        /// The length in bytes.
         bytes: usize,
         /// The maximum length.
         limit: usize,

@@ -25,7 +25,7 @@ pub const FORMAT: u32 = 1;
 pub const HEADER: usize = 32;
 /// Length and checksum of a record, in bytes.
 pub const FRAME: usize = 8;
-/// Kind and sequence.
+/// The size of a record's kind and sequence number, in bytes.
 pub const FIXED: usize = 9;
 /// Maximum length of a record.
 pub const MAX_RECORD: usize = 1 << 30;
@@ -77,11 +77,11 @@ impl Kind {
 /// A record in a buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
-    /// What it is.
+    /// The kind of the record.
     pub kind: Kind,
-    /// Its number.
+    /// The sequence number of the record.
     pub sequence: u64,
-    /// What it holds.
+    /// The content of the record.
     pub payload: &'a [u8],
 }
 
@@ -92,7 +92,7 @@ pub enum Parsed<'a> {
     Record(Record<'a>),
     /// Nothing was written here.
     End,
-    /// Invalid bytes.
+    /// The bytes are invalid, for this reason.
     Bad(&'static str),
 }
 

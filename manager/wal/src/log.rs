@@ -61,12 +61,12 @@ pub struct Log<D: Disk> {
     repair: Option<Repair>,
     staged: Vec<(Kind, Vec<u8>)>,
     staged_bytes: usize,
-    /// For each staged entry: its index in `staged`, its position, and its ticket.
+    /// The staged entries, each as its index in `staged`, its position, and its ticket.
     entries: Vec<(usize, u64, u32)>,
     /// The vote and the purge marker on disk, which a new segment repeats. Readers may see newer
     /// ones.
     written: Start,
-    /// The same after what is staged.
+    /// The vote and the purge marker as they will be after what is staged.
     next: Start,
 }
 

@@ -25,9 +25,9 @@ pub(crate) const WAITING: u32 = u32::MAX;
 
 /// Where to find an entry.
 pub(crate) enum Found<F> {
-    /// In the cache.
+    /// The entry is in the cache.
     Cached(u64, Bytes),
-    /// On disk.
+    /// The entry is on disk.
     OnDisk {
         position: u64,
         file: Arc<F>,

@@ -11,9 +11,9 @@ use wal::{Change, Disk, Log, MemDisk, Options, PlainText, RealDisk, Submit, WalE
 enum Step {
     Append(u8, u16),
     Vote(u8),
-    /// So many from the end.
+    /// Removes this many entries from the end.
     Truncate(u8),
-    /// So many from the beginning, perhaps beyond the end.
+    /// Removes this many entries from the beginning, perhaps beyond the end.
     Purge(u8),
     Restart,
     Crash(u64),

@@ -29,7 +29,7 @@ pub(crate) enum CgroupError {
     Scope {
         /// The scope's name.
         unit: String,
-        /// Its message.
+        /// The message of systemd.
         reason: String,
     },
     /// This machine can't enforce the limit.
@@ -45,9 +45,9 @@ pub(crate) enum CgroupError {
     Refused {
         /// The file that was written to.
         file: PathBuf,
-        /// What was written.
+        /// The value that was written.
         value: String,
-        /// What to do.
+        /// A hint on what to do.
         hint: String,
         /// The kernel's error.
         source: io::Error,
@@ -65,7 +65,7 @@ pub(crate) enum CgroupError {
     /// The kernel has refused the program for device rules.
     #[error("can't {operation} the device program of {}: this needs a kernel with CONFIG_CGROUP_BPF, and CAP_SYS_ADMIN or CAP_BPF", cgroup.display())]
     DeviceProgram {
-        /// load or attach.
+        /// The operation that failed: `load` or `attach`.
         operation: &'static str,
         /// The container's directory.
         cgroup: PathBuf,

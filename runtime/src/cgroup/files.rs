@@ -106,8 +106,8 @@ fn replaced(writes: &[Write], directory: &dyn Fn(&Write) -> Option<PathBuf>) -> 
     found
 }
 
-/// Like [`write_all`] for a cgroup that is in use: if the kernel refuses a value, all are restored.
-/// Only new limits of single devices stay.
+/// Writes values like [`write_all`], for a cgroup that is in use: if the kernel refuses a value,
+/// all are restored. Only new limits of single devices stay.
 pub(super) fn change_all(
     writes: &[Write],
     directory: &dyn Fn(&Write) -> Option<PathBuf>,

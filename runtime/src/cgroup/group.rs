@@ -53,7 +53,7 @@ pub(super) fn relative(path: &str) -> Result<PathBuf> {
 }
 
 impl Group {
-    /// One for each hierarchy.
+    /// Returns one group for each hierarchy.
     pub(super) fn all(layout: &Layout, relative: &Path) -> Vec<Group> {
         let v1 = layout.v1.iter().map(|v1| Group {
             version: Version::V1,

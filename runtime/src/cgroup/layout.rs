@@ -8,7 +8,7 @@ use crate::mountinfo::Mount;
 /// A cgroup controller of either version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Controller {
-    /// Processor time.
+    /// Controls processor time.
     Cpu,
     /// Processor time used (v1 only).
     CpuAccounting,
@@ -18,19 +18,19 @@ pub(crate) enum Controller {
     Devices,
     /// Stopping (v1 only; v2 has it in every cgroup).
     Freezer,
-    /// Huge pages.
+    /// Controls huge pages.
     Hugetlb,
     /// Block devices: `blkio` on v1, `io` on v2.
     Io,
-    /// Memory.
+    /// Controls memory.
     Memory,
     /// Marks on packets (v1 only).
     NetCls,
     /// Priority of packets (v1 only).
     NetPrio,
-    /// Number of tasks.
+    /// Controls the number of processes and threads.
     Pids,
-    /// RDMA handles.
+    /// Controls RDMA handles.
     Rdma,
 }
 

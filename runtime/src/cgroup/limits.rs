@@ -108,7 +108,7 @@ impl LimitWrites {
     }
 }
 
-/// All writes for these limits, each for the version that has its controller.
+/// Returns all writes for these limits, each for the version that has its controller.
 pub(super) fn writes(resources: &LinuxResources, layout: &Layout) -> Result<Vec<Write>> {
     let mut writes = Vec::new();
     for (version, limits) in [
@@ -150,7 +150,8 @@ fn missing(write: Write) -> CgroupError {
     }
 }
 
-/// In the specification, -1 means "no limit" and 0 means "not given".
+/// Returns a limit if it is given. In the specification, -1 means "no limit" and 0 means "not
+/// given".
 pub(super) fn given(value: Option<i64>) -> Option<i64> {
     value.filter(|value| *value != 0)
 }

@@ -26,8 +26,8 @@ const SET: u8 = 0xb7;
 const AND: u8 = 0x57;
 const SHIFT_RIGHT: u8 = 0x77;
 const SKIP_IF_NOT: u8 = 0x55;
-/// Like SKIP_IF_NOT for the lower 32 bits. Otherwise, device numbers above 2^31 would be compared
-/// as negative ones.
+/// The opcode that works like `SKIP_IF_NOT`, but compares the lower 32 bits. Otherwise, device
+/// numbers above 2^31 would be compared as negative ones.
 const SKIP_IF_NOT_32: u8 = 0x56;
 const JUMP: u8 = 0x05;
 const EXIT: u8 = 0x95;
@@ -175,7 +175,7 @@ struct LoadAttributes {
     expected_hook: u32,
 }
 
-/// The same for BPF_PROG_ATTACH.
+/// The first fields of `union bpf_attr` for BPF_PROG_ATTACH.
 #[repr(C)]
 struct AttachAttributes {
     target: u32,
@@ -257,7 +257,7 @@ mod tests {
         }
     }
 
-    /// Each access on its own: the last rule that matches decides.
+    /// Decides each access on its own: the last rule that matches counts.
     fn naive(rules: &[Rule], kind: u32, access: u8, major: u32, minor: u32) -> bool {
         [MAKE, READ, WRITE]
             .into_iter()

@@ -12,11 +12,11 @@ use super::layout::{Controller, Version};
 /// Resource usage of a container. Numbers that this machine does not count are zero.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Stats {
-    /// Processor time.
+    /// The usage of processor time.
     pub cpu: CpuStats,
-    /// Memory.
+    /// The usage of memory.
     pub memory: MemoryStats,
-    /// Processes and threads.
+    /// The number of processes and threads, and its limit.
     pub pids: PidsStats,
     /// Block devices, in order of their numbers.
     pub io: Vec<IoStats>,
@@ -24,10 +24,10 @@ pub struct Stats {
     pub hugetlb: BTreeMap<String, HugepageStats>,
 }
 
-/// Processor time.
+/// The processor time that a container has used.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct CpuStats {
-    /// Total nanoseconds.
+    /// The total processor time, in nanoseconds.
     pub usage: u64,
     /// Nanoseconds in user mode.
     pub user: u64,
@@ -41,7 +41,7 @@ pub struct CpuStats {
     pub throttled: u64,
 }
 
-/// Memory, in bytes.
+/// The memory usage of a container, in bytes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct MemoryStats {
     /// Memory in use, including the page cache.
@@ -54,7 +54,7 @@ pub struct MemoryStats {
     pub swap: u64,
     /// The limit of swap alone; `None` without.
     pub swap_limit: Option<u64>,
-    /// Page cache.
+    /// The size of the page cache.
     pub cache: u64,
     /// Inactive page cache, which the kernel reclaims first.
     pub inactive_file: u64,
@@ -66,7 +66,7 @@ pub struct MemoryStats {
     pub oom_kills: u64,
 }
 
-/// Processes and threads.
+/// The number of a container's processes and threads, and its limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct PidsStats {
     /// The current number.
@@ -75,27 +75,27 @@ pub struct PidsStats {
     pub limit: Option<u64>,
 }
 
-/// One block device.
+/// A container's usage of one block device.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct IoStats {
-    /// Its number.
+    /// The major number of the device.
     pub major: u32,
-    /// Its number.
+    /// The minor number of the device.
     pub minor: u32,
     /// Bytes read.
     pub read_bytes: u64,
     /// Bytes written.
     pub write_bytes: u64,
-    /// Read operations.
+    /// The number of read operations.
     pub read_operations: u64,
-    /// Write operations.
+    /// The number of write operations.
     pub write_operations: u64,
 }
 
 /// Huge pages of one size, in bytes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct HugepageStats {
-    /// In use.
+    /// The bytes in use.
     pub usage: u64,
     /// The maximum so far; 0 if it is not counted.
     pub max_usage: u64,

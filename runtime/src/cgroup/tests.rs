@@ -3,7 +3,7 @@ use oci_spec::runtime::LinuxResources;
 use super::layout::{Controller, Layout, V1, V2};
 use super::{Cgroups, Entry, limits};
 
-/// One table for both versions: what each limit becomes.
+/// Checks what each limit becomes, with one table for both cgroup versions.
 #[test]
 fn limits_become_writes() {
     let v1 = v1();

@@ -8,7 +8,7 @@ use super::limits::{IfMissing, LimitWrites, Write, given};
 const NO_SWAP_ACCOUNTING: &str =
     "the kernel does not account for swap: boot with swapaccount=1, or remove the limit";
 
-/// All writes for these limits, in an order that works for a new cgroup.
+/// Returns all writes for these limits, in an order that works for a new cgroup.
 pub(super) fn writes(resources: &LinuxResources) -> LimitWrites {
     let mut limits = LimitWrites::default();
     if let Some(memory) = resources.memory() {

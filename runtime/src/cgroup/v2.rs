@@ -8,7 +8,7 @@ use super::error::{CgroupError, Result};
 use super::layout::{Controller, Layout, Version};
 use super::limits::{IfMissing, LimitWrites, Write, given};
 
-/// All writes for these limits, except those of `unified`.
+/// Returns all writes for these limits, except those of `unified`.
 pub(super) fn writes(resources: &LinuxResources) -> LimitWrites {
     let mut limits = LimitWrites::default();
     if let Some(memory) = resources.memory() {
@@ -277,7 +277,7 @@ fn throttles(io: &LinuxBlockIo) -> BTreeMap<(i64, i64), String> {
     lines
 }
 
-/// The same on both versions.
+/// Adds the writes for RDMA limits, which are the same in both cgroup versions.
 pub(super) fn rdma(resources: &LinuxResources, writes: &mut Vec<Write>) {
     let devices: BTreeMap<_, _> = resources.rdma().iter().flatten().collect();
     for (device, limit) in devices {

@@ -17,7 +17,7 @@ use crate::options::CheckpointOptions;
 use crate::process::sync::Channel;
 use crate::sys::process;
 
-/// `criu_req_type`.
+/// The type of a request to CRIU (`criu_req_type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     Dump = 1,
@@ -86,7 +86,7 @@ pub(super) struct Options {
     orphan_pts_master: bool,
 }
 
-/// `ext_mount_map` and `join_namespace`.
+/// A key and a value, as in CRIU's messages `ext_mount_map` and `join_namespace`.
 #[derive(Clone, Message)]
 pub(super) struct Pair {
     #[prost(string, required, tag = "1")]

@@ -56,11 +56,11 @@ struct StreamForwarder {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Input,
-    /// To a terminal. Its end is a character.
+    /// Input that goes to a terminal. Its end is a character.
     TerminalInput,
     Output,
-    /// From a terminal. It is read even if nobody reads the output, because the process would block
-    /// otherwise.
+    /// Output that comes from a terminal. It is read even if nobody reads the output, because the
+    /// process would block otherwise.
     TerminalOutput,
 }
 

@@ -28,7 +28,7 @@ impl Stream {
 pub struct LogEntry {
     /// When the end of the line was written.
     pub time: SystemTime,
-    /// Its stream.
+    /// The stream that the line was written to.
     pub stream: Stream,
     /// Whether the line has no newline yet.
     pub partial: bool,

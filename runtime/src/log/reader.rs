@@ -165,8 +165,8 @@ impl LogReader {
         }
     }
 
-    /// At the end of a file: opens the next one, or reads what was written before the rotation.
-    /// Returns false at the end of the newest file.
+    /// Goes on at the end of a file: opens the next one, or reads what was written before the
+    /// rotation. Returns false at the end of the newest file.
     fn next_file(&mut self) -> io::Result<bool> {
         let Some((_, inode)) = self.file else {
             let path = self.path.clone();

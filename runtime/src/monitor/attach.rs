@@ -3,15 +3,16 @@
 //! They use a SOCK_SEQPACKET socket. The first byte of each packet is its type, and unknown types
 //! are ignored.
 
-/// To the container: standard input. Without a payload, its end.
+/// The packet type for standard input to the container. Without a payload, it ends the input.
 pub const STDIN: u8 = 0;
-/// From the container: standard output.
+/// The packet type for standard output from the container.
 pub const STDOUT: u8 = 1;
-/// From the container: standard error.
+/// The packet type for standard error from the container.
 pub const STDERR: u8 = 2;
-/// To the container: the size of the terminal. Rows and columns, each a little-endian `u16`.
+/// The packet type that tells the container the size of the terminal. Rows and columns, each a
+/// little-endian `u16`.
 pub const RESIZE: u8 = 3;
-/// From the container, as the last packet: the exit code, a little-endian `i32`.
+/// The type of the container's last packet, which has the exit code as a little-endian `i32`.
 pub const EXIT: u8 = 4;
 
 /// Largest payload of a packet in either direction, in bytes.

@@ -70,7 +70,7 @@ fn earlier(one: Option<Duration>, other: Option<Duration>) -> Option<Duration> {
 enum Reaped {
     /// The container's init, with its status.
     Init(i32),
-    /// Only orphans of the container, or no process at all.
+    /// Only orphans of the container were reaped, or no process at all.
     Others,
     /// There are no children.
     NoChild,

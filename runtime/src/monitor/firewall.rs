@@ -77,14 +77,14 @@ impl Resolver {
 #[derive(Debug, Clone, Copy)]
 struct Pending {
     changed: Duration,
-    /// When to repair.
+    /// The time when the repair is due.
     due: Duration,
 }
 
 /// What to do after a change.
 #[derive(Debug, PartialEq, Eq)]
 enum Action {
-    /// Another monitor has repaired it already.
+    /// Another monitor has made the repair already.
     Done,
     Repair,
     WaitUntil(Duration),

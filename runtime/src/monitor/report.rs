@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::Error;
 use crate::sys::descriptors;
 
-/// The other side of `--report-fd`.
+/// The monitor's end of `--report-fd`.
 pub(super) struct Report(Option<File>);
 
 #[derive(Serialize)]

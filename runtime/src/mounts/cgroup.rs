@@ -85,7 +85,7 @@ fn only_v1(cgroups: &BTreeMap<String, PathBuf>) -> BTreeMap<&str, &Path> {
         .collect()
 }
 
-/// For each hierarchy: its directory, links to that, and the container's cgroup.
+/// Returns for each hierarchy its directory, the links to that, and the container's cgroup.
 fn hierarchies<'a>(
     v1: &BTreeMap<&str, &'a Path>,
     unified: Option<&'a Path>,

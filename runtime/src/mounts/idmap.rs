@@ -20,7 +20,7 @@ use crate::user_namespace::Mappings;
 pub(crate) struct MappedMounts {
     /// The overlay that becomes the root, if its layers are mapped.
     pub(crate) overlay: Option<OwnedFd>,
-    /// One entry for each planned mount.
+    /// The detached mount for each planned mount, if it is idmapped.
     pub(crate) mounts: Vec<Option<OwnedFd>>,
 }
 

@@ -31,12 +31,12 @@ use options::{Bind, Options};
 pub(crate) struct MountPlan {
     /// The absolute path inside the container.
     pub(crate) destination: PathBuf,
-    /// `bind` for binds.
+    /// The type of the file system; `bind` for bind mounts.
     pub(crate) kind: String,
     /// An absolute path of the host for binds, otherwise the source of the file system.
     pub(crate) source: PathBuf,
     pub(crate) options: Options,
-    /// For an overlay, this applies to its layers.
+    /// The mapping of the files' owners, if any. For an overlay, it applies to the layers.
     pub(crate) id_map: Option<IdMap>,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct MountPlan {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IdMap {
     pub(crate) mappings: Mappings,
-    /// Also in all mounts below it.
+    /// Whether the mapping also applies to all mounts below.
     pub(crate) recursive: bool,
 }
 

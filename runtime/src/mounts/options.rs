@@ -13,7 +13,7 @@ pub(crate) struct Options {
     pub(crate) own: Change,
     /// Attributes of this mount and all below it (`rro`, `rnosuid`, ...).
     pub(crate) all: Change,
-    /// Propagation. The last option of each kind counts.
+    /// The propagation of the mount. The last option of each kind counts.
     pub(crate) propagation: Option<MsFlags>,
     /// Flags of the whole file system: `sync`, `dirsync`, ...
     pub(crate) superblock: Vec<&'static str>,
@@ -28,9 +28,9 @@ pub(crate) struct Options {
 /// The extent of a bind mount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bind {
-    /// Only this mount.
+    /// Binds only this mount.
     One,
-    /// With all mounts below it.
+    /// Binds the mount with all mounts below it.
     Tree,
 }
 
@@ -84,7 +84,7 @@ fn apply(parsed: &mut Options, option: &str) {
     }
 }
 
-/// All options that this module handles itself.
+/// Returns all options that this module handles itself.
 pub(crate) fn known() -> impl Iterator<Item = String> {
     let attributes = ATTRIBUTES
         .iter()

@@ -41,8 +41,8 @@ pub(crate) fn clone_into(
     cloned
 }
 
-/// Like [`clone_into`], but joins the existing namespaces first. A process can't return from a user
-/// namespace, so a helper joins them, and forks the child for the caller.
+/// Clones a child like [`clone_into`], but joins the existing namespaces first. A process can't
+/// return from a user namespace, so a helper joins them, and forks the child for the caller.
 pub(crate) fn join_and_clone_into(
     flags: i32,
     entry: &Entry,

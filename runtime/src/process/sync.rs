@@ -15,7 +15,7 @@ use nix::sys::socket::{
 
 use crate::error::{Error, ErrorKind, Result};
 
-/// One end.
+/// One end of the channel between a new process of a container and its parent.
 #[derive(Debug)]
 pub(crate) struct Channel(OwnedFd);
 
@@ -47,7 +47,7 @@ pub(crate) enum Report {
 const LONGEST: usize = 4096;
 
 impl Channel {
-    /// Two connected ends.
+    /// Creates two connected ends of a channel.
     pub(crate) fn pair() -> Result<(Channel, Channel)> {
         let (one, other) = socketpair(
             AddressFamily::Unix,

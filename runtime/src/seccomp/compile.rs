@@ -10,7 +10,7 @@ use super::bpf::{self, IF_AT_LEAST, IF_EQUAL};
 use super::rule::{CallAction, Condition};
 use super::table::{Call, Column};
 
-/// AUDIT_ARCH_* of `linux/audit.h`.
+/// The audit architecture of x86-64: one of the `AUDIT_ARCH_*` values of `linux/audit.h`.
 pub(super) const AUDIT_X86_64: u32 = 0xc000_003e;
 pub(super) const AUDIT_I386: u32 = 0x4000_0003;
 pub(super) const AUDIT_AARCH64: u32 = 0xc000_00b7;

@@ -24,7 +24,7 @@ pub(super) enum SeccompError {
         "the seccomp profile needs {length} instructions, but the maximum is 4096; shorten its argument rules"
     )]
     TooLong {
-        /// Instructions needed.
+        /// The number of instructions that the filter needs.
         length: usize,
     },
 }

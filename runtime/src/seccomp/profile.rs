@@ -46,7 +46,7 @@ pub fn docker_default(capabilities: &HashSet<Capability>) -> LinuxSeccomp {
     profile
 }
 
-/// All CLONE_NEW* except CLONE_NEWTIME, which shares its bit with the exit signal.
+/// All CLONE_NEW* flags except CLONE_NEWTIME, which shares its bit with the exit signal.
 const NEW_NAMESPACES: u64 = (libc::CLONE_NEWNS
     | libc::CLONE_NEWCGROUP
     | libc::CLONE_NEWUTS
@@ -67,7 +67,8 @@ fn personalities() -> impl Iterator<Item = LinuxSyscall> {
         .map(|value| allow_if("personality", LinuxSeccompOperator::ScmpCmpEq, *value))
 }
 
-/// All families except AF_ALG (the kernel's cryptography) and AF_VSOCK (the hypervisor).
+/// Returns rules that allow sockets of all families except AF_ALG (the kernel's cryptography) and
+/// AF_VSOCK (the hypervisor).
 fn address_families() -> impl Iterator<Item = LinuxSyscall> {
     let below = allow_if(
         "socket",

@@ -29,7 +29,7 @@ impl From<&LinuxSeccompArg> for Condition {
 /// The action for a system call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum CallAction {
-    /// Always this action.
+    /// The call always gets this action.
     Always(u32),
     /// The action of the first case whose conditions are all true, else the last one.
     Cases(Vec<(Vec<Condition>, u32)>, u32),

@@ -26,7 +26,7 @@ pub(crate) struct Plan {
     pub(crate) namespaces: Namespaces,
     /// Existing namespaces to join.
     pub(crate) joined: Vec<(Kind, OwnedFd)>,
-    /// Those of a new user namespace.
+    /// The ID mappings of a new user namespace.
     pub(crate) mappings: Option<Mappings>,
     pub(crate) hostname: Option<String>,
     pub(crate) domainname: Option<String>,

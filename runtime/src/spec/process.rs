@@ -35,10 +35,11 @@ pub(crate) struct ProcessPlan {
     /// Columns and rows of the terminal, if it has one.
     pub(crate) terminal: Option<(u16, u16)>,
     pub(crate) seccomp: Option<Filter>,
-    /// Both take effect when the program is executed (`/proc/self/attr/exec`).
+    /// The SELinux label. Like the AppArmor profile, it takes effect when the program is executed
+    /// (`/proc/self/attr/exec`).
     pub(crate) selinux_label: Option<String>,
     pub(crate) apparmor_profile: Option<String>,
-    /// Class and priority.
+    /// The I/O scheduling class and priority.
     pub(crate) io_priority: Option<(u32, u32)>,
     pub(crate) scheduling: Option<Scheduling>,
     /// The execution domain, PER_*.

@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 pub(crate) struct Setting {
     /// Its name in the specification.
     pub(crate) name: String,
-    /// Below `/proc`.
+    /// The path of the file below `/proc`.
     pub(crate) path: String,
     pub(crate) value: String,
 }

@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 /// linux/sched.h; it needs more than 32 bits.
 const CLONE_INTO_CGROUP: u64 = 0x2_0000_0000;
 
-/// Which side of a clone this is.
+/// The side of a clone that a process is on.
 #[derive(Debug)]
 pub(crate) enum Cloned {
     /// The new process.

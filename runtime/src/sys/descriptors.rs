@@ -31,7 +31,8 @@ pub fn close_on_exec_from(first: u32) -> Result<(), Errno> {
     }
 }
 
-/// One by one: `/proc/self/fd` would be shorter, but inside a container it may lie.
+/// Marks the descriptors from `first` on as close-on-exec, one by one. `/proc/self/fd` would be
+/// shorter, but inside a container it may lie.
 fn mark_each(first: u32) {
     const HIGHEST: i32 = 1 << 16;
     for number in i32::try_from(first).unwrap_or(HIGHEST)..HIGHEST {

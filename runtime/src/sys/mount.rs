@@ -11,7 +11,7 @@ use nix::mount::MsFlags;
 
 use super::owned;
 
-/// MOUNT_ATTR_* of mount_setattr(2).
+/// The `MOUNT_ATTR_*` flags of mount_setattr(2).
 pub(crate) mod attr {
     pub(crate) const RDONLY: u64 = 0x1;
     pub(crate) const NOSUID: u64 = 0x2;
@@ -146,7 +146,7 @@ pub(crate) struct Change {
     pub(crate) set: u64,
     /// Attributes to clear before that.
     pub(crate) clear: u64,
-    /// On all mounts beneath as well.
+    /// Whether the change applies to all mounts beneath as well.
     pub(crate) recursive: bool,
 }
 
@@ -183,7 +183,7 @@ pub(crate) fn attach_changed(
     }
 }
 
-/// By mount_setattr(2), whether the mount is attached or not.
+/// Changes a mount with mount_setattr(2), whether it is attached or not.
 fn set(fd: BorrowedFd<'_>, change: Change) -> Result<(), Errno> {
     if change.set == 0 && change.clear == 0 {
         return Ok(());

@@ -5,7 +5,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
 
-/// prctl(2) with integers.
+/// Calls prctl(2) with integer arguments.
 fn prctl(
     option: libc::c_int,
     two: libc::c_ulong,

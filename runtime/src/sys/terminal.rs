@@ -36,7 +36,7 @@ pub(crate) fn resize(terminal: BorrowedFd<'_>, columns: u16, rows: u16) -> Resul
         .map(drop)
 }
 
-/// Columns and rows.
+/// Returns the size of a terminal, as columns and rows.
 pub(crate) fn size(terminal: BorrowedFd<'_>) -> Result<(u16, u16), Errno> {
     let mut size = libc::winsize {
         ws_row: 0,

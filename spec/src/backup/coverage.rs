@@ -14,7 +14,7 @@ pub struct WrittenMount {
     pub subpath: PathBuf,
 }
 
-/// What is mounted.
+/// The content of a mount.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Content {
     /// The volume that a person has given this name.

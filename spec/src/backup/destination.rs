@@ -31,9 +31,9 @@ pub enum Location {
     Directory(PathBuf),
     /// A bucket.
     S3 {
-        /// `https://host[:port]`.
+        /// The URL of the server: `https://host[:port]`.
         endpoint: String,
-        /// Its name.
+        /// The name of the bucket.
         bucket: String,
         /// Empty, or a path that ends with a slash.
         prefix: String,
@@ -70,11 +70,11 @@ impl Location {
 pub struct Keys {
     /// The password of the repositories.
     pub password: String,
-    /// For S3.
+    /// The access key ID for S3.
     pub access_key_id: String,
-    /// For S3.
+    /// The secret access key for S3.
     pub secret_access_key: String,
-    /// For S3; `us-east-1` by default.
+    /// The region for S3; `us-east-1` by default.
     pub region: String,
 }
 
@@ -114,7 +114,7 @@ pub struct Destination {
     pub to: String,
     /// The [`Keys`].
     pub secret: String,
-    /// Which backups stay after a new one.
+    /// The rules for which backups stay after a new one.
     pub keep: Keep,
 }
 

@@ -16,14 +16,14 @@ use super::subject::BackupOf;
 pub struct Job {
     /// The repository.
     pub repository: Repository,
-    /// What to do.
+    /// The action to carry out on the repository.
     pub action: Action,
 }
 
 /// A repository, as one of those who use it knows it.
 #[derive(Serialize, Deserialize)]
 pub struct Repository {
-    /// Where it is.
+    /// The destination that has the repository.
     pub destination: Destination,
     /// What it has the backups of.
     pub of: BackupOf,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::history::History;
 use super::record::{Backup, Cause, Consent, Failure};
 
-/// In place of a time, it asks for the newest backup.
+/// The value that, in place of a time, asks for the newest backup.
 pub const LATEST: i64 = i64::MAX;
 
 /// Makes an [ID for the writer of backups](Backup::owner_id) from other IDs. It has only

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Backup {
-    /// 64 hexadecimal digits.
+    /// The ID of the backup: 64 hexadecimal digits.
     pub id: String,
     /// Counts the backups of a repository from 1, so that their order doesn't depend on clocks. It
     /// is 0 for those that other programs or older versions have made.
@@ -74,7 +74,7 @@ impl Report {
 pub struct Failure {
     /// What decides the next step.
     pub cause: Cause,
-    /// The same for people.
+    /// The description of the failure, for people.
     pub message: String,
 }
 
@@ -92,7 +92,7 @@ impl Failure {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
-    /// Anything else. It may work at the next attempt.
+    /// Any other failure. It may work at the next attempt.
     #[default]
     Other,
     /// Another volume writes to the repository.

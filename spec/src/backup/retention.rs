@@ -20,7 +20,7 @@ const NOTABLE_BYTES: u64 = 64_000;
 /// How many backups are kept, as by `restic forget`. If all numbers are 0, all backups are.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keep {
-    /// The newest ones.
+    /// The number of newest backups that are kept.
     pub last: u32,
     /// The last one of each hour.
     pub hourly: u32,

@@ -18,16 +18,17 @@ pub use syslog::{Syslog, SyslogAddress, SyslogFormat};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LogDriver {
-    /// To files on the host. They are in CRI format, but clients of Docker expect this name.
+    /// The output goes to files on the host. They are in CRI format, but clients of Docker expect
+    /// this name.
     #[default]
     JsonFile,
-    /// To the same files.
+    /// The output goes to the same files as with `JsonFile`.
     Local,
-    /// Nowhere.
+    /// The output is discarded.
     None,
-    /// To files, and from there to the host's journal.
+    /// The output goes to files, and from there to the host's journal.
     Journald,
-    /// To files, and from there to a syslog server.
+    /// The output goes to files, and from there to a syslog server.
     Syslog,
 }
 

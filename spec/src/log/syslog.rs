@@ -17,7 +17,7 @@ const FACILITIES: [&str; 12] = [
 pub struct Syslog {
     /// The receiver; by default `/dev/log`.
     pub address: SyslogAddress,
-    /// From 0 to 23; by default that of `daemon`.
+    /// The facility, from 0 to 23; by default that of `daemon`.
     pub facility: u8,
     /// The format of the header.
     pub format: SyslogFormat,
@@ -34,20 +34,20 @@ pub struct Syslog {
 pub enum SyslogAddress {
     /// `unix://PATH` or `unixgram://PATH`: a socket of either type.
     Unix(PathBuf),
-    /// `udp://HOST:PORT`.
+    /// `udp://HOST:PORT`: a server that is reached over UDP.
     Udp(String, u16),
-    /// `tcp://HOST:PORT`.
+    /// `tcp://HOST:PORT`: a server that is reached over TCP.
     Tcp(String, u16),
-    /// `tcp+tls://HOST:PORT`.
+    /// `tcp+tls://HOST:PORT`: a server that is reached over TLS.
     Tls(String, u16),
 }
 
 /// The value of `syslog-format`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyslogFormat {
-    /// That of syslog(3), which has no host name.
+    /// The format of syslog(3), which has no host name.
     Local,
-    /// RFC 3164.
+    /// The format of RFC 3164.
     Rfc3164,
     /// RFC 5424, with whole seconds.
     Rfc5424,

@@ -73,28 +73,28 @@ pub enum MountError {
 /// A mount.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MountSpec {
-    /// What is mounted.
+    /// The source that is mounted.
     pub source: MountSource,
     /// Where, in the container; absolute and without `..`.
     pub target: PathBuf,
-    /// Read-only.
+    /// Whether the mount is read-only.
     #[serde(default)]
     pub read_only: bool,
     /// `rprivate`, `rshared`, `rslave` or the three without `r`; `None` is `rprivate`.
     #[serde(default)]
     pub propagation: Option<String>,
-    /// Of a volume: the file or directory in it that is mounted; `None` for all of it.
+    /// The file or directory in a volume that is mounted; `None` for the whole volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subpath: Option<PathBuf>,
 }
 
-/// What is mounted.
+/// The source of a mount.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MountSource {
     /// A file or directory of the host.
     Bind {
-        /// Absolute.
+        /// The absolute path on the host.
         source: PathBuf,
         /// Whether a missing path is created as an empty directory: yes with `-v`, no with
         /// `--mount`.
@@ -114,9 +114,9 @@ pub enum MountSource {
     },
     /// A file system in memory.
     Tmpfs {
-        /// `None` is unlimited.
+        /// The size of the file system; `None` is unlimited.
         size: Option<ByteSize>,
-        /// `None` is 1777.
+        /// The mode of the file system's root; `None` is 1777.
         mode: Option<u32>,
         /// Further options of the mount, such as `noexec` or `uid=1000`.
         options: Vec<String>,
@@ -245,7 +245,7 @@ impl MountSpec {
 /// [`MountKeys::check`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MountKeys {
-    /// What is mounted.
+    /// The type of the mount.
     pub kind: MountKind,
     /// A path of the host, or the name of a volume.
     pub source: Option<String>,
@@ -253,25 +253,25 @@ pub struct MountKeys {
     pub target: String,
     /// Nothing may be written through it.
     pub read_only: bool,
-    /// Of a bind mount: as in [`MountSpec::propagation`].
+    /// The propagation of a bind mount, as in [`MountSpec::propagation`].
     pub propagation: Option<String>,
-    /// Of a bind mount: without the mounts below it.
+    /// Whether a bind mount leaves out the mounts below it.
     pub not_recursive: bool,
-    /// Of a bind mount: a missing source is made as an empty directory.
+    /// Whether the missing source of a bind mount is created as an empty directory.
     pub create: bool,
-    /// Of a volume: without the image's files.
+    /// Whether a volume is not filled with the image's files.
     pub nocopy: bool,
-    /// Of a volume: as in [`MountSpec::subpath`].
+    /// The part of a volume that is mounted, as in [`MountSpec::subpath`].
     pub subpath: Option<PathBuf>,
-    /// Of a volume: labels of a new one.
+    /// The labels of a new volume.
     pub labels: BTreeMap<String, String>,
-    /// Of a volume: options of the driver for a new one.
+    /// The driver options of a new volume.
     pub options: BTreeMap<String, String>,
-    /// Of a tmpfs: its size.
+    /// The size of a tmpfs.
     pub size: Option<ByteSize>,
-    /// Of a tmpfs: its mode.
+    /// The mode of a tmpfs.
     pub mode: Option<u32>,
-    /// Of a tmpfs: its other options.
+    /// The other options of a tmpfs.
     pub tmpfs_options: Vec<String>,
 }
 
@@ -283,7 +283,7 @@ pub enum MountKind {
     /// A volume.
     #[default]
     Volume,
-    /// Memory.
+    /// A file system in memory.
     Tmpfs,
 }
 
@@ -426,10 +426,10 @@ fn read(text: &str, current_dir: Option<&Path>) -> Result<MountKeys, MountError>
     Ok(keys)
 }
 
-/// `--volumes-from CONTAINER[:ro|rw]`.
+/// The value of `--volumes-from`: `CONTAINER[:ro|rw]`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumesFrom {
-    /// Name or id.
+    /// The name or ID of the container.
     pub container: String,
     /// Whether `ro` or `rw` was written. As in Docker, `rw` makes no read-only mount writable.
     pub read_only: Option<bool>,

@@ -72,7 +72,7 @@ impl<C: Clone + Eq + Hash, T> Connections<C, T> {
         self.open.get(&number).map(|(_, kept)| kept)
     }
 
-    /// The same, to change it.
+    /// Returns the caller's data for a connection, to change it.
     pub fn get_mut(&mut self, number: u64) -> Option<&mut T> {
         self.open.get_mut(&number).map(|(_, kept)| kept)
     }
@@ -97,7 +97,7 @@ impl<C: Clone + Eq + Hash, T> Connections<C, T> {
         }
     }
 
-    /// All connections, beginning with this number; the earlier ones follow at the end.
+    /// Returns all connections, beginning with this number; the earlier ones follow at the end.
     pub fn starting_at(&self, number: u64) -> impl Iterator<Item = (u64, &C, &T)> {
         let later = self.open.range(number..);
         let all = later.chain(self.open.range(..number));

@@ -35,7 +35,7 @@ const BATCH: usize = 16;
 const FLOW_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long [`Proxy::drain`] serves open connections.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
-/// Holds any datagram.
+/// The size of a buffer that holds any datagram.
 const BUFFER_SIZE: usize = 64 << 10;
 
 /// Forwarded ports, with their clients. Each port, connection and flow has its own token for epoll.
@@ -167,7 +167,8 @@ impl Proxy {
         self.next_token
     }
 
-    /// Not inlined, so that the buffer is on the stack only of a process that has clients.
+    /// Serves the sockets that are ready. It is not inlined, so that the buffer is on the stack
+    /// only of a process that has clients.
     #[inline(never)]
     fn serve_events(&mut self, now: Instant) {
         let buffer = &mut [0; BUFFER_SIZE];

@@ -18,9 +18,9 @@ pub(crate) struct Connection {
     server: TcpStream,
     /// The server has accepted the connection.
     established: bool,
-    /// From the client to the server.
+    /// The progress of the data from the client to the server.
     request: Progress,
-    /// From the server to the client.
+    /// The progress of the data from the server to the client.
     answer: Progress,
 }
 

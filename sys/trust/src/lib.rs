@@ -24,11 +24,11 @@ use rustls::{
 /// The certificates that a client trusts.
 #[derive(Debug)]
 pub enum Trusted {
-    /// Those of this host, or of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+    /// The certificates of this host, or of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
     System,
-    /// The same, and these.
+    /// The system's certificates, and the given ones.
     SystemAnd(Vec<CertificateDer<'static>>),
-    /// Only these.
+    /// Only the given certificates.
     Only(Vec<CertificateDer<'static>>),
     /// Any certificate. The connection is encrypted, but the server is not authenticated.
     Anything,

@@ -12,7 +12,7 @@ use crate::measure::{Count, percentile};
 use crate::row::{Bar, Row};
 
 const SERVICES: Count = Count(100);
-/// These warm up.
+/// The number of services that are created first to warm up, and are not measured.
 const FIRST: usize = 5;
 
 pub(crate) async fn rows() -> Vec<Row> {

@@ -10,7 +10,7 @@ use crate::measure::{Count, percentile};
 use crate::row::{Bar, Row};
 
 const STACKS: Count = Count(100);
-/// These warm up.
+/// The number of stacks that are deployed first to warm up, and are not measured.
 const FIRST: usize = 3;
 /// Milliseconds that are worth a word.
 const SLOW: f64 = 100.0;

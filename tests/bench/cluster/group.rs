@@ -14,7 +14,7 @@ pub(crate) trait Client: Clone + Send + 'static {
     fn get(&mut self, key: String) -> impl Future<Output = bool> + Send;
 }
 
-/// Three members.
+/// A group of three members.
 pub(crate) trait Group {
     type Client: Client;
     /// What the table calls it.
@@ -26,10 +26,10 @@ pub(crate) trait Group {
     /// A client of that member.
     fn client(&self, member: usize) -> Self::Client;
 
-    /// Which member leads; waits for one.
+    /// Returns which member leads, and waits until one does.
     async fn leader(&self) -> usize;
 
-    /// Its processes.
+    /// Returns the processes of the group.
     fn members(&mut self) -> &mut Vec<Member>;
 }
 
@@ -60,12 +60,12 @@ impl Member {
         self.child.wait().expect("reaped");
     }
 
-    /// Starts it again.
+    /// Starts the member's process again.
     pub(crate) fn restart(&mut self) {
         self.child = Member::spawn(&self.command);
     }
 
-    /// Its process id.
+    /// Returns the member's process ID.
     pub(crate) fn pid(&self) -> u32 {
         self.child.id()
     }

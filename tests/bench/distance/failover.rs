@@ -92,7 +92,7 @@ fn first_change(group: &impl Group, member: usize, trial: usize) -> Instant {
     })
 }
 
-/// Any small file, as the content of a config.
+/// The path of a small file that serves as the content of a config.
 const CONTENT: &str = "/etc/os-release";
 
 impl Group for Cluster {

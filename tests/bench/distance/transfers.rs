@@ -11,8 +11,8 @@ use crate::row::{Bar, Row};
 /// The data is random, so compression doesn't make it smaller.
 const BYTES: Count = Count(100_000_000);
 
-/// With loss, plain TCP would need ten minutes. Its rate is steady, so it is stopped after this
-/// time and the rest is calculated.
+/// The seconds after which plain TCP is stopped. With loss it would need ten minutes, but its rate
+/// is steady, so the rest is calculated.
 const TCP_SECONDS: usize = 60;
 
 const PATIENCE: Duration = Duration::from_secs(1800);

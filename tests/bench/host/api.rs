@@ -51,7 +51,7 @@ impl Server<'_> {
     }
 }
 
-/// All rows, ours first in each.
+/// Measures all rows, ours first in each.
 pub(crate) fn all(bench: &Bench<'_>) -> Vec<Row> {
     let ours = DockerSocket::start(bench.host);
     let servers = [

@@ -200,8 +200,8 @@ pub(crate) fn logs(bench: &Bench<'_>) -> Vec<Row> {
     ]
 }
 
-/// One row for each phase of a round and each peer, which has a name and the largest ratio that is
-/// good. `round` returns the seconds of the phases; the clients take turns.
+/// Measures one row for each phase of a round and each peer, which has a name and the largest ratio
+/// that is good. `round` returns the seconds of the phases; the clients take turns.
 fn phases<const N: usize>(
     works: [String; N],
     rounds: usize,

@@ -79,7 +79,7 @@ pub(crate) fn build(bench: &Bench<'_>) -> Vec<Row> {
     rows
 }
 
-/// The same three builds by `docker build` on our socket and on dockerd's, and one on a host that
+/// Measures three builds by `docker build` on our socket and on dockerd's, and one on a host that
 /// has only the base image. That takes its cache from the pushed image, the only kind that dockerd
 /// can write to a registry.
 pub(crate) fn docker_build(bench: &Bench<'_>) -> Vec<Row> {
@@ -304,7 +304,7 @@ fn after_sync(bench: &Bench<'_>, command: Command) -> Cost {
     cost(command)
 }
 
-/// Each round has our cost and the peer's.
+/// Returns a row with the median times of the rounds, each of which has our cost and the peer's.
 fn time_row(
     work: &str,
     peer_name: &'static str,

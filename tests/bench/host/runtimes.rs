@@ -21,13 +21,13 @@ use crate::row::{Bar, Row};
 const ROUNDS: usize = 100;
 const CONTAINERS: usize = 1000;
 const AT_A_TIME: usize = 8;
-/// At least 2.5 times as fast.
+/// The bar beside crun: we must be at least 2.5 times as fast.
 const BESIDE_CRUN: Bar = Bar::AtMost(0.4);
 
-/// One of the runtimes.
+/// One of the runtimes that are compared.
 struct Runtime<'a> {
     program: PathBuf,
-    /// With its version.
+    /// The name of the runtime, with its version.
     name: &'static str,
     root: PathBuf,
     namespaces: &'a Namespaces,

@@ -66,12 +66,12 @@ impl Segment {
         )
     }
 
-    /// The address there.
+    /// Returns the address with this number on the segment.
     pub(crate) fn address(&self, number: usize) -> String {
         address(number)
     }
 
-    /// Takes it away.
+    /// Removes the segment.
     pub(crate) fn remove(self, cluster: &ClusterWithClient) {
         for node in &self.nodes {
             cluster

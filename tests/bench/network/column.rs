@@ -9,13 +9,13 @@ use tests::wait;
 /// How the service is published.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Column {
-    /// By connection, in the kernel.
+    /// The kernel balances each connection.
     Port,
-    /// By request, by the proxy.
+    /// The proxy balances each request.
     Http,
 }
 
-/// Both.
+/// Both ways to publish the service.
 pub(crate) const COLUMNS: [Column; 2] = [Column::Port, Column::Http];
 
 /// How long a change may take on a busy machine before the measurement is given up.

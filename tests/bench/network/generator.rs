@@ -16,19 +16,19 @@ const SCRIPT: &str = include_str!("cannon.js");
 /// How it is asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Manner {
-    /// By autocannon: connections stay.
+    /// Autocannon sends the requests, and connections stay open.
     Stays,
-    /// By `load`: connections stay; it reports how requests failed.
+    /// `load` sends the requests, and connections stay open. It reports how requests failed.
     StaysAndTells,
-    /// By `load`: a connection for each request.
+    /// `load` opens a new connection for each request.
     New,
 }
 
-/// Clients at work.
+/// A running load generator.
 pub(crate) enum Generator {
-    /// From npm.
+    /// Autocannon, which comes from npm.
     Autocannon(Running),
-    /// Ours.
+    /// Our own load generator.
     Load(Load),
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct Outcome {
     pub(crate) failed: u64,
     /// The 99th percentile latency of successful requests, in milliseconds.
     pub(crate) p99_ms: f64,
-    /// How they failed.
+    /// The reasons why requests failed.
     pub(crate) reasons: String,
 }
 
@@ -73,7 +73,7 @@ impl Generator {
         Generator::Autocannon(Running::start(command))
     }
 
-    /// Ends it.
+    /// Ends the load, and returns what came of the requests.
     pub(crate) fn end(self) -> Outcome {
         let mut cannon = match self {
             Generator::Autocannon(cannon) => cannon,

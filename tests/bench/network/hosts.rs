@@ -22,7 +22,7 @@ const OUT: f64 = 2.0;
 /// Seconds until all tasks run again: three missed heartbeats, and three seconds to replace them.
 const REPLACED: f64 = 15.0 + 3.0;
 
-/// One manager and two workers, of which one dies, over and over.
+/// Measures a cluster of one manager and two workers, of which one dies, over and over.
 pub(crate) fn measure() -> Table {
     let mut table = Table::new(
         format!("a worker's host dies: silence at once, {ROUNDS} times; the slowest"),

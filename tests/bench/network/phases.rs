@@ -25,7 +25,7 @@ struct Phase {
     server: &'static str,
     /// How the port is asked, and how the proxy is.
     manners: [Manner; 2],
-    /// Of the time for long phases.
+    /// The phase's length, as a fraction of the time for long phases.
     part: f64,
     act: Act,
 }

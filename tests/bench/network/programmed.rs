@@ -15,7 +15,7 @@ const ROUNDS: Count = Count(100);
 const NODES: [&str; 3] = ["node1", "node2", "node3"];
 const NAME: &str = "web";
 const TASKS: usize = 3;
-/// Milliseconds.
+/// The bar for the 99th percentile, in milliseconds.
 const BAR: f64 = 20.0;
 /// How long a change may take to be seen at all.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -79,7 +79,8 @@ impl Drop for Kernels {
     }
 }
 
-/// One task too many is taken out, over and over: the leader tells all nodes.
+/// Takes a surplus task out, over and over, and measures the time from the first node's kernel
+/// knowing of it to the last one's.
 pub(crate) fn measure() -> Table {
     let cluster = ClusterWithClient::start_with_default_timers(1, 2).expect("benchmarks need root");
     let flags = format!(

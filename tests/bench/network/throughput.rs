@@ -25,7 +25,7 @@ const NGINX: u16 = 8001;
 /// A way that requests can take.
 type Way<'a> = Box<dyn Fn() -> Command + 'a>;
 
-/// Three comparisons.
+/// Measures the requests per second in three comparisons.
 pub(crate) fn measure() -> Table {
     let mut table = Table::new(
         format!(
@@ -111,8 +111,8 @@ fn proxies(cluster: &ClusterWithClient) -> Vec<Cell> {
     )
 }
 
-/// From a container to another node's, by a service's own address, beside a VXLAN segment made by
-/// hand.
+/// Measures requests from a container to another node's, by a service's own address, beside a VXLAN
+/// segment made by hand.
 fn across(cluster: &ClusterWithClient) -> Vec<Cell> {
     cluster.on("node1", "network create -d overlay pair").ok();
     for (name, node) in [("asks", "node1"), ("answers", "node2")] {

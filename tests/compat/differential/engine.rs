@@ -24,7 +24,7 @@ pub(crate) struct Outcome {
     pub(crate) facts: Facts,
 }
 
-/// mini or Docker.
+/// An engine under test: mini or Docker.
 pub(crate) struct Engine {
     pub(crate) host: Host,
     pub(crate) daemon: Option<Docker>,
@@ -35,13 +35,13 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    /// `None` without root.
+    /// Sets up mini. Returns `None` without root.
     pub(crate) fn mini() -> Option<Engine> {
         let minictl = binary("minictl").display().to_string();
         Engine::new(&minictl, &format!("{minictl} compose"))
     }
 
-    /// `None` without root.
+    /// Starts Docker. Returns `None` without root.
     pub(crate) fn docker() -> Option<Engine> {
         let variable =
             |name| std::env::var(name).expect("`make differential` says where Docker is");
@@ -140,7 +140,8 @@ impl Engine {
         }
     }
 
-    /// All containers, sorted by name, when jobs have ended and health checks have a result.
+    /// Returns all containers, sorted by name, once jobs have ended and health checks have a
+    /// result.
     fn settled_containers(&self) -> Vec<Value> {
         let is_changing = |one: &Value| {
             let state = &one["State"];

@@ -107,8 +107,8 @@ fn clients_without_a_certificate_cannot_use_up_connections() {
     assert!(grown < 30, "{grown} MiB more");
 }
 
-/// From five addresses, sends most of two large requests, of two with hundreds of headers, or of a
-/// large TLS handshake, on each of 640 connections.
+/// A script that, from five addresses, sends most of two large requests, of two with hundreds of
+/// headers, or of a large TLS handshake, on each of 640 connections.
 const HALF_SENT: &str = r#"
 import socket, ssl, sys, time
 context = ssl.create_default_context()

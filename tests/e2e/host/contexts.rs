@@ -158,7 +158,8 @@ fn minictl(host: &Host, variable: &str, line: &str) -> Output {
     run(command)
 }
 
-/// All verbs, such as `volume rm`. The manual has a page for each command of the parser's tree.
+/// Returns all verbs, such as `volume rm`. The manual has a page for each command of the parser's
+/// tree.
 fn all_verbs(host: &Host) -> Vec<String> {
     let pages = host.path("pages");
     fs::create_dir(&pages).unwrap();

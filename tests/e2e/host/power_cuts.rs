@@ -99,7 +99,7 @@ impl Machine {
             .spawn_script(&format!("cd shop; exec minictl {words}"))
     }
 
-    /// EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH.
+    /// Cuts the power of the file system: EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH.
     fn cut(&self) {
         self.0.script(r#"perl -e 'open(F, shift) and ioctl(F, 0x8004587d, my $how = pack("L", 2)) or die $!' $MINI_DATA_ROOT"#).ok();
     }

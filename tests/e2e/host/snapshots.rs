@@ -11,7 +11,7 @@ const FILL: &str = r#"minictl volume create v; cd data/volumes/v/_data
     chown -h 100999:70 . dir/file out; chmod 4711 dir/file; chmod 1710 .
     setfattr -n user.a -v b . random; setfattr -hn trusted.a -v b out; setfacl -dm u:5:rx dir; setcap cap_net_raw=p random"#;
 
-/// All that must survive a copy. Holes are checked apart, because file systems differ.
+/// Describes all that must survive a copy. Holes are checked apart, because file systems differ.
 fn describe(host: &Host, directory: &str) -> String {
     let script = r"find . -printf '%p %y %m %U %G %n %T@ %l\n' | sort
         find . -type f | sort | xargs -d'\n' md5sum; find . | sort | xargs -d'\n' getfattr -hd -m -";

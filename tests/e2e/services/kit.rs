@@ -76,7 +76,7 @@ pub(crate) fn create(cluster: &Cluster, name: &str, flags: &str, runs: &[&str]) 
     cluster.on("node1", words)
 }
 
-/// All known tasks of a service, old ones too, from `service ps` on the node `asked`.
+/// Returns all known tasks of a service, old ones too, from `service ps` on the node `asked`.
 #[track_caller]
 pub(crate) fn tasks_by(cluster: &Cluster, asked: &str, service: &str) -> Vec<TaskRow> {
     let words = [
@@ -96,7 +96,7 @@ pub(crate) fn tasks_by(cluster: &Cluster, asked: &str, service: &str) -> Vec<Tas
         .collect()
 }
 
-/// Like [`tasks_by`], on `node1`.
+/// Returns the tasks of a service like [`tasks_by`], asking `node1`.
 #[track_caller]
 pub(crate) fn tasks(cluster: &Cluster, service: &str) -> Vec<TaskRow> {
     tasks_by(cluster, "node1", service)

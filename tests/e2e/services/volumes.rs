@@ -106,7 +106,8 @@ fn a_drain_that_fails_leaves_the_task_running_on_its_data() {
     lab.check(false);
 }
 
-/// Without its daemon, only the lease can stop the first writer.
+/// Checks a failover after the first writer's daemon is killed, so that only the lease can stop
+/// that writer.
 #[test]
 fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
     let Some(mut lab) = LedgerCluster::start(1, 3) else {

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Where requests go.
+/// The target that requests are sent to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
     address: SocketAddr,
@@ -103,7 +103,7 @@ impl Client {
         }
     }
 
-    /// One request, on the connection of the last one if that is still there.
+    /// Sends one request, on the connection of the last one if that is still open.
     pub(crate) fn request(&mut self) -> Result<(), Failure> {
         let mut stream = match self.connection.take() {
             Some(stream) => stream,

@@ -33,7 +33,7 @@ impl Phases {
         }
     }
 
-    /// From now on requests belong to another one.
+    /// Begins a new phase, to which requests belong from now on.
     pub(crate) fn begin(&self, name: &str) {
         let mut begun = self.begun.lock().expect("nobody panics with it");
         begun.push((name.to_owned(), Instant::now()));
@@ -87,7 +87,7 @@ impl Tally {
         }
     }
 
-    /// How many failed.
+    /// Returns the number of failed requests.
     pub(crate) fn failed(&self) -> u64 {
         self.0
             .values()

@@ -16,7 +16,7 @@ use nix::sys::signal::{SigSet, Signal};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(30);
 
-/// Like a database, it needs a while to stop, and keeps its lock meanwhile.
+/// How long the program needs to stop. Like a database, it keeps its lock meanwhile.
 const STOP_TIME: Duration = Duration::from_millis(500);
 
 pub(crate) fn run() {

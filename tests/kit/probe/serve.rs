@@ -17,7 +17,7 @@ pub(crate) enum Manner {
     /// It says `connection: close` with each answer from then on, and ends when nobody is
     /// connected, after 5 s at most.
     Graceful,
-    /// At once, whatever is under way.
+    /// It ends at once, whatever is under way.
     Abrupt,
 }
 

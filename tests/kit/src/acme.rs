@@ -86,7 +86,7 @@ pub fn site(image: &str, who: &str, keys: &str) -> String {
 /// A cluster whose client runs Pebble. `shop.test` has the addresses of all other nodes.
 #[derive(Debug)]
 pub struct SiteCluster {
-    /// Pebble.
+    /// The ACME server, Pebble.
     pub acme: AcmeServer,
     /// The nodes without the client.
     pub nodes: Vec<String>,

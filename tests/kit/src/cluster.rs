@@ -17,7 +17,8 @@ use crate::registry::Registry;
 /// Raft's timers in tests. With the defaults, a busy machine has elections all the time.
 const SLOW_TIMERS: [&str; 4] = ["--heartbeat", "150ms", "--election", "750ms"];
 
-/// The same for gossip, which would suspect nodes that only wait for a processor.
+/// The gossip interval in tests. With the default, gossip would suspect nodes that only wait for a
+/// processor.
 const SLOW_GOSSIP: &str = "1s";
 
 /// A running lab. Dropping it removes the lab, and fails if anything is left behind.
@@ -36,12 +37,13 @@ impl Cluster {
         Cluster::up(managers, workers, &[])
     }
 
-    /// Like [`Cluster::start`], with the timers that users have, where these are the subject.
+    /// Starts a cluster like [`Cluster::start`], with the timers that users have, for tests in
+    /// which these are the subject.
     pub fn start_with_default_timers(managers: usize, workers: usize) -> Option<Cluster> {
         Some(Cluster::up_on(Host::start()?, managers, workers, &[]))
     }
 
-    /// Like [`Cluster::start`], with hosts in this subnet.
+    /// Starts a cluster like [`Cluster::start`], with hosts in this subnet.
     pub fn start_in_subnet(subnet: &str, managers: usize, workers: usize) -> Option<Cluster> {
         Cluster::up(managers, workers, &["--subnet", subnet])
     }
@@ -51,7 +53,7 @@ impl Cluster {
         Some(Cluster::up_on(Host::start()?, count, 0, &["--no-cluster"]))
     }
 
-    /// Like [`Cluster::start`], with further options for the daemon of one node.
+    /// Starts a cluster like [`Cluster::start`], with further options for the daemon of one node.
     pub fn start_with_options(
         managers: usize,
         workers: usize,
@@ -223,7 +225,7 @@ impl Cluster {
             .collect()
     }
 
-    /// One column of `node ls` for a node, such as `Status` or `ManagerStatus`.
+    /// Returns one column of `node ls` for a node, such as `Status` or `ManagerStatus`.
     #[track_caller]
     pub fn node_field(&self, asked: &str, node: &str, column: &str) -> String {
         let nodes = self.nodes(asked);
@@ -311,7 +313,7 @@ impl Cluster {
         format!("{}\n{}", self.logs(), told.join("\n"))
     }
 
-    /// All processes and cgroups of the lab on this machine.
+    /// Lists all processes and cgroups of the lab on this machine.
     fn leftovers(&self) -> Vec<String> {
         let prefix = format!("mini-{}-", self.name);
         let mut found = Vec::new();

@@ -38,7 +38,7 @@ impl ClusterWithClient {
         ))
     }
 
-    /// The same with the timers that users have.
+    /// Starts a cluster and its client, with the timers that users have.
     pub fn start_with_default_timers(managers: usize, workers: usize) -> Option<ClusterWithClient> {
         let cluster = Cluster::start_with_default_timers(managers, workers + 1)?;
         Some(ClusterWithClient::on_last_node(
@@ -47,7 +47,8 @@ impl ClusterWithClient {
         ))
     }
 
-    /// The same with the nodes in three cities, in turn. The client is 20 ms from the nearest one.
+    /// Starts a cluster and its client, with the nodes in three cities, in turn. The client is 20
+    /// ms from the nearest one.
     pub fn start_in_cities(managers: usize, workers: usize) -> Option<ClusterWithClient> {
         let count = managers + workers;
         let links = lossy_links_to_cities(count);
@@ -103,14 +104,15 @@ impl ClusterWithClient {
         self.load_on(PORT, &format!("-c 12 --pause 2 {flags}"), nodes)
     }
 
-    /// Like [`load`](Self::load) for another port. `flags` are those of the program `load`.
+    /// Starts to send requests like [`load`](Self::load), to the given port. `flags` are those of
+    /// the program `load`.
     #[track_caller]
     pub fn load_on(&self, port: u16, flags: &str, nodes: &[&str]) -> Load {
         let address = |node: &&str| format!("{}:{port}", self.address(node));
         self.load_at(flags, &nodes.iter().map(address).collect::<Vec<String>>())
     }
 
-    /// Like [`load`](Self::load) for these addresses with ports.
+    /// Starts to send requests like [`load`](Self::load), to these addresses with ports.
     #[track_caller]
     pub fn load_at(&self, flags: &str, addresses: &[String]) -> Load {
         Load::start(self, &self.client, flags, addresses)
@@ -123,7 +125,7 @@ impl ClusterWithClient {
             .unwrap_or_else(|told| panic!("the tasks are told: {told}"))
     }
 
-    /// Like [`tasks`](Self::tasks), for clusters that may have no leader.
+    /// Returns the running tasks like [`tasks`](Self::tasks), for clusters that may have no leader.
     ///
     /// # Errors
     /// The output of the failed command.
@@ -173,7 +175,7 @@ pub fn lossy_links_to_cities(hosts: usize) -> String {
     format!("{} --link jitter=1ms,loss=0.5%", links.join(" "))
 }
 
-/// Running clients.
+/// The running clients of a load.
 #[derive(Debug)]
 pub struct Load(Running);
 
@@ -235,13 +237,13 @@ impl Load {
 /// The results of a phase.
 #[derive(Debug, Clone)]
 pub struct Phase {
-    /// Its name.
+    /// The name of the phase.
     pub name: String,
     /// The number of requests that started in it.
     pub requests: u64,
     /// The number of requests that failed.
     pub failed: u64,
-    /// Its duration.
+    /// The duration of the phase, in seconds.
     pub seconds: f64,
     /// The median latency of successful requests, in milliseconds.
     pub p50_ms: f64,

@@ -60,7 +60,7 @@ impl Output {
         self
     }
 
-    /// Standard output, trimmed.
+    /// Returns the standard output, trimmed.
     pub fn text(&self) -> String {
         self.stdout.trim().to_owned()
     }

@@ -33,7 +33,7 @@ pub fn programs() -> String {
     format!("{}/usr:/usr:ro", set_up("databases"))
 }
 
-/// See [`IMAGE`].
+/// Builds the image that [`IMAGE`] names.
 pub fn image() -> Image {
     let link = |layer: Layer, name| layer.symlink(name, &format!("usr/{name}"));
     let layer = ["bin", "sbin", "lib", "lib64"]
@@ -83,7 +83,7 @@ impl Drop for VolumeDisk<'_> {
 pub struct Entry {
     /// The host name of its container.
     pub writer: String,
-    /// Milliseconds since 1970.
+    /// The time of the entry, in milliseconds since 1970.
     pub at_ms: i64,
     /// Whether the database has just started with this many rows.
     pub is_start: bool,
@@ -211,7 +211,7 @@ secrets: {{keys: {{content: {secret:?}}}}}
             .to_owned()
     }
 
-    /// The other workers.
+    /// Returns the workers that don't have the volume.
     pub fn others(&self) -> Vec<String> {
         let home = self.home();
         self.workers
@@ -255,7 +255,7 @@ secrets: {{keys: {{content: {secret:?}}}}}
         });
     }
 
-    /// All that the databases have said.
+    /// Returns all entries that the databases have written to the ledger.
     pub fn entries(&self) -> Vec<Entry> {
         entries(&std::fs::read_to_string(self.ledger.path()).expect("the ledger"))
     }

@@ -44,7 +44,7 @@ impl<'a> DockerSocket<'a> {
         DockerSocket::start_with(host, &[])
     }
 
-    /// The same, with more options.
+    /// Starts the server with more options, and waits until it listens.
     #[track_caller]
     pub fn start_with(host: &'a Host, options: &[&str]) -> DockerSocket<'a> {
         let path = host.path("docker.sock");
@@ -164,7 +164,7 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// The same as [`DockerSocket::request`], for any server.
+    /// Sends a request like [`DockerSocket::request`] to the server at any socket.
     #[track_caller]
     pub fn to(socket: &Path, method: &str, path: &str, headers: &[&str], body: &[u8]) -> Reply {
         let mut head = format!("{method} {path} HTTP/1.1\r\nHost: docker\r\nConnection: close\r\n");

@@ -32,9 +32,9 @@ pub enum Fault {
 /// A received request.
 #[derive(Debug, Clone)]
 pub struct Request {
-    /// GET, HEAD, ...
+    /// The HTTP method, such as `GET` or `HEAD`.
     pub method: String,
-    /// Path and query.
+    /// The path of the request, with the query.
     pub path: String,
     /// Header values by name, in lower case.
     pub headers: BTreeMap<String, String>,
@@ -88,7 +88,7 @@ impl FakeRegistry {
         fake
     }
 
-    /// Host and port.
+    /// Returns the host and port of the registry.
     pub fn address(&self) -> &str {
         &self.address
     }
@@ -134,7 +134,7 @@ impl FakeRegistry {
         self.state.lock().expect("the fake's state").token = Some(token);
     }
 
-    /// All requests so far.
+    /// Returns all requests so far.
     pub fn requests(&self) -> Vec<Request> {
         self.state
             .lock()

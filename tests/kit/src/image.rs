@@ -30,11 +30,11 @@ pub fn digest(bytes: &[u8]) -> String {
 /// A blob of a registry.
 #[derive(Debug, Clone)]
 pub struct Blob {
-    /// Its digest.
+    /// The digest of the blob.
     pub digest: String,
-    /// Its media type.
+    /// The media type of the blob.
     pub media_type: String,
-    /// Its content.
+    /// The content of the blob.
     pub bytes: Vec<u8>,
 }
 
@@ -55,7 +55,7 @@ impl Blob {
 /// How a layer is compressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Compression {
-    /// Uncompressed.
+    /// The layer is not compressed.
     Plain,
     /// Gzip, as most layers.
     Gzip,

@@ -32,7 +32,7 @@ fn find() -> PathBuf {
     directory
 }
 
-/// Debian's static busybox.
+/// Returns the path of Debian's static busybox.
 pub fn busybox() -> PathBuf {
     directory().join("busybox")
 }

@@ -60,7 +60,7 @@ impl Leaks {
 }
 
 impl HostResources<'_> {
-    /// All processes in the host's network namespace or cgroups.
+    /// Lists all processes in the host's network namespace or cgroups.
     pub fn processes(&self) -> Vec<i32> {
         let own = i32::try_from(std::process::id()).expect("a process id is small");
         let mut found = Vec::new();
@@ -138,7 +138,7 @@ pub fn hierarchies() -> Vec<PathBuf> {
 pub struct CgroupMount {
     /// The mount point.
     pub root: PathBuf,
-    /// `cgroup` or `cgroup2`.
+    /// The type of the file system: `cgroup` or `cgroup2`.
     pub kind: String,
     /// The options of the file system, which name its controllers.
     pub options: String,

@@ -28,7 +28,7 @@ impl Random {
         least + self.below(most - least + 1)
     }
 
-    /// One of these.
+    /// Picks one of the items at random.
     pub fn one_of<'a, T>(&mut self, all: &'a [T]) -> &'a T {
         &all[self.below(all.len())]
     }

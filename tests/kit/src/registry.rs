@@ -93,7 +93,7 @@ impl Registry {
         i32::try_from(self.server.id()).expect("a process id is small")
     }
 
-    /// Host and port.
+    /// Returns the host and port of the registry.
     pub fn address(&self) -> &str {
         &self.address
     }

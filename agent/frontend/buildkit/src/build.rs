@@ -21,8 +21,8 @@ use crate::{files, llb, lock};
 pub(crate) struct Builds {
     pub(crate) engine: Arc<Engine>,
     pub(crate) sessions: Arc<Sessions>,
-    /// By the IDs that the client has chosen. Those that are over stay, because another may still
-    /// start from their result.
+    /// The builds, by the IDs that the client has chosen. Finished builds stay, because another may
+    /// still start from their result.
     pub(crate) all: Mutex<HashMap<String, Arc<Build>>>,
 }
 
@@ -60,7 +60,7 @@ impl Builds {
             .clone()
     }
 
-    /// `Control.Solve`.
+    /// Answers the call `Control.Solve`.
     pub(crate) async fn run(&self, control: SolveRequest) -> Result<SolveResponse, Status> {
         let build = self.get(&control.r#ref);
         build
@@ -97,7 +97,7 @@ impl Builds {
         blocking(move || export(&engine, request, &built, &session, &build.progress)).await
     }
 
-    /// `LLBBridge.Solve`.
+    /// Answers the call `LLBBridge.Solve`.
     pub(crate) async fn solve(
         &self,
         id: &str,
@@ -160,7 +160,7 @@ impl Builds {
             .ok_or_else(|| status(no_graphs()))
     }
 
-    /// `LLBBridge.Return`.
+    /// Answers the call `LLBBridge.Return`.
     pub(crate) fn finish(&self, id: &str, request: frontend::ReturnRequest) -> Result<(), Status> {
         self.get(id)
             .returned

@@ -23,7 +23,7 @@ pub(crate) struct Progress {
     sender: Mutex<Option<mpsc::Sender<StatusResponse>>>,
     /// `None` when the client reads the messages. Until then, they hold no step up.
     receiver: Mutex<Option<mpsc::Receiver<StatusResponse>>>,
-    /// Each with the bytes that it has downloaded.
+    /// The running steps, each with the number of bytes that it has downloaded.
     running: Mutex<HashMap<usize, (Vertex, i64)>>,
 }
 

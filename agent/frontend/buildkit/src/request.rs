@@ -113,7 +113,8 @@ impl Order<'_> {
         Ok(request)
     }
 
-    /// All that hints at which directories the client means: it doesn't say their paths.
+    /// Returns a key for the project, made of all that hints at which directories the client means.
+    /// The client doesn't send their paths.
     fn project(&self, request: &Request) -> String {
         let options = self
             .control

@@ -34,7 +34,7 @@ pub(crate) struct Sessions(watch::Sender<HashMap<String, Arc<Session>>>);
 
 #[derive(Debug)]
 pub(crate) struct Session {
-    /// The same for all builds of one client in directories of one name.
+    /// A key that is the same for all builds of one client in directories of one name.
     pub(crate) shared_key: String,
     pub(crate) runtime: Handle,
     sender: SendRequest<Body>,

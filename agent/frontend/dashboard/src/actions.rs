@@ -52,7 +52,7 @@ pub struct Plan {
     pub subject: Subject,
     /// The action.
     pub action: Action,
-    /// `Scale web`
+    /// The title of the action, such as `Scale web`.
     pub title: String,
     /// The command line, as a person would type it.
     pub command: String,

@@ -125,7 +125,7 @@ fn cluster_parts(objects: &Objects, now_ms: i64) -> Vec<String> {
     parts
 }
 
-/// `blog updating 2/3`
+/// Describes an update in progress, such as `blog updating 2/3`.
 fn progress(service: &ServiceSummary) -> Option<String> {
     let update = service
         .update

@@ -20,7 +20,7 @@ pub enum Listing {
     Events {
         /// How far to go back.
         hours: u16,
-        /// Only events that contain this, in either case.
+        /// The text that an event must contain to be listed, in upper or lower case.
         search: String,
     },
     /// The networks.
@@ -31,7 +31,7 @@ pub enum Listing {
     Volumes,
     /// The certificates of a host. Those of a cluster are on the board.
     Certificates,
-    /// All settings.
+    /// All settings of a service or a container.
     Configuration {
         /// A service of a cluster, or a container of a host.
         subject: Subject,
@@ -43,7 +43,7 @@ pub enum Listing {
 pub struct Table {
     /// The headings. `Time` is in milliseconds since 1970 (UTC).
     pub columns: Vec<&'static str>,
-    /// At most 500.
+    /// The rows of the table, at most 500.
     pub rows: Vec<Vec<String>>,
     /// What is missing, and why.
     pub note: String,

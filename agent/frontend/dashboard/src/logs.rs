@@ -33,7 +33,7 @@ pub struct LogLine {
     pub at_ms: i64,
     /// `web.1@node2`; empty for a notice.
     pub source: String,
-    /// [Printable](crate::printable) text.
+    /// The text of the line, made [printable](crate::printable).
     pub text: String,
 }
 
@@ -135,7 +135,7 @@ async fn forward(
 /// The lines that wait for a viewer.
 #[derive(Debug, Default)]
 struct Batch {
-    /// In lower case.
+    /// The text that the viewer searches for, in lower case.
     search: String,
     /// The beginnings of unfinished lines, by task and stream.
     unfinished: HashMap<(String, bool), Vec<u8>>,

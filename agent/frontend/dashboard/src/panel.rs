@@ -14,17 +14,17 @@ use crate::text::make_printable;
 pub struct Panel {
     /// The node, stack, service or task.
     pub subject: Subject,
-    /// `Task web.1`
+    /// The title of the panel, such as `Task web.1`.
     pub title: String,
-    /// Names and values.
+    /// The facts about the subject, as names and values.
     pub facts: Vec<Fact>,
-    /// Related subjects.
+    /// The links to related subjects.
     pub links: Vec<Link>,
     /// The last results of a task's health check, the newest first.
     pub health: Vec<HealthResult>,
     /// The usage of the last hour.
     pub plots: Vec<Plot>,
-    /// The newest first.
+    /// The deployments, the newest first.
     pub deployments: Vec<DeploymentDiff>,
     /// The actions that the viewer can run.
     pub offers: Vec<Offer>,
@@ -35,17 +35,17 @@ pub struct Panel {
 /// One quantity over time.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Plot {
-    /// `Memory`
+    /// The name of the quantity, such as `Memory`.
     pub title: &'static str,
     /// `12MiB (peak 20MiB, last 14 min)`
     pub summary: String,
-    /// The oldest first. Both coordinates go from 0 to 1: from the first sample to the last, and
-    /// from zero to the peak.
+    /// The points of the plot, the oldest first. Both coordinates go from 0 to 1: from the first
+    /// sample to the last, and from zero to the peak.
     pub points: Vec<(f32, f32)>,
 }
 
 impl Panel {
-    /// Without `may_act`, it offers no actions and no shell.
+    /// Builds the panel of a subject. Without `may_act`, it offers no actions and no shell.
     pub(crate) fn of(
         subject: &Subject,
         mut details: Details,

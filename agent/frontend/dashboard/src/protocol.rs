@@ -18,14 +18,14 @@ use crate::shell::Screen;
 pub enum Request {
     /// Send the panel of this subject, now and when it changes.
     Select {
-        /// `None` stops that.
+        /// The subject to show. `None` stops the updates.
         subject: Option<Subject>,
     },
     /// Send the last lines of a log, and all later ones.
     Logs {
-        /// `None` stops that.
+        /// The subject whose log is sent. `None` stops the log.
         subject: Option<Subject>,
-        /// Only lines that contain this, in either case.
+        /// The text that a line must contain to be sent, in upper or lower case.
         search: String,
     },
     /// Send a table once, in place of one that is still being made.
@@ -56,7 +56,7 @@ pub enum Request {
         subject: Option<Subject>,
         /// The width of the terminal, in characters.
         columns: u16,
-        /// Its height.
+        /// The height of the terminal, in characters.
         rows: u16,
     },
     /// Type into the shell.
@@ -87,16 +87,16 @@ pub enum Reply {
     NoPanel {
         /// The subject.
         subject: Subject,
-        /// Why not.
+        /// The reason why the subject can't be shown.
         reason: String,
     },
     /// Lines of a log.
     Logs {
-        /// Whose they are.
+        /// The subject whose log the lines belong to.
         subject: Subject,
         /// Whether they replace the earlier ones.
         reset: bool,
-        /// The oldest first.
+        /// The lines, the oldest first.
         lines: Vec<LogLine>,
     },
     /// The answer to [`Request::List`].
@@ -117,7 +117,7 @@ pub enum Reply {
     },
     /// A request has failed.
     Failed {
-        /// Why.
+        /// The reason why the request has failed.
         reason: String,
     },
     /// The content of the shell's terminal.

@@ -32,7 +32,7 @@ const MAX_INPUTS: usize = 256;
 pub enum Access {
     /// Look at everything, including logs.
     ReadOnly,
-    /// Also run actions and open shells.
+    /// Look at everything, run actions and open shells.
     Full,
 }
 

@@ -197,8 +197,8 @@ fn screen(terminal: &Terminal, ended: bool) -> Screen {
     }
 }
 
-/// Of the colours, only the 16 basic ones of the text are kept. Any background is shown as inverse
-/// text.
+/// Returns the CSS classes for a pen. Only the 16 basic colours of the text are kept. Any
+/// background is shown as inverse text.
 fn style(pen: &Pen, is_cursor: bool) -> String {
     let mut classes = Vec::new();
     if let Some(Color::Indexed(colour @ ..16)) = pen.foreground() {

@@ -3,9 +3,9 @@
 /// The maximum number of characters of a line. Longer ones are cut.
 pub(crate) const MAX_CHARS: usize = 2000;
 
-/// One line that shows `text` and can't control a terminal or reorder its neighbours. Colours are
-/// removed, other control characters become symbols such as `␛`, and the line is cut after 2,000
-/// characters.
+/// Returns one line that shows `text` and can't control a terminal or reorder its neighbours.
+/// Colours are removed, other control characters become symbols such as `␛`, and the line is cut
+/// after 2,000 characters.
 pub fn printable(text: &str) -> String {
     let mut line = String::new();
     let mut rest = text.trim_end_matches(['\n', '\r']);

@@ -22,7 +22,7 @@ pub(crate) fn detach_keys(text: Option<&str>) -> Result<DetachKeys> {
 }
 
 impl ClientInput {
-    /// Only a terminal has `keys`.
+    /// Wraps the input of a client. The detach `keys` are given only for a terminal.
     pub(crate) fn new(
         connection: Box<dyn AsyncRead + Send + Unpin>,
         keys: Option<DetachKeys>,

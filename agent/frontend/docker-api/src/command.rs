@@ -26,8 +26,8 @@ use crate::tls::{TlsListener, TlsOptions};
 
 /// How long a server that systemd has started waits for the next client.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Each upload and download takes a thread for as long as its client needs. With tokio's 512, slow
-/// ones would hold up all other requests.
+/// The most threads for blocking work. Each upload and download takes a thread for as long as its
+/// client needs. With tokio's 512, slow ones would hold up all other requests.
 const MAX_THREADS: usize = 16_384;
 
 /// Serve the Docker Engine API. `minictl docker-socket` and `minid --docker-socket` start this

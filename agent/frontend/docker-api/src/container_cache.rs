@@ -43,7 +43,7 @@ pub(crate) struct Listed {
 }
 
 impl Listed {
-    /// Its JSON, with the fields of the object `more`.
+    /// Returns the container's JSON, with the fields of the object `more` added.
     pub(crate) fn json_with(&self, more: &Value) -> String {
         format!(
             "{},{}",
@@ -54,7 +54,7 @@ impl Listed {
 }
 
 impl ContainerCache {
-    /// All containers, the newest first. It blocks.
+    /// Returns all containers, the newest first. The call blocks.
     pub(crate) fn list(&self, engine: &Engine, feed: &EventFeed) -> Result<Vec<Arc<Listed>>> {
         let mut cached = lock(&self.0);
         cached.apply_events(engine, feed)?;

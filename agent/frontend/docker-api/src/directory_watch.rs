@@ -22,7 +22,8 @@ pub(crate) struct DirectoryWatcher(OnceLock<Arc<Inotify>>);
 #[derive(Debug)]
 struct Inotify {
     descriptor: AsyncFd<OwnedFd>,
-    /// By watch descriptor, which is the same for all watches of a directory.
+    /// The watched directories, by watch descriptor, which is the same for all watches of a
+    /// directory.
     directories: Mutex<HashMap<i32, watch::Sender<()>>>,
 }
 

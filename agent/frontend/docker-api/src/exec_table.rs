@@ -37,7 +37,7 @@ pub(crate) struct Progress {
     pub(crate) phase: Phase,
     /// Its ID on the host; 0 before the start.
     pub(crate) pid: i32,
-    /// Rows and columns.
+    /// The size of the terminal, in rows and columns.
     pub(crate) size: (u16, u16),
     pub(crate) terminal: Option<Terminal>,
 }

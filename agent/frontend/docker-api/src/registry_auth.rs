@@ -44,7 +44,7 @@ pub(crate) fn credentials(headers: &HeaderMap) -> Credentials {
     from_fields(&header(headers, "x-registry-auth"))
 }
 
-/// The same, for an engine.
+/// Returns the credentials in `X-Registry-Auth` in the form that an engine takes.
 pub(crate) fn source(headers: &HeaderMap) -> CredentialSource {
     CredentialSource::Given(credentials(headers))
 }

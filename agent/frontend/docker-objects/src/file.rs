@@ -23,11 +23,11 @@ pub struct File {
     pub id: String,
     /// Its version and times.
     pub meta: Meta,
-    /// Its name.
+    /// The name of the secret or config.
     pub name: String,
-    /// Its labels.
+    /// The labels of the secret or config.
     pub labels: BTreeMap<String, String>,
-    /// Its content. That of a stored secret is left out.
+    /// The content of the file. It is left out for a stored secret.
     pub data: Bytes,
 }
 
@@ -61,7 +61,7 @@ impl File {
         }
     }
 
-    /// In Docker's form, with the content in base64.
+    /// Returns the secret or config in Docker's form, with the content in base64.
     pub fn show(&self) -> Value {
         let data = some(STANDARD.encode(&self.data));
         let spec = without_nulls(json!({ "Name": self.name, "Labels": self.labels, "Data": data }));

@@ -96,7 +96,7 @@ pub fn show(network: &Network, part: Option<&Value>) -> Value {
     })
 }
 
-/// The same with the nodes that have a part of it, as `network inspect` shows it.
+/// Returns a network with the nodes that have a part of it, as `network inspect` shows it.
 pub fn show_with_peers(reply: &NetworkReply, part: Option<&Value>) -> Value {
     let mut shown = show(&reply.network.clone().unwrap_or_default(), part);
     let peers = reply.peers.iter().filter_map(|peer| peer.peer.as_ref());

@@ -27,7 +27,7 @@ pub struct Entry<'a> {
     pub task: &'a Task,
     /// Its name, and why it waits.
     pub view: &'a TaskView,
-    /// Its service.
+    /// The service that the task belongs to.
     pub service: &'a Service,
     /// `None` if the managers no longer have it.
     pub revision: Option<&'a Revision>,
@@ -46,7 +46,7 @@ impl Entry<'_> {
         }
     }
 
-    /// In Docker's form, without registry credentials.
+    /// Returns the task in Docker's form, without registry credentials.
     pub fn show(&self, names: &Names) -> Value {
         let task = self.task;
         let slot = match self.service.spec.mode {

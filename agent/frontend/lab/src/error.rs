@@ -22,7 +22,7 @@ pub enum Error {
         reason: String,
     },
 
-    /// Only root can create namespaces and cgroups.
+    /// The caller is not root, and only root can create namespaces and cgroups.
     #[error("permission denied: run as root, for example with sudo")]
     NotRoot,
 
@@ -38,7 +38,7 @@ pub enum Error {
     OtherRoot {
         /// The lab.
         name: String,
-        /// One of its cgroups.
+        /// One of the lab's cgroups.
         cgroup: PathBuf,
     },
 
@@ -84,7 +84,7 @@ pub enum Error {
     Host {
         /// The host.
         node: String,
-        /// What it said.
+        /// The error that the host reported.
         reason: String,
     },
 
@@ -174,7 +174,7 @@ pub enum Error {
     System {
         /// What was being done, e.g. `make directory`.
         operation: &'static str,
-        /// To what.
+        /// The object of the operation.
         object: String,
         /// The refusal.
         source: io::Error,
@@ -182,7 +182,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// For `map_err`: the io error of an operation on an object.
+    /// Returns a function for `map_err` that adds the operation and its object to an I/O error.
     pub(crate) fn system<E: Into<io::Error>>(
         operation: &'static str,
         object: impl fmt::Display,

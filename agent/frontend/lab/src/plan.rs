@@ -18,7 +18,7 @@ pub struct Spec {
     pub name: String,
     /// How many managers; at least one.
     pub managers: usize,
-    /// How many workers.
+    /// The number of workers.
     pub workers: usize,
     /// Where the hosts' addresses come from: the eleventh and those after it.
     pub subnet: Ipv4Net,
@@ -46,7 +46,7 @@ pub struct Plan {
 /// A host with its daemon.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Node {
-    /// `node1`, `node2`, ...
+    /// The name of the node: `node1`, `node2` and so on.
     pub name: String,
     /// Its role when the cluster is created.
     pub role: Role,
@@ -63,7 +63,7 @@ pub struct Node {
 pub enum Role {
     /// Takes part in consensus.
     Manager,
-    /// Runs tasks only.
+    /// The node only runs tasks.
     Worker,
 }
 

@@ -18,7 +18,7 @@ use crate::up::wait_for_sockets;
 /// A node as it is now.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodeView {
-    /// What was planned.
+    /// The node as it was planned.
     pub node: Node,
     /// The daemon's pid while it lives.
     pub pid: Option<i32>,
@@ -35,9 +35,9 @@ pub struct NodeView {
 pub enum Condition {
     /// The host is up and its daemon was never started.
     Absent,
-    /// It runs.
+    /// The daemon is running.
     Running,
-    /// SIGSTOP holds it.
+    /// The daemon is held by SIGSTOP.
     Paused,
     /// It ended by itself with this code.
     Exited(i32),

@@ -33,7 +33,7 @@ pub struct Entry {
     pub path: PathBuf,
     /// `file`, `directory`, `link` or `special`.
     pub kind: &'static str,
-    /// Its length.
+    /// The length of the file in bytes.
     pub bytes: u64,
     /// Its permissions, owner and time.
     pub attributes: mirror::Attributes,

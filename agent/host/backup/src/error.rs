@@ -16,7 +16,7 @@ pub enum Error {
     /// No key of the repository fits.
     #[error("wrong password: use the one with which the first backup was made")]
     WrongPassword,
-    /// Another process, which is described, has a lock that excludes ours.
+    /// Another process has a lock that excludes ours. The text describes that process.
     #[error("it is locked by {0}; try again when that has ended")]
     Locked(String),
     /// The storage or a local disk has failed.

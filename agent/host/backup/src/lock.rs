@@ -186,7 +186,8 @@ impl Lock {
         }
     }
 
-    /// If it fails with [`Error::Locked`], the lock is still a shared one.
+    /// Makes the lock exclusive. If that fails with [`Error::Locked`], the lock is still a shared
+    /// one.
     pub(crate) fn make_exclusive(&self, patience: Duration) -> Result<()> {
         self.acquire(Mode::Exclusive, patience, || self.make_shared())
     }

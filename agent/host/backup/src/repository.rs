@@ -46,9 +46,9 @@ pub(crate) struct Repository {
 /// The backups of a repository.
 #[derive(Default)]
 pub(crate) struct Listing {
-    /// Oldest first.
+    /// The backups, the oldest first.
     pub(crate) backups: Vec<Backup>,
-    /// The same in the library's form.
+    /// The backups in the form that `rustic_core` uses.
     pub(crate) snapshots: Vec<SnapshotFile>,
     /// The files in `snapshots/` that are damaged.
     pub(crate) unreadable: Vec<Id>,

@@ -194,7 +194,7 @@ pub(crate) struct Output<'a> {
     path: Vec<CString>,
     /// The directories that stay empty, because other volumes are mounted on them.
     covered: Vec<PathBuf>,
-    /// By inode: the first path of a file with several names.
+    /// The first path of each file with several names, by inode.
     links: HashMap<u64, Vec<CString>>,
     /// Whether the directory is among the files of the host, and not a volume.
     is_on_host: bool,

@@ -9,8 +9,8 @@ use crate::error::{Error, Result};
 use crate::progress::Running;
 use crate::request::{Request, Source};
 
-/// In a plan, the image of an additional context that has no reference is this and the context's
-/// name.
+/// The prefix that, followed by the context's name, names the image of an additional context in a
+/// plan, if that image has no reference.
 pub(crate) const OF_CONTEXT: &str = "the context ";
 
 /// Returns an image whose layers are kept as long as the lease and the request.

@@ -8,7 +8,7 @@ use crate::document::{Document, Steps};
 #[derive(Debug)]
 pub struct Built {
     pub(crate) documents: Vec<(images::Platform, Document)>,
-    /// Those of all stages.
+    /// The steps of all stages.
     pub(crate) steps: Steps,
     pub(crate) lease: Lease,
     /// How many steps were reported.

@@ -247,7 +247,7 @@ impl Instructions {
         }
     }
 
-    /// Such as `Dockerfile:7`.
+    /// Returns a place in the Dockerfile for messages, such as `Dockerfile:7`.
     pub(crate) fn place(&self, lines: Option<Lines>) -> String {
         match lines {
             Some(lines) => format!("{}:{}", self.name, lines.first),

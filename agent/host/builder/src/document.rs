@@ -14,7 +14,7 @@ pub(crate) type Steps = BTreeMap<Digest, CachedStep>;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Document {
-    /// Bottom first.
+    /// The layers of the image, the lowest first.
     pub(crate) layers: Vec<Layer>,
     pub(crate) platform: Platform,
     pub(crate) config: Config,
@@ -34,7 +34,7 @@ pub(crate) struct Document {
 }
 
 impl Document {
-    /// `scratch`.
+    /// Returns the document of the empty image, `scratch`.
     pub(crate) fn empty(platform: Platform) -> Document {
         Document {
             layers: Vec::new(),
@@ -105,7 +105,7 @@ impl Document {
         self.created = time.or(self.created.take());
     }
 
-    /// Without `rootfs`, which the store adds.
+    /// Returns the image's configuration as JSON, without `rootfs`, which the store adds.
     pub(crate) fn to_json(&self) -> Value {
         let mut document = json!({
             "os": self.platform.os,

@@ -48,7 +48,7 @@ pub enum Error {
     /// A file can't be read or written.
     #[error("can't {operation} {path}")]
     Io {
-        /// Such as `read`.
+        /// The operation that failed, such as `read`.
         operation: &'static str,
         /// The file.
         path: String,
@@ -75,7 +75,7 @@ impl Error {
         }
     }
 
-    /// For `map_err`: names the operation and the file.
+    /// Returns a function for `map_err` that adds the operation and the file to an I/O error.
     pub fn io<E: Into<io::Error>>(
         operation: &'static str,
         path: &(impl AsRef<Path> + ?Sized),

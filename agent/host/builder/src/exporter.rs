@@ -14,13 +14,13 @@ use crate::error::{Error, Result};
 /// One copy of a build's result.
 #[derive(Debug, Clone, Default)]
 pub struct Output {
-    /// Where it goes.
+    /// The place where the result goes.
     pub target: Target,
     /// Names for the image, in addition to those of the request.
     pub names: Vec<String>,
-    /// For its manifests and its index.
+    /// The annotations for the image's manifests and its index.
     pub annotations: Vec<Annotation>,
-    /// With `SOURCE_DATE_EPOCH`, files keep modification times that are later than it. That affects
+    /// Whether files keep modification times that are later than `SOURCE_DATE_EPOCH`. That affects
     /// all outputs of the build.
     pub(crate) keep_file_times: bool,
     pub(crate) zstd: Option<Zstd>,
@@ -32,7 +32,7 @@ pub enum Target {
     /// The image, in the store.
     #[default]
     Image,
-    /// The same, and in the registries of its names.
+    /// The image goes into this host's store, and into the registries of its names.
     Registry,
     /// The image, in the repositories of its names, without a tag.
     RegistryByDigest,
@@ -45,7 +45,7 @@ pub enum Target {
     Archive(Option<PathBuf>),
     /// The image, in an OCI layout.
     Layout(Arc<dyn Layout>),
-    /// Only the build cache.
+    /// The result stays only in the build cache.
     CacheOnly,
 }
 
@@ -53,14 +53,14 @@ pub enum Target {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Zstd {
     pub(crate) level: i32,
-    /// Those of the base image too.
+    /// Whether the layers of the base image are compressed with zstd too.
     pub(crate) is_forced: bool,
 }
 
 /// A build cache outside this host's store.
 #[derive(Debug, Clone)]
 pub struct ExternalCache {
-    /// Where it is.
+    /// The place where the cache is kept.
     pub place: CachePlace,
     /// An export has the steps of all stages, not only those of the image.
     pub(crate) all_stages: bool,
@@ -100,7 +100,7 @@ impl Output {
         Output::new(&kind, attributes)
     }
 
-    /// The same for a type and its attributes.
+    /// Creates an output from a type and its attributes.
     ///
     /// # Errors
     /// [`Error::Invalid`], also for an attribute that would have no effect.
@@ -230,7 +230,8 @@ impl ExternalCache {
         })
     }
 
-    /// The same for a type and its attributes. `layout` gets a directory, and a digest or a tag.
+    /// Creates an external cache from a type and its attributes. `layout` gets a directory, and a
+    /// digest or a tag.
     ///
     /// # Errors
     /// [`Error::Invalid`].

@@ -33,7 +33,7 @@ pub struct Exported {
     pub id: Option<Digest>,
     /// Its manifest or index.
     pub root: Option<Blob>,
-    /// Its names.
+    /// The names of the image.
     pub names: Vec<Reference>,
     /// Whether a registry has got it.
     pub is_pushed: bool,
@@ -153,7 +153,7 @@ struct Exporter<'a> {
     request: &'a Request,
     built: &'a Built,
     tracker: Tracker<'a>,
-    /// For the documents and the blobs that are made here.
+    /// The lease that keeps the documents and the blobs that the export makes.
     lease: Lease,
 }
 

@@ -39,7 +39,7 @@ pub enum Outcome {
     Done,
     /// Its result was there already.
     Cached,
-    /// It has failed.
+    /// The step has failed.
     Failed,
     /// It was stopped.
     Cancelled,

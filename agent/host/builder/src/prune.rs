@@ -18,7 +18,7 @@ const IN_USE: &str = "a running build";
 /// Something in the build cache.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CacheItem {
-    /// Hexadecimal.
+    /// The ID of the item, in hexadecimal.
     pub id: String,
     /// The part of the cache that it belongs to.
     pub kind: CacheKind,
@@ -57,7 +57,7 @@ impl CacheKind {
 /// What to remove from the build cache.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PruneSpec {
-    /// Also forget steps whose layers are part of an image. That frees no space.
+    /// Whether to also forget steps whose layers are part of an image. That frees no space.
     pub all: bool,
     /// Keep what was used after this.
     pub until: Option<SystemTime>,
@@ -68,7 +68,7 @@ pub struct PruneSpec {
 /// What was removed from the build cache.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PruneReport {
-    /// What was removed.
+    /// The items that were removed.
     pub removed: Vec<CacheItem>,
     /// What was kept, and why.
     pub kept: Vec<(CacheItem, String)>,

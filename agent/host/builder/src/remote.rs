@@ -29,7 +29,7 @@ pub fn download(url: &str, path: &Path) -> Result<()> {
     download_for(None, url, path)
 }
 
-/// The same for a step, which shows the progress and can cancel.
+/// Downloads `url` to `path`. A `step` shows the progress, and can cancel the download.
 pub(crate) fn download_for(step: Option<&Running<'_>>, url: &str, path: &Path) -> Result<()> {
     let failed = |why: String| Error::External {
         operation: format!("download {}", without_password(url)),

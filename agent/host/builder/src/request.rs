@@ -22,7 +22,7 @@ pub struct Request {
     pub dockerfile: Dockerfile,
     /// Additional contexts. They replace stages and images of the same name.
     pub contexts: BTreeMap<String, Source>,
-    /// Values for `ARG`. `SOURCE_DATE_EPOCH` also sets the times in the image.
+    /// The values for `ARG` instructions. `SOURCE_DATE_EPOCH` also sets the times in the image.
     pub args: BTreeMap<String, String>,
     /// The stage to build; `None` is the last one.
     pub target: Option<String>,
@@ -46,7 +46,7 @@ pub struct Request {
     pub pull: bool,
     /// Run all steps, even those that are in the cache.
     pub no_cache: bool,
-    /// The same for these stages only.
+    /// The stages whose steps all run, even those that are in the cache.
     pub no_cache_stages: Vec<String>,
     /// Secrets for `RUN --mount=type=secret`, by ID.
     pub secrets: BTreeMap<String, Secret>,
@@ -135,7 +135,7 @@ pub enum Dockerfile {
     Default,
     /// A file. A relative path starts at the context.
     Path(PathBuf),
-    /// This text.
+    /// The instructions are given as text.
     Text(String),
     /// The name and the text of a file that has been read.
     Read(String, String),
@@ -148,6 +148,6 @@ pub enum Secret {
     File(PathBuf),
     /// An environment variable of this process.
     Env(String),
-    /// The value itself.
+    /// The value is given directly.
     Value(String),
 }

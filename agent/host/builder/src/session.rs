@@ -26,7 +26,7 @@ pub(crate) struct Session<'a> {
     pub(crate) cache: Cache,
     pub(crate) lease: Lease,
     pub(crate) imports: Imports,
-    /// `SOURCE_DATE_EPOCH`.
+    /// The time that `SOURCE_DATE_EPOCH` sets.
     pub(crate) epoch: Option<Timestamp>,
     /// The main context has no name.
     pub(crate) contexts: BTreeMap<Option<String>, Context<'a>>,

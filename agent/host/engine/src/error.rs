@@ -21,7 +21,7 @@ pub enum ErrorKind {
     Invalid,
     /// The machine or the network did not allow it: no permission, no space, no connection.
     Environment,
-    /// Possible, but refused.
+    /// The operation is possible, but was refused.
     Refused,
     /// The container's command could not be executed: exit code 126.
     CommandNotExecutable,
@@ -49,7 +49,7 @@ pub enum Error {
     NotFound {
         /// The noun.
         what: &'static str,
-        /// As it was requested.
+        /// The name as it was requested.
         name: String,
     },
     /// An image that is needed is not on this host.
@@ -60,7 +60,7 @@ pub enum Error {
     Ambiguous {
         /// The noun.
         what: &'static str,
-        /// As it was requested.
+        /// The prefix as it was requested.
         prefix: String,
     },
     /// The container's name is taken.
@@ -86,7 +86,7 @@ pub enum Error {
     /// The request contradicts itself or the image.
     #[error("{0}")]
     Invalid(String),
-    /// Possible, but refused.
+    /// The operation is possible, but was refused.
     #[error("{0}")]
     Refused(String),
     /// Something of the machine is missing.
@@ -97,7 +97,7 @@ pub enum Error {
     Backup {
         /// The ID of the volume.
         volume_id: String,
-        /// Why.
+        /// The reason for the failure.
         failure: spec::backup::Failure,
     },
     /// The container's first process could not be executed.
@@ -144,7 +144,7 @@ pub enum Error {
         .files.display()
     )]
     DamagedVolume {
-        /// Its name.
+        /// The name of the volume.
         name: String,
         /// The directory with its files.
         files: PathBuf,
@@ -160,11 +160,11 @@ pub enum Error {
     /// A volume can't be mounted.
     #[error("mount volume {volume} ({device})")]
     Volume {
-        /// Its name.
+        /// The name of the volume.
         volume: String,
         /// The type and the device.
         device: String,
-        /// Why not.
+        /// The reason why the volume can't be mounted.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The runtime.

@@ -45,7 +45,7 @@ impl Engine {
         heal::heal(self)
     }
 
-    /// All containers, newest first; without `all`, only running, paused and restarting ones.
+    /// Lists all containers, newest first; without `all`, only running, paused and restarting ones.
     pub fn containers(&self, all: bool) -> Result<Vec<Container>> {
         let endpoints = self.networks.endpoints()?;
         let mut result = Vec::new();
@@ -76,14 +76,14 @@ impl Engine {
         Ok(ids.filter_map(with_time).collect())
     }
 
-    /// One error for each container that [`containers`](Self::containers) leaves out because its
-    /// record is damaged.
+    /// Returns one error for each container that [`containers`](Self::containers) leaves out
+    /// because its record is damaged.
     pub fn damaged_containers(&self) -> Result<Vec<Error>> {
         Ok(records::readable(&self.layout)?.1)
     }
 
-    /// Like [`containers`](Self::containers), to find out what is unused: fails if a record is
-    /// damaged.
+    /// Lists containers like [`containers`](Self::containers), but fails if a record is damaged.
+    /// Use it to find out what is unused.
     pub(crate) fn containers_without_doubt(&self, all: bool) -> Result<Vec<Container>> {
         records::all(&self.layout)?;
         self.containers(all)
@@ -144,7 +144,7 @@ impl Engine {
         stop::stop(self, name, timeout)
     }
 
-    /// The same, with another signal than the container's stop signal.
+    /// Stops a container like [`stop`](Self::stop), but with `signal` in place of its stop signal.
     pub fn stop_with(&self, name: &str, signal: &str, timeout: Option<i64>) -> Result<()> {
         spec::signal::parse(signal)?;
         let mut record = records::find(&self.layout, name)?;
@@ -244,7 +244,8 @@ impl Engine {
         logs::logs(self, name, options, None, each)
     }
 
-    /// The same; broken off when `stop` becomes readable, or the other end of it is closed.
+    /// Reads a container's log like [`logs`](Self::logs), until `stop` becomes readable or its
+    /// other end is closed.
     pub fn logs_until(
         &self,
         name: &str,
@@ -273,8 +274,8 @@ impl Engine {
         exec::command(self, name, spec)
     }
 
-    /// The same, for a caller that stays, and that has recorded the event `exec_create` with this
-    /// `id`.
+    /// Prepares a process in a running container, for a caller that stays and has recorded the
+    /// event `exec_create` with this `id`.
     pub fn tracked_exec(&self, record: &Record, spec: &ExecSpec, id: &str) -> Result<TrackedExec> {
         exec::tracked(self, record, spec, id)
     }
@@ -359,12 +360,12 @@ impl Engine {
         update::update(self, container, limits, restart)
     }
 
-    /// All networks with a readable definition, the default network first.
+    /// Lists all networks with a readable definition, the default network first.
     pub fn networks(&self) -> Result<Vec<Network>> {
         Ok(self.networks.list()?)
     }
 
-    /// One error for each damaged network definition.
+    /// Returns one error for each damaged network definition.
     pub fn damaged_networks(&self) -> Result<Vec<Error>> {
         Ok(self
             .networks

@@ -18,7 +18,7 @@ use crate::lifecycle::remove;
 use crate::state::layout::Layout;
 use crate::volume;
 
-/// What to remove.
+/// The kinds of objects that a prune removes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PruneSpec {
     /// Containers that don't run.
@@ -27,11 +27,11 @@ pub struct PruneSpec {
     pub networks: bool,
     /// Anonymous volumes that no container uses.
     pub volumes: bool,
-    /// Named ones too.
+    /// Whether unused volumes with a name are removed too.
     pub all_volumes: bool,
     /// Images without a name that no container uses.
     pub images: bool,
-    /// Named ones too.
+    /// Whether unused images with a name are removed too.
     pub all_images: bool,
     /// Remove only objects that meet all of these.
     pub conditions: Vec<PruneCondition>,
@@ -114,18 +114,18 @@ impl PruneCondition {
     }
 }
 
-/// What was removed.
+/// The objects that a prune has removed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PruneReport {
-    /// Ids.
+    /// The IDs of the removed containers.
     pub containers: Vec<String>,
-    /// Names.
+    /// The names of the removed networks.
     pub networks: Vec<String>,
-    /// Names.
+    /// The names of the removed volumes.
     pub volumes: Vec<String>,
-    /// References and ids.
+    /// The references and IDs of the removed images.
     pub images: Vec<String>,
-    /// Bytes.
+    /// The space that was freed, in bytes.
     pub space: u64,
 }
 

@@ -92,7 +92,7 @@ struct Walk<'a> {
     known: IndexReader,
     index: IndexWriter,
     blocks: BlockReader,
-    /// By inode: the first path of a file with several names, and how many are still to come.
+    /// The files with several names, by inode: the first path, and how many are still to come.
     links: HashMap<(u64, u64), (Vec<CString>, u64)>,
     path: Vec<CString>,
     /// The `Enter` and `Open` that lead here. They are only sent if something has changed.

@@ -90,7 +90,7 @@ pub(crate) struct IndexReader {
 }
 
 impl IndexReader {
-    /// Without an index, it describes an empty tree.
+    /// Creates a reader for an index. Without an index, it describes an empty tree.
     pub(crate) fn new(index: Option<Index>) -> io::Result<Self> {
         let mut input = index.map(|index| BufReader::new(index.file));
         input.as_mut().map_or(Ok(()), Seek::rewind)?;

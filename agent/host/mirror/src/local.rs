@@ -36,7 +36,7 @@ impl Mirror {
         Ok(())
     }
 
-    /// See [`Index::checksum`].
+    /// Returns the checksum of the mirror's index, if it has one. See [`Index::checksum`].
     pub fn checksum(&self) -> Option<&str> {
         self.index.as_ref()?.checksum()
     }

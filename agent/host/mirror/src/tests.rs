@@ -12,7 +12,7 @@ use crate::blocks::WINDOW;
 use crate::source::SETTLE_SECONDS;
 use crate::*;
 
-/// All that must be equal, found without the code under test.
+/// Describes all that must be equal in two trees, without using the code under test.
 fn describe(top: &Path) -> BTreeMap<PathBuf, String> {
     let mut found = BTreeMap::new();
     let mut pending = vec![top.to_owned()];

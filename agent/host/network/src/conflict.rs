@@ -8,14 +8,14 @@ use crate::error::Holder;
 use crate::model::{Endpoint, PortMapping};
 use crate::protocol::Protocol;
 
-/// Who uses a port that is taken.
+/// The user of a port that is taken.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum PortUse {
     /// A process or an endpoint holds it.
     By(Holder),
-    /// Only closed connections (TIME_WAIT) use it, which a listener may ignore.
+    /// Only closed connections (TIME_WAIT) use the port, which a listener may ignore.
     TimeWait,
-    /// That can't be found out.
+    /// The user of the port can't be found out.
     Unknown,
 }
 

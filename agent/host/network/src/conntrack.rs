@@ -20,13 +20,13 @@ use crate::protocol::Protocol;
 /// A TCP or UDP flow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Flow {
-    /// tcp or udp.
+    /// The protocol of the flow: TCP or UDP.
     pub protocol: Protocol,
     /// Where its first packet was sent to.
     pub destination: (IpAddr, u16),
     /// Where its answers come from: the translated destination.
     pub answered_by: (IpAddr, u16),
-    /// `enum tcp_conntrack`.
+    /// The state of a TCP flow, as a value of the kernel's `enum tcp_conntrack`.
     pub tcp_state: Option<u8>,
     /// Whether packets were seen in both directions.
     pub answered: bool,
@@ -36,11 +36,11 @@ pub struct Flow {
     pub remaining: u32,
 }
 
-/// Which flows the kernel returns. It always scans all flows of the host, but returning them all
-/// takes ten times longer.
+/// Selects the flows that the kernel returns. It always scans all flows of the host, but returning
+/// them all takes ten times longer.
 #[derive(Debug, Clone, Copy)]
 pub enum FlowFilter<'a> {
-    /// Those that one of these addresses answers.
+    /// The flows that one of these addresses answers.
     AnsweredBy(&'a BTreeSet<IpAddr>),
     /// UDP flows.
     Udp,
@@ -109,19 +109,19 @@ const ID: u16 = 12;
 const FILTER: u16 = 25;
 const FILTER_REPLY: u16 = 2;
 const STATUS_MASK: u16 = 26;
-/// Within a tuple.
+/// The attribute of a tuple that holds its addresses.
 const IP: u16 = 1;
 const PROTOCOL: u16 = 2;
 // Fields of a tuple that a filter goes by (net/netfilter/nf_internals.h).
 const FILTER_SOURCE: u32 = 1;
 const FILTER_PROTOCOL: u32 = 1 << 3;
 const UDP: u8 = 17;
-/// `IPS_SEEN_REPLY`.
+/// The status bit `IPS_SEEN_REPLY`.
 const SEEN_REPLY: u32 = 1 << 1;
-/// `IPS_ASSURED`.
+/// The status bit `IPS_ASSURED`.
 const ASSURED: u32 = 1 << 2;
 
-/// With more IPv4 addresses than this, it is faster to dump all flows.
+/// The most IPv4 addresses that are queried one by one. With more, it is faster to dump all flows.
 const ONE_BY_ONE: usize = 8;
 
 /// Flows, each with the tuple of its answers and its id (as attributes, ready to be sent back).
@@ -319,7 +319,7 @@ struct Tuple {
     destination: (IpAddr, u16),
 }
 
-/// See `enum ctattr_tuple`.
+/// Parses the attributes of a tuple (`enum ctattr_tuple`).
 fn read_tuple(tuple: &[u8]) -> Option<Tuple> {
     let ip = find(tuple, IP)?;
     let proto = find(tuple, PROTOCOL)?;

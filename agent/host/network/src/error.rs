@@ -75,11 +75,11 @@ pub enum Error {
     RangeInUse {
         /// The network's name.
         network: String,
-        /// Its range.
+        /// The range of the network.
         subnet: IpNet,
         /// What it collides with.
         other: IpNet,
-        /// Whose that is.
+        /// The owner of the range that it collides with.
         owner: String,
     },
 
@@ -136,7 +136,7 @@ pub enum Error {
     NoAddressLeft {
         /// The network's name.
         network: String,
-        /// Its subnet.
+        /// The subnet of the network.
         subnet: IpNet,
     },
 
@@ -156,9 +156,9 @@ pub enum Error {
         address: IpAddr,
         /// The host port asked for.
         port: u16,
-        /// tcp or udp.
+        /// The protocol of the port: TCP or UDP.
         protocol: Protocol,
-        /// Who has it, where that can be found out.
+        /// The holder of the port, if that can be found out.
         holder: Option<Holder>,
     },
 
@@ -169,7 +169,7 @@ pub enum Error {
         address: IpAddr,
         /// The host port asked for.
         port: u16,
-        /// tcp or udp.
+        /// The protocol of the port: TCP or UDP.
         protocol: Protocol,
     },
 
@@ -178,7 +178,7 @@ pub enum Error {
     Resolver {
         /// The network that needed it.
         network: String,
-        /// What was seen.
+        /// The failure that was seen.
         reason: String,
     },
 
@@ -207,19 +207,19 @@ pub enum Error {
     System {
         /// What was being done, e.g. `create link`.
         operation: &'static str,
-        /// To what.
+        /// The object of the operation.
         object: String,
         /// The cause.
         source: io::Error,
     },
 }
 
-/// Who holds a port.
+/// The holder of a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Holder {
     /// A process of this host.
     Process {
-        /// Its pid.
+        /// The ID of the process.
         pid: i32,
         /// Its command name, as in /proc/PID/comm.
         command: String,
@@ -316,7 +316,7 @@ impl Error {
         }
     }
 
-    /// For `map_err`: the io error of an operation on an object.
+    /// Returns a function for `map_err` that adds the operation and its object to an I/O error.
     pub fn system<E: Into<io::Error>>(
         operation: &'static str,
         object: impl fmt::Display,

@@ -73,7 +73,7 @@ pub struct Listeners {
 }
 
 impl Listeners {
-    /// Those of the namespace of a process; none if it has ended.
+    /// Reads the listeners in the network namespace of a process; none if it has ended.
     pub fn of_process(pid: i32) -> Listeners {
         let read = |name| fs::read_to_string(format!("/proc/{pid}/net/{name}")).unwrap_or_default();
         Listeners::parse(&(read("tcp") + &read("tcp6")))

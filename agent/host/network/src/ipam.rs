@@ -57,7 +57,8 @@ pub(crate) fn collision(
 
 /// Above this number, a host's ranges are merged into wider ones.
 const MANY: usize = 64;
-/// Only private ranges matter: a host may have hundreds of thousands of routes to other addresses.
+/// The private IPv4 ranges. Only they matter: a host may have hundreds of thousands of routes to
+/// other addresses.
 const PRIVATE: [([u8; 4], u8); 4] = [
     ([10, 0, 0, 0], 8),
     ([100, 64, 0, 0], 10),
@@ -109,8 +110,8 @@ pub(crate) fn candidates(
         .filter(move |address| *address != gateway)
 }
 
-/// The same for several ranges, each with its gateway: first what is left of the range of `last`,
-/// then the next ones. Comes with the gateway of each address.
+/// Returns the usable addresses of several ranges, each address with its gateway: first what is
+/// left of the range of `last`, then the next ranges.
 pub(crate) fn candidates_of(
     ranges: &[(Ipv4Net, Ipv4Addr)],
     last: Option<Ipv4Addr>,
@@ -126,7 +127,7 @@ pub(crate) fn candidates_of(
         })
 }
 
-/// The same, with recently released addresses at the end, in their order.
+/// Moves recently released addresses to the end of the candidates, in the order of `released`.
 pub(crate) fn released_last(
     candidates: impl Iterator<Item = (Ipv4Addr, Ipv4Addr)>,
     released: &[Ipv4Addr],

@@ -29,7 +29,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// An endpoint that lingers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lingering {
-    /// Without its ports, which may belong to another endpoint by now.
+    /// The endpoint without its ports, which may belong to another endpoint by now.
     pub(crate) endpoint: Endpoint,
     /// Its network, which may be removed meanwhile.
     pub(crate) network: Network,

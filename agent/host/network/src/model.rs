@@ -60,7 +60,7 @@ pub struct Network {
     /// Driver options as given.
     #[serde(default)]
     pub options: BTreeMap<String, String>,
-    /// The same options, parsed.
+    /// The driver's options, parsed.
     #[serde(default)]
     pub settings: DriverOptions,
     /// When it was made.
@@ -177,9 +177,9 @@ pub(crate) fn first_host(range: Ipv4Net) -> Ipv4Addr {
 pub struct OverlaySpec {
     /// The cluster's id of it: letters and digits.
     pub id: String,
-    /// Its name.
+    /// The name of the network.
     pub name: String,
-    /// Its whole range.
+    /// The whole range of the network.
     pub subnet: Ipv4Net,
     /// The parts of it that are this host's, at least one.
     pub slices: Vec<Ipv4Net>,
@@ -212,13 +212,13 @@ pub struct Problem {
 /// What [`Networks::create`](crate::Networks::create) is asked for.
 #[derive(Debug, Clone, Default)]
 pub struct NetworkSpec {
-    /// Its name: `[a-zA-Z0-9][a-zA-Z0-9_.-]*`.
+    /// The name of the network: `[a-zA-Z0-9][a-zA-Z0-9_.-]*`.
     pub name: String,
-    /// Any but `Overlay`.
+    /// The driver of the network, which must not be `Overlay`.
     pub driver: Driver,
-    /// Without one of IPv4, it gets the next free one of the pools.
+    /// The subnets of the network. Without an IPv4 subnet, it gets the next free one of the pools.
     pub subnets: Vec<Subnet>,
-    /// Without a subnet of IPv6, it gets a random private one.
+    /// Whether the network has IPv6. Without an IPv6 subnet, it gets a random private one.
     pub ipv6: bool,
     /// No way out of the network.
     pub internal: bool,
@@ -238,7 +238,7 @@ pub struct PortMapping {
     pub host_port: u16,
     /// The endpoint's port.
     pub container_port: u16,
-    /// tcp or udp.
+    /// The protocol of the port: TCP or UDP.
     pub protocol: Protocol,
 }
 
@@ -286,7 +286,7 @@ pub(crate) fn loopback_for(address: Ipv6Addr) -> Ipv4Addr {
 }
 
 impl fmt::Display for PortMapping {
-    /// As `docker ps` shows it: `0.0.0.0:8080->80/tcp`, `[::1]:8080->80/tcp`.
+    /// Formats the mapping as `docker ps` does: `0.0.0.0:8080->80/tcp`, `[::1]:8080->80/tcp`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -318,7 +318,7 @@ pub struct EndpointSpec<'a> {
     pub dns: Vec<IpAddr>,
     /// A fixed address; `None` takes the next free one.
     pub ip: Option<Ipv4Addr>,
-    /// The same for IPv6.
+    /// A fixed IPv6 address; `None` leaves the choice to the network.
     pub ip6: Option<Ipv6Addr>,
     /// Further addresses, which are not routed.
     pub link_local_ips: &'a [IpAddr],
@@ -354,9 +354,9 @@ pub struct Attachment {
 /// A process that serves published ports itself.
 #[derive(Debug, Clone, Copy)]
 pub enum Ingress {
-    /// That of a node, for services.
+    /// The ingress of a node, for services.
     Cluster,
-    /// That of this host, for its own containers.
+    /// The ingress of this host, for its own containers.
     Host,
 }
 
@@ -379,7 +379,7 @@ pub struct Endpoint {
     pub host_ifname: String,
     /// The name that others find it by.
     pub hostname: String,
-    /// Further names.
+    /// Further names of the endpoint.
     #[serde(default)]
     pub aliases: Vec<String>,
     /// Name servers for names outside its networks; if empty, the host's are used.
@@ -388,7 +388,7 @@ pub struct Endpoint {
     /// The inode of its network namespace.
     #[serde(default)]
     pub netns: u64,
-    /// Its address.
+    /// The IPv4 address of the endpoint.
     pub ip: Ipv4Addr,
     /// Its IPv6 address, if the network has IPv6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -401,7 +401,7 @@ pub struct Endpoint {
     pub mac: String,
     /// The MTU in bytes.
     pub mtu: u32,
-    /// What it publishes.
+    /// The ports that the endpoint publishes.
     #[serde(default)]
     pub ports: Vec<PortMapping>,
     /// The group whose endpoints share the clients of ports that several of them publish.
@@ -433,7 +433,7 @@ impl Endpoint {
         !self.internal && !self.is_direct()
     }
 
-    /// Its IPv4 address, and its IPv6 address if it has one.
+    /// Returns the endpoint's IPv4 address, and its IPv6 address if it has one.
     pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         std::iter::once(self.ip.into()).chain(self.ipv6.map(IpAddr::V6))
     }

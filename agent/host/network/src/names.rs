@@ -123,7 +123,8 @@ pub(crate) fn mac_of(ip: Ipv4Addr) -> MacAddr {
     MacAddr([0x02, 0x4d, a, b, c, d])
 }
 
-/// The same for a host's encrypted link. It differs, so that a frame shows which link it came from.
+/// Derives the Ethernet address of a host's encrypted link from the IP address. It differs from
+/// that of the plain link, so that a frame shows which link it came from.
 pub(crate) fn encrypted_mac_of(ip: Ipv4Addr) -> MacAddr {
     let [a, b, c, d] = ip.octets();
     MacAddr([0x02, 0x57, a, b, c, d])

@@ -76,7 +76,7 @@ impl Networks {
         Ok(all)
     }
 
-    /// One error for each network whose definition is damaged.
+    /// Returns one error for each network whose definition is damaged.
     pub fn damaged(&self) -> Result<Vec<Error>> {
         Ok(self.state.defined()?.1)
     }

@@ -28,8 +28,8 @@ impl Networks {
         self.reserve_ports_beside(ports, &[])
     }
 
-    /// The same, but shares the `held` ports with their holders, which have
-    /// [allowed](allow_sharing) that.
+    /// Reserves ports like [`reserve_ports`](Self::reserve_ports), but shares the `held` ports with
+    /// their holders, which have [allowed](allow_sharing) that.
     pub fn reserve_ports_beside(
         &self,
         ports: &[PortMapping],
@@ -167,7 +167,7 @@ const DISCARD: u16 = 9;
 enum Ipv6Clients {
     /// It takes them, to be forwarded.
     Forwarded,
-    /// They are refused, and try IPv4.
+    /// Clients are refused, and try IPv4.
     Refused,
 }
 

@@ -57,13 +57,13 @@ impl State {
         read(&self.run.join(SHARED_NAMES))
     }
 
-    /// Writes them.
+    /// Writes the names of the networks that are shared with other hosts.
     pub(crate) fn put_shared_names(&self, names: &SharedNames) -> Result<()> {
         make_dir(&self.run)?;
         write_over(&self.run.join(SHARED_NAMES), names)
     }
 
-    /// Removes them.
+    /// Removes the names of the networks that are shared with other hosts.
     pub(crate) fn remove_shared_names(&self) -> Result<()> {
         remove(&self.run.join(SHARED_NAMES))
     }
@@ -73,7 +73,7 @@ impl State {
         Ok(read(&self.open_ports_file(of))?.unwrap_or_default())
     }
 
-    /// Writes them.
+    /// Records the ports that are open for an ingress.
     pub(crate) fn put_open_ports(&self, of: Ingress, ports: &BTreeSet<u16>) -> Result<()> {
         if ports.is_empty() {
             return remove(&self.open_ports_file(of));
@@ -87,7 +87,7 @@ impl State {
         Ok(read(&self.node_file())?.unwrap_or_default())
     }
 
-    /// Writes that.
+    /// Records whether this host is a node of a cluster.
     pub(crate) fn put_is_node(&self, is_node: bool) -> Result<()> {
         if !is_node {
             return remove(&self.node_file());
@@ -121,8 +121,8 @@ impl State {
             .map_err(Error::system("lock", path.display()))
     }
 
-    /// All networks except the predefined one, by name. One with a damaged definition is included
-    /// while it has endpoints, so that they stay connected.
+    /// Lists all networks except the predefined one, sorted by name. One with a damaged definition
+    /// is included while it has endpoints, so that they stay connected.
     pub(crate) fn networks(&self) -> Result<Vec<Network>> {
         let (mut all, damaged) = self.defined()?;
         let overlays = self.overlays()?;

@@ -104,7 +104,8 @@ impl Switch {
         self.route.notice_carrier(plug.port)
     }
 
-    /// Like [`Switch::plug`], but the caller carries the frames, and can delay or drop them.
+    /// Connects a host like [`Switch::plug`], but the caller carries the frames, and can delay or
+    /// drop them.
     ///
     /// The host's TCP uses CUBIC on this link, as on most distributions. A kernel whose default is
     /// BBR would hide what losses do to transfers.

@@ -45,7 +45,7 @@ pub enum Transport {
 }
 
 impl Transport {
-    /// Both.
+    /// Both transports.
     pub const ALL: [Transport; 2] = [Transport::Plain, Transport::Encrypted];
 
     /// The transport of a network that is encrypted, or not.

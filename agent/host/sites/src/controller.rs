@@ -118,7 +118,8 @@ struct Controller<'a> {
     /// The proxy, and the configuration that it has.
     served: Option<(Client, Config)>,
     leaving: BTreeSet<Run>,
-    /// As they were last read. Routes must follow the containers even if their file is damaged.
+    /// The certificates as they were last read. Routes must follow the containers even if their
+    /// file is damaged.
     certificates: acme::State,
     /// Whether the containers have to be read again.
     is_stale: bool,
@@ -286,7 +287,8 @@ impl Controller<'_> {
         Ok(problems)
     }
 
-    /// With each change, a proxy that was upgraded is replaced.
+    /// Applies a configuration to the proxy, and returns its problems. With each change, a proxy
+    /// that was upgraded is replaced.
     async fn apply(&mut self, config: &Config) -> Result<Vec<ingress::Problem>, Error> {
         if let Some((client, known)) = &mut self.served
             && known == config

@@ -14,7 +14,7 @@ const PROXY: &str = "ingress";
 /// The last requests of each site.
 pub(crate) struct SiteRequests {
     began: Instant,
-    /// By service.
+    /// The history of each site, by service.
     histories: BTreeMap<String, History>,
 }
 

@@ -26,8 +26,8 @@ pub(crate) fn containers(engine: &Engine) -> engine::Result<Vec<Container>> {
     Ok(all)
 }
 
-/// Each service, as its newest container has it that has served. A stopped one keeps its routes,
-/// so that its requests wait, and don't reach another service.
+/// Returns the site of each service, taken from its newest container that has served. A stopped one
+/// keeps its routes, so that its requests wait, and don't reach another service.
 pub(crate) fn sites(containers: &[Container]) -> impl Iterator<Item = &HttpSite> {
     let mut ranked = Vec::from_iter(containers);
     ranked.sort_by_key(|container| {

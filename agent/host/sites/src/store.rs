@@ -16,7 +16,7 @@ use crate::{now_ms, services};
 
 const DAMAGED: &str = "it is damaged; restore it from a backup, or remove it to begin with default settings and a new root";
 
-/// In the file, it follows its [`checksum`].
+/// The content of the store's file, where it follows its [`checksum`].
 #[derive(Message)]
 pub(crate) struct Content {
     #[prost(message, required, tag = "1")]

@@ -23,7 +23,7 @@ const SILENT: Duration = Duration::from_secs(30);
 /// The gossip port, which is open between nodes. A host that refuses the connection is alive, too.
 const GOSSIP_PORT: u16 = 7946;
 
-/// Those backends, by their addresses.
+/// The backends that have departed, by their addresses.
 #[derive(Debug, Default)]
 pub(crate) struct DepartedBackends {
     departures: BTreeMap<IpAddr, Departure>,
@@ -44,14 +44,15 @@ struct Departure {
 /// Backends whose time is over.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Expired {
-    /// None of their connections is kept.
+    /// The backends of which no connection is kept.
     pub(crate) dead: BTreeSet<IpAddr>,
     /// Connections that still deliver data are kept.
     pub(crate) ended: BTreeSet<IpAddr>,
 }
 
 impl DepartedBackends {
-    /// These hosts are silent: their backends, if they are removed soon, need not be dead.
+    /// Notes that these hosts are silent: their backends, if they are removed soon, need not be
+    /// dead.
     pub(crate) fn note_silent(&mut self, hosts: &BTreeSet<u32>, now: Instant) {
         self.silent_hosts
             .retain(|_, at| now.duration_since(*at) < SILENT);

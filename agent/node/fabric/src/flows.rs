@@ -28,8 +28,9 @@ pub(crate) fn forget_dead(addresses: &BTreeSet<IpAddr>) -> Result<()> {
     conntrack::forget(FlowFilter::AnsweredBy(addresses), |flow| !is_kept(flow))
 }
 
-/// The same for backends that have ended, and may still deliver what they had written: connections
-/// that the backend has not closed, or whose client has not acknowledged that, are kept too.
+/// Forgets the flows of backends that have ended, and may still deliver what they had written.
+/// Connections that the backend has not closed, or whose client has not acknowledged that, are
+/// kept.
 pub(crate) fn forget_ended(addresses: &BTreeSet<IpAddr>) -> Result<()> {
     if addresses.is_empty() {
         return Ok(());

@@ -46,7 +46,7 @@ impl Fabric {
 /// A host of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {
-    /// From 1, unique; marks of packets contain it. At most 2^20 - 1.
+    /// The unique number of the host, from 1 to 2^20 - 1. The marks of packets contain it.
     pub number: u32,
     /// Its address on the network between the hosts.
     pub address: Ipv4Addr,
@@ -61,7 +61,7 @@ pub struct Host {
 /// A network that spans hosts: each has slices of its range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Overlay {
-    /// Its whole range.
+    /// The whole range of the network.
     pub subnet: Ipv4Net,
     /// Whether it has no way out.
     pub internal: bool,
@@ -104,7 +104,7 @@ pub struct Service {
 /// A port of every host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PublishedPort {
-    /// tcp or udp.
+    /// The protocol of the port: TCP or UDP.
     pub protocol: Protocol,
     /// Port of the hosts.
     pub published: u16,
@@ -122,7 +122,7 @@ pub struct Backend {
     pub host: u32,
     /// Its address on each network, by network ID.
     pub addresses: BTreeMap<String, Ipv4Addr>,
-    /// Those of these networks on which it has an IPv6 address too.
+    /// The IDs of the networks on which the backend has an IPv6 address too.
     #[serde(default)]
     pub ipv6: BTreeSet<String>,
     /// Whether it gets new connections. If no backend of a service is ready, all get them.

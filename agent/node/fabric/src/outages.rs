@@ -12,7 +12,7 @@ use crate::model::{Backend, Fabric};
 /// start a task whose image is there.
 const GRACE_PERIOD: Duration = Duration::from_secs(4);
 
-/// Those services.
+/// The services that lost their last backend a moment ago.
 #[derive(Debug, Default)]
 pub(crate) struct Outages {
     by_service: BTreeMap<String, Outage>,

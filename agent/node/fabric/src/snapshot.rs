@@ -18,7 +18,7 @@ pub(crate) const FILE: &str = "fabric.json";
 /// The content of the file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Snapshot {
-    /// As the managers wanted it.
+    /// The fabric as the managers wanted it.
     pub(crate) fabric: Fabric,
     /// Backends that died on this host, the oldest first.
     pub(crate) withdrawn: Vec<String>,

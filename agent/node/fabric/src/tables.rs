@@ -12,7 +12,7 @@ use network::nft::wire::Family;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DesiredTables {
     pub(crate) ip: Table,
-    /// None if nothing has IPv6.
+    /// The table for IPv6; `None` if nothing has IPv6.
     pub(crate) ip6: Option<Table>,
 }
 
@@ -117,8 +117,8 @@ impl Tables {
         Ok(())
     }
 
-    /// The same, after checking what the kernel has. Returns whether another program had changed
-    /// the tables.
+    /// Writes the wanted tables, after checking what the kernel has. Returns whether another
+    /// program had changed the tables.
     pub(crate) fn reconcile(&mut self, wanted: DesiredTables) -> Result<bool> {
         let now = self.nft.generation()?;
         // After an error the state is unknown, and everything is written.
@@ -135,7 +135,7 @@ impl Tables {
         Ok(changed)
     }
 
-    /// Deletes them.
+    /// Deletes the tables.
     pub(crate) fn remove(&mut self) -> Result<()> {
         self.known = None;
         let removed = self.nft.remove_table(Family::Ip, CLUSTER_TABLE);

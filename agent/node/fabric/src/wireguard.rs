@@ -246,7 +246,7 @@ mod tests {
         device_messages(&PrivateKey([key; 32]), &peers, known)
     }
 
-    /// Of each peer in a message: the first byte of its key, its flags, its endpoint.
+    /// Returns for each peer in a message the first byte of its key, its flags and its endpoint.
     fn read(message: &Attributes) -> Vec<(u8, u32, Vec<u8>)> {
         let lists = attributes(&message.bytes).filter(|(kind, _)| *kind == PEERS);
         let peers = lists.flat_map(|(_, list)| attributes(list));

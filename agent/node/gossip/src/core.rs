@@ -132,8 +132,8 @@ impl Core {
         self.schedule(now);
     }
 
-    /// Others may know a later life at this address, for example after the clock was set back. The
-    /// latest life wins, so this node starts a later one.
+    /// Starts a later life of this node if others know a later one at its address, for example
+    /// after the clock was set back. The latest life wins.
     fn refute<'a>(&mut self, known: impl Iterator<Item = &'a Node>) {
         let own = self.foca.identity().clone();
         let others = known.filter(|node| node.address == own.address && **node != own);
@@ -148,7 +148,7 @@ impl Core {
         }
     }
 
-    /// All known members, including this node.
+    /// Returns all known members, including this node.
     pub(crate) fn state(&self) -> Vec<Member<Node>> {
         let own = Member::alive(self.foca.identity().clone());
         let others = self.foca.iter_membership_state().cloned();

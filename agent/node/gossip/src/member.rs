@@ -48,7 +48,7 @@ impl foca::Identity for Node {
 /// Whether a node is alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Liveness {
-    /// It answers.
+    /// The node answers.
     Alive,
     /// It answers other nodes, but not this one.
     Unreachable,

@@ -30,7 +30,7 @@ pub const PORT: u16 = 7946;
 
 /// How often the complete state is exchanged with another node over TCP.
 const SYNC_INTERVAL: Duration = Duration::from_secs(30);
-/// The same while no other node answers.
+/// How often an exchange of the complete state is tried while no other node answers.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long such an exchange may take.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,7 +47,7 @@ pub struct Options {
     pub node_id: String,
     /// Its address for other nodes.
     pub address: IpAddr,
-    /// Usually [`PORT`]. It must be the same on all nodes.
+    /// The gossip port, usually [`PORT`]. It must be the same on all nodes.
     pub port: u16,
     /// The keys of its cluster.
     pub keys: Keys,

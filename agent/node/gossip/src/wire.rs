@@ -30,8 +30,8 @@ pub(crate) fn unpack(ring: &Keyring, sealed: &[u8], now: Duration) -> Option<Vec
     postcard::from_bytes(&ring.open(sealed, now)?).ok()
 }
 
-/// All nodes in a datagram: the sender, the receiver, and the members that it lists. `None` if it
-/// is invalid.
+/// Returns all nodes in a datagram: the sender, the receiver, and the members that it lists.
+/// Returns `None` if it is invalid.
 pub(crate) fn mentioned_nodes(datagram: &[u8]) -> Option<Vec<Node>> {
     let (header, rest) = postcard::take_from_bytes::<Header<Node>>(datagram).ok()?;
     let mut nodes = vec![header.src, header.dst];

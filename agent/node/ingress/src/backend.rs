@@ -28,7 +28,7 @@ const FRESH_MS: u64 = 1_000;
 const SUSPECT_MS: u64 = 1_000;
 /// A task that refuses connections for longer than this is not just starting.
 const REFUSING_MS: u64 = 5_000;
-/// For so long after a task has begun to drain, requests rather wait than keep it from stopping.
+/// How long after a task has begun to drain requests wait rather than keep it from stopping.
 const LEAVING_MS: u64 = 3_000;
 /// The maximum of idle connections per task and thread.
 const MOST_IDLE: usize = 256;
@@ -54,7 +54,7 @@ pub(crate) struct Backend {
     rate: Mutex<Rate>,
     is_removed: AtomicBool,
     removal: Notify,
-    /// One per thread, to avoid contention.
+    /// The connection pools, one per thread to avoid contention.
     pools: Box<[Pool]>,
 }
 
@@ -122,7 +122,8 @@ impl Backend {
         self.ready.load(Relaxed)
     }
 
-    /// If the task isn't ready, idle connections are closed now, and busy ones after their request.
+    /// Sets whether the task is ready. If it isn't, idle connections are closed now, and busy ones
+    /// after their request.
     pub(crate) fn set_ready(&self, ready: bool) {
         if self.is_ready() && !ready {
             self.leaving_until.store(clock::now() + LEAVING_MS, Relaxed);
@@ -318,7 +319,7 @@ pub(crate) struct Target {
     pub(crate) protocol: Protocol,
     pub(crate) counters: Arc<Counters>,
     pub(crate) site: Arc<Site>,
-    /// As in [`config::Route`].
+    /// The port to which plain requests are redirected, as in [`config::Route`].
     pub(crate) tls_port: Option<u16>,
     pub(crate) thumbprint: String,
 }
@@ -366,7 +367,7 @@ mod tests {
 
     #[test]
     fn which_task_is_next() {
-        /// Ready, suspect, requests.
+        /// Checks which backend is chosen. Each task is given as (ready, suspect, requests).
         fn check(
             tasks: &[(bool, bool, usize)],
             tried: &[usize],

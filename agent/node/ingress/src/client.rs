@@ -26,7 +26,7 @@ pub enum Error {
     /// It doesn't run, or has just ended.
     #[error("talk to the ingress at {}", socket.display())]
     Talk {
-        /// Its control socket.
+        /// The control socket of the ingress.
         socket: PathBuf,
         /// The cause.
         source: io::Error,
@@ -36,7 +36,7 @@ pub enum Error {
     Start {
         /// The program.
         binary: PathBuf,
-        /// Its error message.
+        /// The error message of the program.
         reason: String,
     },
     /// It refused the request.

@@ -14,7 +14,7 @@ pub struct Config {
     /// Comes back in [`Applied`](crate::Applied) and in [`Stats`](crate::Stats): the version that
     /// is served.
     pub version: u64,
-    /// One per port. A second listener on a port is a [`Problem`].
+    /// The listeners, one per port. A second listener on a port is a [`Problem`].
     pub listeners: Vec<Listener>,
 }
 
@@ -23,9 +23,9 @@ pub struct Config {
 pub struct Listener {
     /// The port.
     pub port: u16,
-    /// Which request goes to which service.
+    /// The routes, which say which request goes to which service.
     pub routes: Vec<Route>,
-    /// If there are any, the port accepts only TLS.
+    /// The certificates of the port. If there are any, it accepts only TLS.
     #[serde(default)]
     pub certificates: Vec<Certificate>,
     /// Whether it accepts only TLS even while it has no certificate.
@@ -198,13 +198,14 @@ impl Problem {
 /// A certificate and the host names that it is used for.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {
-    /// As in [`Route::hosts`].
+    /// The host names, written as in [`Route::hosts`].
     pub hosts: Vec<String>,
     /// The certificate chain, leaf first.
     pub certificate_pem: String,
-    /// Its private key.
+    /// The private key of the certificate.
     pub key_pem: String,
-    /// If no name matches, clients get the first certificate for which this is false.
+    /// Whether the certificate is only for clients that ask for one of its names. If no name
+    /// matches, clients get the first certificate for which this is false.
     #[serde(default)]
     pub only_by_name: bool,
 }

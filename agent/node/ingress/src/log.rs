@@ -201,7 +201,7 @@ impl<'a> Fields<'a> {
         self.digits(value, 1);
     }
 
-    /// At least `width` digits. It is several times as fast as `write!`.
+    /// Appends a number with at least `width` digits. This is several times as fast as `write!`.
     fn digits(&mut self, value: u64, width: u8) {
         if value > 9 || width > 1 {
             self.digits(value / 10, width.saturating_sub(1));

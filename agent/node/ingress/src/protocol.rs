@@ -20,7 +20,7 @@ use crate::stats::Stats;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Request {
-    /// Get its identity.
+    /// Get the identity of the ingress.
     Hello,
     /// Apply this configuration.
     Configure(Box<Config>),
@@ -28,7 +28,7 @@ pub(crate) enum Request {
     Listen(u16),
     /// This port can't be listened on, for this reason.
     CannotListen(u16, String),
-    /// Get its statistics.
+    /// Get the statistics of the ingress.
     Stats,
     /// Stop accepting connections, finish the open ones, and exit.
     Stop,
@@ -42,17 +42,17 @@ pub(crate) enum Request {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Reply {
-    /// To `Hello`.
+    /// The reply to `Hello`.
     Hello(Identity),
-    /// To `Configure`.
+    /// The reply to `Configure`.
     Applied(Applied),
-    /// To `Listen` and `CannotListen`.
+    /// The reply to `Listen` and `CannotListen`.
     Noted,
-    /// To `Stats`.
+    /// The reply to `Stats`.
     Stats(Box<Stats>),
-    /// To `Stop` and `Serving`.
+    /// The reply to `Stop` and `Serving`.
     Stopping,
-    /// To `TakeOver`: the configuration, and the ports whose sockets follow in batches of
+    /// The reply to `TakeOver`: the configuration, and the ports whose sockets follow in batches of
     /// [`SOCKETS_PER_MESSAGE`].
     Handed(Box<HandoverState>),
     /// The request is invalid, or not allowed now.

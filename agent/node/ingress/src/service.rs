@@ -13,22 +13,22 @@ use crate::config::{Backend, Certificate, Config, Listener, Route};
 /// A service with ports of mode `http`.
 #[derive(Debug)]
 pub struct Service<'a> {
-    /// Its name.
+    /// The name of the service.
     pub name: &'a str,
     /// Its labels, for each of its sites.
     pub sites: Vec<HttpRules>,
-    /// For each published port, that of the tasks.
+    /// The port of the tasks for each published port.
     pub ports: BTreeMap<u16, u16>,
-    /// Its tasks.
+    /// The tasks of the service.
     pub tasks: Vec<Task>,
-    /// Its automatic certificates.
+    /// The automatic certificates of the service.
     pub keys: SiteKeys,
 }
 
 /// A task, or a container of one host.
 #[derive(Debug)]
 pub struct Task {
-    /// Its ID.
+    /// The ID of the task or container.
     pub id: String,
     /// Where it is reached.
     pub address: IpAddr,

@@ -29,7 +29,7 @@ struct Used {
     total: usize,
 }
 
-/// One unit, which is given back when this is dropped.
+/// One unit of a client's share, which is given back when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Share {
     shares: &'static Shares,

@@ -34,14 +34,14 @@ pub struct Stats {
     pub unbound: Vec<u16>,
     /// Lines of the access log that were lost because the disk was too slow.
     pub lost_log_lines: u64,
-    /// By name.
+    /// The statistics of each service, sorted by name.
     pub services: Vec<ServiceStats>,
 }
 
 /// The statistics of a service.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ServiceStats {
-    /// Its name.
+    /// The name of the service.
     pub service: String,
     /// Requests answered by a task or the ingress.
     pub requests: u64,
@@ -58,7 +58,7 @@ pub struct ServiceStats {
     pub latency: Vec<u64>,
     /// The sum of all latencies, in seconds.
     pub latency_sum: f64,
-    /// Its tasks.
+    /// The statistics of the service's tasks.
     pub backends: Vec<BackendStats>,
 }
 
@@ -77,7 +77,7 @@ pub struct BackendStats {
     /// Requests that have failed after it was tried last.
     #[serde(default)]
     pub errors: u64,
-    /// Requests in flight.
+    /// The number of requests in flight.
     pub in_flight: u32,
     /// Requests per second, smoothed over about 5 s.
     pub requests_per_second: f64,
@@ -102,7 +102,7 @@ pub(crate) struct Counters {
     requests: AtomicU64,
     errors: AtomicU64,
     retries: AtomicU64,
-    /// Each waiting request has a reference.
+    /// Counts the waiting requests: each holds a reference.
     waiting: Arc<()>,
     latency: [AtomicU64; CLASSES_US.len() + 1],
     latency_sum_us: AtomicU64,

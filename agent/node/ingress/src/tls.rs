@@ -17,7 +17,7 @@ use crate::config::Certificate;
 pub(crate) struct TlsServer {
     /// It offers HTTP/2 and HTTP/1.1.
     pub(crate) usual: Arc<ServerConfig>,
-    /// For sites with `http2: false`.
+    /// The configuration for sites with `http2: false`.
     pub(crate) only_http1: Arc<ServerConfig>,
 }
 

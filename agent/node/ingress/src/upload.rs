@@ -35,9 +35,9 @@ pub(crate) enum BodyError {
 #[derive(Debug)]
 pub(crate) enum Upload {
     Empty,
-    /// Buffered.
+    /// The body is buffered.
     Whole(Option<Bytes>),
-    /// Streamed.
+    /// The body is streamed.
     Stream(Stream),
 }
 

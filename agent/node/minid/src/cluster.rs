@@ -129,7 +129,7 @@ impl Daemon {
         self.files().forget()
     }
 
-    /// If this host is a node, waits briefly until the managers see it as ready.
+    /// Waits briefly until the managers see this host as ready, if it is a node.
     pub(crate) async fn wait_ready(&self) {
         if let Phase::Member(member) = self.phase() {
             // `minictl info` shows whether they do.

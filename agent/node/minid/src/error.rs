@@ -49,7 +49,7 @@ pub(crate) enum Error {
 }
 
 impl Error {
-    /// For `map_err`: names the operation and its object.
+    /// Returns a function for `map_err` that adds the operation and its object to an I/O error.
     pub(crate) fn io(operation: &str, object: impl Display) -> impl Fn(io::Error) -> Error {
         move |source| Error::Io(format!("{operation} {object}"), source)
     }

@@ -30,7 +30,7 @@ pub(crate) struct HostState {
 }
 
 impl HostState {
-    /// As it is now.
+    /// Reads the current state of this host.
     pub(crate) fn read(daemon: &Daemon, member: &Member) -> Self {
         HostState {
             address: address(member),

@@ -21,7 +21,7 @@ const RUN_ROOT: &str = "/run/mini";
 const CGROUP_PARENT: &str = "mini";
 const CONFIG: &str = "/etc/mini/minid.toml";
 const IMAGE_BANDWIDTH: &str = "100m";
-/// With less, other nodes would take this one for stalled.
+/// The lowest bandwidth limit for images. With less, other nodes would take this one for stalled.
 const MIN_IMAGE_BANDWIDTH: u64 = 64 << 10;
 
 /// Join this host to a cluster and run its tasks
@@ -206,9 +206,9 @@ pub(crate) enum SettingError {
 pub(crate) enum StartError {
     /// It asks for the manual page.
     Manual,
-    /// By clap, which prints it, or `--help`.
+    /// The command line was refused by clap, which prints the error, or it asks for `--help`.
     Usage(clap::Error),
-    /// By us.
+    /// The command line was refused by our own checks.
     Reason(SettingError),
 }
 
@@ -268,20 +268,20 @@ impl Options {
 pub(crate) struct NodeSettings {
     /// Flags, and the file; none in tests.
     source: Option<(Settings, PathBuf)>,
-    /// As they were read last, and why they could not be read since.
+    /// The name and labels as they were last read, and why they could not be read since.
     last: Arc<Mutex<(Names, String)>>,
 }
 
 /// How a node is called, and its labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Names {
-    /// None where it has the host's name.
+    /// The name of the node; `None` if it has the host's name.
     pub(crate) name: Option<String>,
     pub(crate) labels: BTreeMap<String, String>,
 }
 
 impl NodeSettings {
-    /// As they are now; as they were while the file cannot be read.
+    /// Returns the current name and labels, or the previous ones while the file can't be read.
     pub(crate) fn names(&self) -> Names {
         let read = self
             .source

@@ -188,7 +188,7 @@ fn is_refusal(status: &Status) -> bool {
     )
 }
 
-/// One session; returns why it ended.
+/// Runs one session, and returns why it ended.
 async fn run_one(
     daemon: &Daemon,
     member: &Member,

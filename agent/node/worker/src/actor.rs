@@ -33,7 +33,7 @@ const RESTART_INTERVAL: Duration = Duration::from_millis(500);
 /// Reacts to events, one after the other.
 pub(crate) struct Actor {
     executor: Arc<dyn Executor>,
-    /// None when the node has left.
+    /// The updater of the node's network; `None` when the node has left.
     network_updater: Option<NetworkUpdater>,
     /// Where its own jobs send events.
     events: mpsc::WeakUnboundedSender<Event>,

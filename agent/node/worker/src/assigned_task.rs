@@ -9,7 +9,7 @@ use model::{Config, Network, NetworkAttachment, Revision, Secret, Task};
 pub struct AssignedTask {
     /// The task.
     pub task: Task,
-    /// What it runs.
+    /// The revision that the task runs.
     pub revision: Arc<Revision>,
     /// The cluster's networks that it is attached to.
     pub networks: Vec<Arc<Network>>,

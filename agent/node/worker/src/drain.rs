@@ -31,7 +31,7 @@ pub(crate) fn message(flows: usize) -> String {
 pub(crate) struct Drain {
     /// The task.
     pub(crate) task: String,
-    /// Its addresses.
+    /// The addresses of the task.
     pub(crate) addresses: Vec<IpAddr>,
     /// The drain timeout.
     pub(crate) patience: Duration,

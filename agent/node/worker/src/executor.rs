@@ -22,13 +22,13 @@ use crate::volumes::Volumes;
 /// The container of a task as it is seen at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Container {
-    /// Its id.
+    /// The ID of the container.
     pub id: String,
-    /// Its state.
+    /// The observed state of the container.
     pub observed: Observed,
     /// Its addresses; known while it lives.
     pub addresses: Vec<TaskAddress>,
-    /// For [`model::TaskStatus::anonymous_volumes`].
+    /// The container's anonymous volumes, for [`model::TaskStatus::anonymous_volumes`].
     pub anonymous_volumes: Vec<String>,
     /// The volumes (by name) and paths of the node that it can write to.
     pub written: Vec<String>,
@@ -51,7 +51,7 @@ impl Container {
 /// daemon was killed in the middle of it. A container goes on when the executor is dropped.
 #[tonic::async_trait]
 pub trait Executor: Send + Sync + 'static {
-    /// All task containers on this node, by task, including those of an earlier daemon.
+    /// Finds all task containers on this node, by task, including those of an earlier daemon.
     async fn find(&self) -> Result<BTreeMap<String, Container>, Failure>;
 
     /// Gets the image of a task, as its pull policy says. Dropping the future cancels the pull.
@@ -179,9 +179,9 @@ pub struct NetworkReport {
 /// Counters of image pulls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pulled {
-    /// Successful pulls.
+    /// The number of successful pulls.
     pub done: u64,
-    /// Failed pulls.
+    /// The number of failed pulls.
     pub failed: u64,
     /// Time spent on both.
     pub took: Duration,
@@ -242,6 +242,6 @@ pub struct LogLine {
     pub stderr: bool,
     /// The bytes, with the newline that ends a whole line.
     pub data: Bytes,
-    /// In an archived log, the name of the task, a dot, and its ID. Otherwise empty.
+    /// The task's name, a dot and its ID if the log is archived; otherwise empty.
     pub task: String,
 }

@@ -30,7 +30,7 @@ pub enum Failure {
     Io {
         /// The operation.
         operation: &'static str,
-        /// Its object.
+        /// The object of the operation.
         object: String,
         /// The kernel's answer.
         source: io::Error,

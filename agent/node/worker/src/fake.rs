@@ -23,7 +23,7 @@ pub(crate) struct FakeExecutor {
 
 #[derive(Debug, Default)]
 struct State {
-    /// By task.
+    /// The containers, by task.
     containers: BTreeMap<String, Observed>,
     done: Vec<String>,
     refused: BTreeMap<String, String>,
@@ -114,7 +114,7 @@ impl FakeExecutor {
         done
     }
 
-    /// All that was done so far.
+    /// Returns all that was done so far.
     pub(crate) fn everything(&self) -> Vec<String> {
         self.state().done.clone()
     }

@@ -11,7 +11,8 @@ use model::{Task, TaskSpec, TaskState, TaskStatus};
 /// How long a node leaves restarts to the managers, which may only be electing a leader.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
 
-/// If a task that has ended with `status` is to start now: the task with this restart counted.
+/// Returns the task with this restart counted, if a task that has ended with `status` is to start
+/// again now.
 pub(crate) fn restart(
     task: &Task,
     spec: &TaskSpec,

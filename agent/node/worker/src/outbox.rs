@@ -15,7 +15,7 @@ const BATCH: usize = 1000;
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     waiting: BTreeMap<String, TaskStatus>,
-    /// By call.
+    /// The reports that are under way, by call.
     under_way: BTreeMap<u64, BTreeMap<String, TaskStatus>>,
     calls: u64,
     /// Statuses that were acknowledged since the start.

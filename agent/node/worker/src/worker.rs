@@ -219,7 +219,7 @@ impl Worker {
 pub struct WorkerStats {
     /// Tasks by the state that they have reached.
     pub tasks: BTreeMap<TaskState, u64>,
-    /// Running containers.
+    /// The number of running containers.
     pub containers: u64,
     /// Statuses that the managers have acknowledged since it began.
     pub reports_acknowledged: u64,

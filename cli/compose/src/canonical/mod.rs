@@ -208,7 +208,7 @@ fn pairs(node: &mut Node, path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// One value as a list of one.
+/// Turns a single value into a list of one.
 fn list(node: &mut Node, _: &Path) -> Result<()> {
     if node.as_list().is_none() {
         let mut item = node.clone();

@@ -6,8 +6,8 @@ use crate::error::{Fault, Result};
 use crate::location::{Notes, Path};
 use crate::tree::{Map, Node, Value};
 
-/// On one host, a range for one container port stays a range: each container takes a free port of
-/// it.
+/// Rewrites ports in the long form. On one host, a range for one container port stays a range: each
+/// container takes a free port of it.
 pub(super) fn long(node: &mut Node, path: &Path, notes: &Notes) -> Result<()> {
     let Value::List(items) = &mut node.value else {
         let why = format!("must be a list, but is {}", node.kind());

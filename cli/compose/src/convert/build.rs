@@ -69,7 +69,7 @@ fn secrets(view: &View<'_>, tables: &Tables<'_>) -> Result<BTreeMap<String, Buil
     view.items()?.iter().map(secret).collect()
 }
 
-/// `default`, or `ID=PATH`.
+/// Reads the SSH agents of a build, each given as `default` or `ID=PATH`.
 fn agents(view: &View<'_>) -> Result<BTreeMap<String, Option<PathBuf>>> {
     let agent = |(id, path): (String, String)| {
         let path = (!path.is_empty()).then(|| view.notes.resolve(view.at(), &path));

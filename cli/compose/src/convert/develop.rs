@@ -56,7 +56,7 @@ fn rule(view: &View<'_>, has_build: bool) -> Result<WatchRule> {
     })
 }
 
-/// One pattern, or a list.
+/// Reads one pattern, or a list of patterns.
 fn patterns(view: &View<'_>) -> Result<Vec<String>> {
     match view.node.as_text() {
         Some(pattern) => Ok(vec![pattern.to_owned()]),

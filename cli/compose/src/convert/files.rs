@@ -59,7 +59,8 @@ struct Definition {
 }
 
 impl Definition {
-    /// Its file or directory, if that can be mounted. A pipe can only be read once.
+    /// Returns the definition's file or directory, if that can be mounted. A pipe can only be read
+    /// once.
     fn path(&self, view: &View<'_>) -> Option<&str> {
         let Content::File(path, _) = &self.content else {
             return None;
@@ -71,7 +72,8 @@ impl Definition {
 
 enum Content {
     External,
-    /// Of a file that is read, or refused at that place, once a service uses it.
+    /// The content is in a file, which is read once a service uses it. An error points to the given
+    /// location.
     File(String, ValueLocation),
     Variable(String, ValueLocation),
     Text(Bytes),

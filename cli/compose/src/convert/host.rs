@@ -147,7 +147,7 @@ fn warn_of_cluster_keys(fields: &Fields<'_>, deploy: &Fields<'_>) {
     ]);
 }
 
-/// `SERVICE[:ro|:rw]` or `container:NAME[:ro|:rw]`.
+/// Parses an item of `volumes_from`: `SERVICE[:ro|:rw]` or `container:NAME[:ro|:rw]`.
 fn source_of_volumes(text: &str) -> Result<(Owner, Option<bool>), spec::ParseError> {
     let of_container = text.strip_prefix("container:");
     let from: VolumesFrom = of_container.unwrap_or(text).parse()?;

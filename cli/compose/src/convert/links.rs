@@ -34,8 +34,8 @@ impl ServiceNames {
     }
 }
 
-/// Reads them. `links` without an alias change nothing, because services find each other by name
-/// anyway.
+/// Reads the names in a service's `links` and `container_name`. `links` without an alias change
+/// nothing, because services find each other by name anyway.
 pub(super) fn names(fields: &Fields<'_>) -> Result<ServiceNames> {
     let mut names = ServiceNames::default();
     if let Some(links) = fields.get("links") {

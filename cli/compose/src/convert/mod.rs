@@ -61,7 +61,7 @@ pub(crate) fn convert(
     Ok((spec, services))
 }
 
-/// The same for one host.
+/// Converts a document into a project for one host.
 pub(crate) fn project(name: &str, root: &Node, notes: &Notes) -> Result<Project> {
     let (services, tables) = read(name, root, notes)?;
     let mut project = Project {

@@ -20,7 +20,7 @@ pub(super) struct Volumes {
     stack: String,
     /// The top-level ones, by their keys.
     declared: BTreeMap<String, Volume>,
-    /// Those that stand for bind mounts with `x-backup`, by their names.
+    /// The volumes that stand for bind mounts with `x-backup`, by their names.
     directories: BTreeMap<String, Directory>,
 }
 

@@ -50,7 +50,8 @@ pub(super) fn by_http(fields: &Fields<'_>) -> Result<Vec<PortSpec>> {
     Ok(ports)
 }
 
-/// Its other ports on one host, where their modes mean the same.
+/// Reads a service's ports for one host, except those of mode `http`. The other modes mean the same
+/// there.
 pub(super) fn of_host(fields: &Fields<'_>) -> Result<Vec<spec::port::PortSpec>> {
     let mut ports = Vec::new();
     for item in fields.or_default("ports", View::items)? {

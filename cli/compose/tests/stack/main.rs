@@ -27,7 +27,7 @@ fn deploy(text: &str) -> (StackSpec, Vec<String>) {
     )
 }
 
-/// One service with these lines.
+/// Returns the spec of a service that has these lines.
 fn service(lines: &str) -> ServiceSpec {
     let lines = lines.lines().map(|line| format!("    {line}\n"));
     let text = format!(

@@ -28,22 +28,23 @@ pub struct Selection {
 pub enum Verb {
     /// Acts on the named services alone, as do `rm`, `pause`, `unpause` and `restart --no-deps`.
     Stop,
-    /// Also acts on their containers of `compose run`.
+    /// Acts on the named services, including their containers of `compose run`.
     Kill,
-    /// Also acts on the services that they depend on.
+    /// Acts on the named services, and on those that they depend on.
     Start,
-    /// Also acts on the services that are restarted with them.
+    /// Acts on the named services, and on those that are restarted with them.
     Restart,
-    /// Also acts on the services that depend on them; with files, only if a named one needs those.
+    /// Acts on the named services, and on those that depend on them; with files, only if a named
+    /// one needs those.
     Down,
 }
 
-/// Which images `down` removes.
+/// The images that `down` removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RemoveImages {
-    /// Those that were built for a service without `image`.
+    /// The images that were built for a service without `image`.
     Local,
-    /// All that the services use.
+    /// All images that the services use.
     All,
 }
 

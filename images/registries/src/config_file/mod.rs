@@ -84,7 +84,7 @@ impl ConfigFile {
 pub enum CredentialLocation {
     /// Unencrypted in this file.
     File(PathBuf),
-    /// With the credential helper `docker-credential-NAME`.
+    /// The credential helper `docker-credential-NAME` keeps them.
     Helper(String),
 }
 

@@ -7,7 +7,7 @@ use crate::auth::Credentials;
 use crate::error::ErrorKind::{self, Unauthorized};
 use crate::registry::tests::{Cut, respond};
 
-/// `user:secret` in base64.
+/// The `Authorization` header for the credentials `user:secret`.
 const BASIC: &str = "Basic dXNlcjpzZWNyZXQ=";
 
 fn user(password: &str) -> CredentialSource {

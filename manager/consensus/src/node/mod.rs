@@ -50,11 +50,11 @@ pub struct Setup<D: Disk, T> {
     pub id: u64,
     /// Name of the group. Snapshots of other groups are refused.
     pub group: String,
-    /// Its log.
+    /// The log of the member.
     pub log: Arc<dyn Submit>,
     /// The disk for its snapshots.
     pub snapshots: D,
-    /// Encrypts them.
+    /// The cipher that encrypts the snapshots.
     pub cipher: Arc<dyn Cipher>,
     /// Connects it to the other members.
     pub transport: T,

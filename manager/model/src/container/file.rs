@@ -41,11 +41,11 @@ impl fmt::Display for FileKind {
 pub struct MountedFile {
     /// Its absolute path in the container.
     pub target: PathBuf,
-    /// Owner.
+    /// The ID of the user who owns the file.
     pub uid: u32,
-    /// Group.
+    /// The ID of the file's group.
     pub gid: u32,
-    /// Permissions.
+    /// The permission bits of the file.
     pub mode: u32,
 }
 

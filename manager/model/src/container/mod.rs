@@ -39,16 +39,16 @@ pub struct ContainerSpec {
     /// Labels of the container.
     #[prost(btree_map = "string, string", tag = "7")]
     pub labels: BTreeMap<String, String>,
-    /// Working directory.
+    /// The working directory.
     #[prost(string, tag = "8")]
     pub dir: String,
-    /// `USER[:GROUP]`.
+    /// The user of the process, as `USER[:GROUP]`.
     #[prost(string, tag = "9")]
     pub user: String,
-    /// Further groups.
+    /// Further groups of the process.
     #[prost(string, repeated, tag = "10")]
     pub groups: Vec<String>,
-    /// What is mounted.
+    /// The mounts of the container.
     #[prost(message, repeated, tag = "11")]
     pub mounts: Vec<MountSpec>,
     /// Time between the stop signal and SIGKILL; `None` for 10 s.
@@ -57,7 +57,7 @@ pub struct ContainerSpec {
     /// The signal that ends it.
     #[prost(string, tag = "13")]
     pub stop_signal: String,
-    /// With a terminal.
+    /// Whether the container has a terminal.
     #[prost(bool, tag = "14")]
     pub tty: bool,
     /// Standard input stays open.
@@ -78,7 +78,7 @@ pub struct ContainerSpec {
     /// Run an init process that reaps zombies.
     #[prost(bool, tag = "20")]
     pub init: bool,
-    /// Kernel settings.
+    /// The kernel settings (sysctls), by name.
     #[prost(btree_map = "string, string", tag = "21")]
     pub sysctls: BTreeMap<String, String>,
     /// Capabilities in addition to the default ones.
@@ -87,26 +87,27 @@ pub struct ContainerSpec {
     /// Capabilities to do without.
     #[prost(string, repeated, tag = "23")]
     pub cap_drop: Vec<String>,
-    /// Everything is allowed.
+    /// Whether the container is privileged, so that everything is allowed.
     #[prost(bool, tag = "24")]
     pub privileged: bool,
-    /// `nofile=1024:2048`.
+    /// The resource limits, such as `nofile=1024:2048`.
     #[prost(string, repeated, tag = "25")]
     pub ulimits: Vec<String>,
-    /// -1000 to 1000.
+    /// The adjustment of the OOM killer's score, from -1000 to 1000.
     #[prost(int32, optional, tag = "26")]
     pub oom_score_adj: Option<i32>,
     /// Size of /dev/shm in bytes.
     #[prost(uint64, tag = "27")]
     pub shm_bytes: u64,
-    /// `seccomp=unconfined`, `apparmor=PROFILE`, `no-new-privileges`.
+    /// The security options, such as `seccomp=unconfined`, `apparmor=PROFILE` or
+    /// `no-new-privileges`.
     #[prost(string, repeated, tag = "28")]
     pub security_opt: Vec<String>,
     /// Devices of the node: `/dev/X[:/dev/Y[:rwm]]`, or by the name that their vendor has given
     /// them: `nvidia.com/gpu=all`.
     #[prost(string, repeated, tag = "29")]
     pub devices: Vec<String>,
-    /// Process namespace: `host`.
+    /// The PID namespace: `host` shares that of the node.
     #[prost(string, tag = "30")]
     pub pid: String,
     /// IPC namespace: `host`, `private`, `shareable`.
@@ -171,7 +172,7 @@ pub struct CommandLine {
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 #[prost(skip_debug)]
 pub struct RegistryAuth {
-    /// As Docker's config file has it: base64 of `name:password`.
+    /// The credentials as Docker's config file has them: base64 of `name:password`.
     #[prost(bytes = "bytes", tag = "1")]
     pub auth: Bytes,
 }
@@ -185,7 +186,7 @@ impl fmt::Debug for RegistryAuth {
 /// Something that is mounted.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct MountSpec {
-    /// What kind.
+    /// The kind of the mount.
     #[prost(enumeration = "MountKind", tag = "1")]
     pub kind: i32,
     /// A path of the node, or the name of a volume. The name may contain `{{.Task.Slot}}`, for one
@@ -229,8 +230,8 @@ pub struct MountSpec {
     /// The volume must already exist on the node, and is never created.
     #[prost(bool, tag = "14")]
     pub external: bool,
-    /// For a path of the node: the name of the volume that stands for it, so that it can be backed
-    /// up. It gets the `labels`.
+    /// The name of the volume that stands for a path of the node, so that it can be backed up. It
+    /// gets the `labels`.
     #[prost(string, optional, tag = "15")]
     pub directory_volume: Option<String>,
 }
@@ -272,7 +273,7 @@ impl MountSpec {
     }
 }
 
-/// What is mounted.
+/// The kind of a mount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum MountKind {
@@ -280,7 +281,7 @@ pub enum MountKind {
     Bind = 0,
     /// A volume of the node.
     Volume = 1,
-    /// Memory.
+    /// A file system in memory.
     Tmpfs = 2,
 }
 

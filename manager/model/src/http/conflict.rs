@@ -9,7 +9,7 @@ use crate::{PublishMode, ServiceSpec};
 /// What a service asks of the ingress for some host names. A service can have several sites.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Site {
-    /// Its labels.
+    /// The rules that the site's labels state.
     pub rules: HttpRules,
     /// Its published ports of mode `http`; 0 for one that is chosen later.
     pub ports: BTreeSet<u16>,
@@ -18,16 +18,16 @@ pub struct Site {
 /// What stands in the way of a site. Its message follows the name of the other service.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Conflict {
-    /// Both want the same requests on this port.
+    /// Both services want the same requests on this port.
     #[error("has the same host and path on port {0}")]
     Route(u16),
-    /// Only the other one has TLS on this port.
+    /// Only the other service has TLS on this port.
     #[error("serves HTTPS on port {0}, so that can't be plain HTTP")]
     HasTls(u16),
-    /// Only the other one has none.
+    /// Only the other service serves plain HTTP on this port.
     #[error("serves plain HTTP on port {0}, so that can't have TLS")]
     IsPlain(u16),
-    /// They get the certificate for this name in different ways.
+    /// The services get the certificate for this name in different ways.
     #[error("has another certificate for {0}")]
     Certificate(String),
 }
@@ -94,7 +94,7 @@ impl Site {
         ports.find(|port| *port != PLAIN_PORT && self.rules.has_tls())
     }
 
-    /// Which further port it needs for TLS, and why.
+    /// Returns which further port the site needs for TLS, and why.
     fn missing_port(&self) -> Option<&'static str> {
         let is_challenged =
             |(name, by): (&String, &Authority)| *by == Authority::Acme && !name.starts_with('*');

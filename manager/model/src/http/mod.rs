@@ -63,17 +63,17 @@ pub struct HttpRules {
     /// `mini.http.host`: names in lower case, where `*` stands for one label; none for every
     /// name.
     pub hosts: Vec<String>,
-    /// `mini.http.path`.
+    /// `mini.http.path`: the prefix of the paths that the site serves.
     pub path_prefix: String,
     /// `mini.http.port`: the port of the tasks, in place of the targets of the published ports.
     pub port: Option<u16>,
-    /// `mini.http.tls.certificate` and `mini.http.tls.key`.
+    /// `mini.http.tls.certificate` and `mini.http.tls.key`: the secrets for TLS.
     pub tls: Option<TlsSecrets>,
-    /// `mini.http.retries`.
+    /// `mini.http.retries`: how often a request may be retried.
     pub retries: u32,
-    /// `mini.http.timeout`, in milliseconds.
+    /// `mini.http.timeout`: the timeout for the head of a response, in milliseconds.
     pub timeout_ms: u64,
-    /// `mini.http.protocol`.
+    /// `mini.http.protocol`: the protocol that the tasks speak.
     pub protocol: HttpProtocol,
     /// `mini.http.tls`: who issues a certificate for each name.
     pub automatic: BTreeMap<String, Authority>,
@@ -81,7 +81,7 @@ pub struct HttpRules {
     pub basic_auth: Option<String>,
     /// `mini.http.error-margin`: by how many percentage points an update may raise the error rate.
     pub error_margin: u32,
-    /// The other labels.
+    /// The options that the site's other labels set.
     pub options: RouteOptions,
 }
 
@@ -139,7 +139,7 @@ impl HttpRules {
         self.tls.is_some() || !self.automatic.is_empty()
     }
 
-    /// Its host names, and those that redirect to it.
+    /// Returns the site's host names, and those that redirect to it.
     pub fn names(&self) -> impl Iterator<Item = &String> {
         self.hosts.iter().chain(&self.options.redirect_from)
     }

@@ -11,7 +11,8 @@ use super::{PLAIN_PORT, TLS_PORT, check_host, hosts, milliseconds, path, time_li
 
 const DEFAULT_WAIT_MS: u64 = 30_000;
 
-/// Each field is the label with the same name. All are off by default, except `wait`.
+/// The options of a route. Each field is the label with the same name. All are off by default,
+/// except `wait`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RouteOptions {
@@ -23,7 +24,7 @@ pub struct RouteOptions {
     pub headers: BTreeMap<String, String>,
     /// Whether text is compressed with gzip.
     pub compress: bool,
-    /// Who is asked about each request.
+    /// The URL that is asked to authenticate each request.
     pub forward_auth: Option<ForwardAuth>,
     /// The headers of its approval that tasks get, in lower case.
     pub forward_auth_headers: Vec<String>,
@@ -31,7 +32,7 @@ pub struct RouteOptions {
     pub allow: Vec<IpNet>,
     /// The [path keys](super::path::key) to which `allow` and authentication apply; empty for all.
     pub protect: Vec<String>,
-    /// For each client, on each node.
+    /// The limit of requests for each client, on each node.
     pub rate_limit: Option<RateLimit>,
     /// The largest request body, in bytes.
     pub max_body: Option<u64>,
@@ -54,20 +55,20 @@ pub struct RouteOptions {
 /// A URL that the same ingress serves.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForwardAuth {
-    /// In lower case.
+    /// The host name of the URL, in lower case.
     pub host: String,
     /// The published port.
     pub port: u16,
-    /// With the query.
+    /// The path of the URL, with the query.
     pub path: String,
 }
 
-/// So many requests at once, and on average in each period.
+/// A limit on the number of requests at once, and on average in each period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RateLimit {
-    /// At least 1.
+    /// The number of requests, at least 1.
     pub requests: u32,
-    /// In milliseconds.
+    /// The length of the period, in milliseconds.
     pub period_ms: u64,
 }
 

@@ -21,11 +21,11 @@ pub const MAX_DELAY_MS: i64 = 300_000;
 /// What follows a task that has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestartDecision {
-    /// Another one, at once.
+    /// Start another task at once.
     Now,
     /// Restart at that time: milliseconds since 1970 (UTC).
     At(i64),
-    /// None, and why.
+    /// Start no other task, for this reason.
     Never(String),
 }
 

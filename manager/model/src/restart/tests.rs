@@ -12,7 +12,7 @@ fn policy(condition: RestartCondition) -> RestartPolicy {
     }
 }
 
-/// One that was made at 0, and ended at `ended_ms` after it ran for `ran_ms`.
+/// Returns a task that was created at 0, and ended at `ended_ms` after it ran for `ran_ms`.
 fn ended(state: TaskState, ended_ms: i64, ran_ms: i64) -> Task {
     let mut task = Task::default();
     task.status.state = state.into();

@@ -14,16 +14,16 @@ pub struct Volume {
     /// Follows from its name and the time of its creation.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
-    /// Its name.
+    /// The name of the volume.
     #[prost(string, tag = "3")]
     pub name: String,
     /// When it was created: nanoseconds since 1970 (UTC).
     #[prost(int64, tag = "4")]
     pub created_ns: i64,
-    /// Its labels.
+    /// The labels of the volume.
     #[prost(btree_map = "string, string", tag = "5")]
     pub labels: BTreeMap<String, String>,
     /// Whether it mounts something else: see [`Volume::is_stored_elsewhere`].
@@ -50,7 +50,8 @@ pub struct Volume {
     /// When it was last moved, promoted or restored; 0 for never.
     #[prost(int64, tag = "13")]
     pub moved_ms: i64,
-    /// If that has discarded later changes: the instant that it went back to. Otherwise 0.
+    /// The instant that the volume went back to, if its last move, promotion or restore has
+    /// discarded later changes. Otherwise 0.
     #[prost(int64, tag = "14")]
     pub rewound_to_ms: i64,
     /// The highest generation that the managers know of. Each move, promotion and restore begins a
@@ -100,7 +101,7 @@ pub struct Holding {
     /// A copy that can take over.
     #[prost(message, optional, tag = "4")]
     pub replica: Option<Replica>,
-    /// Its snapshots there.
+    /// The snapshots of the volume on this node.
     #[prost(message, repeated, tag = "5")]
     pub snapshots: Vec<VolumeSnapshot>,
     /// Why the node can't replicate it, or can't give it up.
@@ -142,7 +143,7 @@ pub struct Replica {
 /// A snapshot of a volume.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct VolumeSnapshot {
-    /// Its name.
+    /// The name of the snapshot.
     #[prost(string, tag = "1")]
     pub name: String,
     /// The instant that it shows; 0 if it is damaged.
@@ -162,7 +163,7 @@ pub struct FormerNode {
     /// Its name, which stays the same if its host joins again.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// Since when.
+    /// The time since which the node's files no longer count.
     #[prost(int64, tag = "2")]
     pub since_ms: i64,
     /// The IDs of all volumes that have left it then.
@@ -217,7 +218,7 @@ impl Volume {
         Some(self.on(node_id)?.replica?.taken_ms).filter(|ms| *ms > 0)
     }
 
-    /// Its snapshot with this name, and the node that has it.
+    /// Returns the volume's snapshot with this name, and the node that has it.
     pub fn snapshot(&self, name: &str) -> Option<(&VolumeSnapshot, &str)> {
         self.holdings.iter().find_map(|on| {
             Some((
@@ -227,7 +228,8 @@ impl Volume {
         })
     }
 
-    /// Only what never changes, which is all that a node needs to know.
+    /// Returns the volume with only the fields that never change, which are all that a node needs
+    /// to know.
     #[must_use]
     pub fn identity(&self) -> Volume {
         Volume {

@@ -10,7 +10,7 @@ use crate::Meta;
 /// What a person or the managers want done.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct VolumeRequest {
-    /// What.
+    /// The kind of operation that is requested.
     #[prost(enumeration = "OperationKind", tag = "1")]
     pub kind: i32,
     /// The name of the volume.
@@ -31,7 +31,7 @@ pub struct VolumeRequest {
     /// Restore or back up only this volume, although others belong with it.
     #[prost(bool, tag = "7")]
     pub only: bool,
-    /// Restore those too.
+    /// Also restore the other volumes that belong with this one.
     #[prost(bool, tag = "8")]
     pub all: bool,
     /// The longest pause for a snapshot; 0 for what the containers say.
@@ -59,7 +59,7 @@ pub struct VolumeRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum BackupConsent {
-    /// Nothing unusual.
+    /// No consent is given.
     None = 0,
     /// See [`Consent::TakeOver`].
     TakeOver = 1,
@@ -155,7 +155,7 @@ pub struct VolumeOperation {
     /// Drawn when it was made.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Version and times.
+    /// The version of the object, and when it was created and last changed.
     #[prost(message, required, tag = "2")]
     pub meta: Meta,
     /// What was asked for.
@@ -176,7 +176,7 @@ pub struct VolumeOperation {
     /// How far it is.
     #[prost(enumeration = "OperationPhase", tag = "8")]
     pub phase: i32,
-    /// Since when.
+    /// The time when the current phase began.
     #[prost(int64, tag = "9")]
     pub phase_ms: i64,
     /// The last report of the node whose turn it is.
@@ -201,8 +201,8 @@ pub struct VolumeOperation {
     /// The volumes whose files a restore takes, if they are not its own.
     #[prost(string, repeated, tag = "16")]
     pub source_ids: Vec<String>,
-    /// By the ID of a volume: the instant of the backup that it is restored from. `taken_ms` is the
-    /// earliest of these.
+    /// The instant of the backup that each volume is restored from, by the ID of the volume.
+    /// `taken_ms` is the earliest of these.
     #[prost(btree_map = "string, int64", tag = "17")]
     pub restored_ms: BTreeMap<String, i64>,
 }
@@ -255,7 +255,7 @@ impl OperationKind {
 }
 
 impl VolumeOperation {
-    /// Its kind.
+    /// Returns the kind of the operation.
     pub fn kind(&self) -> OperationKind {
         self.request.kind()
     }

@@ -76,7 +76,7 @@ pub struct StepOrder {
     /// The images to pull, with their credentials.
     #[prost(message, repeated, tag = "7")]
     pub containers: Vec<ContainerSpec>,
-    /// For each volume that is not nested, if the step needs its backups.
+    /// The access to the backups of each volume that is not nested, if the step needs them.
     #[prost(message, repeated, tag = "8")]
     pub backups: Vec<BackupAccess>,
     /// The [generation](Volume::generation) that the activated copies begin.
@@ -85,7 +85,7 @@ pub struct StepOrder {
     /// See [`VolumeOperation::reuses_volumes`](super::VolumeOperation::reuses_volumes).
     #[prost(bool, tag = "10")]
     pub reuses_volumes: bool,
-    /// For each volume, the one whose files a restore takes; empty if they take their own.
+    /// The volume whose files a restore takes, for each volume; empty if they take their own.
     #[prost(message, repeated, tag = "11")]
     pub sources: Vec<Volume>,
     /// Whether the managers have begun it by themselves.
@@ -107,7 +107,7 @@ impl StepOrder {
 /// All that is needed to reach the backups of a volume.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct BackupAccess {
-    /// Where they are.
+    /// The policy that says where the backups are.
     #[prost(message, required, tag = "1")]
     pub policy: BackupPolicy,
     /// The password and the keys.
@@ -141,10 +141,10 @@ pub struct NestedMount {
 /// A node that receives volumes.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct VolumePeer {
-    /// Its ID.
+    /// The ID of the node.
     #[prost(string, tag = "1")]
     pub node_id: String,
-    /// Its name.
+    /// The name of the node.
     #[prost(string, tag = "2")]
     pub name: String,
     /// Its address, without port.
@@ -161,7 +161,7 @@ pub struct ReplicationOrder {
     /// How often, and how fast.
     #[prost(message, required, tag = "2")]
     pub policy: ReplicationPolicy,
-    /// Where to.
+    /// The nodes that the volumes are copied to.
     #[prost(message, repeated, tag = "3")]
     pub peers: Vec<VolumePeer>,
 }

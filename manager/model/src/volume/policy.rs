@@ -29,7 +29,7 @@ pub struct ReplicationPolicy {
     /// The time from one snapshot to the next.
     #[prost(uint64, tag = "2")]
     pub every_ms: u64,
-    /// If the node is lost, the managers promote a copy that is at most this old; 0 for never.
+    /// The maximum age of a copy that the managers promote if the node is lost; 0 for no failover.
     #[prost(uint64, tag = "3")]
     pub failover_age_ms: u64,
     /// The most bytes per second for each copy.
@@ -49,7 +49,7 @@ pub struct BackupPolicy {
     /// The name of the secret with the [`spec::backup::Keys`].
     #[prost(string, tag = "3")]
     pub secret: String,
-    /// Which backups are kept.
+    /// The rules for which backups are kept.
     #[prost(message, required, tag = "4")]
     pub keep: Retention,
     /// How they are tried out.
@@ -77,7 +77,7 @@ pub struct DrillPolicy {
 /// The stored form of [`Keep`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct Retention {
-    /// The newest ones.
+    /// The number of newest backups that are kept.
     #[prost(uint32, tag = "1")]
     pub last: u32,
     /// The last one of each hour.
@@ -120,7 +120,7 @@ impl BackupPolicy {
         }
     }
 
-    /// Its destination, given its secret.
+    /// Returns the destination of the backups, given the policy's secret.
     pub fn destination(&self, secret: &SecretSpec) -> Destination {
         let Retention {
             last,

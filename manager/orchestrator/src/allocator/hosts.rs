@@ -15,9 +15,9 @@ const MAX_NAMED: usize = 3;
 
 /// What the hosts of all nodes use.
 pub(super) struct HostRanges<'a> {
-    /// Each range, and a node that uses it.
+    /// The ranges in use, each with a node that uses it.
     used: Vec<(Ipv4Net, &'a Node)>,
-    /// The same ranges, merged and sorted.
+    /// The ranges in use, merged and sorted.
     joined: Vec<Ipv4Net>,
     /// The ranges around the nodes' addresses, also merged and sorted.
     around: Vec<Ipv4Net>,
@@ -68,8 +68,8 @@ impl<'a> HostRanges<'a> {
         find_range(&self.around, range)
     }
 
-    /// Which nodes use addresses of a range, for messages: `10.0.0.0/16 on node4`. `None` if no
-    /// node does.
+    /// Describes which nodes use addresses of a range, for messages: `10.0.0.0/16 on node4`. `None`
+    /// if no node does.
     pub(super) fn users_of(&self, range: Ipv4Net) -> Option<String> {
         let first = self.overlapping(range)?;
         let users = self.used.iter().filter(|(used, _)| overlaps(*used, range));

@@ -180,7 +180,7 @@ struct UsedRanges<'a> {
     hosts: &'a HostRanges<'a>,
     /// Whose each range is, by name.
     ranges: BTreeMap<Ipv4Net, String>,
-    /// For each search of a pool, the address below which nothing is free. Without it, the work for
+    /// The address below which nothing is free, for each search of a pool. Without it, the work for
     /// many new networks would grow with the square of their number.
     searched: BTreeMap<(Ipv4Net, bool), u64>,
 }

@@ -10,7 +10,7 @@ use super::is_published;
 /// The range for ports without a requested number.
 const DYNAMIC_PORTS: std::ops::RangeInclusive<u32> = 30_000..=32_767;
 
-/// Which service each published port belongs to.
+/// The published ports, each with the service that it belongs to.
 #[derive(Default)]
 pub(super) struct Ports {
     taken: BTreeMap<(i32, u32), PortOwner>,
@@ -107,7 +107,7 @@ pub(crate) fn port_taken_error(port: &PortSpec, holder: &str) -> String {
     )
 }
 
-/// For each port that a service requests, the port that it already has.
+/// Returns for each port that a service requests the port that it already has.
 pub(crate) fn kept_ports(service: &Service) -> Vec<Option<PortSpec>> {
     let mut given: Vec<_> = service.allocation.ports.iter().collect();
     let requested = &service.spec.endpoint.ports;

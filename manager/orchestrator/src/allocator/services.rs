@@ -188,9 +188,9 @@ pub(super) fn requested_addresses(
 
 /// Addresses that are taken, by network.
 struct Addresses {
-    /// By services.
+    /// The addresses that services have taken, by network.
     taken: BTreeMap<String, BTreeSet<u32>>,
-    /// By nodes, for their tasks.
+    /// The ranges that nodes have taken for their tasks, by network.
     parts: BTreeMap<String, Vec<Ipv4Net>>,
     /// Kept for services that ask for them.
     requested: BTreeMap<String, BTreeSet<u32>>,

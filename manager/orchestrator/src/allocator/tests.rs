@@ -479,7 +479,8 @@ fn a_network_that_people_called_ingress_is_it() {
 }
 
 proptest! {
-    /// In whatever order objects came, they get the same; nobody gets what another has.
+    /// Checks that objects get the same in whatever order they came, and that none gets what
+    /// another has.
     #[test]
     fn the_order_of_coming_does_not_matter(
         order in Just((0..12_usize).collect::<Vec<_>>()).prop_shuffle(),

@@ -18,7 +18,7 @@ const ROUNDING: f64 = 1e-9;
 /// What one task uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Usage {
-    /// Processors.
+    /// The number of processors in use.
     pub cpus: f64,
     /// Memory, in bytes.
     pub memory_bytes: u64,
@@ -77,7 +77,8 @@ struct Limits {
 }
 
 impl Limits {
-    /// At least one replica is kept, because usage can't be measured without tasks.
+    /// Returns the limits of a scaling setting. At least one replica is kept, because usage can't
+    /// be measured without tasks.
     fn of(scale: &Autoscale) -> Limits {
         let min = scale.min.max(1);
         let max = if scale.max == 0 { u64::MAX } else { scale.max };
@@ -154,7 +155,7 @@ fn by_use(
     Some((to, reason))
 }
 
-/// For each target, the ratio of mean usage to target, and a description.
+/// Returns for each target the ratio of mean usage to target, and a description.
 fn measures(
     scale: &Autoscale,
     resources: &model::ResourceSpec,

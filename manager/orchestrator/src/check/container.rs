@@ -7,7 +7,7 @@ use model::{ContainerSpec, FileKind, FileReference, ResourceSpec, ServiceSpec};
 use spec::resources::MIN_MEMORY;
 use store::View;
 
-/// As Docker: a thousandth of a processor.
+/// The smallest amount of CPU: a thousandth of a processor, as in Docker.
 const MIN_NANO_CPUS: i64 = 1_000_000;
 /// Updates and drains wait for a task that takes longer to stop.
 const LONG_GRACE_MS: u64 = 60 * 60 * 1000;

@@ -333,7 +333,7 @@ fn protocol(port: &PortSpec) -> &'static str {
     }
 }
 
-/// Another service that has published the same port on every node.
+/// Returns the name of another service that has published the same port on every node.
 fn port_owner<'a>(view: &'a View, spec: &ServiceSpec, port: &PortSpec) -> Option<&'a str> {
     let same = |held: &PortSpec| {
         port.published != 0

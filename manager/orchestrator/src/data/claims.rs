@@ -13,7 +13,7 @@ use crate::service::slots::{Slots, node_name};
 pub(crate) struct Claimed {
     /// New and changed claims. Those that exist keep their `meta`.
     pub(crate) claims: Vec<DataClaim>,
-    /// For [`Task::existing_data`].
+    /// The data that must already exist on the node, for [`Task::existing_data`].
     pub(crate) existing: Vec<String>,
 }
 

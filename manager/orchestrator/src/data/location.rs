@@ -26,7 +26,7 @@ type Nodes = BTreeMap<String, String>;
 #[derive(Debug, Default)]
 pub(crate) struct Location {
     needs: Vec<Need>,
-    /// Another service has to be placed first, because it writes what this slot only reads.
+    /// Another service that has to be placed first, because it writes what this slot only reads.
     awaited: Option<String>,
     /// The phase of a relocation that is about to replace its volumes.
     relocation: Option<OperationPhase>,
@@ -258,7 +258,7 @@ impl Locator {
         candidates.map(preference).into()
     }
 
-    /// The other services that mount data, and what they mount.
+    /// Returns the other services that mount data, and what they mount.
     pub(super) fn others(
         &self,
         service_name: &str,
@@ -272,7 +272,8 @@ impl Locator {
 enum Demand {
     Any,
     Required(Need),
-    /// The same, unless it contradicts the constraints or the slot's other data.
+    /// The node must meet the need, unless that contradicts the constraints or the slot's other
+    /// data.
     Preferred(Need),
     /// The service with this name has to be placed first.
     Awaits(String),
@@ -362,7 +363,7 @@ fn names<'a>(view: &View, nodes: impl Iterator<Item = &'a Node>) -> Nodes {
 }
 
 impl Location {
-    /// Each source with each node that has it.
+    /// Returns each source with each node that has it.
     fn places(&self) -> impl Iterator<Item = (&str, &str)> {
         self.needs
             .iter()

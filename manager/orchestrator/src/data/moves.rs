@@ -13,7 +13,7 @@ use crate::service::slots::node_name;
 /// The result of [`move_slot`].
 #[derive(Debug, Default)]
 pub struct Moved {
-    /// To be committed together; empty if the slot is on that node already.
+    /// The changes, to be committed together; empty if the slot is on that node already.
     pub changes: Vec<Change>,
     /// What stays behind, for people.
     pub warnings: Vec<String>,
@@ -38,7 +38,7 @@ pub enum MoveError {
         slot: String,
         /// The name of the node.
         node: String,
-        /// Why not.
+        /// The reason why the node is unsuitable.
         reason: String,
     },
 }

@@ -8,7 +8,7 @@ use store::{Change, View};
 
 use super::{expand, has_placeholder, is_path, is_scaled_away, slot_count, with_spec};
 
-/// If each slot has a path of its own, nodes look for those of this many slots.
+/// The number of slots whose paths nodes look for, if each slot has a path of its own.
 const MAX_SLOTS: u64 = 256;
 
 /// The paths that nodes should look for.

@@ -16,21 +16,21 @@ use crate::service::slots::{self, NodeCondition, SlotTasks, Slots};
 /// A dependency's observed state.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct DependencyStatus {
-    /// Its full name.
+    /// The full name of the dependency.
     pub(crate) dependency: String,
     /// Its current revision; 0 when it is not there.
     pub(crate) revision: u64,
     /// Whether the condition is met, and no rollout is in progress.
     pub(crate) is_met: bool,
-    /// The same, rollouts aside.
+    /// Whether the condition is met, even if a rollout is in progress.
     pub(crate) is_enough: bool,
     /// Whether it will not come to that by itself.
     pub(crate) has_failed: bool,
     /// Whether dependents start without it if it has failed.
     pub(crate) is_optional: bool,
-    /// For people: `db service_healthy 1/2`.
+    /// The status as text for people: `db service_healthy 1/2`.
     pub(crate) text: String,
-    /// The same for narrow places: `db healthy 1/2`.
+    /// A shorter text for narrow places: `db healthy 1/2`.
     pub(crate) brief: String,
 }
 

@@ -120,7 +120,7 @@ fn moves(on: &Service) -> bool {
     rollout.is_some_and(|rollout| rollout.state().moves())
 }
 
-/// `00:12`, `1:02:03`.
+/// Formats a duration like a clock: `00:12`, `1:02:03`.
 pub fn clock(ms: i64) -> String {
     let seconds = Duration::from_millis(u64::try_from(ms).unwrap_or(0)).as_secs();
     let hours = seconds / 3600;

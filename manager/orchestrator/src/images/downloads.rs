@@ -10,7 +10,7 @@ use std::time::Duration;
 use model::{Node, TaskState};
 use store::View;
 
-/// To how many nodes a node sends the same blob at once.
+/// The most nodes to which a node sends the same blob at once.
 const MAX_UPLOADS: usize = 3;
 /// After this many sources have failed, a node gets the origin at once: it probably can't reach
 /// other nodes.
@@ -32,9 +32,9 @@ pub enum Origin {
 /// Where a node downloads a blob.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// From the registry of the image.
+    /// The node downloads from the registry of the image.
     Registry,
-    /// From another node, by ID.
+    /// The node downloads from the node with this ID.
     Node(String),
     /// Every source is down, or has failed.
     Nowhere,
@@ -45,7 +45,7 @@ pub enum Source {
 pub struct Downloads {
     origin: Origin,
     holders: BTreeSet<String>,
-    /// By number, the oldest first.
+    /// The downloads by their number, the oldest first.
     downloads: BTreeMap<u64, Download>,
     next_number: u64,
 }

@@ -215,7 +215,8 @@ impl Needs<'_> {
         }
     }
 
-    /// On `ingress`, a task with raw sockets could send packets in the name of another stack's.
+    /// Requires an allowance for `NET_RAW` if a service keeps it on `ingress`. There, a task with
+    /// raw sockets could send packets in the name of another stack's.
     fn shared_network(&mut self, service: &ServiceSpec, new_networks: &[NetworkSpec]) {
         let is_internal = |name: &str| {
             let new = new_networks.iter().find(|network| network.name == name);

@@ -53,8 +53,9 @@ impl<'a> Owner<'a> {
         })
     }
 
-    /// Each node can have another volume with this name, and a placeholder can stand for any text,
-    /// so all candidates must be the stack's. A volume with options can be any path of its node.
+    /// Checks whether the stack owns the volume `source`. Each node can have another volume with
+    /// this name, and a placeholder can stand for any text, so all candidates must be the stack's.
+    /// A volume with options can be any path of its node.
     pub(super) fn has_volume(&self, source: &str) -> bool {
         let may_be = |name: &str| match source.split_once("{{") {
             Some((start, _)) => name.starts_with(start),
@@ -71,7 +72,8 @@ impl<'a> Owner<'a> {
             && !mounts.any(|mount| may_be(&mount.source) && !mount.external)
     }
 
-    /// The same for a volume that stands for a directory, which needs an allowance of its own.
+    /// Checks whether the stack owns a volume that stands for a directory, which needs an allowance
+    /// of its own.
     pub(super) fn has_directory_volume(&self, name: &str) -> bool {
         let mut existing = self.view.volumes_named(name);
         self.is_prefix(name) && existing.all(|volume| self.is_in(&volume.labels))

@@ -266,7 +266,8 @@ mod tests {
         }
     }
 
-    /// One node with 8 GiB, and the stack `shop` with a service of some replicas.
+    /// Returns a cluster of one node with 8 GiB, and the stack `shop` with a service of some
+    /// replicas.
     fn cluster(replicas: u64) -> View {
         let mut node = Node {
             id: "n".into(),

@@ -49,8 +49,8 @@ pub trait Leader {
 
 /// The result of a round.
 pub struct Round {
-    /// They may be committed at the same time. Each key must be passed to [`Planner::settle`]
-    /// before the next round.
+    /// The packs of the round, which may be committed at the same time. Each key must be passed to
+    /// [`Planner::settle`] before the next round.
     pub packs: Vec<Pack>,
     /// Whether services are left for another round.
     pub more: bool,
@@ -74,7 +74,7 @@ pub struct Planner {
     dirty: Dirty,
     waiting: bool,
     timers: Timers,
-    /// For each service, the version that it waits for nodes to program.
+    /// The version that each service waits for nodes to program.
     unacknowledged: BTreeMap<String, u64>,
     /// How many plans in a row were not committed.
     refused: BTreeMap<Key, u32>,

@@ -17,7 +17,7 @@ pub enum Key {
     Service(String),
 }
 
-/// One time for each key.
+/// A set of timers, with one time for each key.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     at: BTreeMap<Key, i64>,

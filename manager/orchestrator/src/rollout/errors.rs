@@ -12,9 +12,9 @@ const MIN_Z: f64 = 4.0;
 /// A number of requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Requests {
-    /// All of them.
+    /// The number of all requests.
     pub total: u64,
-    /// Those that have failed.
+    /// The number of requests that have failed.
     pub failed: u64,
 }
 

@@ -49,9 +49,9 @@ pub struct RolloutContext<'a> {
 /// Whether tasks of the new revision may start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gate<'a> {
-    /// They may.
+    /// The tasks may start.
     Open,
-    /// Not yet; what is waited for.
+    /// The tasks may not start yet. The text says what they wait for.
     Closed(&'a str),
     /// It didn't open in time; what it waited for.
     Expired(&'a str),
@@ -60,7 +60,7 @@ pub enum Gate<'a> {
 /// How far a slot has come.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotProgress {
-    /// How far.
+    /// The stage that the slot has reached.
     pub stage: Stage,
     /// The slot and what it waits for: `slot 3 is preparing`. Only needed if the slot is slow.
     pub note: String,
@@ -94,11 +94,11 @@ pub enum Stage {
 pub enum RolloutStep {
     /// Update these slots, given as indexes into [`RolloutContext::slots`].
     Start(Vec<usize>),
-    /// Nothing yet.
+    /// Do nothing yet.
     Wait {
         /// What it waits for.
         kind: RolloutWait,
-        /// For what, for people.
+        /// What the rollout waits for, as text for people.
         reason: String,
         /// When to check again even if nothing has changed: milliseconds since 1970 (UTC).
         until_ms: Option<i64>,
@@ -222,7 +222,7 @@ pub fn progress(context: &RolloutContext<'_>) -> String {
     )
 }
 
-/// The same in numbers.
+/// Describes the progress of a rollout, given the numbers of tasks and the revision.
 pub fn progress_message(done: usize, all: usize, revision: u64) -> String {
     format!("{done} of {all} tasks are of revision {revision}")
 }

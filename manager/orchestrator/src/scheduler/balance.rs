@@ -66,8 +66,8 @@ fn improves_spread(node_set: &NodeSet, group: &Group, from: &Node, to: &Node) ->
     wanted(from) >= wanted(to) + 2
 }
 
-/// For each spread preference, the node's value, and the number of tasks on nodes with the same
-/// values up to this level.
+/// Returns for each spread preference the node's value, and the number of tasks on nodes with the
+/// same values up to this level.
 fn sums<'a>(
     node_set: &'a NodeSet,
     group: &'a Group,

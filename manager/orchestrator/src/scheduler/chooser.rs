@@ -20,7 +20,7 @@ use crate::data::Location;
 
 /// A node with this many recent failures of a service is only used if there is no other.
 const MAX_FAILURES: usize = 5;
-/// For how long a failure counts.
+/// How long a failure counts.
 const FAILURE_WINDOW_MS: i64 = 5 * 60 * 1000;
 
 /// Chooses nodes for the tasks of one group. The caller adds each choice to the [`NodeSet`].

@@ -8,7 +8,7 @@ use super::node_set::NodeInfo;
 use crate::allocator;
 use crate::constraint::architecture;
 
-/// One thing that is asked of a node.
+/// One requirement that a node must meet.
 pub(super) trait Filter: Sync {
     /// Whether the node passes.
     fn check(&self, group: &Group, node: &NodeInfo) -> bool;

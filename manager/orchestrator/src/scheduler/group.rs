@@ -13,7 +13,7 @@ use crate::constraint::{self, Constraint};
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) service_id: Arc<str>,
-    /// The same, as it is compared.
+    /// The service's ID as a key for comparisons.
     pub(super) service: Key,
     /// Number of the revision.
     pub(super) number: u64,
@@ -95,7 +95,7 @@ impl Group {
         }
     }
 
-    /// With what is known of its networks.
+    /// Returns the group of a revision, with what is known of its networks.
     pub(super) fn known(view: &View, revision: &Revision) -> Self {
         let mut group = Group::of(revision);
         for name in allocator::attached_networks(&revision.task) {
@@ -109,7 +109,7 @@ impl Group {
         group
     }
 
-    /// For an unknown revision, which has no requirements.
+    /// Returns the group of an unknown revision, which has no requirements.
     pub(super) fn unknown(service_id: &str, number: u64) -> Self {
         Group::of(&Revision {
             service_id: service_id.to_owned(),
@@ -129,7 +129,7 @@ impl Group {
     }
 }
 
-/// Those of the ports whose number is known.
+/// Returns the host ports whose number is known.
 pub(super) fn fixed(ports: &[PortSpec]) -> impl Iterator<Item = HostPort> {
     ports
         .iter()

@@ -65,7 +65,7 @@ struct PendingTask<'a> {
 enum Decision {
     /// The ID of its node, and the data that must exist there.
     Assign(String, Vec<String>),
-    /// Why it waits.
+    /// The task waits, for this reason.
     Wait(Arc<str>),
 }
 
@@ -157,7 +157,7 @@ impl Scheduler {
         }
     }
 
-    /// The same for waiting tasks in the store, oldest first. Only changes are written. A changed
+    /// Places the waiting tasks in the store, oldest first. Only changes are written. A changed
     /// explanation is written after some time, so that a full cluster doesn't write all the time.
     pub fn place_pending(&mut self, view: &View, now_ms: i64) -> Plan {
         let mut plan = Plan::default();
@@ -310,7 +310,7 @@ impl Scheduler {
         replaced
     }
 
-    /// Of a task that may run on one node only.
+    /// Decides on a task that may run on one node only.
     fn bound(&mut self, group: &Arc<Group>, pending: &PendingTask<'_>) -> Decision {
         let refused = match self.node_set.find(pending.bound) {
             None => Some("not available for scheduling (removed)".to_owned()),

@@ -34,7 +34,7 @@ pub(super) struct NodeInfo {
     pub(super) reserved: Resources,
     /// How many tasks may still run.
     pub(super) tasks: u32,
-    /// In order.
+    /// The tasks of each revision, sorted.
     revisions: Vec<RevisionTasks>,
     /// Failures by service: milliseconds since 1970 (UTC).
     failures: Vec<(Key, i64)>,
@@ -49,7 +49,7 @@ struct RevisionTasks {
     number: u64,
     /// Tasks that may still run.
     held: u32,
-    /// Those of them that shall.
+    /// The number of held tasks that are meant to run.
     wanted: u32,
 }
 

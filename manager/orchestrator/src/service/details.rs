@@ -12,7 +12,7 @@ use model::{
     ServiceMode, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder,
 };
 
-/// If the name of a variable contains one of these, its value is hidden.
+/// The words that, in the name of a variable, make its value hidden.
 const SECRET: &[&str] = &["PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL", "AUTH"];
 
 /// What a new service is.
@@ -96,7 +96,7 @@ impl Lines {
         }
     }
 
-    /// Like `value`, and also reports a change that `show` leaves out.
+    /// Compares two values like `value`, and also reports a change that `show` leaves out.
     fn described<T: PartialEq>(&mut self, what: &str, old: &T, new: &T, show: fn(&T) -> String) {
         let was = show(old);
         let is = show(new);
@@ -104,7 +104,7 @@ impl Lines {
         self.differs(what, was == is && old != new);
     }
 
-    /// Like `list`, and also reports a change that `show` leaves out.
+    /// Compares two lists like `list`, and also reports a change that `show` leaves out.
     fn items<T: PartialEq>(
         &mut self,
         what: &str,

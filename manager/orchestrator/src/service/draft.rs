@@ -33,7 +33,7 @@ pub(super) struct Draft<'a, 'i> {
     removed: Vec<Change>,
     claims: Vec<Change>,
     recheck_ms: Option<i64>,
-    /// For each task, what nodes have to program before it stops.
+    /// What nodes have to program before a task stops, by task.
     waits: BTreeMap<&'a str, Wait>,
 }
 

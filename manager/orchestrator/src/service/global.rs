@@ -22,7 +22,7 @@ pub(super) enum SlotAction {
     Reconcile,
     /// Leave it as it is: the node takes no new tasks, or can't be reached.
     Leave,
-    /// They are to end.
+    /// End the tasks.
     End,
 }
 

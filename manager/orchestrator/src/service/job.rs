@@ -25,7 +25,7 @@ enum SlotResult {
     Failed,
     /// A task is to run, or to follow one.
     Active,
-    /// There is none.
+    /// The slot has no task.
     Missing,
 }
 

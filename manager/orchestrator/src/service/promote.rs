@@ -12,7 +12,7 @@ pub enum PromoteError {
     /// Its update is paused.
     #[error("the update of service `{0}` is paused; abort it, or update the service")]
     Paused(String),
-    /// None are waiting.
+    /// No canaries are waiting.
     #[error("service `{0}` has no canaries waiting to be promoted")]
     NoCanaries(String),
 }

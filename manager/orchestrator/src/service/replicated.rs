@@ -146,7 +146,7 @@ enum SlotUse {
     Starts,
     /// It is on its way out.
     Leaves,
-    /// Others are sent to it.
+    /// The slot's task receives connections.
     Serves,
 }
 

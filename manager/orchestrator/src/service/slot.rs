@@ -28,7 +28,7 @@ pub(super) const REBALANCED: &str = "rebalanced";
 enum TaskCondition {
     /// It ran, or will.
     Active,
-    /// It has ended.
+    /// The task has ended.
     Ended,
     /// Nothing is known of it.
     Lost,

@@ -12,7 +12,7 @@ use store::View;
 pub(crate) struct Slots<'a>(Vec<&'a Task>);
 
 impl<'a> Slots<'a> {
-    /// Those of a service.
+    /// Returns the slots of a service.
     pub(crate) fn of(view: &'a View, service_id: &str) -> Self {
         let mut tasks: Vec<&Task> = view.tasks_of(service_id).map(Arc::as_ref).collect();
         tasks.sort_by(|one, other| {
@@ -22,12 +22,12 @@ impl<'a> Slots<'a> {
         Slots(tasks)
     }
 
-    /// All tasks.
+    /// Returns the tasks of all slots.
     pub(crate) fn tasks(&self) -> &[&'a Task] {
         &self.0
     }
 
-    /// Those of other slots than these numbers.
+    /// Returns the slots except those with these numbers.
     pub(crate) fn without(&self, numbers: &BTreeSet<u64>) -> Self {
         let tasks = self.0.iter().copied();
         Slots(tasks.filter(|task| !numbers.contains(&task.slot)).collect())
@@ -62,12 +62,12 @@ pub(crate) struct SlotTasks<'a> {
     pub(crate) newest: Option<&'a Task>,
     /// The one that it is to replace once it runs.
     pub(crate) older: Option<&'a Task>,
-    /// Any others: there should be none.
+    /// Any further tasks: there should be none.
     pub(crate) surplus: Vec<&'a Task>,
 }
 
 impl<'a> SlotTasks<'a> {
-    /// Of the tasks of a slot, the oldest first.
+    /// Picks the current tasks from all tasks of a slot, which are given oldest first.
     pub(crate) fn of(slot: &[&'a Task]) -> Self {
         let mut current = SlotTasks::default();
         for task in slot.iter().rev().filter(|task| is_runnable(task)) {
@@ -80,7 +80,7 @@ impl<'a> SlotTasks<'a> {
         current
     }
 
-    /// All of them.
+    /// Returns the newest task, the older one and any surplus ones.
     pub(crate) fn tasks(&self) -> impl Iterator<Item = &'a Task> {
         let pair = self.newest.into_iter().chain(self.older);
         pair.chain(self.surplus.iter().copied())
@@ -100,11 +100,11 @@ pub(crate) fn has_ended(task: &Task) -> bool {
 /// What a node is to its tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeCondition {
-    /// They run.
+    /// The node's tasks run.
     Active,
-    /// They run, and no new ones are to come.
+    /// The node's tasks run, but it gets no new ones.
     Paused,
-    /// They are to go.
+    /// The node's tasks have to leave it.
     Draining,
     /// The node is leaving the cluster: tasks stop before their successors start.
     Leaving,
@@ -119,7 +119,7 @@ pub(crate) fn node_condition(view: &View, node_id: &str) -> NodeCondition {
     condition_and_node(view, node_id).0
 }
 
-/// The same, and the node.
+/// Returns the condition of a task's node, and the node itself if there is one.
 pub(crate) fn condition_and_node<'a>(
     view: &'a View,
     node_id: &str,

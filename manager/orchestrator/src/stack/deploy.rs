@@ -400,7 +400,7 @@ fn check_names(spec: &StackSpec) -> Result<(), StackError> {
     Ok(())
 }
 
-/// Only one service can publish a port on every node, except for HTTP.
+/// Checks that no two services publish the same port on every node, except for HTTP.
 fn check_ports(spec: &StackSpec) -> Result<(), StackError> {
     let mut taken = BTreeMap::<(i32, u32), (&str, bool)>::new();
     for service in &spec.services {

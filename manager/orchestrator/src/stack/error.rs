@@ -16,7 +16,7 @@ pub enum StackError {
     /// A name is used twice.
     #[error("{noun} `{name}` is in the stack twice")]
     Twice {
-        /// What has it.
+        /// The kind of object that has the name.
         noun: &'static str,
         /// The name.
         name: String,
@@ -31,7 +31,7 @@ pub enum StackError {
     UnknownDependency {
         /// The dependent service.
         service: String,
-        /// On what.
+        /// The service that it depends on.
         dependency: String,
     },
     /// A dependency has to become healthy, but its health check is disabled.
@@ -41,7 +41,7 @@ pub enum StackError {
     NoHealthCheck {
         /// The waiting service.
         service: String,
-        /// For what.
+        /// The service that it waits for.
         dependency: String,
     },
     /// A dependency has to complete, but is always restarted.
@@ -51,7 +51,7 @@ pub enum StackError {
     NeverCompletes {
         /// The waiting service.
         service: String,
-        /// For what.
+        /// The service that it waits for.
         dependency: String,
     },
     /// The specification of a service is invalid; the text names the service.
@@ -62,7 +62,7 @@ pub enum StackError {
         "service `{service}` can't be updated start-first: {reason}; add a node, use stop-first, or allow fewer running tasks with --allow-dip"
     )]
     Infeasible {
-        /// Which.
+        /// The name of the service.
         service: String,
         /// Why there is no room.
         reason: String,
@@ -72,7 +72,7 @@ pub enum StackError {
         "{noun} `{name}` already exists and does not belong to stack `{stack}`; remove it, or use another name"
     )]
     Taken {
-        /// What has it.
+        /// The kind of object that has the name.
         noun: &'static str,
         /// The name.
         name: String,
@@ -84,17 +84,17 @@ pub enum StackError {
         "{noun} `{name}` already exists with different content, which can't be changed; use another name"
     )]
     Unchangeable {
-        /// What.
+        /// The kind of the object.
         noun: &'static str,
-        /// Its name.
+        /// The name of the object.
         name: String,
     },
     /// A secret or a config holds too much.
     #[error("{noun} `{name}` is larger than {most} KiB; use a volume, or put it into the image")]
     TooLarge {
-        /// What.
+        /// The kind of the object.
         noun: &'static str,
-        /// Its name.
+        /// The name of the object.
         name: String,
         /// How much it may hold, in KiB.
         most: usize,
@@ -104,25 +104,25 @@ pub enum StackError {
     Missing {
         /// The service that uses it.
         service: String,
-        /// What.
+        /// The kind of the missing object.
         noun: &'static str,
-        /// Its name.
+        /// The name of the missing object.
         name: String,
     },
     /// Something that an earlier deployment used has been removed.
     #[error("{noun} `{name}` has been removed since; deploy the stack from its file again")]
     Gone {
-        /// What.
+        /// The kind of the object.
         noun: &'static str,
-        /// Its name.
+        /// The name of the object.
         name: String,
     },
     /// It is on its way out.
     #[error("{noun} `{name}` is being removed; wait until it is gone, then try again")]
     Removing {
-        /// What.
+        /// The kind of the object.
         noun: &'static str,
-        /// Its name.
+        /// The name of the object.
         name: String,
     },
     /// The stack was deployed through Docker's API, one service at a time.
@@ -140,7 +140,7 @@ pub enum StackError {
         stack: String,
         /// What was asked for: `deployment 3`.
         wanted: String,
-        /// Those that are kept.
+        /// The deployments that are kept.
         known: String,
     },
 }

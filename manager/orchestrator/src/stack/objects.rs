@@ -230,7 +230,7 @@ fn forget_files<T: File>(draft: &mut Draft<'_, '_>, used: &BTreeSet<String>) {
 pub(super) struct UsedObjects {
     pub(super) secrets: BTreeSet<String>,
     pub(super) configs: BTreeSet<String>,
-    /// Names and ids.
+    /// The names and IDs of the networks.
     pub(super) networks: BTreeSet<String>,
 }
 

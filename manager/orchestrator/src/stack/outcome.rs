@@ -44,7 +44,7 @@ pub struct Decisions {
 pub struct Judge {
     /// When the leader began to count requests: milliseconds since 1970 (UTC).
     since_ms: i64,
-    /// By deployment ID, then by service ID.
+    /// The watches of sites, by deployment ID and then by service ID.
     watches: BTreeMap<String, BTreeMap<String, SiteWatch>>,
 }
 

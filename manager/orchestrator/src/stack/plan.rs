@@ -5,9 +5,9 @@ use store::Change;
 /// What a deployment comes to.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeploymentPlan {
-    /// To be committed together; empty if nothing changes.
+    /// The changes, to be committed together; empty if nothing changes.
     pub changes: Vec<Change>,
-    /// The same for people, in the order of execution.
+    /// The changes as they are shown to people, in the order of execution.
     pub planned: Vec<PlannedChange>,
     /// What will not do what one might expect.
     pub warnings: Vec<String>,
@@ -20,13 +20,13 @@ pub struct DeploymentPlan {
 /// One thing that a deployment does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedChange {
-    /// What is done.
+    /// The kind of the change.
     pub kind: ChangeKind,
-    /// To what: service, network, secret, config.
+    /// The kind of the object: service, network, secret or config.
     pub noun: &'static str,
-    /// Its full name.
+    /// The full name of the object.
     pub name: String,
-    /// For people: `image: blog:v1 -> blog:v2`.
+    /// The details of the change, for people: `image: blog:v1 -> blog:v2`.
     pub details: Vec<String>,
     /// Services wait for those of earlier waves. The first wave is 1; 0 for anything but services.
     pub wave: u32,
@@ -41,6 +41,6 @@ pub enum ChangeKind {
     Update,
     /// It changes, and no task is replaced.
     Adjust,
-    /// It goes.
+    /// The object is removed.
     Remove,
 }

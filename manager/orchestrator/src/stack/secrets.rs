@@ -19,8 +19,8 @@ const DIGEST_DIGITS: usize = 10;
 pub enum Contents {
     /// It may: it could deploy a service that prints the secret.
     Compared,
-    /// It may not. Secrets, registry credentials and options of volumes that exist count as
-    /// unchanged.
+    /// The caller may not learn it. Secrets, registry credentials and options of volumes that exist
+    /// count as unchanged.
     Ignored,
 }
 

@@ -110,7 +110,7 @@ impl SiteWatch {
 mod tests {
     use super::*;
 
-    /// Each count is `(total, failed, waiting)`.
+    /// Returns the answers of a watch that has seen these counts, each `(total, failed, waiting)`.
     fn answers(is_inherited: bool, counts: &[(u64, u64, u64)]) -> Answers {
         let mut watch = SiteWatch::new(SiteCount::default(), is_inherited);
         let mut now_ms = 0;

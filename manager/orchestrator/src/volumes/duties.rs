@@ -54,7 +54,8 @@ pub(super) fn next(
     None
 }
 
-/// Only a backup begins while less urgent work on the backups of its volume is under way.
+/// Checks whether a duty may begin now. Only a backup begins while less urgent work on the backups
+/// of its volume is under way.
 fn may_begin(view: &View, volume: &Volume, duty: Duty) -> bool {
     let unfinished = operations_on(view, volume).filter(|operation| !operation.has_ended());
     let mut running = unfinished.filter_map(VolumeOperation::duty);

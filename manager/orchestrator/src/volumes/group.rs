@@ -150,7 +150,7 @@ impl<'a> Group<'a> {
         })
     }
 
-    /// Those of its [tasks](Group::tasks) that can write to one of its volumes.
+    /// Returns those of the group's [tasks](Group::tasks) that can write to one of its volumes.
     pub(super) fn writers(&self, view: &'a View) -> impl Iterator<Item = (&User<'a>, &'a Task)> {
         self.tasks(view).filter(|(user, _)| {
             user.sources

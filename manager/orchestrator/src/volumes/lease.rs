@@ -70,7 +70,8 @@ pub(super) fn is_awaited(node: &Node) -> bool {
 /// Since when one leader has seen nodes with leases or volumes as down.
 #[derive(Debug, Default)]
 pub struct Fences {
-    /// By the ID and the version of the node, so that it can't have been up in between.
+    /// The time since which each node is down, by the ID and the version of the node, so that it
+    /// can't have been up in between.
     down_since_ms: BTreeMap<(String, u64), u64>,
 }
 

@@ -88,7 +88,7 @@ pub(crate) fn upcoming_images<'a>(
     users.map(|user| user.service.spec.task.container.image.as_str())
 }
 
-/// Only those parts of a service's container that are needed to pull its image.
+/// Returns only those parts of a service's container that are needed to pull its image.
 fn image_of(service: &Service) -> ContainerSpec {
     let container = &service.spec.task.container;
     ContainerSpec {

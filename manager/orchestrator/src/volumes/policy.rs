@@ -17,12 +17,13 @@ pub struct Policies<'a> {
     pub(super) backups: BTreeMap<&'a str, (&'a Volume, &'a BackupPolicy)>,
     /// A policy of one volume holds for its whole group, because the tasks need all of it.
     pub(super) replicated: Vec<(Group<'a>, ReplicationPolicy)>,
-    /// Those that have the name of an older volume with a policy.
+    /// The volumes that are left out because they have the name of an older volume with a policy.
     pub(super) left_out: BTreeSet<&'a str>,
 }
 
 impl<'a> Policies<'a> {
-    /// Those of all services. Of several volumes with one name, the oldest keeps its policy.
+    /// Collects the policies of all services. Of several volumes with one name, the oldest keeps
+    /// its policy.
     pub fn of(view: &'a View) -> Policies<'a> {
         let mut policies = Policies {
             backups: BTreeMap::new(),

@@ -31,15 +31,15 @@ use crate::service::slots::{NodeCondition, condition_of, node_name};
 /// The pause after a restore that has failed.
 const RETRY_MS: i64 = 60_000;
 
-/// In place of the ID of a node, if it is not known which one has had a volume.
+/// The text in place of a node's ID if it is not known which node has had a volume.
 const UNKNOWN_NODE: &str = "an earlier node";
 
 /// What becomes of the slots whose data is in no backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataWithoutBackups {
-    /// They wait for a person.
+    /// The slots wait for a person.
     Wait,
-    /// They start with empty volumes and directories.
+    /// The slots start with empty volumes and directories.
     StartEmpty,
 }
 

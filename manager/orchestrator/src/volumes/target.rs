@@ -191,7 +191,8 @@ pub(super) fn relocation<'a>(
     destination(view, group, to, filter)
 }
 
-/// The same, whatever its users leave behind.
+/// Returns the node that was asked for, or the best one that passes `filter`, whatever the group's
+/// users leave behind.
 pub(super) fn destination<'a>(
     view: &'a View,
     group: &Group<'_>,

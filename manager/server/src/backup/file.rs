@@ -10,7 +10,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// An invalid backup file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
-    /// Something else.
+    /// The file is not a cluster backup.
     #[error("not a cluster backup: it does not begin with MINIBAK1")]
     Foreign,
     /// Cut off or changed.

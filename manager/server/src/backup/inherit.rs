@@ -15,9 +15,9 @@ use crate::services::nodes::removal;
 /// What becomes of the nodes in a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OldNodes {
-    /// They stay in the list, and can reconnect with their volumes.
+    /// The nodes stay in the list, and can reconnect with their volumes.
     Keep,
-    /// They are removed, and their volumes are restored from backups.
+    /// The nodes are removed, and their volumes are restored from backups.
     Forget(DataWithoutBackups),
 }
 

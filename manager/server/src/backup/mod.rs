@@ -36,7 +36,7 @@ pub(crate) async fn stream(
 /// The first manager of a cluster that is restored from a backup, or that is forced to continue
 /// after its majority was lost.
 pub struct Founder {
-    /// Its node.
+    /// The ID of the manager's node.
     pub node_id: String,
     /// Its new Raft id.
     pub raft_id: u64,

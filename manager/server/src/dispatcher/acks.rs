@@ -8,7 +8,7 @@ use store::View;
 
 use crate::manager::Manager;
 
-/// For each node, the version up to which it has nothing left to program. A node that hasn't
+/// Returns for each node the version up to which it has nothing left to program. A node that hasn't
 /// reported yet has programmed nothing. Nodes that wait for approval and nodes that have missed
 /// their deadline are ignored.
 pub(crate) fn covered(manager: &Manager, view: &View) -> Acks {

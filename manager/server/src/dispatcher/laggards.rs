@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 /// After this time, updates no longer wait for a node. One broken node must not stop all of them.
 pub(crate) const ACK_DEADLINE: Duration = Duration::from_secs(30);
 
-/// For each node that is behind: the version that it has to reach, and since when. A new session
-/// doesn't give a node more time.
+/// The nodes that are behind, each with the version that it has to reach, and since when. A new
+/// session doesn't give a node more time.
 #[derive(Debug, Default)]
 pub(crate) struct Laggards(BTreeMap<String, (u64, Instant)>);
 

@@ -45,7 +45,7 @@ pub(crate) use usage::Usages;
 #[derive(Default)]
 pub(crate) struct LastRuns {
     pub(crate) alerts: Option<StoredAttempt>,
-    /// By the ID of the node.
+    /// The last clean-up of each node, by node ID.
     pub(crate) clean_ups: BTreeMap<String, StoredAttempt>,
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct DispatcherState {
     count_round: watch::Sender<u64>,
     storage: StorageQueries,
     topology: RwLock<Topology>,
-    /// All events up to this version have been processed, and the affected streams are awake.
+    /// The version up to which all events have been processed, and the affected streams are awake.
     looked: AtomicU64,
     /// Changes when nodes have programmed something, or have nothing left to program.
     progress: watch::Sender<()>,
@@ -122,7 +122,7 @@ impl DispatcherState {
         self.pacer.take(Instant::now())
     }
 
-    /// What tasks use.
+    /// Locks and returns the resource usage of tasks.
     pub(crate) fn usages(&self) -> std::sync::MutexGuard<'_, Usages> {
         self.usages.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -22,13 +22,13 @@ const REPORT_DELAY_MS: i64 = 10_000;
 pub(crate) struct RequestCounts {
     /// The last counters of each node, by service name.
     reported: BTreeMap<String, BTreeMap<String, (u64, u64)>>,
-    /// The oldest first.
+    /// The counts over time, the oldest first.
     steps: VecDeque<RequestCount>,
     /// When the first report came.
     began_ms: Option<i64>,
-    /// By service ID: when its update started, and the count.
+    /// The start of each service's update and its count, by service ID.
     updates: BTreeMap<String, (i64, RequestCount)>,
-    /// By service ID.
+    /// The total counts, by service ID.
     pub(crate) totals: BTreeMap<String, RequestCount>,
     /// The last round of counting that each node has answered.
     pub(crate) rounds: BTreeMap<String, u64>,

@@ -14,7 +14,7 @@ const STEP_MS: i64 = 1000;
 pub(crate) struct RevisionCounts {
     /// The last counters, by task and node.
     reported: BTreeMap<(String, String), Requests>,
-    /// By service ID and revision, then by time.
+    /// The counts of requests, by service ID and revision, then by time.
     steps: BTreeMap<(String, u64), BTreeMap<i64, Requests>>,
 }
 

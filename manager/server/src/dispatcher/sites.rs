@@ -7,7 +7,7 @@ use diagnosis::requests::{Count, Counters, History};
 use model::Service;
 use store::View;
 
-/// By service ID.
+/// The request histories of sites, by service ID.
 #[derive(Default)]
 pub(crate) struct SiteHistories(BTreeMap<String, History>);
 

@@ -21,7 +21,7 @@ pub(crate) struct Usages {
 /// What was reported of a task, and when.
 #[derive(Default)]
 struct TaskReports {
-    /// By its own node.
+    /// The last report of the task's own node.
     own: Option<(TaskUsage, Instant)>,
     /// Requests per second that the nodes' proxies send to the task.
     requests: BTreeMap<String, (f64, Instant)>,
@@ -103,7 +103,7 @@ impl Usages {
         self.nodes.remove(id);
     }
 
-    /// Another leader begins.
+    /// Forgets all reports, for when another leader begins.
     pub(crate) fn clear(&mut self) {
         *self = Usages::default();
     }

@@ -28,7 +28,7 @@ pub(crate) struct Errands {
 /// An errand, and the caller's ends.
 struct Open {
     node_id: String,
-    /// None when the node has called back.
+    /// The caller's ends of the channels; `None` when the node has called back.
     ends: Option<CallerChannels>,
 }
 
@@ -50,11 +50,11 @@ pub(crate) enum CallerChannels {
 /// What a node sends of a log.
 #[derive(Debug)]
 pub(crate) enum LogMessage {
-    /// Some of it.
+    /// Some lines of the log.
     Lines(Vec<NodeLogLine>),
     /// Something that cannot be read.
     Error(String),
-    /// That was all.
+    /// The log has ended.
     End,
 }
 

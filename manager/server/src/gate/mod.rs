@@ -10,7 +10,7 @@ use model::{NodeRole, Revocation};
 use store::View;
 use tonic::Status;
 
-/// Who may call a service.
+/// The callers that may use a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     /// Anybody who can reach the port.
@@ -26,7 +26,7 @@ pub(crate) enum Access {
     Nobody,
 }
 
-/// Who may call what, by the path of the request.
+/// Returns who may make a request with this path.
 pub(crate) fn access(path: &str) -> Access {
     match path.split('/').nth(1) {
         Some("mini.v1.Authority") => Access::Anybody,

@@ -74,7 +74,7 @@ fn certificate(node: &str, role: Role) -> Peer {
     }
 }
 
-/// The same node's next one.
+/// Returns the certificate that a node gets next.
 fn next(node: &str, role: Role) -> Peer {
     Peer {
         serial: format!("{node}-2"),

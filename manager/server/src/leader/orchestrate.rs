@@ -18,7 +18,7 @@ const SCALE_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum pause after a long round, so that other tasks can run. The pause is as long as the
 /// round.
 const MAX_REST: Duration = Duration::from_millis(25);
-/// The same after a long round without any changes. The pause is longer than the round.
+/// How many times as long as a long round without any changes the pause after it is.
 const IDLE_REST_FACTOR: u32 = 3;
 const MAX_IDLE_REST: Duration = Duration::from_millis(300);
 /// After a shorter round, the next one follows at once.
@@ -104,8 +104,8 @@ struct LeadingManager {
     manager: Manager,
     /// Whether autoscaling is due in this round.
     scales: bool,
-    /// For each service, the claim on the tasks that its plan changes. Nodes' reports on them wait
-    /// until the plan is committed.
+    /// The claim on the tasks that each service's plan changes. Nodes' reports on them wait until
+    /// the plan is committed.
     claims: BTreeMap<String, Claim>,
     /// Reports that have to be written before some services can be planned.
     writes: Vec<BoxFuture<'static, ()>>,

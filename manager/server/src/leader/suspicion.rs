@@ -112,7 +112,8 @@ async fn awake(time: Duration) {
     within(time, || false).await;
 }
 
-/// The same, but returns true as soon as a condition holds.
+/// Waits until a condition holds, and returns false if `time` passes first. Moments in which this
+/// process was held up don't count.
 async fn within(time: Duration, mut holds: impl FnMut() -> bool) -> bool {
     let mut left = time;
     while !holds() {

@@ -45,13 +45,13 @@ pub struct ManagerSetup {
     pub directory: PathBuf,
     /// Its Raft id: drawn once, never used again.
     pub raft_id: u64,
-    /// Its node's name.
+    /// The name of the manager's node.
     pub hostname: String,
     /// Version of the daemon.
     pub version: String,
     /// `host:port` where others reach it.
     pub advertise: String,
-    /// What it shows.
+    /// The TLS identity that the manager presents.
     pub tls: Tls,
     /// What seals its disk.
     pub data_key: DataKey,
@@ -207,12 +207,12 @@ impl Manager {
         &self.0.cluster_id
     }
 
-    /// Its Raft id.
+    /// Returns the manager's Raft ID.
     pub fn raft_id(&self) -> u64 {
         self.0.raft_id
     }
 
-    /// Its copy of what the cluster knows.
+    /// Returns the manager's copy of the cluster's state.
     pub fn replica(&self) -> &Replica {
         &self.0.replica
     }
@@ -330,7 +330,7 @@ impl Manager {
         &self.0.images
     }
 
-    /// Only up to date while this manager leads.
+    /// Returns the volume orders of each node. They are only up to date while this manager leads.
     pub(crate) fn volume_orders(&self) -> &OrdersByNode {
         &self.0.volume_orders
     }
@@ -495,7 +495,7 @@ fn start_raft(
 pub(crate) enum Leader {
     /// This manager, and it is ready to.
     This,
-    /// That one.
+    /// Another manager leads.
     Other(Member),
 }
 

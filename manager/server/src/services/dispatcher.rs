@@ -444,7 +444,7 @@ impl Dispatcher {
     }
 }
 
-/// As many of a node's problems as are kept of one.
+/// Returns as many of a node's problems as fit into the size limit for one node.
 fn within(mut problems: NodeProblems) -> NodeProblems {
     let mut left = MAX_PROBLEM_BYTES;
     problems.all.retain(|problem| {

@@ -13,7 +13,8 @@ use crate::manager::Manager;
 
 /// How long a manager that is close by may take to describe itself.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(700);
-/// At a distance it gets this many round trips more: for the handshakes, and for a lost packet.
+/// How many more round trips a distant manager gets to describe itself: for the handshakes, and for
+/// a lost packet.
 const DESCRIBE_ROUND_TRIPS: u32 = 8;
 /// The pause before the managers are asked again whether one of them commits.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);

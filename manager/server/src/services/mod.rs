@@ -64,7 +64,7 @@ pub use cluster::{check_pools, check_spec};
 pub use group::refuse_beside_majority;
 pub(crate) use problems::status_reader;
 
-/// All services of a manager.
+/// Returns the routes to all gRPC services of a manager.
 pub(crate) fn routes(manager: &Manager) -> Routes {
     let raft = RaftServer::new(raft::Raft(manager.clone()))
         .max_decoding_message_size(1 << 30)

@@ -30,7 +30,7 @@ const REPORT_MS: i64 = 60;
 #[derive(Default)]
 pub(super) struct Problems {
     of_nodes: Vec<OfNode>,
-    /// By service ID: those of its certificate and its volumes.
+    /// The problems of each service's certificate and volumes, by service ID.
     of_services: BTreeMap<String, Vec<Problem>>,
     /// The version up to which all nodes that answer have reported their problems.
     reported_up_to: u64,
@@ -50,7 +50,7 @@ struct OfNode {
 }
 
 impl Problems {
-    /// As they are now.
+    /// Collects the current problems.
     pub(super) fn of(view: &View, manager: &Manager) -> Problems {
         // This comes first, because a node reports its problems before its version.
         let reported_up_to = covered(manager, view).of_reachable(view);

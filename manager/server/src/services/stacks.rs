@@ -22,8 +22,8 @@ use crate::actor;
 use crate::clock::now_ms;
 use crate::manager::Manager;
 
-/// If the secrets and configs of a deployment are larger than this together, they are created
-/// before it, in bytes.
+/// The size in bytes above which the secrets and configs of a deployment, taken together, are
+/// created before it.
 const MAX_INLINE_BYTES: usize = 1 << 20;
 
 pub(crate) async fn deploy(

@@ -15,7 +15,7 @@ pub(super) fn service(service: &Service) -> Service {
     service
 }
 
-/// The same for what is wanted of it.
+/// Removes the registry credentials from the spec of a service.
 fn spec(spec: &mut ServiceSpec) {
     spec.task.container.registry_auth = None;
 }

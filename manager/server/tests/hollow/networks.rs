@@ -46,7 +46,7 @@ fn ready(told: &Told) -> Vec<String> {
     ready.map(|endpoint| endpoint.task_id.clone()).collect()
 }
 
-/// Where nobody listens.
+/// A port on which nobody listens.
 const NOWHERE: u16 = 1;
 
 fn state_of(view: &View, node: &str) -> Option<NodeState> {

@@ -23,7 +23,7 @@ const HEARTBEAT: Duration = Duration::from_millis(200);
 /// What all nodes run together, and what went wrong with that.
 #[derive(Default)]
 pub(crate) struct Processes {
-    /// By service and slot.
+    /// The ID of the live task, by service and slot.
     live: BTreeMap<(String, u64), String>,
     /// How often a task was started.
     pub(crate) starts: BTreeMap<String, u32>,
@@ -102,7 +102,7 @@ impl Roaming {
 struct Node {
     name: String,
     processes: Shared,
-    /// Each assigned task and its status.
+    /// The assigned tasks, each with its status.
     tasks: BTreeMap<String, (Task, TaskStatus)>,
     /// The last version that it received: there is nothing to program.
     version: u64,

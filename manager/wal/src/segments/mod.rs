@@ -28,7 +28,7 @@ pub struct Repair {
     pub reason: String,
 }
 
-/// All segments. Only the last is written to.
+/// All segments of the log. Only the last is written to.
 pub(crate) struct Segments<D: Disk> {
     disk: D,
     cipher: Arc<dyn Cipher>,

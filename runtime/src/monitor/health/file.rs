@@ -17,7 +17,7 @@ const MAX_RESULTS: usize = 5;
 struct Results {
     status: Status,
     failing_streak: u32,
-    /// The oldest first.
+    /// The results of the last probes, the oldest first.
     log: Vec<Entry>,
 }
 

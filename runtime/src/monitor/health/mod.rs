@@ -37,7 +37,7 @@ pub struct Check {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Status {
-    /// Not known yet.
+    /// The health is not known yet.
     Starting,
     Healthy,
     Unhealthy,

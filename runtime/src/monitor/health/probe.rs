@@ -132,7 +132,7 @@ fn container_is_stopping(first: BorrowedFd<'_>, end: &Result<Outcome>) -> bool {
     }
 }
 
-/// The same message as Docker's.
+/// Returns the message for a probe that timed out, which is the same as Docker's.
 fn timeout_message(timeout: Duration, output: &str) -> String {
     match output {
         "" => format!("Health check exceeded timeout ({timeout:?})"),

@@ -94,7 +94,7 @@ impl Prober {
         }))
     }
 
-    /// For a container that was started `now`.
+    /// Creates a prober for a container that was started `now`.
     pub(in crate::monitor) fn new(config: ProbeConfig, now: Instant) -> Prober {
         let first = probe_delay(&config.check, Health::UNKNOWN, Duration::ZERO);
         Prober {

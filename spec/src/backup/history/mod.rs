@@ -63,7 +63,7 @@ pub enum Duty {
 }
 
 impl Duty {
-    /// All of them, the most urgent first.
+    /// All duties, the most urgent first.
     pub const ALL: [Duty; 4] = [Duty::Probe, Duty::BackUp, Duty::ReadBack, Duty::Drill];
 }
 

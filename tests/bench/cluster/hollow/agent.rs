@@ -28,8 +28,8 @@ use tonic::{Code, Status};
 
 use super::fleet::{Plan, Tally};
 
-/// As a daemon's: the first pause before a manager is asked again, doubled up to the longest; and
-/// how long a connection, its handshake, and the beginning of a session may take.
+/// The first pause before a manager is asked again, which is doubled up to the longest. This and
+/// the following times are those of a daemon.
 const FIRST_PAUSE: Duration = Duration::from_millis(400);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 const CONNECT: Duration = Duration::from_secs(3);
@@ -42,7 +42,7 @@ pub(super) struct Agent {
     number: usize,
     managers: Vec<String>,
     tally: Arc<Tally>,
-    /// By id, whether the managers know that it runs.
+    /// Whether the managers know that a task runs, by task ID.
     runs: Mutex<BTreeMap<String, bool>>,
     dice: AtomicU64,
 }
@@ -121,7 +121,7 @@ impl Agent {
         *pause = (*pause * 2).min(LONGEST_PAUSE);
     }
 
-    /// From 0 to 1 (xorshift).
+    /// Returns a random number from 0 to 1 (xorshift).
     fn draw(&self) -> f64 {
         let mut dice = self
             .dice
@@ -161,7 +161,7 @@ impl Agent {
         })
     }
 
-    /// One session; returns why it ended.
+    /// Runs one session, and returns why it ended.
     async fn session(
         &self,
         channel: &Channel,

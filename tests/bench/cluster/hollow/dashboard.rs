@@ -26,10 +26,10 @@ use crate::row::{Bar, Row};
 /// A service gains or loses this many tasks at a time. A task changes about five times between its
 /// creation and its removal.
 const SCALE_STEP: u64 = 3;
-/// With this time between two steps, the manager stores 50 changes of tasks a second.
+/// The time between two steps at which the manager stores 50 changes of tasks a second.
 const NORMAL: Duration = Duration::from_millis(140);
-/// With this, a page gets 50 a second, although changes of a task that come close together reach it
-/// as one.
+/// The time between two steps at which a page gets 50 changes a second, although changes of a task
+/// that come close together reach it as one.
 const BUSY: Duration = Duration::from_millis(58);
 const SETTLE: Duration = Duration::from_secs(3);
 const BASELINE: Duration = Duration::from_secs(15);

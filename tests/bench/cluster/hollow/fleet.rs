@@ -67,7 +67,7 @@ pub(super) struct Tally {
     pub(super) connections: AtomicUsize,
 }
 
-/// The same, of all fleets.
+/// What the agents of all fleets have seen together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Seen {
     pub(super) here: usize,

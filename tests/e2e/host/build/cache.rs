@@ -110,8 +110,8 @@ RUN echo made > made
     inside(&host, "app", "test $(stat -c %Y made) -gt 1000000000");
 }
 
-/// Each stage waits until the other one has started. The second then waits until the file `go` is
-/// in the cache directory.
+/// A Dockerfile in which each stage waits until the other one has started. The second then waits
+/// until the file `go` is in the cache directory.
 const MEETING: &str = "FROM BASE AS a
 RUN --mount=type=cache,target=/c touch /c/a; until [ -e /c/b ]; do sleep 0.05; done; echo a > /a
 FROM BASE

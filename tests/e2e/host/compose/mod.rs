@@ -33,7 +33,7 @@ impl Shop {
         self.write_as("compose.yaml", text);
     }
 
-    /// The same for a file with another name.
+    /// Writes a compose file like `write`, under the given name.
     fn write_as(&self, name: &str, text: &str) {
         let image = &self.image;
         let probe = binary("probe");

@@ -33,12 +33,14 @@ pub fn eventually<T>(what: &str, probe: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// The same, but returns `None`, so that the caller can say more.
+/// Calls `probe` until it returns a value. Returns `None` after the [`timeout`], so that the caller
+/// can say more.
 pub fn until<T>(probe: impl FnMut() -> Option<T>) -> Option<T> {
     Wait::start().poll(probe)
 }
 
-/// The same with another limit, which is [`scaled`], for what may never happen in a good run.
+/// Calls `probe` until it returns a value, or until `limit`, which is [`scaled`], has passed. Use
+/// it for what may never happen in a good run.
 pub fn within<T>(limit: Duration, probe: impl FnMut() -> Option<T>) -> Option<T> {
     Wait::at_most(scaled(limit)).poll(probe)
 }
@@ -85,7 +87,7 @@ impl Wait {
         self.next_pause().map(std::thread::sleep).is_some()
     }
 
-    /// The same in an async test.
+    /// Sleeps until the next attempt, in an async test. Returns false if the time is up.
     #[must_use]
     pub async fn pause_async(&mut self) -> bool {
         let pause = self.next_pause();

@@ -12,7 +12,7 @@ use crate::registers::{Action, CHAIN_START, Command, StateEvent, carry_out, chai
 /// The rule that was broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Oracle {
-    /// At most one leader in a term.
+    /// A term has at most one leader.
     OneLeader,
     /// All members apply the same commands at the same positions, each once and in order.
     SameCommands,
@@ -35,11 +35,11 @@ pub enum Oracle {
 /// A broken rule.
 #[derive(Clone, Debug)]
 pub struct Failure {
-    /// Which.
+    /// The rule that was broken.
     pub oracle: Oracle,
     /// When, in simulated milliseconds.
     pub at: u64,
-    /// What was seen.
+    /// The description of what was seen.
     pub story: String,
 }
 

@@ -16,9 +16,9 @@ use crate::wire::{Address, Body, Message, Outbox};
 pub(crate) enum End {
     Written(Option<Position>, Reply),
     Value(u64),
-    /// Surely not done.
+    /// The request was certainly not carried out.
     Refused,
-    /// Nothing.
+    /// The client has learnt nothing about the result.
     Unknown,
 }
 
@@ -34,7 +34,7 @@ pub(crate) struct Record {
     /// Unique numbers of events, in order.
     pub(crate) invoked: u64,
     pub(crate) returned: u64,
-    /// The same in milliseconds.
+    /// The time of the request, in milliseconds.
     pub(crate) requested: Time,
     pub(crate) told: Time,
     pub(crate) end: End,

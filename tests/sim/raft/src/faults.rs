@@ -42,8 +42,8 @@ pub(crate) struct FaultGenerator {
 }
 
 impl FaultGenerator {
-    /// Each seed has its own frequencies. Some kinds are left out, so that others occur
-    /// undisturbed.
+    /// Creates a generator. Each seed has its own frequencies. Some kinds are left out, so that
+    /// others occur undisturbed.
     pub(crate) fn new(mut rng: Rng) -> Self {
         let kinds = [
             (Fault::Crash, 6),

@@ -76,7 +76,7 @@ impl Network {
         self.bursts.push(burst);
     }
 
-    /// From now on every message arrives.
+    /// Makes every message arrive from now on.
     pub(crate) fn heal(&mut self) {
         self.cuts.clear();
         self.bursts.clear();

@@ -39,7 +39,7 @@ pub struct Report {
     pub elections: u64,
     /// Lives of members that ended in a crash.
     pub crashes: u64,
-    /// Partitions.
+    /// The number of partitions.
     pub partitions: u64,
     /// Snapshots that members received from others.
     pub snapshots: u64,

@@ -34,7 +34,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    /// All of them.
+    /// All mistakes that can be planted.
     pub const ALL: [Planted; 13] = [
         Planted::VoteNotSynced,
         Planted::AppendNotSynced,

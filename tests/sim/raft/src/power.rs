@@ -122,14 +122,14 @@ impl Power {
     }
 }
 
-/// One of the two disks.
+/// One of a member's two disks, which can lose power.
 #[derive(Clone)]
 pub(crate) struct PoweredDisk {
     disk: MemDisk,
     power: Arc<Power>,
 }
 
-/// One of its files.
+/// A file of a [`PoweredDisk`].
 pub(crate) struct PoweredFile {
     file: MemFile,
     power: Arc<Power>,

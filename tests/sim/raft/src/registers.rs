@@ -13,9 +13,9 @@ use crate::rng::Digest;
 /// A client's operation on one register. Every value is written only once; 0 is the initial value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Reads it. Not a command.
+    /// Reads the register. This is not a command.
     Get,
-    /// Sets it.
+    /// Sets the register.
     Put(u64),
     /// Sets it to `new` if it holds `expected`.
     Cas {
@@ -139,7 +139,7 @@ pub(crate) enum StateEvent {
     Restored(Position, u64, BTreeMap<u64, u64>),
 }
 
-/// What readers see.
+/// The state that readers see.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Published {
     pub(crate) at: Position,

@@ -36,7 +36,7 @@ impl Rng {
         self.below(1000) < times
     }
 
-    /// One of them; there is at least one.
+    /// Picks one of the items at random. There must be at least one.
     pub(crate) fn pick<T: Clone>(&mut self, from: &[T]) -> T {
         let at = self.below(from.len() as u64);
         from[usize::try_from(at).unwrap_or(0)].clone()

@@ -72,7 +72,7 @@ pub(crate) struct Message {
 }
 
 impl Message {
-    /// Its answer.
+    /// Returns the answer to this message, with the given body.
     pub(crate) fn answer(&self, body: Body) -> Message {
         Message {
             from: self.to,

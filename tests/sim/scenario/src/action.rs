@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::file::File;
 use crate::observation::{Container, Disk, Link, Node, Observation};
 
-/// Where scripts run.
+/// The place where scripts run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// The real store and orchestrator, with nodes that pretend. It has no projects and no ssh.
@@ -39,16 +39,16 @@ pub enum Action {
     Deploy {
         /// The name of the stack.
         stack: String,
-        /// What is deployed.
+        /// The file that is deployed.
         file: File,
         /// Whether services that have left the file are removed.
         prune: bool,
     },
     /// `stack up --detach` of a stack with each of these files.
     DeployEach(String, Vec<File>),
-    /// `stack rollback`.
+    /// `stack rollback` of the stack with this name.
     Rollback(String),
-    /// `stack down`.
+    /// `stack down` of the stack with this name.
     RemoveStack(String),
     /// `service scale` of the service with this full name.
     Scale(String, u64),
@@ -64,7 +64,7 @@ pub enum Action {
     Volume(String, VolumeAction),
     /// `volume prune --all` on a host.
     Prune(Node),
-    /// `node drain`.
+    /// `node drain` of a node.
     Drain(Node),
     /// Makes a drained node active.
     Activate(Node),
@@ -74,7 +74,7 @@ pub enum Action {
     RemoveNode(Node),
     /// Joins a host again, and removes its old entry.
     Rejoin(Node),
-    /// `cluster backup`.
+    /// `cluster backup`, which saves the managers' state.
     SaveManagers,
     /// Replaces the manager by one that is restored from the last backup.
     RestoreManagers,
@@ -113,7 +113,7 @@ pub enum VolumeAction {
     Snapshot(String),
     /// Restores the snapshot with this name.
     RestoreSnapshot(String),
-    /// Backs it up.
+    /// Backs up the volume.
     Backup {
         /// Whether it may write to the repository of an earlier volume with its name.
         takes_over: bool,
@@ -137,7 +137,7 @@ pub enum VolumeAction {
 pub struct Reply {
     /// How it has ended.
     pub outcome: Outcome,
-    /// Its warnings.
+    /// The warnings of the command.
     pub warnings: Vec<String>,
     /// Why it was refused, or has failed.
     pub error: String,

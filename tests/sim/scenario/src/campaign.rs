@@ -28,7 +28,7 @@ Options:
 /// A violation, with a script that ends in it.
 #[derive(Clone, Debug)]
 pub struct Finding {
-    /// What was violated.
+    /// The violation that was found.
     pub violation: Violation,
     /// The lines up to the violation.
     pub script: Script,

@@ -36,7 +36,7 @@ pub struct File {
 /// A version of the application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
-    /// Its number.
+    /// The number of the version.
     pub number: u32,
     /// Whether its containers exit at once, without writing anything.
     pub is_broken: bool,

@@ -27,7 +27,7 @@ pub struct Node(u8);
 /// A host, and what it has.
 #[derive(Clone, Debug)]
 pub struct Host {
-    /// Its name.
+    /// The name of the host.
     pub node: Node,
     /// Whether it can be reached.
     pub link: Link,
@@ -48,7 +48,7 @@ pub struct Host {
 /// Whether a host can be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {
-    /// It can.
+    /// The host can be reached.
     Up,
     /// Its power is off.
     Off,
@@ -59,7 +59,7 @@ pub enum Link {
 /// The state of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disk {
-    /// It works.
+    /// The disk works.
     Good,
     /// It has no room left.
     Full,
@@ -94,7 +94,7 @@ pub struct StoredCopy {
 /// What a copy is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Containers mount it.
+    /// The copy is the live volume, which containers mount.
     Live,
     /// It follows the volume of another host.
     Replica,

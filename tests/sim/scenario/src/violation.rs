@@ -7,11 +7,11 @@ use crate::action::Stage;
 /// A broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// What is broken.
+    /// The kind of promise that is broken.
     pub kind: Kind,
     /// The volume, service or host. A run reports each kind once for each subject.
     pub subject: String,
-    /// What was seen.
+    /// The description of what was seen.
     pub detail: String,
 }
 

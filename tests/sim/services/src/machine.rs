@@ -50,7 +50,7 @@ impl Default for Behaviour {
 }
 
 impl Behaviour {
-    /// It exits with this code after this time.
+    /// Returns a behaviour that exits with this code after this time.
     pub fn ending(after_ms: u64, code: i32) -> Self {
         Behaviour {
             ends: Some((after_ms, code)),
@@ -58,7 +58,7 @@ impl Behaviour {
         }
     }
 
-    /// Its health check never passes.
+    /// Returns a behaviour whose health check never passes.
     pub fn unhealthy() -> Self {
         Behaviour {
             healthy_ms: None,

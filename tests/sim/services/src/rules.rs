@@ -193,8 +193,8 @@ pub(crate) fn slot(task: &Task) -> (u64, String) {
     }
 }
 
-/// Only one task of a slot should run. There may be two while one replaces the other, because of an
-/// update, of an unsuitable node, or to spread the service evenly.
+/// Checks that only one task of a slot should run. There may be two while one replaces the other,
+/// because of an update, of an unsuitable node, or to spread the service evenly.
 fn one_runs(view: &View, service_id: &str, of: &(u64, String), is_new: bool) -> Result<(), String> {
     let mut running: Vec<_> = view
         .tasks_of(service_id)

@@ -57,7 +57,8 @@ pub fn stack(name: &str, services: Vec<ServiceSpec>) -> StackSpec {
     }
 }
 
-/// With a health check. When it passes depends on the [`Behaviour`](crate::Behaviour) of the image.
+/// Adds a health check to a service. When it passes depends on the [`Behaviour`](crate::Behaviour)
+/// of the image.
 pub fn probed(mut spec: ServiceSpec) -> ServiceSpec {
     spec.task.container.healthcheck = Some(HealthCheck {
         test: vec!["CMD".to_owned(), "true".to_owned()],
@@ -76,7 +77,7 @@ pub fn after(mut spec: ServiceSpec, service: &str, condition: DependencyConditio
     spec
 }
 
-/// With constraints such as `node.labels.disk == ssd`.
+/// Adds a constraint such as `node.labels.disk == ssd` to a service.
 pub fn where_(mut spec: ServiceSpec, constraint: &str) -> ServiceSpec {
     spec.task.placement.constraints.push(constraint.to_owned());
     spec
@@ -88,13 +89,13 @@ pub fn rebalanced(mut spec: ServiceSpec) -> ServiceSpec {
     spec
 }
 
-/// With so many bytes set aside for each task.
+/// Reserves this many bytes of memory for each task of a service.
 pub fn reserving(mut spec: ServiceSpec, memory_bytes: i64) -> ServiceSpec {
     spec.task.resources.reservations.memory_bytes = memory_bytes;
     spec
 }
 
-/// With a host port.
+/// Adds a host port to a service.
 pub fn on_host_port(mut spec: ServiceSpec, published: u32) -> ServiceSpec {
     spec.endpoint.ports.push(PortSpec {
         published,
@@ -114,7 +115,7 @@ pub fn attached(mut spec: ServiceSpec, network: &str) -> ServiceSpec {
     spec
 }
 
-/// With a port that every node publishes.
+/// Adds a port that every node publishes to a service.
 pub fn published(mut spec: ServiceSpec, published: u32) -> ServiceSpec {
     spec.endpoint.ports.push(PortSpec {
         published,
@@ -125,7 +126,7 @@ pub fn published(mut spec: ServiceSpec, published: u32) -> ServiceSpec {
     spec
 }
 
-/// With an update config: order and parallelism.
+/// Sets the order and the parallelism of a service's updates.
 pub fn updated(mut spec: ServiceSpec, order: UpdateOrder, parallelism: u64) -> ServiceSpec {
     spec.update = Some(UpdateConfig {
         order: order.into(),
@@ -135,7 +136,7 @@ pub fn updated(mut spec: ServiceSpec, order: UpdateOrder, parallelism: u64) -> S
     spec
 }
 
-/// With a volume, or with a bind mount if `source` is a path. It may end in `:ro`.
+/// Adds a volume to a service, or a bind mount if `source` is a path. `source` may end in `:ro`.
 pub fn mounting(mut spec: ServiceSpec, source: &str) -> ServiceSpec {
     let is_path = source.starts_with('/');
     let kind = if is_path {

@@ -12,7 +12,7 @@ pub(crate) type Content = BTreeSet<i64>;
 #[derive(Default)]
 pub(crate) struct NodeVolumes {
     pub(crate) live: BTreeMap<String, Content>,
-    /// By operation and name, with their instants. Replicas have no operation.
+    /// The copies with their instants, by operation and name. Replicas have no operation.
     pub(crate) copies: BTreeMap<(String, String), (Content, i64)>,
     /// What the live volumes were when they last came or left.
     pub(crate) unchanged: BTreeMap<String, (Content, i64)>,

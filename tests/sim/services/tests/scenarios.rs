@@ -76,7 +76,7 @@ fn simulated_rows_follow_a_move_and_a_failover() {
     assert_ne!(rows[1].node, rows[2].node);
 }
 
-/// It would also break no promise to wait for ever.
+/// Checks that the failover happens, since waiting for ever would break no promise either.
 #[test]
 fn a_failover_uses_the_files_that_a_repaired_disk_has_kept() {
     let script = "up shop copies=1; power-off copy; break-disk home; up shop failover=true; \

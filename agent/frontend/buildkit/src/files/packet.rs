@@ -22,7 +22,7 @@ const FLAGS: [(u32, u32); 3] = [
     (1 << 20, libc::S_ISVTX),
 ];
 
-/// One of `S_IFDIR`, `S_IFREG` and so on.
+/// Returns the file type of a Go file mode: `S_IFDIR`, `S_IFREG` and so on.
 pub(super) fn kind(mode: u32) -> u32 {
     KINDS
         .iter()

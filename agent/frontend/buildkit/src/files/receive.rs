@@ -30,7 +30,7 @@ const INDEX: &str = "index";
 const NANOSECONDS: i64 = 1_000_000_000;
 /// The most bytes of a file that is read into memory.
 pub(crate) const MAX_TEXT: usize = 16 << 20;
-/// As in Linux.
+/// The most symbolic links that are followed in one path, as in Linux.
 const MAX_LINKS: usize = 40;
 
 #[derive(Message)]

@@ -68,7 +68,7 @@ pub(crate) fn send_directory(session: &Session, output: usize, root: &Path) -> i
     responses.finish()
 }
 
-/// All entries below `root`, each directory followed by its content, sorted by name.
+/// Lists all entries below `root`, each directory followed by its content, sorted by name.
 fn list(root: &Path) -> io::Result<Vec<Stat>> {
     let text = |name: std::ffi::OsString| {
         name.into_string().map_err(|name| {

@@ -36,7 +36,7 @@ pub(crate) struct Host(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     engine: Engine,
-    /// As they were listed last.
+    /// The containers as they were last listed.
     containers: watch::Sender<Arc<[Container]>>,
     histories: Mutex<Histories>,
     meters: Mutex<Meters>,

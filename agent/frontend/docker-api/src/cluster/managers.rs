@@ -84,7 +84,7 @@ impl Managers {
         Ok(Managers { channel, node_id })
     }
 
-    /// See [`ask`].
+    /// Calls the managers, with retries. See [`ask`].
     pub(super) async fn call<Q: Clone, A, F>(
         &self,
         message: Q,

@@ -31,7 +31,8 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-/// All services with their progress. For Docker's clients, one that is being removed is gone.
+/// Returns all services with their progress. For Docker's clients, one that is being removed is
+/// gone.
 pub(super) async fn all(managers: &Managers) -> Result<Vec<(Service, ServiceView)>> {
     let reply = ask!(managers, list_services, ListServicesRequest::default()).await?;
     let views = reply.services.into_iter();

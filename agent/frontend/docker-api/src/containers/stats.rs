@@ -171,7 +171,7 @@ pub(super) async fn top(call: Call) -> Result<Response> {
     ))
 }
 
-/// The same processes, as the host's ps(1) shows them with these arguments.
+/// Lists the given processes as the host's ps(1) shows them with `arguments`.
 fn with_ps(processes: &ProcessTable, arguments: &str) -> Result<ProcessTable> {
     let output = Command::new("ps")
         .args(arguments.split_whitespace())

@@ -38,7 +38,7 @@ pub(super) struct Streams {
     input: Option<Box<dyn AsyncWrite + Send + Unpin>>,
     /// It ends after the exit code was recorded.
     output: mpsc::Receiver<(LogStream, Vec<u8>)>,
-    /// Only a terminal has them.
+    /// The keys that detach the client. Only a terminal has them.
     keys: Option<DetachKeys>,
 }
 
@@ -91,7 +91,7 @@ pub(super) async fn start(state: Arc<State>, exec: Arc<Exec>, detach: bool) -> R
     streams.await.map_err(ApiError::internal)?
 }
 
-/// Also returns whether the program was executed.
+/// Starts the process of an exec. Returns it, its streams, and whether the program was executed.
 async fn spawn(
     state: &Arc<State>,
     exec: &Arc<Exec>,
@@ -190,7 +190,7 @@ impl Process {
         self.exit_code().await
     }
 
-    /// As a shell reports it.
+    /// Waits for the process, and returns its exit code as a shell reports it.
     async fn exit_code(&mut self) -> i32 {
         let status = self.child.wait().await.ok();
         let code =

@@ -29,16 +29,16 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(300);
 /// leaves while it waits here costs nothing.
 static READ_ONLY_THREADS: Semaphore = Semaphore::const_new(4);
 
-/// The other end of a connection.
+/// The client at the other end of a connection.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
-    /// For the log, such as `uid 1000 (pid 4242)`.
+    /// The name of the caller in the log, such as `uid 1000 (pid 4242)`.
     pub(crate) name: String,
     /// Whether it may only look.
     pub(crate) read_only: bool,
 }
 
-/// One request.
+/// One request to the API.
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(crate) state: Arc<State>,

@@ -27,7 +27,7 @@ impl Query {
         Query(pairs.into_owned().collect())
     }
 
-    /// All values of a parameter, also empty ones.
+    /// Returns all values of a parameter, including empty ones.
     pub(crate) fn all<'a>(&'a self, name: &str) -> Vec<&'a str> {
         let pairs = self.0.iter().filter(|(key, _)| key == name);
         pairs.map(|(_, value)| value.as_str()).collect()

@@ -27,17 +27,17 @@ pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 /// The size in bytes of the chunks that [`Sender::writer`] sends.
 const CHUNK_SIZE: usize = 64 << 10;
 
-/// 200 with JSON.
+/// Returns a response with status 200 and a JSON body.
 pub(crate) fn json(value: &impl Serialize) -> Response {
     with_body(StatusCode::OK, JSON, json_line(value))
 }
 
-/// 201 with JSON.
+/// Returns a response with status 201 and a JSON body.
 pub(crate) fn created(value: &impl Serialize) -> Response {
     with_body(StatusCode::CREATED, JSON, json_line(value))
 }
 
-/// 204.
+/// Returns an empty response with status 204.
 pub(crate) fn no_content() -> Response {
     empty(StatusCode::NO_CONTENT)
 }
@@ -55,7 +55,7 @@ pub(crate) fn error(error: &ApiError) -> Response {
     with_body(error.status, JSON, body)
 }
 
-/// Any response.
+/// Returns a response with the given status, content type and body.
 pub(crate) fn with_body(
     status: StatusCode,
     content_type: &'static str,

@@ -54,8 +54,8 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    /// In `path`, `{}` stands for one segment and `{*}` for one or more. A path has at most one of
-    /// them.
+    /// Creates a route. In `path`, `{}` stands for one segment and `{*}` for one or more. A path
+    /// has at most one of them.
     pub(crate) fn new<Answer>(
         method: Method,
         path: &'static str,

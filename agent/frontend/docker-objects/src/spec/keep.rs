@@ -47,7 +47,8 @@ pub(super) fn unchanged(requested: &mut ServiceSpec, seen: &ServiceSpec, current
     }
 }
 
-/// For a field that clients can express completely, or whose own fields are listed.
+/// Leaves a field as the client sent it. This suits a field that clients can express completely, or
+/// whose own fields are listed.
 fn as_sent<T>(_requested: &mut T, _seen: &T, _current: &T) {}
 
 fn security_options(requested: &mut Vec<String>, seen: &[String], current: &[String]) {
@@ -65,8 +66,9 @@ fn value<T: Clone + PartialEq>(requested: &mut T, seen: &T, current: &T) {
     }
 }
 
-/// The same for each item, so that adding a port doesn't publish another one on all addresses.
-/// Items that were shown correspond by their position.
+/// Keeps the current value of each item that the client sent back unchanged, so that adding a port
+/// doesn't publish another one on all addresses. Items that were shown correspond by their
+/// position.
 fn items<T: Clone + PartialEq>(requested: &mut [T], seen: &[T], current: &[T]) {
     let mut unused: Vec<(&T, &T)> = seen.iter().zip(current).collect();
     for item in requested {

@@ -159,7 +159,8 @@ fn stack_prefix(spec: &ServiceSpec) -> String {
     stack.map(|stack| format!("{stack}_")).unwrap_or_default()
 }
 
-/// In a stack, names are those of its file. `/NAME` is a service outside of it.
+/// Adds the dependencies in `text` to a spec. In a stack, names are those of its file, and `/NAME`
+/// is a service outside of it.
 fn read_dependencies(spec: &mut ServiceSpec, text: &str) -> Result<(), String> {
     let prefix = stack_prefix(spec);
     for item in list(text) {

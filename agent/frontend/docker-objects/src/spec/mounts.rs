@@ -178,7 +178,8 @@ pub(super) fn show_config(
     }
 }
 
-/// With all defaults, because Go's clients would send back a missing mode as 0.
+/// Converts a file reference to Docker's form. All defaults are filled in, because Go's clients
+/// would send back a missing mode as 0.
 fn show_file(file: &FileReference) -> docker::TaskSpecContainerSpecFile {
     let or = |text: &str, default: &str| Some(some(text).unwrap_or(default).to_owned());
     docker::TaskSpecContainerSpecFile {

@@ -37,7 +37,8 @@ fn differences(path: &[String], written: &Value, shown: &Value) -> Vec<Differenc
     }
 }
 
-/// As Docker, we fill in the defaults of a list's items.
+/// Checks whether `shown` stands for the value that was written. Like Docker, we fill in the
+/// defaults of a list's items.
 fn is_shown(written: &Value, shown: &Value) -> bool {
     match written {
         Value::Array(items) => items.iter().all(Value::is_object) || written == shown,

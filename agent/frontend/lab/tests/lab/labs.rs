@@ -17,7 +17,7 @@ pub(crate) struct TestLabs {
 }
 
 impl TestLabs {
-    /// `None` without root.
+    /// Creates a directory and a name for a test's labs. Returns `None` without root.
     pub(crate) fn new() -> Option<TestLabs> {
         if !testkit::is_root() {
             return None;

@@ -30,7 +30,8 @@ fn own_network() -> (Vec<String>, String) {
     )
 }
 
-/// From one node to another's echo; the connection, or what kind of failure.
+/// Connects from one node to the echo server of another. Returns the connection, or the kind of
+/// failure.
 fn call(lab: &Lab, from: &str, to: &str, patience: u64) -> Result<TcpStream, ErrorKind> {
     let target = SocketAddr::from((lab.plan().node(to).unwrap().address, 7000));
     let patience = Duration::from_millis(patience);

@@ -8,14 +8,14 @@ use serde::Serialize;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a valid mode; use one such as 0644 or u=rwX,go=rX")]
 pub struct ChmodError {
-    /// As it was written.
+    /// The mode as it was written.
     pub text: String,
 }
 
 /// A change of permissions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub enum Chmod {
-    /// All twelve bits, such as `0644`.
+    /// An octal mode that sets all twelve bits, such as `0644`.
     Octal(u32),
     /// Changes such as `u=rwX,go=rX`.
     Symbolic(Vec<Change>),

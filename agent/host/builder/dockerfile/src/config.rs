@@ -25,7 +25,7 @@ pub struct Config {
     /// The keys are ports, such as `80/tcp`.
     #[serde(deserialize_with = "nullable", skip_serializing_if = "is_default")]
     pub exposed_ports: Map<String, Value>,
-    /// `NAME=VALUE`.
+    /// The environment variables, each as `NAME=VALUE`.
     #[serde(deserialize_with = "nullable", skip_serializing_if = "is_default")]
     pub env: Vec<String>,
     /// The program that receives the command.
@@ -40,7 +40,7 @@ pub struct Config {
     /// The working directory; empty for the root.
     #[serde(deserialize_with = "nullable", skip_serializing_if = "is_default")]
     pub working_dir: String,
-    /// Labels.
+    /// The labels of the image.
     #[serde(deserialize_with = "nullable", skip_serializing_if = "is_default")]
     pub labels: BTreeMap<String, String>,
     /// Instructions that run when another build starts from this image.

@@ -12,7 +12,7 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// These lines of `text`, numbered, for an error message.
+    /// Returns these lines of `text`, numbered, for an error message.
     pub fn excerpt(self, text: &str) -> String {
         let width = self.last.to_string().len();
         let mut excerpt = String::new();
@@ -42,7 +42,7 @@ impl Error {
         }
     }
 
-    /// For `map_err`: adds the place to a message.
+    /// Returns a function for `map_err` that adds the place to a message.
     pub(crate) fn at(lines: Lines) -> impl Fn(String) -> Error {
         move |message| Error {
             lines: Some(lines),

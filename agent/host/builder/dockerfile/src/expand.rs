@@ -30,7 +30,7 @@ const MAX_DEPTH: usize = 64;
 /// The variables at one place in a Dockerfile.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Scope<'a> {
-    /// `NAME=VALUE`.
+    /// The variables, each as `NAME=VALUE`.
     pub(crate) variables: &'a [String],
     pub(crate) escape: char,
 }
@@ -77,7 +77,7 @@ struct Expander<'a> {
 #[derive(Clone, Copy, PartialEq)]
 enum Escapes {
     Remove,
-    /// In a pattern, where `\*` differs from `*`.
+    /// Escape characters are kept, for a pattern, where `\*` differs from `*`.
     Keep,
 }
 

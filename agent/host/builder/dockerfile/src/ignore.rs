@@ -10,7 +10,7 @@ pub struct Ignore(Vec<Rule>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Rule {
     pattern: Pattern,
-    /// As it was written, with a clean path.
+    /// The rule as it was written, with a clean path.
     text: String,
     /// It begins with `!`, and includes files again.
     is_exception: bool,

@@ -6,7 +6,7 @@ use crate::lines::Heredoc;
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Instruction {
     pub(crate) lines: Lines,
-    /// On one line, for progress output.
+    /// The instruction on one line, for progress output.
     pub(crate) text: String,
     pub(crate) kind: Kind,
 }
@@ -17,7 +17,7 @@ pub(crate) enum Kind {
     /// Names with their defaults.
     Arg(Vec<(String, Option<String>)>),
     Run(RunLine),
-    /// `COPY` or `ADD`.
+    /// A `COPY` or `ADD` instruction.
     Copy(CopyLine),
     Maintainer(String),
     Set(Setting),
@@ -27,7 +27,7 @@ pub(crate) enum Kind {
 pub(crate) struct FromLine {
     pub(crate) image: String,
     pub(crate) platform: Option<String>,
-    /// In lower case.
+    /// The name of the stage, in lower case.
     pub(crate) name: Option<String>,
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct Directives {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Statement {
     pub(crate) lines: Lines,
-    /// On one line, without here-documents.
+    /// The instruction on one line, without here-documents.
     pub(crate) text: String,
     pub(crate) heredocs: Vec<Heredoc>,
 }
@@ -30,7 +30,7 @@ pub(crate) struct Heredoc {
     pub(crate) name: String,
     /// The name is not quoted, so variables are expanded.
     pub(crate) expand: bool,
-    /// With `<<-`, tabs at the beginning of lines are already removed.
+    /// The lines of the document. With `<<-`, tabs at their beginning are already removed.
     pub(crate) body: String,
 }
 

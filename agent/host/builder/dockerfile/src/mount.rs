@@ -34,7 +34,7 @@ pub enum MountKind {
         sharing: CacheSharing,
         /// The path in the mount's input, if it has one, that a new directory is filled from.
         source: String,
-        /// Of a new directory.
+        /// The owner and mode of a new cache directory.
         permissions: Permissions,
     },
     /// A file system in memory.
@@ -48,18 +48,18 @@ pub enum MountKind {
         id: String,
         /// The variable that receives it.
         env: Option<String>,
-        /// Without the secret, the step fails.
+        /// Whether the step fails without the secret.
         required: bool,
-        /// Of the file.
+        /// The owner and mode of the secret's file.
         permissions: Permissions,
     },
     /// The socket of an SSH agent of `--ssh`.
     Ssh {
         /// The ID in `--ssh`.
         id: String,
-        /// Without the agent, the step fails.
+        /// Whether the step fails without the agent.
         required: bool,
-        /// Of the socket.
+        /// The owner and mode of the socket.
         permissions: Permissions,
     },
 }
@@ -67,9 +67,9 @@ pub enum MountKind {
 /// How commands share a cache directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub enum CacheSharing {
-    /// They use it at the same time.
+    /// Commands use the directory at the same time.
     Shared,
-    /// One waits for the other.
+    /// A command waits until no other uses the directory.
     Locked,
     /// The second one gets another directory.
     Private,
@@ -82,7 +82,7 @@ pub struct Permissions {
     pub uid: u32,
     /// The group.
     pub gid: u32,
-    /// Such as `0o400`.
+    /// The permission bits, such as `0o400`.
     pub mode: u32,
 }
 

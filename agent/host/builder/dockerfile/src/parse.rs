@@ -26,7 +26,7 @@ pub(crate) struct StageText {
     pub(crate) instructions: Vec<Instruction>,
 }
 
-/// Each instruction with its flags and an example.
+/// The known instructions, each with its flags and an example.
 const INSTRUCTIONS: [(&str, &[&str], &str); 18] = [
     ("ADD", ADD_FLAGS, "app.tar.gz /srv/"),
     ("ARG", &[], "VERSION=1.0"),

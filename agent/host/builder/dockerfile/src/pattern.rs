@@ -7,7 +7,7 @@ use std::str::Chars;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the pattern {text} has a [ that is not closed; write [[] to match a [")]
 pub struct PatternError {
-    /// As it was written.
+    /// The pattern as it was written.
     pub text: String,
 }
 
@@ -23,9 +23,9 @@ enum Token {
         negated: bool,
         ranges: Vec<(char, char)>,
     },
-    /// Any characters except `/`.
+    /// Matches any characters except `/`.
     Name,
-    /// Any characters.
+    /// Matches any characters.
     Anything,
     /// `**/`: any number of directories, or none.
     Directories,

@@ -14,7 +14,7 @@ use crate::url::GitSource;
 /// The stages that a target needs.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Plan {
-    /// Each stage comes after those that it reads. The last one is the target.
+    /// The stages, each after those that it reads. The last one is the target.
     pub stages: Vec<Stage>,
     /// What is allowed, but probably a mistake.
     pub warnings: Vec<Error>,
@@ -27,13 +27,13 @@ pub struct Stage {
     pub name: String,
     /// What it starts from; `None` for `scratch`. Never a context.
     pub base: Option<Input>,
-    /// `OS/ARCH[/VARIANT]`.
+    /// The platform of the stage, as `OS/ARCH[/VARIANT]`.
     pub platform: String,
-    /// One for each instruction.
+    /// The steps of the stage, one for each instruction.
     pub steps: Vec<Step>,
     /// The configuration after the last step.
     pub config: Config,
-    /// From `MAINTAINER`.
+    /// The author that `MAINTAINER` names.
     pub author: Option<String>,
 }
 
@@ -51,9 +51,9 @@ pub enum Input {
 /// An image that a build needs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ImageName {
-    /// As in the Dockerfile.
+    /// The reference of the image, as in the Dockerfile.
     pub reference: String,
-    /// `OS/ARCH[/VARIANT]`.
+    /// The platform of the image, as `OS/ARCH[/VARIANT]`.
     pub platform: String,
 }
 
@@ -62,7 +62,7 @@ pub struct ImageName {
 pub struct Step {
     /// Its lines; for an `ONBUILD` trigger, those of `FROM`.
     pub lines: Lines,
-    /// As it is written, on one line.
+    /// The instruction as it is written, on one line.
     pub text: String,
     /// Its entry in the image's history.
     pub history: String,
@@ -73,9 +73,9 @@ pub struct Step {
 /// Something that changes files.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub enum Action {
-    /// `RUN`.
+    /// A `RUN` instruction.
     Run(Run),
-    /// `COPY` or `ADD`.
+    /// A `COPY` or `ADD` instruction.
     Copy(Copy),
     /// `WORKDIR`: creates a directory and its parents.
     MakeDirectory {
@@ -102,14 +102,14 @@ pub struct Run {
     pub user: String,
     /// The working directory.
     pub workdir: String,
-    /// From `--mount`.
+    /// The mounts given with `--mount`.
     pub mounts: Vec<Mount>,
-    /// For each mount, where its files come from.
+    /// The source of the files of each mount.
     #[serde(skip)]
     pub mount_inputs: Vec<Option<Input>>,
-    /// From `--network`.
+    /// The network chosen with `--network`.
     pub network: Network,
-    /// From `--security=insecure`.
+    /// Whether the command has `--security=insecure`.
     pub privileged: bool,
 }
 
@@ -118,18 +118,18 @@ pub struct Run {
 pub struct Script {
     /// Where the command expects it.
     pub path: String,
-    /// Its content.
+    /// The content of the script.
     pub content: String,
 }
 
 /// The network of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub enum Network {
-    /// That of the build.
+    /// The command uses the network of the build.
     Default,
-    /// Only loopback.
+    /// The command has only a loopback interface.
     None,
-    /// The host's.
+    /// The command uses the host's network.
     Host,
 }
 
@@ -171,12 +171,12 @@ pub enum Source {
     Text {
         /// The name of the file.
         name: String,
-        /// Its content.
+        /// The content of the file.
         content: String,
     },
     /// A file to download.
     Url {
-        /// `http://` or `https://`.
+        /// The URL of the file, which begins with `http://` or `https://`.
         url: String,
         /// The expected digest, `sha256:HEX`.
         checksum: Option<String>,

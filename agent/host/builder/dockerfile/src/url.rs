@@ -6,7 +6,7 @@ use serde::Serialize;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid parameter {name} in the Git URL: {why}")]
 pub struct GitUrlError {
-    /// Its name.
+    /// The name of the parameter.
     pub name: String,
     /// What is wrong with it.
     pub why: &'static str,

@@ -190,7 +190,7 @@ pub(crate) fn hash_file(mut file: File) -> io::Result<Hash> {
     }
 }
 
-/// With its length, so that it can't be confused with the next field.
+/// Hashes a field with its length, so that it can't be confused with the next field.
 fn field(hasher: &mut Sha256, bytes: &[u8]) {
     hasher.update(bytes.len().to_le_bytes());
     hasher.update(bytes);

@@ -38,13 +38,13 @@ pub(crate) struct Stat {
     pub(crate) has_other_names: bool,
     /// The number of a device file.
     pub(crate) device: u64,
-    /// Seconds and nanoseconds.
+    /// The time of the last modification, in seconds and nanoseconds.
     pub(crate) modified: (i64, i64),
     pub(crate) changed: (i64, i64),
 }
 
 impl Stat {
-    /// One of `S_IFDIR`, `S_IFREG` and so on.
+    /// Returns the file type: `S_IFDIR`, `S_IFREG` and so on.
     pub(crate) fn kind(&self) -> u32 {
         self.mode & libc::S_IFMT
     }

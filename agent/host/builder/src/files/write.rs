@@ -203,7 +203,7 @@ impl<'a> Place<'a> {
         Ok(fchownat(&self.directory, self.name, uid, gid, flags)?)
     }
 
-    /// It must not be a link.
+    /// Sets the mode of the file, which must not be a link.
     fn set_mode(&self, mode: u32) -> io::Result<()> {
         let mode = Mode::from_bits_truncate(mode);
         let flags = FchmodatFlags::FollowSymlink;

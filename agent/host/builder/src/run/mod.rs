@@ -25,14 +25,14 @@ use crate::request::Request;
 use crate::session::Session;
 use mounts::Mounts;
 
-/// The same in every build, because commands write it into files.
+/// The hostname of a step. It is the same in every build, because commands write it into files.
 const HOSTNAME: &str = "build";
 /// The build argument that sets another name.
 pub(crate) const HOSTNAME_ARGUMENT: &str = "BUILDKIT_SANDBOX_HOSTNAME";
 /// The engine mounts these in every step.
 const MOUNT_POINTS: [&str; 5] = ["/dev", "/proc", "/sys", "/etc/hosts", "/etc/resolv.conf"];
-/// With fewer free bytes, a command has probably failed because of the disk. Not every program says
-/// so.
+/// The free bytes below which a command has probably failed because of the disk. Not every program
+/// says so.
 const FULL_BELOW: u64 = 1 << 20;
 /// Milliseconds between two checks for cancellation.
 const CHECK_INTERVAL: u8 = 100;

@@ -25,12 +25,12 @@ pub(super) struct Agent {
 /// Where an agent is.
 pub(super) enum Upstream {
     Socket(PathBuf),
-    /// By its ID there.
+    /// An agent at the client, with the ID that it has there.
     Client(Arc<dyn Client>, String),
 }
 
 impl Upstream {
-    /// Without a socket, the agent is that of `$SSH_AUTH_SOCK`.
+    /// Returns the agent at `socket`, or else at `$SSH_AUTH_SOCK`.
     pub(super) fn socket(socket: Option<&Path>) -> Result<Upstream> {
         let from_environment = || std::env::var_os("SSH_AUTH_SOCK").map(PathBuf::from);
         let Some(agent) = socket.map(Path::to_owned).or_else(from_environment) else {

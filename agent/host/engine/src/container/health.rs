@@ -131,7 +131,7 @@ struct ImageCheck {
 /// The health of a container: `health.json`, written by the monitor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
-    /// In one word.
+    /// The health in one word.
     pub status: HealthStatus,
     /// Failures in a row that count.
     pub failing_streak: u32,
@@ -161,10 +161,10 @@ impl std::fmt::Display for HealthStatus {
     }
 }
 
-/// One probe.
+/// The result of one probe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthLog {
-    /// When it began.
+    /// The time when the probe began.
     pub start: Timestamp,
     /// When it ended, or was ended.
     pub end: Timestamp,

@@ -17,7 +17,7 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::lifecycle::stop::{self, Process};
 
-/// Which stream a line of the log was written to.
+/// The stream that a line of the log was written to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogStream {
     /// Standard output.
@@ -31,7 +31,7 @@ pub enum LogStream {
 pub struct LogEntry<'a> {
     /// When it was written.
     pub time: Timestamp,
-    /// To which stream.
+    /// The stream that it was written to.
     pub stream: LogStream,
     /// The bytes, with the newline that ends a whole line.
     pub bytes: &'a [u8],
@@ -199,7 +199,7 @@ fn show(line: &log::LogEntry, time: Timestamp, each: &mut dyn FnMut(LogEntry<'_>
     })
 }
 
-/// Why `wait` returned.
+/// The reason why `wait` returned.
 #[derive(Debug, PartialEq)]
 enum Woken {
     Written,

@@ -34,14 +34,14 @@ pub struct Container {
     /// The stored record of the container.
     #[serde(flatten)]
     pub record: Record,
-    /// Its current state.
+    /// The current state of the container.
     pub state: State,
     /// Its places in networks, while it runs; published ports with them.
     pub endpoints: Vec<Endpoint>,
 }
 
 impl Container {
-    /// 64 hexadecimal digits.
+    /// Returns the ID of the container: 64 hexadecimal digits.
     pub fn id(&self) -> &str {
         &self.record.id
     }
@@ -74,7 +74,7 @@ pub(crate) fn short(id: &str) -> &str {
 /// The record of a container: `container.json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Record {
-    /// 64 hexadecimal digits.
+    /// The ID of the container: 64 hexadecimal digits.
     pub id: String,
     /// Unique on this host.
     pub name: String,
@@ -109,7 +109,7 @@ pub struct Record {
 pub struct IdRange {
     /// The user ID of the container's root on the host.
     pub uid: u32,
-    /// Its group ID.
+    /// The group ID of the container's root on the host.
     pub gid: u32,
 }
 
@@ -132,13 +132,13 @@ pub struct ProcessConfig {
     pub entrypoint: Vec<String>,
     /// The command, or the arguments of the entrypoint.
     pub command: Vec<String>,
-    /// `NAME=VALUE`.
+    /// The environment variables, each as `NAME=VALUE`.
     pub env: Vec<String>,
     /// `USER[:GROUP]` as in the image or the request; empty is root.
     pub user: String,
-    /// Absolute.
+    /// The working directory, as an absolute path.
     pub workdir: PathBuf,
-    /// With a terminal.
+    /// Whether the process has a terminal.
     pub tty: bool,
     /// Standard input stays open.
     pub stdin: bool,
@@ -166,9 +166,9 @@ pub struct Mount {
     pub target: PathBuf,
     /// Nothing may be written through it.
     pub read_only: bool,
-    /// `rprivate` by default.
+    /// The propagation of the mount, `rprivate` by default.
     pub propagation: String,
-    /// Of a volume: the file or directory in it that is mounted; `None` for all of it.
+    /// The file or directory in a volume that is mounted; `None` for the whole volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subpath: Option<PathBuf>,
 }
@@ -181,17 +181,17 @@ pub enum MountKind {
     Bind {
         /// The path.
         source: PathBuf,
-        /// With the mounts below it.
+        /// Whether the mounts below the path are included.
         recursive: bool,
     },
     /// A volume.
     Volume {
-        /// Its name.
+        /// The name of the volume.
         name: String,
         /// Created without a name for this container, and removed with it.
         anonymous: bool,
     },
-    /// Memory.
+    /// A file system in memory.
     Tmpfs {
         /// Options of the mount.
         options: Vec<String>,
@@ -201,7 +201,7 @@ pub enum MountKind {
 /// The state of a container.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
-    /// In one word.
+    /// The state in one word.
     pub status: Status,
     /// PID of its init, in the host's namespace.
     pub pid: Option<i32>,
@@ -255,11 +255,11 @@ impl State {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// Made, never started.
+    /// The container was created, but never started.
     Created,
     /// Its first process runs.
     Running,
-    /// Frozen.
+    /// The container's processes are frozen.
     Paused,
     /// Its first process has ended, and its restart policy will start it again.
     Restarting,
@@ -290,13 +290,13 @@ pub struct ExitStatus {
     /// Whether the OOM killer killed one of its processes.
     #[serde(default)]
     pub oom_killed: bool,
-    /// Its first process.
+    /// The ID of the container's first process.
     #[serde(default)]
     pub pid: Option<i32>,
     /// When it was started.
     #[serde(default)]
     pub started_at: Option<Timestamp>,
-    /// When it ended.
+    /// The time when the container ended.
     #[serde(default)]
     pub finished_at: Option<Timestamp>,
     /// Why the exit was not observed.

@@ -51,7 +51,7 @@ pub(crate) fn all(layout: &Layout) -> Result<Vec<Record>> {
     Ok(records)
 }
 
-/// All readable records, and an error for each damaged one.
+/// Returns all readable records, and an error for each damaged one.
 pub(crate) fn readable(layout: &Layout) -> Result<(Vec<Record>, Vec<Error>)> {
     let mut records = Vec::new();
     let mut damaged = Vec::new();

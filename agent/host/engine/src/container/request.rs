@@ -111,7 +111,7 @@ pub struct RunSpec {
 pub struct HttpSite {
     /// Containers with the same name here share their requests.
     pub service: String,
-    /// Each port of the host, with that of the container.
+    /// The ports of the site, each as a port of the host and a port of the container.
     pub ports: Vec<(u16, u16)>,
     /// The labels `mini.http.*`.
     pub labels: BTreeMap<String, String>,
@@ -161,11 +161,11 @@ impl RunSpec {
 pub struct ExecSpec {
     /// The command and its arguments.
     pub command: Vec<String>,
-    /// With a terminal.
+    /// Whether the process gets a terminal.
     pub tty: bool,
     /// Standard input is handed on.
     pub stdin: bool,
-    /// Not waited for.
+    /// Whether the process runs without being waited for.
     pub detach: bool,
     /// `NAME=VALUE`, or `NAME` for the caller's own value.
     pub env: Vec<String>,
@@ -175,7 +175,7 @@ pub struct ExecSpec {
     pub user: Option<String>,
     /// `None` is the container's.
     pub workdir: Option<String>,
-    /// All capabilities.
+    /// Whether the process gets all capabilities.
     pub privileged: bool,
 }
 
@@ -186,20 +186,20 @@ pub struct LogOptions {
     pub follow: bool,
     /// The last lines only.
     pub tail: Option<u64>,
-    /// Nothing before this.
+    /// The time before which lines are left out.
     pub since: Option<jiff::Timestamp>,
-    /// Nothing after this.
+    /// The time after which lines are left out.
     pub until: Option<jiff::Timestamp>,
 }
 
 /// How a container is started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Stdio {
-    /// Only log the output.
+    /// The output is only logged.
     #[default]
     Detached,
-    /// Also attach the streams to the caller. `rows` and `columns` are the size of the caller's
-    /// terminal, 0 for none.
+    /// The output is logged, and the streams are attached to the caller. `rows` and `columns` are
+    /// the size of the caller's terminal, 0 for none.
     Attached {
         /// Rows of the terminal.
         rows: u16,

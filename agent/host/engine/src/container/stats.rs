@@ -32,9 +32,9 @@ pub struct Stats {
     pub block_read: u64,
     /// Bytes written to block devices.
     pub block_written: u64,
-    /// Processes and threads.
+    /// The number of processes and threads.
     pub pids: u64,
-    /// All counters of its cgroup.
+    /// All counters of the container's cgroup.
     pub cgroup: runtime::cgroup::Stats,
     /// The counters of each network interface but loopback.
     pub interfaces: BTreeMap<String, InterfaceStats>,
@@ -46,7 +46,7 @@ pub struct Stats {
 pub struct InterfaceStats {
     /// Towards the container.
     pub received: [u64; 4],
-    /// From the container.
+    /// The counters of the traffic from the container.
     pub sent: [u64; 4],
 }
 
@@ -55,7 +55,7 @@ pub struct InterfaceStats {
 pub struct ProcessTable {
     /// UID, PID, PPID, C, STIME, TTY, TIME, CMD.
     pub titles: Vec<String>,
-    /// One for each process.
+    /// The rows of the table, one for each process.
     pub rows: Vec<Vec<String>>,
 }
 
@@ -91,7 +91,7 @@ fn limit(set: Option<u64>, host: u64) -> u64 {
     set.map_or(host, |set| set.min(host))
 }
 
-/// All interfaces but loopback, from /proc/PID/net/dev.
+/// Parses /proc/PID/net/dev, and returns the counters of all interfaces but loopback.
 fn interfaces(text: &str) -> BTreeMap<String, InterfaceStats> {
     let mut interfaces = BTreeMap::new();
     for line in text.lines() {

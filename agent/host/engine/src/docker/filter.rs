@@ -22,7 +22,7 @@ const STATUSES: [&str; 7] = [
     "dead",
 ];
 
-/// Chooses containers.
+/// A filter that chooses containers.
 #[derive(Debug)]
 pub struct ContainerFilter {
     filters: Vec<Filter>,

@@ -131,7 +131,7 @@ fn isolation(record: &Record) -> Value {
     })
 }
 
-/// Each mapping is `CONTAINER_ID:HOST_ID:SIZE`.
+/// Returns the user and group ID mappings of a range, each as `CONTAINER_ID:HOST_ID:SIZE`.
 fn id_mappings(range: IdRange) -> Value {
     let mapping = |first: u32| [format!("0:{first}:{}", IdRange::SIZE)];
     json!({ "UidMap": mapping(range.uid), "GidMap": mapping(range.gid) })

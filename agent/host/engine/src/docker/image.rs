@@ -131,13 +131,13 @@ fn is_like(name: &Reference, pattern: &str) -> bool {
     )
 }
 
-/// Its names of the form `REPOSITORY:TAG`.
+/// Returns an image's names of the form `REPOSITORY:TAG`.
 pub fn tags(image: &ImageSummary) -> Vec<String> {
     let tags = image.digests.keys().filter(|name| name.digest().is_none());
     tags.map(Reference::to_string).collect()
 }
 
-/// Its names of the form `REPOSITORY@DIGEST`.
+/// Returns an image's names of the form `REPOSITORY@DIGEST`.
 pub fn digests(image: &ImageSummary) -> BTreeSet<String> {
     let names = image.digests.iter();
     names

@@ -33,7 +33,7 @@ pub fn matching(engine: &Engine, filters: &[Filter]) -> Result<Vec<Volume>> {
     Ok(volumes)
 }
 
-/// Its labels, with the one by which Docker marks an anonymous volume.
+/// Returns a volume's labels, with the one by which Docker marks an anonymous volume.
 pub fn labels(volume: &Volume) -> BTreeMap<String, String> {
     let mut labels = volume.labels.clone();
     if volume.anonymous_of.is_some() {

@@ -52,8 +52,8 @@ pub(super) fn append(directory: &Path, event: &impl Serialize, max_size: u64) ->
 pub struct EventReader {
     directory: PathBuf,
     changes: Inotify,
-    /// The oldest first. The previous file stays open, because a slow writer may still append to
-    /// it.
+    /// The open files of the journal, the oldest first. The previous file stays open, because a
+    /// slow writer may still append to it.
     files: VecDeque<JournalFile>,
 }
 
@@ -136,7 +136,7 @@ impl JournalFile {
 mod tests {
     use super::*;
 
-    /// Each file has room for five events of two digits.
+    /// Appends each number as an event. Each file has room for five events of two digits.
     fn append_all(directory: &Path, numbers: std::ops::Range<u32>) {
         numbers.for_each(|number| append(directory, &number, 20).unwrap());
     }

@@ -18,7 +18,7 @@ use crate::error::{Error, Result};
 /// Something that has happened on this host. Actions and attributes have Docker's names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// When it happened.
+    /// The time of the event.
     pub time: Timestamp,
     /// The type of the object.
     pub kind: EventKind,

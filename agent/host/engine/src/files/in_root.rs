@@ -56,7 +56,7 @@ pub fn resolve(root: impl AsFd, path: &Path) -> io::Result<PathBuf> {
     Ok(resolved)
 }
 
-/// Like [`resolve`], but a link in the last part is not followed.
+/// Resolves a path like [`resolve`], but doesn't follow a link in the last part.
 pub(crate) fn resolve_parent(root: impl AsFd, path: &Path) -> io::Result<PathBuf> {
     match (path.parent(), path.file_name()) {
         (Some(parent), Some(name)) => Ok(resolve(root, parent)?.join(name)),

@@ -67,9 +67,9 @@ pub struct ContainerFiles {
 pub struct FileInfo {
     /// The last part of its path; `.` if the path ends like that.
     pub name: OsString,
-    /// Of a symlink: those of the link itself.
+    /// The metadata of the file. For a symlink, it describes the link itself.
     pub metadata: fs::Metadata,
-    /// Of a symlink: the absolute path in the container that it leads to.
+    /// The absolute path in the container that the file leads to, if it is a symlink.
     pub link_target: Option<PathBuf>,
 }
 
@@ -226,7 +226,8 @@ impl ContainerFiles {
             .durable())
     }
 
-    /// From the IDs that the view shows to those that the container sees, if they differ.
+    /// Returns the shift from the IDs that the view shows to those that the container sees, if they
+    /// differ.
     fn shift_out(&self) -> Option<IdShift> {
         self.view.id_range.map(|range| IdShift {
             from: (range.uid, range.gid),
@@ -296,7 +297,7 @@ struct Side<'a> {
     container: Option<&'a str>,
 }
 
-/// What is copied.
+/// The file or directory that is copied.
 struct Source {
     directory: OwnedFd,
     /// Its name in `directory`.

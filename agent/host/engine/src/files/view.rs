@@ -29,13 +29,14 @@ use crate::volume::mounted::{self, PreparedVolumes, on_own_thread};
 #[derive(Debug)]
 pub(super) struct View {
     root: OwnedFd,
-    /// Of a running container with a user namespace: its mounts show files with these IDs of the
-    /// host.
+    /// The IDs of the host with which the mounts show files, if the container is running and has a
+    /// user namespace.
     pub(super) id_range: Option<IdRange>,
     pub(super) is_running: bool,
     /// Keeps the mounts attached to each other, even if the container ends.
     _namespace: File,
-    /// Of a stopped container and its volumes: its writable layer must not be mounted twice.
+    /// The locks on a stopped container and its volumes. Its writable layer must not be mounted
+    /// twice.
     _locks: Vec<Lock>,
 }
 

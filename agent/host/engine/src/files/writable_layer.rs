@@ -22,7 +22,7 @@ use crate::oci;
 pub struct ContainerSize {
     /// Bytes of the files in its writable layer.
     pub writable: u64,
-    /// The same, plus the bytes of the files in its image.
+    /// Bytes of the files in its writable layer and in its image.
     pub total: u64,
 }
 

@@ -8,9 +8,10 @@ use diagnosis::{Advice, Kind, Problem, Subject};
 use nix::sys::statvfs::statvfs;
 use spec::units::binary;
 
-/// With fewer free bytes, or less than a fiftieth of a small disk, no container should be added.
+/// The free bytes below which no container should be added. On a small disk, the limit is a
+/// fiftieth of its size.
 const FULL_BELOW: u64 = 64 << 20;
-/// With fewer free bytes, many images can't be pulled.
+/// The free bytes below which many images can't be pulled.
 const LOW_BELOW: u64 = 512 << 20;
 
 /// The state of a file system. As for df(1), blocks that are reserved for root don't count.

@@ -42,7 +42,7 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    /// Reads them.
+    /// Reads the properties of this host.
     pub(crate) fn detect() -> Result<Host> {
         let status = fs::read_to_string("/proc/self/status")
             .map_err(Error::io("read", "/proc/self/status"))?;
@@ -62,7 +62,7 @@ impl Host {
     }
 }
 
-/// All processors of the host, whatever the affinity of this process.
+/// Returns the number of the host's online processors, whatever the affinity of this process.
 fn processors() -> u32 {
     let online = sysconf(SysconfVar::_NPROCESSORS_ONLN).ok().flatten();
     online
@@ -166,7 +166,8 @@ pub(crate) fn one_device(source: &Path, target: PathBuf, access: &str) -> Result
     })
 }
 
-/// All devices of the host, for a privileged container, except those that the runtime creates.
+/// Returns all devices of the host for a privileged container, except those that the runtime
+/// creates.
 pub(crate) fn all_devices() -> Vec<Device> {
     let mut paths = Vec::new();
     walk(Path::new("/dev"), &mut paths);

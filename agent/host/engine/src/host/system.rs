@@ -10,7 +10,7 @@ use std::process::Command;
 #[derive(Debug, thiserror::Error)]
 #[error("not usable: {}: {source}", path.display())]
 pub struct UnusableRuntime {
-    /// Its program.
+    /// The path of the runtime's program.
     pub path: PathBuf,
     /// The cause.
     pub source: io::Error,
@@ -42,7 +42,7 @@ pub fn architecture() -> &'static str {
     }
 }
 
-/// Which cgroup hierarchies are mounted: `2`, `1`, or `1 (hybrid)`.
+/// Returns which cgroup hierarchies are mounted: `2`, `1`, or `1 (hybrid)`.
 pub fn cgroup_version() -> &'static str {
     let root = Path::new("/sys/fs/cgroup");
     match (
@@ -68,7 +68,7 @@ pub fn minirun_version(minirun: &Path) -> Result<String, UnusableRuntime> {
     Ok(version.unwrap_or("unknown").to_owned())
 }
 
-/// Bytes of memory.
+/// Returns the host's total memory in bytes.
 pub fn memory() -> u64 {
     meminfo(&read("/proc/meminfo"), "MemTotal")
 }

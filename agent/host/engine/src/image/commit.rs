@@ -22,9 +22,9 @@ use crate::state::lock::Lock;
 /// How a new image is named and described.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NewImage {
-    /// `REPOSITORY[:TAG]`. Without a name, the image is untagged.
+    /// The name of the image, as `REPOSITORY[:TAG]`. Without a name, the image is untagged.
     pub name: Option<String>,
-    /// Who made it.
+    /// The author of the image.
     pub author: Option<String>,
     /// The comment in its history.
     pub message: Option<String>,

@@ -15,7 +15,7 @@ pub struct HistoryEntry {
     pub created: Option<Timestamp>,
     /// Its command or instruction.
     pub created_by: String,
-    /// Its comment.
+    /// The comment of the step.
     pub comment: String,
     /// Bytes of the files in the layer that it has added; 0 without one.
     pub size: u64,

@@ -51,7 +51,7 @@ impl Engine {
         Ok(options)
     }
 
-    /// Every image.
+    /// Lists all images.
     pub fn images(&self) -> Result<Vec<ImageSummary>> {
         Ok(self.store()?.list()?)
     }

@@ -212,9 +212,9 @@ impl Engine {
 enum Removal {
     /// It was not used for too long.
     Expired,
-    /// Only if space is short.
+    /// The image is removed only if space is short.
     ForSpace,
-    /// Only if space is still short, because an older deployment names it.
+    /// An older deployment names the image, so it is removed only if space is still short.
     LastResort,
 }
 

@@ -17,12 +17,12 @@ use crate::prune::PruneCondition;
 /// How long an interrupted download is kept for a later pull to resume it.
 const STALE_DOWNLOAD: Duration = Duration::from_secs(24 * 3600);
 
-/// Which images to remove. Those that containers use always stay.
+/// The options for removing images. Images that containers use always stay.
 #[derive(Default)]
 pub struct ImagePrune<'a> {
-    /// Also remove images that have a name.
+    /// Whether to also remove images that have a name.
     pub all: bool,
-    /// Only report what would be removed.
+    /// Whether to only report what would be removed.
     pub dry_run: bool,
     /// Remove only as many images as it takes to have this many bytes free, first those that have
     /// been on the host the longest.
@@ -47,7 +47,7 @@ impl ImagePrune<'_> {
 pub struct ImagePruneReport {
     /// The names that were removed, and the IDs of the images that are gone.
     pub removed: Vec<String>,
-    /// Those that stay, each with the reason.
+    /// The names and images that stay, each with the reason.
     pub kept: Vec<(String, KeepReason)>,
     /// Bytes that were freed.
     pub space: u64,

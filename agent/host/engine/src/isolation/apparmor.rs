@@ -17,7 +17,8 @@ use crate::state::layout::Layout;
 const DEFAULT: &str = "mini-default";
 const UNCONFINED: &str = "unconfined";
 const PROFILE: &str = include_str!("mini-default.apparmor");
-/// One line `NAME (MODE)` for each loaded profile. The file is missing if AppArmor is disabled.
+/// The file with one line `NAME (MODE)` for each loaded profile. It is missing if AppArmor is
+/// disabled.
 const LOADED: &str = "/sys/kernel/security/apparmor/profiles";
 const PARSER: &str = "/sbin/apparmor_parser";
 /// The version of the language that the profile is written in: without it later parsers deny unix

@@ -159,7 +159,7 @@ pub(crate) fn allocate(layout: &Layout) -> Result<(IdRange, Option<Lock>)> {
     Ok((range, lock))
 }
 
-/// Consecutive IDs.
+/// A range of consecutive IDs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Span {
     first: u64,

@@ -26,7 +26,7 @@ pub(crate) enum Change {
     TakeOver(String),
     /// Its limits are being changed. If that is interrupted, it is done again.
     Limits {
-        /// All limits as they were.
+        /// All limits as they were before the change.
         before: Box<Resources>,
         /// The limits that were requested.
         #[serde(rename = "asked")]

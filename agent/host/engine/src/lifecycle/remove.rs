@@ -25,7 +25,7 @@ use crate::volume;
 
 /// How long a start that is under way is waited for.
 pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same for a removal.
+/// How long a removal that is under way is waited for.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn remove(engine: &Engine, name: &str, force: bool, volumes: bool) -> Result<()> {
@@ -160,8 +160,8 @@ pub(crate) fn locked(engine: &Engine, record: &Record, volumes: bool) -> Result<
     Ok(())
 }
 
-/// From here on the container doesn't exist. If its removal is interrupted, the next command
-/// finishes it.
+/// Marks a container as removed: from here on it doesn't exist. If its removal is interrupted, the
+/// next command finishes it.
 fn begin_removal(engine: &Engine, id: &str) -> Result<()> {
     let from = engine.layout.record(id);
     let to = engine.layout.removed_record(id);

@@ -376,7 +376,7 @@ fn write_in_place(path: &Path, text: &str) -> io::Result<()> {
     file.set_len(text.len() as u64)
 }
 
-/// Also keeps a copy, to detect later changes by the container.
+/// Writes a container's resolv.conf, and keeps a copy to detect later changes by the container.
 pub(crate) fn write_resolv_conf(engine: &Engine, record: &Record, text: &str) -> Result<()> {
     write_file(engine, record, "resolv.conf", text)?;
     let given = engine.layout.given_resolv_conf(&record.id);

@@ -117,7 +117,7 @@ fn retry(stalled: Stalled<'_>, mut call: impl FnMut() -> io::Result<usize>) -> i
     }
 }
 
-/// Also returns whether it is a stream socket.
+/// Connects to a Unix socket. Returns the socket, and whether it is a stream socket.
 fn unix(path: &Path) -> io::Result<(OwnedFd, bool)> {
     let socket = UnixDatagram::unbound()?;
     match socket.connect(path) {

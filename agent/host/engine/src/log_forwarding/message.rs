@@ -83,7 +83,7 @@ pub(super) struct Message<'a> {
 }
 
 impl Message<'_> {
-    /// `info` or `err`.
+    /// Returns the syslog severity: `info` for standard output, `err` for standard error.
     fn severity(&self) -> u8 {
         match self.stream {
             Stream::Stdout => 6,

@@ -81,7 +81,7 @@ pub(crate) struct Resolver<'a> {
 /// When the host knows nothing that a container could reach, as Docker does.
 const PUBLIC_SERVERS: [&str; 2] = ["8.8.8.8", "8.8.4.4"];
 
-/// /etc/resolv.conf.
+/// Returns the content of a container's /etc/resolv.conf.
 pub(crate) fn resolv_conf(resolver: &Resolver<'_>) -> String {
     let of_host = |key: &str| -> Vec<&str> {
         resolver

@@ -13,13 +13,13 @@ use crate::error::{Error, Result};
 /// The network of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum NetworkPlan {
-    /// The host's.
+    /// The container uses the host's network.
     Host,
-    /// Only loopback.
+    /// The container has only a loopback interface.
     None,
-    /// Another container's; name or id.
+    /// The container shares the network of another container, given by name or ID.
     Container(String),
-    /// These, the first one on eth0.
+    /// The container is connected to these networks, the first one on eth0.
     Networks(Vec<NetworkEndpoint>),
 }
 

@@ -3,7 +3,7 @@
 /// A network mode that has a row in lists of networks.
 #[derive(Debug)]
 pub struct Predefined {
-    /// Its name.
+    /// The name of the network mode.
     pub name: &'static str,
     /// Docker's name for its driver.
     pub driver: &'static str,
@@ -11,7 +11,7 @@ pub struct Predefined {
     pub id: &'static str,
 }
 
-/// Both of them, by name.
+/// Both predefined network modes, sorted by name.
 pub const ALL: [Predefined; 2] = [
     Predefined {
         name: "host",

@@ -23,8 +23,9 @@ const DEFAULT: [Capability; 14] = [
     Capability::SysChroot,
 ];
 
-/// All our capabilities if privileged; otherwise the default set with `--cap-drop` and `--cap-add`
-/// applied. The result may contain capabilities that we don't have: the runtime reports them.
+/// Returns a container's capabilities: all of ours if it is privileged, otherwise the default set
+/// with `--cap-drop` and `--cap-add` applied. The result may contain capabilities that we don't
+/// have: the runtime reports them.
 pub(crate) fn effective(spec: &RunSpec, ours: &[Capability]) -> Vec<Capability> {
     if spec.container.privileged {
         return ours.to_vec();

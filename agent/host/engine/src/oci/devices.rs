@@ -12,11 +12,11 @@ pub(crate) struct Device {
     pub(crate) block: bool,
     pub(crate) major: u32,
     pub(crate) minor: u32,
-    /// Permission bits.
+    /// The permission bits of the device file.
     pub(crate) mode: u32,
     pub(crate) uid: u32,
     pub(crate) gid: u32,
-    /// Of `r`, `w` and `m`.
+    /// The allowed access, made of the letters `r`, `w` and `m`.
     pub(crate) access: String,
 }
 
@@ -85,7 +85,7 @@ const USUAL: [(i64, Option<i64>); 9] = [
     (136, None),
 ];
 
-/// `c 42:* rmw`.
+/// Parses a device cgroup rule, such as `c 42:* rmw`.
 fn parse_rule(text: &str) -> Result<LinuxDeviceCgroup, ParseError> {
     let fail = || {
         ParseError::new(

@@ -29,7 +29,7 @@ use crate::volume::MountedVolumes;
 
 use devices::Device;
 
-/// All that a spec depends on.
+/// Everything that a container's OCI spec depends on.
 #[derive(Debug)]
 pub(crate) struct Input<'a> {
     pub(crate) record: &'a Record,
@@ -63,7 +63,7 @@ pub(crate) struct Input<'a> {
 /// The layers that the root file system is made of.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RootSource<'a> {
-    /// The topmost first.
+    /// The read-only layers, the topmost first.
     pub(crate) lower: &'a [PathBuf],
     pub(crate) upper: &'a Path,
     pub(crate) work: &'a Path,
@@ -74,12 +74,13 @@ pub(crate) struct RootSource<'a> {
 pub(crate) struct Namespaces {
     /// `None` is the host's.
     pub(crate) network: Option<PathBuf>,
-    /// That of another container.
+    /// The PID namespace of another container, if it is shared.
     pub(crate) pid: Option<PathBuf>,
     pub(crate) ipc: Option<SharedIpc>,
     /// `None` is the host's.
     pub(crate) user: Option<PathBuf>,
-    /// With a user namespace: the option that maps the IDs of each requested mount, by its target.
+    /// The option that maps the IDs of each requested mount, by its target, if there is a user
+    /// namespace.
     pub(crate) idmapped: BTreeMap<PathBuf, &'static str>,
 }
 

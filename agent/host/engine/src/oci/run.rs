@@ -13,7 +13,7 @@ use crate::events::Event;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RunStatus {
     pub(crate) pid: i32,
-    /// Running or paused.
+    /// The status of the container: running or paused.
     pub(crate) status: Status,
 }
 

@@ -24,7 +24,7 @@ pub(crate) struct Defaults {
 }
 
 impl Defaults {
-    /// Those of an ordinary user.
+    /// Returns the defaults for an ordinary user.
     pub(crate) fn of_user(uid: u32) -> Defaults {
         let data = variable("XDG_DATA_HOME").unwrap_or_else(|| home(uid).join(".local/share"));
         // `su` keeps the variable of the previous user.

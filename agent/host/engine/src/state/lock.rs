@@ -19,7 +19,8 @@ impl Lock {
         take(path, |file| sys::lock::Lock::wait(file).map(Some))
     }
 
-    /// The same for a lock that others can share.
+    /// Waits for a shared lock on a file or directory; `None` if it doesn't exist or is removed
+    /// meanwhile.
     pub(crate) fn share(path: &Path) -> Result<Option<Lock>> {
         take(path, |file| sys::lock::Lock::share(file).map(Some))
     }

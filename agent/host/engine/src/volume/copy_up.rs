@@ -75,8 +75,8 @@ fn move_content(from: &Path, to: &Path) -> io::Result<()> {
     target.sync_all()
 }
 
-/// The same for a mounted volume, at `data`. Others may write there too, so nothing is removed: an
-/// interrupted copy stays as it is.
+/// Copies the image's files into an empty volume that is mounted at `data`. Others may write there
+/// too, so nothing is removed: an interrupted copy stays as it is.
 pub(crate) fn copy_up_shared(source: &OwnedFd, target: &Path, data: &Path) -> Result<()> {
     if is_empty(data)? {
         copy(source, target, data)

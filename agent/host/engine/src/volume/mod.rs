@@ -32,7 +32,7 @@ pub struct Volume {
     pub name: String,
     /// When it was made.
     pub created: Timestamp,
-    /// Labels.
+    /// The labels of the volume.
     pub labels: BTreeMap<String, String>,
     /// What to mount as this volume; empty for a local directory.
     #[serde(default)]
@@ -195,7 +195,7 @@ pub(crate) fn get(volumes: &Path, name: &str) -> Result<Option<Volume>> {
     }
 }
 
-/// All volumes with a readable record, by name, and an error for each damaged one.
+/// Returns all volumes with a readable record, sorted by name, and an error for each damaged one.
 pub(crate) fn readable(volumes: &Path) -> Result<(Vec<Volume>, Vec<Error>)> {
     let mut result = Vec::new();
     let mut damaged = Vec::new();

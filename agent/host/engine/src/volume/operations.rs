@@ -52,14 +52,14 @@ pub fn disk_fault(data_root: &Path) -> Option<&'static str> {
 }
 
 impl Engine {
-    /// All volumes with a readable record, by name.
+    /// Lists all volumes with a readable record, sorted by name.
     pub fn volumes(&self) -> Result<Vec<Volume>> {
         self.sweep_volumes();
         Ok(volume::readable(&self.layout.volumes())?.0)
     }
 
-    /// One error for each volume that [`volumes`](Self::volumes) leaves out because its record is
-    /// damaged.
+    /// Returns one error for each volume that [`volumes`](Self::volumes) leaves out because its
+    /// record is damaged.
     pub fn damaged_volumes(&self) -> Result<Vec<Error>> {
         Ok(volume::readable(&self.layout.volumes())?.1)
     }

@@ -26,7 +26,7 @@ pub(crate) struct Admission {
     pub(crate) turn: Option<Lock>,
     /// The lease that the container runs under, if it needs one.
     pub(crate) lease_file: Option<PathBuf>,
-    /// The other projects that write to its volumes, one sentence each.
+    /// One warning for each other project that writes to the container's volumes.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -49,7 +49,7 @@ pub struct ActiveWriter {
     pub volume: String,
     /// The container.
     pub record: Record,
-    /// Its service.
+    /// The service that the container belongs to.
     pub writer: Writer,
 }
 

@@ -47,9 +47,9 @@ struct Needs {
 /// Where a chain sees packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Hook {
-    /// To this host.
+    /// The chain sees packets that are addressed to this host.
     Input,
-    /// Through this host.
+    /// The chain sees packets that pass through this host.
     Forward,
 }
 
@@ -57,7 +57,7 @@ enum Hook {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Place {
     Nftables(Family, String),
-    /// By this program.
+    /// The table is changed by running the named program.
     Legacy(&'static str),
 }
 
@@ -96,7 +96,8 @@ impl Networks {
         self.pass_firewalls_locked()
     }
 
-    /// The same, for callers that hold the lock.
+    /// Adds the needed accept rules to other firewalls, and removes our rules that are no longer
+    /// needed. The caller must hold the lock.
     pub(crate) fn pass_firewalls_locked(&self) -> Result<FirewallProblems> {
         let needs = self.needs()?;
         self.nft(|nft| {

@@ -30,9 +30,9 @@ pub(crate) struct Opening {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Link {
-    /// They arrive on one of our links.
+    /// The packets arrive on one of our links.
     In,
-    /// They leave by a link of ours.
+    /// The packets leave by one of our links.
     Out,
     Any,
 }
@@ -101,7 +101,7 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
 }
 
 impl Opening {
-    /// As nftables has it; `iptables` reads it too.
+    /// Returns the clauses of the rule for nftables; `iptables` reads them too.
     pub(crate) fn clauses(&self) -> Vec<Clause> {
         let ours = || self.name.to_string();
         let link = match self.link {
@@ -131,14 +131,14 @@ impl Opening {
         Some(format!("--add-port={port}/{protocol}"))
     }
 
-    /// For `nft`.
+    /// Returns the rule in the syntax of `nft`.
     pub(super) fn words(&self) -> String {
         let clauses = self.clauses();
         let words: Vec<String> = clauses.iter().map(Clause::to_string).collect();
         words.join(" ")
     }
 
-    /// For `iptables-legacy`.
+    /// Returns the rule as arguments for `iptables-legacy`.
     pub(super) fn arguments(&self) -> Vec<String> {
         let ours = self.name.replace('*', "+");
         let mut arguments = match self.link {

@@ -9,7 +9,7 @@ pub(crate) struct Rule {
     pub(crate) chain: String,
     /// Identifies it in its table.
     pub(crate) handle: u64,
-    /// Its comment.
+    /// The comment of the rule.
     pub(crate) note: String,
     pub(crate) outcome: Outcome,
 }
@@ -32,7 +32,7 @@ pub(crate) enum Outcome {
 /// A change of a chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Edit {
-    /// Handles of rules.
+    /// The handles of the rules to remove.
     pub(crate) remove: Vec<u64>,
     /// The rule before which the new ones go; none for the end of the chain.
     pub(crate) before: Option<u64>,

@@ -7,7 +7,7 @@ use testkit::wait;
 
 use super::*;
 
-/// Another host and a container reach each other.
+/// Checks whether another host and a container reach each other.
 fn passes(host: &Host, inside: &OwnedFd) -> bool {
     let published = ask_tcp(&host.outside, "192.0.2.10:8080", IMPATIENCE).is_some();
     let out = ask_tcp(inside, "192.0.2.20:80", IMPATIENCE).is_some();

@@ -33,7 +33,7 @@ const HOST: &str = "192.0.2.10";
 const OUTSIDE: &str = "192.0.2.20";
 
 impl Host {
-    /// `None` without root.
+    /// Creates a host with its wire. Returns `None` without root.
     fn new() -> Option<Host> {
         if !testkit::is_root() {
             return None;

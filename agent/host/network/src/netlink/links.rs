@@ -21,9 +21,9 @@ use crate::error::{Error, Result};
 pub struct Link {
     /// Its number in its network namespace.
     pub index: u32,
-    /// Its name, e.g. `eth0`.
+    /// The name of the link, such as `eth0`.
     pub name: String,
-    /// `bridge`, `veth`, ...
+    /// The kind of the link, such as `bridge` or `veth`.
     pub kind: String,
     /// The largest packet that it carries, in bytes.
     pub mtu: u32,
@@ -82,7 +82,7 @@ impl Route {
         }
     }
 
-    /// The same for a link that must be there.
+    /// Returns the link of this name, and fails if there is none.
     pub(crate) fn existing_link(&mut self, name: &str) -> Result<Link> {
         let gone = || Error::system("look up link", name)(nix::errno::Errno::ENODEV);
         self.link(name)?.ok_or_else(gone)

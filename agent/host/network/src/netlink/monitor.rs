@@ -9,7 +9,7 @@ use nix::sys::socket::{MsgFlags, recv};
 
 use crate::error::{Error, Result};
 
-/// `NFNLGRP_NFTABLES` of linux/netfilter/nfnetlink.h.
+/// The multicast group `NFNLGRP_NFTABLES` of linux/netfilter/nfnetlink.h.
 const TABLES: u32 = 7;
 /// `RTNLGRP_LINK` and `RTNLGRP_IPV4_IFADDR` of linux/rtnetlink.h.
 const LINKS: u32 = 1;

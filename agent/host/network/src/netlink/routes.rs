@@ -25,7 +25,7 @@ pub struct HostRoute {
     pub destination: IpNet,
     /// The index of the output link.
     pub link: Option<u32>,
-    /// Of several routes to a range, the one with the lowest is taken.
+    /// The metric of the route. Of several routes to a range, the one with the lowest is taken.
     pub metric: u32,
     /// `rtm_protocol`: who made it.
     pub protocol: u8,
@@ -252,7 +252,8 @@ impl Route {
         Ok(ipv4.collect())
     }
 
-    /// The same for IPv4 and IPv6.
+    /// Lists every IPv4 and IPv6 address of the namespace, with its prefix length and the index of
+    /// its link.
     pub fn all_addresses(&mut self) -> Result<Vec<(u32, IpAddr, u8)>> {
         self.addresses_of(AddressFamily::Unspec)
     }

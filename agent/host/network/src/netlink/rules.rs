@@ -51,7 +51,7 @@ impl Rule {
         }
     }
 
-    /// Deletes it.
+    /// Returns the request that deletes the rule.
     pub fn delete(&self) -> Request {
         Request {
             message: RouteNetlinkMessage::DelRule(self.message()),
@@ -100,7 +100,7 @@ impl Rule {
 }
 
 impl fmt::Display for Rule {
-    /// As `ip rule` shows it, with a note if it is for IPv6.
+    /// Formats the rule as `ip rule` shows it, with a note if it is for IPv6.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.ipv6 {
             f.write_str("ipv6 ")?;
@@ -125,7 +125,7 @@ impl fmt::Display for Rule {
 }
 
 impl Route {
-    /// Our rules.
+    /// Lists our routing rules, for IPv4 and IPv6.
     pub fn rules(&mut self) -> Result<Vec<Rule>> {
         let mut found = Vec::new();
         for ipv6 in [false, true] {

@@ -12,7 +12,7 @@ use super::expression::*;
 pub enum Clause {
     /// The input link has (or doesn't have) this name. A final `*` matches any suffix.
     InLink(Is, String),
-    /// The same for the output link.
+    /// The output link has (or doesn't have) this name. A final `*` matches any suffix.
     OutLink(Is, String),
     /// The input link is in a set of names.
     InLinkIn(&'static str),
@@ -92,14 +92,14 @@ pub enum Clause {
     FlowMark {
         /// The bits.
         mask: u32,
-        /// Their value.
+        /// The value that the masked bits must have.
         value: u32,
     },
     /// The packet's mark has this value in the bits of a mask.
     Mark {
         /// The bits.
         mask: u32,
-        /// Their value.
+        /// The value that the masked bits must have.
         value: u32,
     },
     /// The connection's mark becomes a map's value for the frame's sender.
@@ -142,9 +142,9 @@ pub enum Clause {
 /// Whether a comparison has to hold or to fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Is {
-    /// Equal.
+    /// The values must be equal.
     Same,
-    /// Not equal.
+    /// The values must differ.
     Other,
 }
 

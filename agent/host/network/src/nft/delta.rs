@@ -60,7 +60,7 @@ fn without<'a>(set: &'a Set, other: &'a Set) -> impl Iterator<Item = &'a Element
 
 struct Difference<'a> {
     new: Vec<&'a Chain>,
-    /// In their new form.
+    /// The chains that have changed, in their new form.
     changed: Vec<&'a Chain>,
     gone: Vec<&'a Chain>,
     /// Whether the hook of a chain has changed.

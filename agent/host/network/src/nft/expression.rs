@@ -286,7 +286,7 @@ impl Expressions {
         })
     }
 
-    /// To the address in the first register.
+    /// Translates the destination to the address in the first register.
     pub(super) fn translate_destination(&mut self) -> &mut Self {
         let family = self.family as u32;
         self.add("nat", |a| {
@@ -295,7 +295,7 @@ impl Expressions {
         })
     }
 
-    /// To the address in the first register and the port behind it.
+    /// Translates the destination to the address in the first register and the port behind it.
     pub(super) fn translate_destination_and_port(&mut self) -> &mut Self {
         let family = self.family as u32;
         let port = REGISTERS + self.family.registers();

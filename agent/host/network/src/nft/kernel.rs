@@ -263,11 +263,11 @@ fn failed(operation: &'static str, batch: &Batch<'_>, subject: &str, error: io::
 /// A chain that the kernel calls.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct BaseChain {
-    /// `NFPROTO_*`.
+    /// The family of the chain's table (`NFPROTO_*`).
     pub(crate) family: u8,
     pub(crate) table: String,
     pub(crate) name: String,
-    /// `NF_INET_*`.
+    /// The hook that calls the chain (`NF_INET_*`).
     pub(crate) hook: u32,
     /// Whether it is there to filter, not to translate.
     pub(crate) filters: bool,

@@ -14,7 +14,7 @@ pub(crate) struct Replay {
     sets: BTreeMap<String, BTreeMap<Key, Vec<u8>>>,
 }
 
-/// With its flags.
+/// The key of an element, with its flags.
 type Key = (Vec<u8>, Vec<u8>);
 
 impl Replay {

@@ -316,8 +316,9 @@ impl PortMaps {
         self.newest.extend(newest);
     }
 
-    /// One rule for each size, the largest first. If the random number is too high for a port, the
-    /// lookup fails and the next rule draws again, so all targets of a port are equally likely.
+    /// Returns one rule for each size, the largest first. If the random number is too high for a
+    /// port, the lookup fails and the next rule draws again, so all targets of a port are equally
+    /// likely.
     fn rules(&self, choose: impl Fn(u32) -> Clause) -> Vec<Vec<Clause>> {
         let sizes = self.sizes.iter().rev();
         sizes.map(|size| vec![choose(*size)]).collect()
@@ -351,9 +352,9 @@ fn port_value(target: SocketAddrV4) -> Vec<Datum> {
 /// One endpoint's share of the two port maps.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct PortElements {
-    /// For [`PORTS`].
+    /// The elements for the map [`PORTS`].
     pub(crate) ports: Vec<Element>,
-    /// For [`PORTS_ANY`].
+    /// The elements for the map [`PORTS_ANY`].
     pub(crate) ports_any: Vec<Element>,
 }
 

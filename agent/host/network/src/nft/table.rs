@@ -25,20 +25,20 @@ pub const LOOPBACK: IpNet = IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(127, 0, 
 /// What a table of ours holds. Equal tables have equal text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
-    /// Which packets it sees.
+    /// The family of the packets that the table sees.
     pub family: Family,
-    /// Its name.
+    /// The name of the table.
     pub name: &'static str,
     /// Its sets and maps.
     pub sets: Vec<Set>,
-    /// Its chains.
+    /// The chains of the table.
     pub chains: Vec<Chain>,
 }
 
 /// A named set or map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Set {
-    /// Its name.
+    /// The name of the set or map.
     pub name: &'static str,
     /// What keys are made of.
     pub key: &'static [Type],
@@ -54,7 +54,7 @@ pub struct Set {
 /// An element of a set, or a key with its value in a map.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Element {
-    /// Its key.
+    /// The key of the element.
     pub key: Vec<Datum>,
     /// Its value in a map; empty in a set.
     pub value: Vec<Datum>,
@@ -67,7 +67,7 @@ pub enum Datum {
     Address(IpAddr),
     /// A range of the table's family, the only component of its key.
     Range(IpNet),
-    /// tcp or udp.
+    /// A protocol: TCP or UDP.
     Protocol(Protocol),
     /// A port of TCP or UDP.
     Port(u16),
@@ -94,7 +94,7 @@ pub enum Type {
     Address,
     /// A range of addresses.
     Range,
-    /// tcp or udp.
+    /// A protocol: TCP or UDP.
     Protocol,
     /// A port.
     Port,
@@ -115,7 +115,7 @@ pub enum Type {
 /// A chain and its rules.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chain {
-    /// Its name.
+    /// The name of the chain.
     pub name: Cow<'static, str>,
     /// `None` for a chain that is only jumped to.
     pub hook: Option<Hook>,
@@ -126,15 +126,15 @@ pub struct Chain {
 /// Where the kernel calls a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hook {
-    /// `filter` or `nat`.
+    /// The type of the chain: `filter` or `nat`.
     pub kind: &'static str,
     /// When a packet comes to it.
     pub point: Point,
-    /// Of several chains at one point, the lowest comes first.
+    /// The priority of the chain. Of several chains at one point, the lowest comes first.
     pub priority: i32,
 }
 
-/// `enum nf_inet_hooks`.
+/// A point on a packet's way at which the kernel calls chains (`enum nf_inet_hooks`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u32)]
 pub enum Point {
@@ -159,9 +159,9 @@ impl Table {
         self.replace_with(|batch, set| add_elements(batch, set.name, &set.elements))
     }
 
-    /// The same with a message for each element, since the kernel says of each message whether it
-    /// refuses it. With the sequence number of each such message: the index of the set and the
-    /// element.
+    /// Returns the messages that replace the kernel's table, with a message for each element, since
+    /// the kernel says of each message whether it refuses it. Also returns the index of the set and
+    /// the element for the sequence number of each such message.
     pub(super) fn replace_one_by_one(&self) -> (Batch<'static>, BTreeMap<u32, (usize, &Element)>) {
         let mut singles = BTreeMap::new();
         let mut index = 0..;
@@ -258,7 +258,7 @@ fn elements_message<'a>(
     }
 }
 
-/// `NFT_SET_ELEM_INTERVAL_END`.
+/// The flag `NFT_SET_ELEM_INTERVAL_END`, which marks the end of a range.
 pub(super) const ENDS: u32 = 1;
 
 impl Element {
@@ -308,7 +308,8 @@ impl Element {
     }
 }
 
-/// As in the kernel's registers: each component of several begins on a word of 4 bytes.
+/// Encodes data as in the kernel's registers: each component of several begins on a word of 4
+/// bytes.
 pub(super) fn bytes(data: &[Datum]) -> Vec<u8> {
     let mut all = Vec::with_capacity(4 * data.len());
     for datum in data {

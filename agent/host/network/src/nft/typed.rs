@@ -43,7 +43,7 @@ impl Type {
         }
     }
 
-    /// The same as a note in a set.
+    /// Returns an expression of this type, encoded as a note in a set.
     fn note(self, family: Family) -> Vec<u8> {
         match self {
             Type::Address | Type::Range if family == Family::Ip6 => of(PAYLOAD, &[IPV6, 9]),
@@ -88,7 +88,7 @@ fn of(expression: u32, details: &[u32]) -> Vec<u8> {
     .concat()
 }
 
-/// One part of a note: kind, length, value.
+/// Encodes one part of a note: kind, length, value.
 pub(super) fn put(kind: u8, value: &[u8]) -> Vec<u8> {
     [&[kind, value.len() as u8], value].concat()
 }

@@ -2,31 +2,31 @@
 
 use std::ops::Range;
 
-/// `NFNL_SUBSYS_NFTABLES`.
+/// The netlink subsystem `NFNL_SUBSYS_NFTABLES`.
 const SUBSYSTEM: u16 = 10;
 const NFNL_MSG_BATCH_BEGIN: u16 = 0x10;
 const NFNL_MSG_BATCH_END: u16 = 0x11;
 const NLM_F_REQUEST: u16 = 0x1;
 const NLM_F_ACK: u16 = 0x4;
-/// `NLM_F_DUMP`.
+/// The netlink flag `NLM_F_DUMP`.
 pub(crate) const DUMP: u16 = 0x300;
-/// `NLM_F_CREATE`.
+/// The netlink flag `NLM_F_CREATE`.
 pub(crate) const CREATE: u16 = 0x400;
 /// `NLM_F_APPEND`, which puts a rule last in its chain.
 pub(crate) const APPEND: u16 = 0x800;
 const NLA_F_NESTED: u16 = 0x8000;
 
-/// Which packets the rules of a table see (`NFPROTO_*`).
+/// The family of the packets that the rules of a table see (`NFPROTO_*`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Family {
-    /// IPv4 and IPv6. Only in other programs' tables.
+    /// IPv4 and IPv6 packets. Only other programs' tables have this family.
     Inet = 1,
-    /// IPv4.
+    /// IPv4 packets.
     Ip = 2,
     /// Frames between the ports of a bridge.
     Bridge = 7,
-    /// IPv6.
+    /// IPv6 packets.
     Ip6 = 10,
 }
 
@@ -38,7 +38,7 @@ impl Family {
             .find(|family| *family as u8 == number)
     }
 
-    /// As `nft` calls it.
+    /// Returns the name of the family in `nft`.
     pub fn name(self) -> &'static str {
         match self {
             Family::Inet => "inet",
@@ -217,7 +217,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// One message outside a batch, such as a query. Without a family, it applies to all.
+/// Encodes one message outside a batch, such as a query. Without a family, it applies to all.
 pub(crate) fn request(
     kind: Kind,
     flags: u16,

@@ -11,12 +11,12 @@ use super::upstream::Upstream;
 
 /// How long one server is waited for.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Each server is asked this many times.
+/// How many times each server is asked.
 const ROUNDS: usize = 2;
 /// Longest answer: what UDP can carry.
 const LARGEST: usize = 65_535;
 
-/// One question on its way.
+/// A question that is being forwarded.
 pub(crate) struct Relay {
     /// Whom to answer, and from which gateway.
     pub(crate) client: SocketAddr,

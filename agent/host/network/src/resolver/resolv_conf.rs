@@ -13,7 +13,7 @@ pub(crate) const RESOLV_CONF: &str = "/etc/resolv.conf";
 pub(crate) struct NameServers(pub(crate) Vec<IpAddr>);
 
 impl NameServers {
-    /// Those of this host, now.
+    /// Reads the current name servers of this host.
     pub(crate) fn read() -> NameServers {
         NameServers::parse(&fs::read_to_string(RESOLV_CONF).unwrap_or_default())
     }
@@ -32,7 +32,7 @@ impl NameServers {
         NameServers(servers.collect())
     }
 
-    /// Those with an IPv4 address.
+    /// Returns the name servers that have an IPv4 address.
     pub(crate) fn v4(&self) -> impl Iterator<Item = Ipv4Addr> {
         self.0.iter().filter_map(|server| match server {
             IpAddr::V4(address) => Some(*address),

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// Names on networks that this host shares with others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedNames {
-    /// By network id.
+    /// The names of each network, by network ID.
     pub networks: BTreeMap<String, NetworkNames>,
 }
 
@@ -19,7 +19,7 @@ pub struct SharedNames {
 pub struct NetworkNames {
     /// The network's name, which may follow each of the others.
     pub network: String,
-    /// Its whole range. Reverse lookups in it are never forwarded.
+    /// The whole range of the network. Reverse lookups in it are never forwarded.
     pub subnet: Ipv4Net,
     /// The addresses of each name, in lower case. One that has none is known, and nothing serves it
     /// now.

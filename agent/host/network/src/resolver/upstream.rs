@@ -21,7 +21,7 @@ const PORT: u16 = 53;
 /// Where a query is forwarded to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Upstream {
-    /// In the order in which they are asked.
+    /// The name servers, in the order in which they are asked.
     pub(crate) servers: Vec<IpAddr>,
     /// The client's network namespace where the servers are the client's own: they may be on a
     /// network that the host does not reach, or be the client itself.

@@ -16,7 +16,7 @@ use super::shared::{NetworkNames, SharedNames};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Directory {
     endpoints: Vec<Endpoint>,
-    /// By network id.
+    /// The names of shared networks, by network ID.
     shared: BTreeMap<String, Arc<NetworkNames>>,
 }
 
@@ -43,7 +43,8 @@ pub(crate) struct Zone {
 }
 
 impl Directory {
-    /// Of all records, those of user-made networks.
+    /// Builds the directory from the shared names and those endpoints that are on user-made
+    /// networks.
     pub(crate) fn of(mut endpoints: Vec<Endpoint>, shared: SharedNames) -> Directory {
         endpoints.retain(|endpoint| endpoint.network != DEFAULT_NETWORK);
         let shared = shared.networks.into_iter();
@@ -53,7 +54,7 @@ impl Directory {
         }
     }
 
-    /// The same endpoints with other shared names.
+    /// Returns a directory with the same endpoints and other shared names.
     pub(crate) fn sharing(&self, shared: SharedNames) -> Directory {
         Directory::of(self.endpoints.clone(), shared)
     }
@@ -67,8 +68,8 @@ impl Directory {
             .collect()
     }
 
-    /// All places to listen: the gateways, and each namespace with macvlan or ipvlan. The address
-    /// of an endpoint in such a namespace stands for a gateway.
+    /// Returns all places to listen: the gateways, and each namespace with macvlan or ipvlan. The
+    /// address of an endpoint in such a namespace stands for a gateway.
     pub(crate) fn places(&self) -> BTreeMap<Ipv4Addr, Option<Endpoint>> {
         let direct = self.endpoints.iter().filter(|e| e.is_direct());
         let by_namespace: BTreeMap<_, _> = direct.map(|e| (e.netns, e)).collect();

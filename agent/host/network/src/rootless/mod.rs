@@ -28,7 +28,7 @@ pub use slirp::uplink_problem;
 /// The private network namespace, and the networks in it.
 #[derive(Debug)]
 pub(crate) struct Rootless {
-    /// Only for threads that have entered the namespace.
+    /// The networks in the namespace. Only threads that have entered it may use them.
     networks: Networks,
     netns: PathBuf,
     uplink: Vec<OsString>,

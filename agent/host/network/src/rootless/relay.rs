@@ -24,7 +24,7 @@ use crate::netns::Netns;
 use crate::protocol::Protocol;
 use crate::targets::targets;
 
-/// For each port that can't be published: the ID of its endpoint, and the reason.
+/// The ports that can't be published, each as the ID of its endpoint and the reason.
 pub(super) type Problems = Vec<(String, String)>;
 
 /// The ports that are published now.

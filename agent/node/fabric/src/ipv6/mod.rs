@@ -65,7 +65,7 @@ pub(crate) struct Mirror {
 }
 
 impl Mirror {
-    /// For the networks of a fabric.
+    /// Creates the mirror for the networks of a fabric.
     pub(crate) fn of(fabric: &Fabric) -> Mirror {
         let networks = fabric.networks.values();
         Mirror {

@@ -22,7 +22,7 @@ pub(super) struct Encrypted {
 }
 
 impl Encrypted {
-    /// Of the VXLAN link and of the tunnel.
+    /// Returns the indexes of the VXLAN link and of the tunnel.
     pub(super) fn indexes(&self) -> (u32, u32) {
         (self.link, self.tunnel)
     }

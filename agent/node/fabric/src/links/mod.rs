@@ -34,7 +34,7 @@ pub(crate) struct Links {
     programmed: Option<Programmed>,
 }
 
-/// What was programmed.
+/// The links and routes as they were programmed.
 struct Programmed {
     own: Host,
     /// The index of the VXLAN link.
@@ -46,7 +46,7 @@ struct Programmed {
     encrypted: Option<Encrypted>,
     /// Networks that are not routed, each with the reason.
     refused: Vec<(String, String)>,
-    /// What failed. It is tried again when everything is checked.
+    /// The problems of what has failed, which is tried again when everything is checked.
     problems: Vec<Problem>,
     /// The networks that were checked for overlaps, with this host's slices.
     checked: BTreeMap<String, Vec<Ipv4Net>>,

@@ -50,9 +50,9 @@ pub(crate) enum Entry {
 /// The indexes of the links.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LinkIndexes {
-    /// Of the plain VXLAN link.
+    /// The index of the plain VXLAN link.
     pub(crate) plain: u32,
-    /// Of the encrypted VXLAN link, and of the tunnel that its frames leave by.
+    /// The indexes of the encrypted VXLAN link, and of the tunnel that its frames leave by.
     pub(crate) encrypted: Option<(u32, u32)>,
 }
 
@@ -80,7 +80,8 @@ pub(crate) fn return_marks(transport: Transport) -> u32 {
     }
 }
 
-/// The other hosts that are reached by a transport; by the encrypted one those whose key is known.
+/// Returns the other hosts that a transport reaches. The encrypted one only reaches those whose key
+/// is known.
 pub(crate) fn peers(fabric: &Fabric, transport: Transport) -> BTreeMap<u32, &Host> {
     let peers = fabric.peers.iter().filter(|(number, peer)| {
         let is_other = **number != fabric.own.number && peer.address != fabric.own.address;

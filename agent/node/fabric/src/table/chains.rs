@@ -130,7 +130,8 @@ fn guard(fabric: &Fabric) -> Chain {
     base_chain(GUARD, "filter", Point::Prerouting, RAW, rules)
 }
 
-/// Only hosts of the fabric may forward packets here.
+/// Returns the chain that gives packets the zone of their sender, and drops the rest. Only hosts of
+/// the fabric may forward packets here.
 fn assign_zones() -> Chain {
     let rules = vec![
         vec![Clause::ZoneOfSender(ZONES), Clause::Accept],
@@ -152,10 +153,10 @@ pub(super) fn untrack_incoming(own: Ipv4Addr) -> Vec<Clause> {
     ]
 }
 
-/// Only hosts may send our VXLAN packets, whatever the firewall allows: any other sender could
-/// enter every unencrypted network. The kernel decapsulates packets to any local address,
-/// broadcasts too, so all are covered. Other VXLAN, such as Docker Swarm's, passes unless an
-/// endpoint sends it.
+/// Returns the rules that drop VXLAN packets from strangers. Only hosts may send our VXLAN packets,
+/// whatever the firewall allows: any other sender could enter every unencrypted network. The kernel
+/// decapsulates packets to any local address, broadcasts too, so all are covered. Other VXLAN, such
+/// as Docker Swarm's, passes unless an endpoint sends it.
 pub(super) fn drop_vxlan_of_strangers(fabric: &Fabric) -> Vec<Vec<Clause>> {
     let [port, id] = our_vxlan();
     let mut rules = Vec::new();
@@ -406,7 +407,8 @@ fn leave(fabric: &Fabric) -> Chain {
     base_chain("leave", "filter", Point::Postrouting, MANGLE, rules)
 }
 
-/// Without the tunnel, its packets would take the ordinary route.
+/// Returns the rules that keep encrypted traffic off other links. Without the tunnel, its packets
+/// would take the ordinary route.
 fn drop_unencrypted(own: Ipv4Addr) -> Vec<Vec<Clause>> {
     let not_by = |link: &str| Clause::OutLink(Is::Other, link.to_owned());
     vec![

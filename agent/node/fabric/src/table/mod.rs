@@ -157,7 +157,7 @@ fn of_one_family(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Table {
     }
 }
 
-/// The same for IPv6; none where nothing has it.
+/// Returns the table for IPv6, or `None` if nothing has IPv6.
 pub(crate) fn of_ipv6(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Option<Table> {
     let part = ipv6::part(fabric)?;
     let mut table = Mirror::of(&part).table(of_one_family(&part, departed));
@@ -270,7 +270,7 @@ fn encrypted(fabric: &Fabric) -> [Set; 2] {
     ]
 }
 
-/// The other hosts, by their frames.
+/// Returns the maps that give the frames of each other host a zone and a mark.
 fn peers(fabric: &Fabric) -> Vec<Set> {
     let by_sender = |value: fn(Transport, u32) -> Datum| {
         let of = |transport: Transport| {

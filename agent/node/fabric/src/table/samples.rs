@@ -115,7 +115,7 @@ pub(crate) fn three_hosts() -> Fabric {
     }
 }
 
-/// The same with `front` encrypted: host 2 has a key, host 3 has none.
+/// Returns the fabric of three hosts with `front` encrypted: host 2 has a key, host 3 has none.
 pub(crate) fn encrypted() -> Fabric {
     let mut fabric = three_hosts();
     if let Some(front) = fabric.networks.get_mut("front") {
@@ -127,7 +127,7 @@ pub(crate) fn encrypted() -> Fabric {
     fabric
 }
 
-/// The same with IPv6 on its networks, and for all backends but `web2`.
+/// Adds IPv6 to the networks of a fabric, and to all backends but `web2`.
 pub(crate) fn with_ipv6(mut fabric: Fabric) -> Fabric {
     for network in fabric.networks.values_mut() {
         let [_, number, ..] = network.subnet.addr().octets();
@@ -143,7 +143,7 @@ pub(crate) fn with_ipv6(mut fabric: Fabric) -> Fabric {
     fabric
 }
 
-/// So many services, each with so many backends and a published port.
+/// Returns a fabric with `services` services, each with `backends` backends and a published port.
 pub(crate) fn large(services: u16, backends: u8) -> Fabric {
     let name = |service: u16, backend: u8| format!("task-{service:05}-{backend:03}");
     let services = (0..services).map(|number| {

@@ -63,7 +63,8 @@ pub struct OverlayLink {
 pub struct PathReport {
     /// The round trip, once it is measured.
     pub round_trip: Option<Duration>,
-    /// The same for decisions: it starts at zero, and only follows changes that are not jitter.
+    /// The round trip for decisions: it starts at zero, and only follows changes that are not
+    /// jitter.
     pub steady_round_trip: Duration,
     /// Whether each probe has either passed or become a fault.
     pub is_tested: bool,
@@ -117,7 +118,7 @@ pub(crate) struct Paths {
     /// Whether this node sees datagrams to the ports of overlay links.
     hears_ports: bool,
     plan: PathPlan,
-    /// By gossip address.
+    /// The other nodes, by gossip address.
     peers: BTreeMap<SocketAddr, Peer>,
 }
 

@@ -27,7 +27,7 @@ pub(super) struct Peer {
     links: Vec<OverlayLink>,
     /// How often in a row each probe of the last round was missed; `None` before the first round.
     misses: Option<BTreeMap<Probe, u32>>,
-    /// For each link that loses full-size packets, the largest size that has passed.
+    /// The largest size that has passed each link that loses full-size packets.
     largest: BTreeMap<String, u16>,
     /// Whether the node says that the overlay loses its packets to this one.
     loses_its_packets: bool,

@@ -101,7 +101,8 @@ impl Compressor {
         }
     }
 
-    /// Each part is flushed, so a response that is streamed stays so. Trailers are dropped.
+    /// Compresses the next part of a body. Each part is flushed, so a response that is streamed
+    /// stays so. Trailers are dropped.
     pub(super) fn poll(
         &mut self,
         body: &mut Incoming,

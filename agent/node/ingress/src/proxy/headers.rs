@@ -108,7 +108,7 @@ fn strip_hop(headers: &mut HeaderMap) {
 
 /// Where a request comes from.
 pub(crate) struct Origin<'a> {
-    /// Its address.
+    /// The address of the client.
     pub(crate) client: &'a HeaderValue,
     pub(crate) secure: bool,
     /// The host it asked for.

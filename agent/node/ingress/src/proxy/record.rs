@@ -32,7 +32,7 @@ pub(crate) struct Record {
     pub(crate) bytes: u64,
     /// The response was truncated.
     pub(crate) broken: bool,
-    /// If the request ended now, that would be the service's fault, whatever its status.
+    /// Whether it would be the service's fault if the request ended now, whatever its status.
     pub(crate) at_fault: bool,
     /// The client, if a trusted proxy has named it.
     pub(crate) forwarded: Option<Visitor>,

@@ -108,7 +108,7 @@ pub(super) fn size_of_head(parts: &Parts) -> usize {
     path.map_or(0, str::len) + headers.sum::<usize>()
 }
 
-/// The same query on another path.
+/// Returns `path` with the query of `old`.
 pub(super) fn with_path(old: &PathAndQuery, path: &str) -> Result<PathAndQuery, Reply> {
     let query = old
         .query()

@@ -23,7 +23,7 @@ const BYTES_PER_STREAM: usize = 2 << 10;
 #[derive(Debug)]
 pub(crate) struct Visitor {
     pub(crate) ip: IpAddr,
-    /// The same as text.
+    /// The IP address as text.
     pub(crate) address: HeaderValue,
     /// Whether it uses TLS.
     pub(crate) secure: bool,
@@ -46,13 +46,13 @@ pub(crate) struct ClientConnection {
     port: Arc<PortContext>,
     /// The thread that serves it.
     pub(crate) thread: usize,
-    /// The other end of the socket.
+    /// The visitor at the other end of the socket.
     pub(crate) peer: Visitor,
     /// The client that the peer has named with the PROXY protocol. It may have lied.
     pub(crate) announced: Option<IpAddr>,
     /// The number of requests so far.
     begun: AtomicU64,
-    /// It speaks HTTP/2.
+    /// Whether the connection speaks HTTP/2.
     multiplexed: AtomicBool,
     pub(crate) permit: Permit,
     /// Whether more has arrived, or is to come, than the head of the last request.
@@ -62,7 +62,7 @@ pub(crate) struct ClientConnection {
     pub(crate) interim: Interim,
     /// The longest timeout of the sites that it has asked for, in milliseconds.
     timeout_ms: AtomicU64,
-    /// For its buffers, which grow and never shrink.
+    /// The permits for the connection's buffers, which grow and never shrink.
     buffer_permits: Mutex<Vec<Permit>>,
     _counted: Counted,
 }

@@ -34,7 +34,7 @@ use crate::proxy::{self, Download, MOST_HEADERS};
 const FIRST: Duration = Duration::from_secs(10);
 /// The timeout from one request to the last header of the next.
 const NEXT: Duration = Duration::from_secs(60);
-/// The same while the port closes.
+/// The timeout from one request to the last header of the next, while the port closes.
 const CLOSING: Duration = Duration::from_secs(5);
 /// The time that requests get to finish when their port closes.
 pub(crate) const FINISH: Duration = Duration::from_secs(30);

@@ -212,7 +212,7 @@ fn identity() -> io::Result<Identity> {
     })
 }
 
-/// Each connection takes a descriptor, and one more to a task.
+/// Raises the limit of open files. Each connection takes a descriptor, and one more to a task.
 fn raise_limit() {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);

@@ -180,7 +180,7 @@ impl Activity {
         self.requests.fetch_add(1, Relaxed);
     }
 
-    /// It has been answered.
+    /// Notes that a request has been answered.
     pub(crate) fn end_request(&self) {
         self.since.store(clock::now(), Relaxed);
         self.requests.fetch_sub(1, Relaxed);

@@ -20,8 +20,8 @@ pub(crate) type Ports = Arc<ArcSwap<BTreeMap<u16, Weak<PortContext>>>>;
 pub(crate) struct PortContext {
     pub(crate) table: ArcSwap<Table<Arc<Target>>>,
     pub(crate) tls: ArcSwapOption<TlsServer>,
-    /// Certificates are configured. If none is usable, the port refuses clients instead of using
-    /// clear text.
+    /// Whether certificates are configured. If none is usable, the port refuses clients instead of
+    /// using clear text.
     pub(crate) secure: AtomicBool,
 
     /// Whether connections may begin with a header of the PROXY protocol.

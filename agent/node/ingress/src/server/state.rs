@@ -306,7 +306,7 @@ impl State {
         lasting.chain(self.refusing()).collect()
     }
 
-    /// One problem for each service and port on which a task doesn't listen.
+    /// Returns one problem for each service and port on which a task doesn't listen.
     fn refusing(&self) -> impl Iterator<Item = Problem> {
         let backends = self
             .backends
@@ -322,7 +322,7 @@ impl State {
         })
     }
 
-    /// To be called every second.
+    /// Does the periodic work of the backends and sites. It must be called every second.
     pub(crate) fn tick(&mut self) {
         self.backends.values().for_each(|backend| backend.tick());
         // Their problem must end when they listen, even if no request comes.

@@ -14,7 +14,7 @@ use super::connection::{self, Accepted};
 use super::permits::Permits;
 use crate::log;
 
-/// With more evicted connections than this still open, the threads are overloaded.
+/// The most evicted connections that may still be open. With more, the threads are overloaded.
 const ENDING: usize = 64;
 /// A thread starts this many new connections before it serves its other ones again.
 const BATCH: usize = 16;

@@ -32,7 +32,8 @@ pub(crate) struct Passwords {
     accepted: Arc<Mutex<HashSet<Login>>>,
     /// The queue of each visitor that has attempts under way.
     queues: Mutex<HashMap<Client, Weak<Turn>>>,
-    /// One password is checked at a time, so guessing takes at most one processor.
+    /// The turn to check a password. One is checked at a time, so guessing takes at most one
+    /// processor.
     turn: Arc<Turn>,
 }
 
@@ -44,7 +45,7 @@ type Login = (Client, Vec<u8>);
 pub(crate) enum Refusal {
     /// The credentials are missing or wrong.
     Wrong,
-    /// They could not be checked in time.
+    /// The credentials could not be checked in time.
     Busy,
 }
 

@@ -15,13 +15,13 @@ const MAX_CLIENTS: usize = 100_000;
 /// An IPv6 network of size /48 may send as much as so many clients. One person can have all of it.
 const CLIENTS_PER_NETWORK: u32 = 16;
 
-/// Who has an allowance.
+/// A sender of requests that has an allowance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Sender {
     Client(Client),
     /// The first 48 bits of IPv6 addresses.
     Network(u128),
-    /// All for whom the table has no room.
+    /// All senders for which the table has no room.
     Others,
 }
 

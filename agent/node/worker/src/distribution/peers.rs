@@ -10,7 +10,8 @@ use super::download::Turn;
 use super::state::{Distribution, Offer, lock};
 
 impl Distribution {
-    /// The other nodes, for one pull of a task's image. Drop them when the pull has ended.
+    /// Returns the other nodes as sources for one pull of a task's image. Drop them when the pull
+    /// has ended.
     pub(crate) fn peers(self: &Arc<Self>, image: &str) -> Arc<dyn Peers> {
         Arc::new(SharedPull {
             distribution: self.clone(),

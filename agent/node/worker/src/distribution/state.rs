@@ -21,7 +21,7 @@ pub type Dial = Arc<dyn Fn(&DownloadSource) -> Result<Channel, Status> + Send + 
 /// cluster's images.
 pub struct Distribution {
     engine: Arc<Engine>,
-    /// That of the latest session.
+    /// The link of the latest session.
     pub(super) link: watch::Sender<Option<Link>>,
     offers: Mutex<Vec<Weak<Offer>>>,
     /// Held while an image of the cluster is fetched, so that tasks and rollouts that need the same

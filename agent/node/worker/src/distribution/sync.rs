@@ -18,7 +18,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// The pause after something has failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// By image: why it could not be fetched or removed.
+/// The reason why each image could not be fetched or removed, by image.
 type Failures = BTreeMap<String, String>;
 
 impl Distribution {

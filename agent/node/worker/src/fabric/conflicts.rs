@@ -12,8 +12,8 @@ use network::Ipv4Net;
 use super::AssignedState;
 
 impl AssignedState {
-    /// If nodes share an address, this node wins, or else the one with the highest number, which
-    /// joined last.
+    /// Settles conflicts between nodes that share an address. This node wins, or else the one with
+    /// the highest number, which joined last.
     pub(super) fn settle_addresses(
         &self,
         own_id: &str,
@@ -43,7 +43,7 @@ impl AssignedState {
         }
     }
 
-    /// If nodes share a key, encrypted networks reach only one of them.
+    /// Settles conflicts between nodes that share a key. Encrypted networks reach only one of them.
     pub(super) fn settle_keys(
         &self,
         own_id: &str,
@@ -74,7 +74,7 @@ impl AssignedState {
         }
     }
 
-    /// If ranges overlap, only the oldest network is shared.
+    /// Settles conflicts between networks whose ranges overlap. Only the oldest network is shared.
     pub(super) fn settle_ranges(
         &self,
         overlays: &mut BTreeMap<String, Overlay>,

@@ -52,7 +52,7 @@ pub(crate) struct AssignedState {
     pub(crate) networks: BTreeMap<String, Arc<Network>>,
     pub(crate) endpoints: BTreeMap<String, Arc<ServiceEndpoints>>,
     pub(crate) secrets: BTreeMap<String, Arc<Secret>>,
-    /// These come from gossip, not from the managers.
+    /// The hints about other nodes, which come from gossip and not from the managers.
     pub(crate) hints: NodeHints,
 }
 

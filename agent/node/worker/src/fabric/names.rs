@@ -9,7 +9,7 @@ use network::resolver::{NetworkNames, SharedNames};
 
 use super::{AssignedState, is_ipv6};
 
-/// With this prefix, a service's name resolves to its tasks.
+/// The prefix that makes a service's name resolve to its tasks.
 const TASKS: &str = "tasks.";
 
 impl AssignedState {

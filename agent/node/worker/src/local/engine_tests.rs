@@ -17,7 +17,7 @@ use crate::contract::{assigned_task, check};
 use crate::executor::Executor;
 use crate::step::Observed;
 
-/// Of `u:p`.
+/// The Base64 form of the credentials `u:p`.
 const AUTH: &str = "dTpw";
 const PARENT: &str = "mini-test-worker";
 

@@ -94,7 +94,7 @@ pub(super) async fn run(
     Ok(())
 }
 
-/// As a shell reports it.
+/// Returns the exit code as a shell reports it.
 fn exit_code(status: ExitStatus) -> i32 {
     let signalled = || status.signal().map(|signal| 128 + signal);
     status.code().or_else(signalled).unwrap_or(1)
@@ -154,7 +154,7 @@ async fn show(
     }
 }
 
-/// The same for a terminal, which is closed when the last process on it is gone.
+/// Sends what a terminal prints, until the last process on it is gone and it is closed.
 async fn show_terminal(master: &AsyncFd<OwnedFd>, output: &mpsc::Sender<ExecOutput>) {
     let mut buffer = vec![0; PIECE];
     loop {

@@ -64,7 +64,7 @@ const AT_ONCE: usize = 8;
 /// The default stop grace period in seconds, as in Docker.
 const GRACE: u64 = 10;
 
-/// Runs containers.
+/// The executor that runs containers with the engine.
 #[derive(Debug)]
 pub struct EngineExecutor(Arc<Inner>);
 

@@ -15,7 +15,7 @@ pub(super) const NETWORK_LABEL: &str = engine::CLUSTER_NETWORK_LABEL;
 /// Options that set the MTU.
 const OPTIONS: [&str; 2] = ["mtu", "com.docker.network.driver.mtu"];
 
-/// Which tasks use which networks.
+/// Tracks which tasks use which networks.
 #[derive(Debug, Default)]
 pub(super) struct Networks {
     users: Mutex<Users>,

@@ -3,9 +3,9 @@
 /// The node's values for templates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeInfo {
-    /// Its id.
+    /// The ID of the node.
     pub id: String,
-    /// Its name.
+    /// The name of the node.
     pub hostname: String,
 }
 

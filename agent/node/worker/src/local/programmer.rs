@@ -49,7 +49,7 @@ impl NetworkProgrammer {
         }
     }
 
-    /// See [`Executor::program`](crate::Executor::program).
+    /// Programs the node's network. See [`Executor::program`](crate::Executor::program).
     pub(super) fn program(
         &self,
         network_state: &Arc<DesiredNetworkState>,
@@ -68,7 +68,7 @@ impl NetworkProgrammer {
         state.apply(self, fabric, &network_state.names, taken)
     }
 
-    /// See [`Executor::resync`](crate::Executor::resync).
+    /// Checks and repairs what was programmed. See [`Executor::resync`](crate::Executor::resync).
     pub(super) fn resync(&self) -> Result<NetworkReport, Failure> {
         let mut state = self.state();
         let Some(network_state) = state.network_state.clone() else {
@@ -112,7 +112,7 @@ impl NetworkProgrammer {
         Ok(holders)
     }
 
-    /// See [`Executor::withdraw`](crate::Executor::withdraw).
+    /// Stops routing to a task. See [`Executor::withdraw`](crate::Executor::withdraw).
     pub(super) fn withdraw(&self, task: &str) -> Result<(), Failure> {
         let mut state = self.state();
         match &mut state.dataplane {
@@ -121,7 +121,7 @@ impl NetworkProgrammer {
         }
     }
 
-    /// See [`Executor::reinstate`](crate::Executor::reinstate).
+    /// Routes to a task again. See [`Executor::reinstate`](crate::Executor::reinstate).
     pub(super) fn reinstate(&self, task: &str) -> Result<(), Failure> {
         match &mut self.state().dataplane {
             Some(dataplane) => Ok(dataplane.reinstate(task)?),
@@ -129,8 +129,9 @@ impl NetworkProgrammer {
         }
     }
 
-    /// See [`Executor::open_flows`](crate::Executor::open_flows). Programming does not wait for
-    /// this: a busy host has a hundred thousand flows.
+    /// Counts the open flows of these addresses. See
+    /// [`Executor::open_flows`](crate::Executor::open_flows). Programming does not wait for this: a
+    /// busy host has a hundred thousand flows.
     pub(super) fn open_flows(&self, addresses: &[IpAddr]) -> Result<usize, Failure> {
         let is_programmed = self.state().dataplane.is_some();
         if is_programmed && !addresses.is_empty() {
@@ -140,7 +141,7 @@ impl NetworkProgrammer {
         }
     }
 
-    /// See [`Executor::unprogram`](crate::Executor::unprogram).
+    /// Removes what was programmed. See [`Executor::unprogram`](crate::Executor::unprogram).
     pub(super) fn unprogram(&self) -> Result<(), Failure> {
         self.state().unprogram(&self.engine, &self.tunnel)
     }

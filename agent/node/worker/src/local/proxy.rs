@@ -97,7 +97,7 @@ impl Proxy {
         ports.collect()
     }
 
-    /// Its statistics; `None` if it serves nothing or doesn't reply.
+    /// Returns the proxy's statistics; `None` if it serves nothing or doesn't reply.
     pub(super) async fn stats(&self) -> Option<Stats> {
         let mut state = self.0.state.lock().await;
         if !state.served {
@@ -133,7 +133,7 @@ impl Proxy {
         Ok(())
     }
 
-    /// Stops it.
+    /// Stops the proxy.
     pub(super) async fn stop(&self) -> Result<(), Failure> {
         self.serve(&Config::default()).await.map(drop)
     }

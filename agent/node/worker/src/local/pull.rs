@@ -44,7 +44,7 @@ impl Pulls {
         &self.distribution
     }
 
-    /// Those that were carried out so far.
+    /// Returns the counts of the pulls that were carried out so far.
     pub(super) fn counted(&self) -> Pulled {
         *self.counted.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -145,7 +145,7 @@ impl Progress for Wanted {
     }
 }
 
-/// Base64 of `name:password`. Errors don't quote the input.
+/// Decodes credentials, which are the Base64 form of `name:password`. Errors don't quote the input.
 fn credentials(given: &RegistryAuth) -> Result<Credentials, Failure> {
     let text = given.auth.trim_ascii();
     let decoded = STANDARD

@@ -21,11 +21,11 @@ pub struct Desired {
 /// The observed state of a task's container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Observed {
-    /// There is none.
+    /// The task has no container.
     Missing,
     /// It was created but never started.
     Created,
-    /// Its process runs.
+    /// The container's process runs.
     Running(Health),
     /// Its process runs, and its last health check failed.
     CheckFailed {
@@ -36,7 +36,7 @@ pub enum Observed {
     },
     /// Its process has ended.
     Exited {
-        /// As a shell reports it: 137 after SIGKILL.
+        /// The exit code as a shell reports it: 137 after SIGKILL.
         exit_code: i32,
         /// Whether it was OOM-killed.
         out_of_memory: bool,
@@ -67,7 +67,7 @@ impl Observed {
 pub enum Action {
     /// Pull its image and create it.
     Prepare,
-    /// Start it.
+    /// Start the container.
     Start,
     /// Stop it, and kill it after the grace period.
     Stop,

@@ -154,7 +154,7 @@ fn what_the_kernel_killed_and_what_was_lost_is_told() {
     );
 }
 
-/// All steps until it rests or something has to be done.
+/// Takes all steps until the task rests or something has to be done.
 fn settle(
     wanted: Desired,
     status: &mut TaskStatus,

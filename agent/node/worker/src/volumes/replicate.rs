@@ -32,7 +32,7 @@ struct Memory {
     capture: Option<Capture>,
     /// Its place between rounds, where a backup can borrow it.
     shared: Option<Arc<SharedCapture>>,
-    /// By node ID.
+    /// The senders of the replicas, by node ID.
     senders: BTreeMap<String, Sender>,
 }
 

@@ -21,14 +21,14 @@ use crate::local::pull::Pulls;
 pub struct Volumes {
     pub(super) engine: Arc<Engine>,
     pub(super) pulls: Arc<Pulls>,
-    /// That of the latest session.
+    /// The link of the latest session.
     pub(super) link: watch::Sender<Option<Link>>,
     /// `None` until the first ones have arrived.
     pub(super) orders: watch::Sender<Option<Arc<VolumeOrders>>>,
     pub(super) news: Mutex<News>,
     /// Notified when there is something to report at once.
     pub(super) changed: Notify,
-    /// By the ID of a move: what its target has.
+    /// The senders, which know what the target of a move has, by the ID of the move.
     pub(super) senders: Mutex<BTreeMap<String, Sender>>,
     /// The captures that replication sends from, by the IDs of their volumes.
     pub(super) captures: Mutex<BTreeMap<Vec<String>, Weak<SharedCapture>>>,
@@ -47,11 +47,11 @@ pub(super) struct Link {
 /// What a report has besides the content of the disk.
 #[derive(Clone, Default)]
 pub(super) struct News {
-    /// By the ID of the operation.
+    /// The reports of steps, by the ID of the operation.
     pub(super) steps: BTreeMap<String, StepReport>,
-    /// By the ID of the volume.
+    /// The errors, by the ID of the volume.
     pub(super) errors: BTreeMap<String, String>,
-    /// Likewise, in bytes.
+    /// The sizes in bytes, by the ID of the volume.
     pub(super) sizes: BTreeMap<String, u64>,
     /// Why an image can't be pulled, by the ID of the volume and the name of the image.
     pub(super) image_errors: BTreeMap<(String, String), String>,

@@ -147,7 +147,7 @@ struct Metered {
     output: ChunkWriter,
     pacer: Pacer,
     began: Instant,
-    /// In bytes.
+    /// The number of bytes sent.
     sent: u64,
     open: Weak<()>,
     volumes: Arc<Volumes>,

@@ -24,7 +24,7 @@ const SLICE_BITS: u8 = 10;
 /// Most nodes that a line names.
 const MAX_NAMED: usize = 3;
 
-/// For each service, why its tasks can't get addresses.
+/// The reason why the tasks of a service can't get addresses, by service.
 pub(super) type Shortages = BTreeMap<String, String>;
 
 /// The users of a network on a node.
@@ -32,13 +32,13 @@ pub(super) type Shortages = BTreeMap<String, String>;
 struct NetworkUse<'a> {
     /// Tasks that have not ended.
     tasks: usize,
-    /// Their services.
+    /// The services of the tasks that have not ended.
     services: BTreeSet<&'a str>,
     /// When the last of the others ended.
     ended_ms: i64,
 }
 
-/// By network id, by node id.
+/// The users of each network on each node, by network ID and then by node ID.
 type Uses<'a> = BTreeMap<String, BTreeMap<&'a str, NetworkUse<'a>>>;
 
 /// Allocates the slices that tasks need, and frees those of nodes without tasks. A node that is

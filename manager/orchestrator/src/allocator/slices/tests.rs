@@ -42,7 +42,7 @@ impl World {
         assert_eq!(applied.reply.refusal, None);
     }
 
-    /// So many tasks of a service on a node, in that state.
+    /// Creates `count` tasks of a service on a node, in the given state.
     fn tasks(&mut self, service: &str, node: &str, count: usize, state: TaskState) {
         let id = format!("id-{service}");
         let mut changes = Vec::new();

@@ -13,9 +13,9 @@ use crate::allocator;
 /// What has to be planned again, and the indexes that are needed to find it.
 #[derive(Debug, Default)]
 pub(super) struct Dirty {
-    /// Services, by id.
+    /// The IDs of the services that have to be planned again.
     pub(super) services: BTreeSet<String>,
-    /// Stacks, by id.
+    /// The IDs of the stacks that have to be planned again.
     pub(super) stacks: BTreeSet<String>,
     /// Whether something may be allocated.
     pub(super) allocation: bool,
@@ -25,13 +25,13 @@ pub(super) struct Dirty {
     rebalanced: BTreeSet<String>,
     /// Services that scale by themselves.
     scaled: BTreeSet<String>,
-    /// For each service name, the services that depend on it.
+    /// The services that depend on each service name.
     dependents: BTreeMap<String, BTreeSet<String>>,
-    /// By service, the names that it depends on.
+    /// The names that each service depends on.
     depends: BTreeMap<String, Vec<String>>,
-    /// By node, a digest of what matters of it.
+    /// A digest of what matters of each node.
     nodes: BTreeMap<String, u64>,
-    /// By network, the same.
+    /// A digest of what matters of each network.
     networks: BTreeMap<String, u64>,
     cluster: u64,
 }
@@ -64,7 +64,7 @@ impl Dirty {
         self.scaled.iter()
     }
 
-    /// Something has happened.
+    /// Marks what has to be planned again after an event.
     pub(super) fn note(&mut self, view: &View, event: &Event) {
         let removed = event.kind == EventKind::Removed;
         match &event.object {

@@ -106,7 +106,7 @@ fn tasks_in(plan: &Plan) -> Vec<&Task> {
         .collect()
 }
 
-/// For each task its node, or why it has none.
+/// Returns for each task its node, or why it has none.
 fn told(plan: &Plan) -> Vec<&str> {
     tasks_in(plan)
         .into_iter()

@@ -40,7 +40,7 @@ fn scale(world: &mut World, id: &str, replicas: u64) {
     world.up(spec);
 }
 
-/// Those that are to run, by slot and revision, with what becomes of them.
+/// Describes the tasks that are meant to run, by slot and revision, with what becomes of them.
 fn told(world: &World, id: &str) -> Vec<String> {
     let meant = |task: &Task| task.desired_state() <= TaskState::Running;
     let tasks = world.tasks(id).into_iter().filter(meant);

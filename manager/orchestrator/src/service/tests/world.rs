@@ -52,7 +52,7 @@ pub(super) fn web(image: &str, replicas: u64) -> ServiceSpec {
 }
 
 impl World {
-    /// One of so many nodes: n1, n2, ...
+    /// Creates a world with this many nodes: n1, n2, ...
     pub(super) fn new(nodes: usize) -> Self {
         let mut world = World {
             state: State::default(),
@@ -131,8 +131,8 @@ impl World {
         slots.tasks().iter().map(|task| (*task).clone()).collect()
     }
 
-    /// Those that are meant to run, as `slot.revision state`, with the desired state where it is
-    /// another than running.
+    /// Describes the tasks that are meant to run as `slot.revision state`, followed by `waits` if
+    /// the desired state is not yet running.
     pub(super) fn meant(&self, id: &str) -> Vec<String> {
         let tasks = self.tasks(id).into_iter();
         tasks
@@ -170,7 +170,7 @@ impl World {
         self.commit(vec![Change::update(task)]);
     }
 
-    /// The same, of the task of a slot that runs.
+    /// Reports a state for the live task of a slot, and returns the task's ID.
     pub(super) fn end(&mut self, service: &str, slot: u64, state: TaskState) -> String {
         let is_it = |task: &&Task| task.slot == slot && task.is_live();
         let tasks = self.tasks(service);
@@ -188,7 +188,7 @@ impl World {
         Acks::new(covered.collect())
     }
 
-    /// From now on a node programs nothing.
+    /// Makes a node program nothing from now on.
     pub(super) fn deafen(&mut self, node: &str) {
         self.deaf.insert(node.to_owned(), self.version);
     }

@@ -20,7 +20,7 @@ const NODE_NETWORKS: [&str; 2] = ["host", "none"];
 pub(super) struct SentAssignments {
     /// Whether the full set has been sent.
     started: bool,
-    /// In order.
+    /// The objects that were sent, sorted.
     sent_objects: Box<[SentObject]>,
 }
 

@@ -198,7 +198,8 @@ impl PendingReport {
 }
 
 impl PendingReports {
-    /// Of two reports about a task, the one with the later state is kept, or else the newer one.
+    /// Queues a report. Of two reports about a task, the one with the later state is kept, or else
+    /// the newer one.
     fn put(
         &mut self,
         node_id: &str,

@@ -19,7 +19,7 @@ const MAX_PATH_BYTES: usize = 4096;
 pub(crate) enum Report {
     /// The task doesn't exist, or not on this node, so the node has to stop it.
     UnknownTask,
-    /// Nothing new.
+    /// The report says nothing new.
     Old,
     /// It is the task's status from now on.
     New(TaskStatus),

@@ -10,7 +10,7 @@ use super::Topology;
 /// The nodes that have to be updated.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(in crate::dispatcher) struct AffectedNodes {
-    /// Every node.
+    /// Whether every node is affected.
     pub(in crate::dispatcher) all: bool,
     /// Some nodes, by id.
     pub(in crate::dispatcher) nodes: BTreeSet<String>,

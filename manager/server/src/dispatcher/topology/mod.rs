@@ -63,11 +63,11 @@ struct Members {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Needed<'a> {
     pub(super) networks: BTreeSet<&'a str>,
-    /// With digests.
+    /// The services, each with its digest.
     pub(super) services: BTreeMap<&'a str, u64>,
-    /// With digests; itself among them.
+    /// The peers, each with its digest. The node itself is among them.
     pub(super) peers: BTreeMap<&'a str, u64>,
-    /// Names or ids.
+    /// The names or IDs of the secrets.
     pub(super) secrets: Option<&'a BTreeSet<String>>,
 }
 
@@ -81,7 +81,7 @@ impl<T: Hash> Digested<T> {
 }
 
 impl Topology {
-    /// By what a view says.
+    /// Builds the topology from a view.
     pub(super) fn new(view: &View) -> Self {
         let mut topology = Topology {
             version: view.version(),
@@ -177,7 +177,7 @@ impl Topology {
         changed
     }
 
-    /// The same of a node that is gone.
+    /// Removes the peer of a node that is gone. Returns the nodes that have changed for others.
     fn forget_node(&mut self, id: &str) -> BTreeSet<String> {
         self.up.remove(id);
         let mut changed = self.address_owners.remove(id);

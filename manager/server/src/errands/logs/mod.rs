@@ -109,7 +109,7 @@ struct Collector {
     /// Sources that have more lines waiting than is good.
     paused: BTreeMap<usize, Source>,
     labels: BTreeMap<usize, Label>,
-    /// By task id.
+    /// The progress of each log that was started, by task ID.
     started: BTreeMap<String, Progress>,
     drawn: usize,
     /// When it was asked: milliseconds since 1970 (UTC).

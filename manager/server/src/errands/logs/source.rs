@@ -28,7 +28,7 @@ pub(super) struct Source {
 
 /// What happens to a source.
 pub(super) enum SourceEvent {
-    /// Something.
+    /// A message has arrived.
     Message(LogMessage),
     /// The log has ended before everything was read.
     Lost(String),

@@ -23,7 +23,7 @@ const MAX_NAMED: usize = 5;
 pub(super) enum Step {
     /// Its volumes are to move, or its tasks to end.
     Clear(Vec<Change>),
-    /// That has not happened yet.
+    /// Its volumes have not moved yet, or its tasks have not ended.
     Wait,
     /// The node goes, and its certificates are revoked.
     Remove(Vec<Change>),
@@ -123,7 +123,7 @@ fn clear(node: &Node) -> Vec<Change> {
     vec![Change::update(leaving)]
 }
 
-/// That a node is being removed and has not gone yet, for people; `None` for other nodes.
+/// Returns the problem that a node is being removed and has not gone yet; `None` for other nodes.
 pub(crate) fn unfinished(node: &Node) -> Option<Problem> {
     if node.leaving_ms == 0 || node.status.state() == NodeState::Disconnected {
         return None;

@@ -134,15 +134,15 @@ type Hashes = HashMap<String, u64>;
 #[derive(Default)]
 struct Sent {
     hasher: RandomState,
-    /// Also the volumes and the certificates.
+    /// The hashes of the nodes, the volumes and the certificates.
     nodes: Hashes,
-    /// By service ID: the service and its tasks.
+    /// The hashes of each service and its tasks, by service ID.
     services: HashMap<String, Hashes>,
     /// The IDs of the services whose summaries may change without an event.
     unsettled: BTreeSet<String>,
     /// The problems of the nodes and of the cluster as a whole.
     node_problems: Vec<Problem>,
-    /// By service ID.
+    /// The problems of each service, by service ID.
     service_problems: BTreeMap<String, Vec<Problem>>,
     /// Whether the problems have changed since they were sent.
     has_new_problems: bool,

@@ -18,7 +18,7 @@ const UNPLACED_MS: i64 = 10_000;
 /// The tasks of a service, as the dashboard shows them.
 #[derive(Default)]
 pub(crate) struct Shown {
-    /// Those that have not ended, and the last ended one of each slot while it matters.
+    /// The tasks that have not ended, and the last ended one of each slot while it matters.
     pub(super) tasks: Vec<TaskSummary>,
     /// Why a slot needs a person. Unlike the status of the service, this stays while the next
     /// attempt runs.
@@ -197,8 +197,8 @@ mod tests {
     use super::*;
     use TaskState::{Complete, Failed, Ready, Running, Shutdown, Starting};
 
-    /// Each task is its node, its state and its desired state; all are of one slot, the oldest
-    /// first.
+    /// Checks how tasks are shown. Each is given as its node, its state and its desired state; all
+    /// are of one slot, the oldest first.
     #[track_caller]
     fn check(tasks: &[(&str, TaskState, TaskState)], now_s: i64, expected: &[&str]) {
         let mut service = Service {

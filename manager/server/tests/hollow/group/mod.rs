@@ -125,7 +125,7 @@ impl Group {
         }
     }
 
-    /// One that does not lead.
+    /// Returns a manager that does not lead.
     fn follower(&self) -> &Manager {
         let leader = self.leader();
         let other = self

@@ -37,7 +37,8 @@ const TICK: Time = QUICKEST;
 const GATHERING: Time = 60_000;
 /// The time limit for a group without failures to recover.
 const RECOVERY: Time = 10_000;
-/// The same among members that are far apart, and the share of the seeds that have them.
+/// The time limit for recovery among members that are far apart. One in `WIDE_EVERY` seeds has such
+/// members.
 const WIDE_RECOVERY: Time = 60_000;
 const WIDE_EVERY: u64 = 6;
 /// How long clients go on after the storm.
@@ -300,7 +301,7 @@ impl World {
         !self.checker.failures.is_empty()
     }
 
-    /// One tick of the world.
+    /// Advances the world by one tick.
     fn step(&mut self, clients_ask: bool) {
         self.now += TICK;
         self.checker.now = self.now;

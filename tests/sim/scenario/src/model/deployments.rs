@@ -12,7 +12,7 @@ use crate::violation::{Kind, Violation};
 #[derive(Default)]
 pub(super) struct Deployments {
     stacks: BTreeMap<String, Standing>,
-    /// The same at the last backup of the managers.
+    /// The standing of each stack at the last backup of the managers.
     saved: BTreeMap<String, Standing>,
 }
 

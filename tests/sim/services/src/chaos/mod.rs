@@ -21,9 +21,9 @@ const MINUTE_MS: i64 = 60_000;
 /// The result of a run without errors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Life {
-    /// Things that happened.
+    /// The number of events that happened.
     pub events: u64,
-    /// Transactions.
+    /// The number of committed transactions.
     pub commits: u64,
     /// Milliseconds that passed in the world.
     pub passed_ms: u64,
@@ -68,7 +68,7 @@ enum Event {
     Activate(&'static str),
     /// It is removed, and rejoins.
     Lose(&'static str),
-    /// One that was not there joins.
+    /// A node that was not there joins.
     Join,
     Zone(&'static str, &'static str),
     KillLeader,
@@ -77,7 +77,7 @@ enum Event {
     Update(u64),
     /// Update to an image whose health check never passes.
     Spoil(FailureAction),
-    /// To an image that cannot be pulled.
+    /// Update to an image that cannot be pulled.
     Misspell,
     RollBack,
     Promote,

@@ -9,16 +9,16 @@ use spec::backup::{Backup, Cause, Failure, History, Outcome, Report, Wanted, cho
 
 use super::disk::{Directory, Disk};
 
-/// By the name of the volume.
+/// The repositories, by the name of the volume.
 #[derive(Default)]
 pub(super) struct Repositories(BTreeMap<String, Repository>);
 
 #[derive(Default)]
 struct Repository {
     writer: Option<String>,
-    /// Oldest first.
+    /// The backups, the oldest first.
     backups: Vec<Backup>,
-    /// By the ID of the backup.
+    /// The rows that each backup holds, by the ID of the backup.
     rows: BTreeMap<String, Vec<Row>>,
 }
 

@@ -15,7 +15,7 @@ pub(super) struct Disk {
 /// The files of a volume, and what is known about them.
 #[derive(Clone)]
 pub(super) struct Directory {
-    /// Only its identity is set.
+    /// The volume, of which only the identity is set.
     pub(super) volume: Volume,
     pub(super) role: Role,
     pub(super) rows: Vec<Row>,

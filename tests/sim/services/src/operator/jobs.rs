@@ -13,9 +13,9 @@ pub(super) struct Jobs {
     pub(super) errors: BTreeMap<String, String>,
     /// Why it can't get the image for a replica, by the ID of the volume.
     pub(super) image_errors: BTreeMap<String, String>,
-    /// By the ID of the operation, and the phase.
+    /// The progress of each step, by the ID of the operation and the phase.
     pub(super) steps: BTreeMap<(String, i32), Progress>,
-    /// Each order for replication that it has begun, with the time of its next round.
+    /// The replication orders that the worker has begun, each with the time of its next round.
     pub(super) rounds: Vec<(ReplicationOrder, i64)>,
 }
 

@@ -72,7 +72,7 @@ pub struct Simulation {
     ordered_version: Option<u64>,
     /// The version of the state at which the planner last had nothing to do.
     planned_version: Option<u64>,
-    /// In the order of [`Node::ALL`].
+    /// The hosts, in the order of [`Node::ALL`].
     hosts: Vec<Host>,
     repositories: Repositories,
     /// The IDs of the backups that the script has asked for, by their numbers.

@@ -26,7 +26,7 @@ use crate::rules::{self, Machines, Rules};
 const START_MS: i64 = 1_000_000_000_000;
 /// A node that is silent for this long is down: three heartbeats.
 const DOWN_MS: i64 = 15_000;
-/// With at most this many services, every step checks that nothing is left to plan.
+/// The most services with which every step checks that nothing is left to plan.
 const FEW: usize = 12;
 /// How often this is checked while nothing is committed, in milliseconds.
 const LOOK_MS: i64 = 1000;
@@ -47,7 +47,7 @@ pub struct World {
     /// Most changes of one transaction.
     step: usize,
     rules: Rules,
-    /// For each service, how many slots have to serve after every commit.
+    /// The number of slots that have to serve after every commit, by service.
     guarded: BTreeMap<String, usize>,
     term: u64,
     commits: u64,
@@ -207,7 +207,7 @@ impl World {
         self.create(spec).expect("the changed service can be meant");
     }
 
-    /// Another number of replicas.
+    /// Sets the number of replicas of a service.
     pub fn scale(&mut self, name: &str, replicas: u64) {
         self.update(name, |spec| {
             spec.mode = Some(ServiceMode::Replicated(Replicated { replicas }));
@@ -254,8 +254,8 @@ impl World {
         self.commit(changes);
     }
 
-    /// From now on, this many slots of a service have to serve at any time, and nodes may only send
-    /// requests to tasks that serve.
+    /// Demands from now on that this many slots of a service serve at any time, and that nodes only
+    /// send requests to tasks that serve.
     pub fn guard(&mut self, name: &str, slots: usize) {
         self.guarded.insert(name.to_owned(), slots);
     }
@@ -542,7 +542,7 @@ impl World {
             .clone()
     }
 
-    /// Its tasks, including ended ones, by slot and age.
+    /// Returns a service's tasks, including ended ones, by slot and age.
     pub fn tasks(&self, name: &str) -> Vec<Arc<Task>> {
         let mut tasks: Vec<_> = self
             .state
@@ -553,7 +553,7 @@ impl World {
         tasks
     }
 
-    /// Its running tasks.
+    /// Returns the tasks of a service that run and are wanted.
     pub fn running(&self, name: &str) -> Vec<Arc<Task>> {
         let mut tasks = self.tasks(name);
         tasks.retain(|task| task.status.state() == TaskState::Running && task.is_wanted());

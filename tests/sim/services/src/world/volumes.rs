@@ -17,11 +17,11 @@ const TICK_MS: i64 = 500;
 pub struct VolumeWorld {
     world: World,
     nodes: BTreeMap<String, NodeVolumes>,
-    /// Those of the leader of this term.
+    /// A term, and the fences of its leader.
     fences: (u64, Fences),
-    /// By volume: the writes that must be there, and those that a promotion has left behind.
+    /// The writes that must be there, and those that a promotion has left behind, by volume.
     written: BTreeMap<String, (Content, Content)>,
-    /// One in so many steps fails; 0 for none.
+    /// How rarely steps fail: one in this many; 0 for none.
     pub failing: u64,
 }
 

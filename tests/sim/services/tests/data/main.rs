@@ -14,7 +14,7 @@ const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// Long enough for a node to be down, and for every restart.
 const LONG_MS: i64 = 120_000;
 
-/// Three nodes. The image `declares` has a volume, and `job` ends by itself.
+/// Returns a world with three nodes. The image `declares` has a volume, and `job` ends by itself.
 fn cluster(seed: u64) -> World {
     let mut world = World::new(seed);
     for node in NODES {

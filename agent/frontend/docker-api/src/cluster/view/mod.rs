@@ -177,7 +177,8 @@ async fn list(managers: &Managers, call: &mut Call, query: &str) -> Result<Respo
     Ok(response)
 }
 
-/// `/web` becomes `/node2/web`. `None` if it is not a container.
+/// Puts the node before a container's names: `/web` becomes `/node2/web`. Returns `None` if the
+/// value is not a container.
 fn with_node(mut container: Value, node: &str) -> Option<Value> {
     for name in container.get_mut("Names")?.as_array_mut()? {
         *name = json!(format!("/{node}{}", name.as_str()?));

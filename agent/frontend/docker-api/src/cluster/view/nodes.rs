@@ -63,8 +63,8 @@ pub(super) async fn get<T, Read: Future<Output = Result<T>>>(
     asking.buffered(AT_ONCE).collect().await
 }
 
-/// Only this node may declare a request invalid, which fails it for the whole cluster. From another
-/// node, that is an error of that node.
+/// Attributes an error to a node. Only this node may declare a request invalid, which fails it for
+/// the whole cluster. From another node, that is an error of that node.
 fn attribute(error: ApiError, node: &str, is_own: bool) -> ApiError {
     if is_own && error.status == StatusCode::BAD_REQUEST {
         return error;

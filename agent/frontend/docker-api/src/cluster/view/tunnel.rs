@@ -32,7 +32,7 @@ const MAX_PARSED_SIZE: usize = 32 << 20;
 /// The response of a node. Dropping it closes the connection.
 pub(super) struct NodeResponse {
     response: http::Response<Incoming>,
-    /// They carry the connection.
+    /// The async tasks that carry the connection.
     tasks: JoinSet<()>,
 }
 

@@ -21,11 +21,11 @@ use state::State;
 /// The options of a build that affect its plan.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Options {
-    /// From `--build-arg`.
+    /// The values given with `--build-arg`.
     pub args: BTreeMap<String, String>,
     /// The stage to build; `None` is the last one.
     pub target: Option<String>,
-    /// From `--label`.
+    /// The labels given with `--label`.
     pub labels: BTreeMap<String, String>,
     /// The names of `--build-context`, each with its image, or `None` for files.
     pub contexts: BTreeMap<String, Option<String>>,
@@ -191,7 +191,8 @@ struct Planner<'a> {
     images: &'a BTreeMap<ImageName, Config>,
     globals: Vec<String>,
     stages: Vec<Stage>,
-    /// By the index of a stage in the file: its index in `stages`, and its state at the end.
+    /// The planned stages, by their index in the file. Each has its index in `stages`, and its
+    /// state at the end.
     planned: BTreeMap<usize, (usize, State)>,
     missing: BTreeMap<ImageName, Lines>,
     warnings: Vec<Error>,

@@ -9,7 +9,7 @@ use crate::expand::Scope;
 use crate::instruction::Setting;
 use crate::step::Action;
 
-/// For images that have no `PATH`.
+/// The `PATH` for images that have none.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 #[derive(Debug, Clone)]

@@ -20,7 +20,7 @@ pub(super) enum YamlError {
     Empty,
 }
 
-/// Deepest nesting.
+/// The deepest nesting that a document may have.
 const MAX_DEPTH: usize = 32;
 
 /// The first document of a file.

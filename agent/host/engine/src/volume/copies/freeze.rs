@@ -50,7 +50,7 @@ impl Engine {
         Ok((locks, running))
     }
 
-    /// The same, but fails if any runs.
+    /// Keeps containers with these volumes from starting, and fails if any runs already.
     pub(super) fn require_stopped(
         &self,
         operation: &'static str,

@@ -21,7 +21,8 @@ use crate::volume::{self, INCOMPLETE, RESTORING, Volume};
 
 const BEFORE_RESTORE: &str = "before-restore-";
 
-/// In the directory of a live volume: the instant of the last capture for its replicas.
+/// The file in the directory of a live volume that has the instant of the last capture for its
+/// replicas.
 const CAPTURED: &str = "captured";
 
 impl Engine {

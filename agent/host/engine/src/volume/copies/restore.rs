@@ -16,18 +16,18 @@ use crate::volume::Volume;
 
 /// The volumes that are restored, and where their files come from.
 pub enum Restore {
-    /// They come from this host.
+    /// The files come from this host.
     Copies {
         /// The volumes that get the files.
         targets: Vec<Volume>,
-        /// For each of these, the volume that has them. It may be the same one.
+        /// The volume that has the files for each target. It may be the target itself.
         sources: Vec<Volume>,
         /// A snapshot, the replica, or the live volumes as they are now.
         place: Place,
     },
-    /// They come from backups of the same instant.
+    /// The files come from backups of the same instant.
     Backups {
-        /// One for each volume, without the nested ones.
+        /// One download for each volume, without the nested ones.
         downloads: Vec<Download>,
         /// The backup of the first one. With [`Wanted::OfWriter`], each gets its own last one,
         /// because their schedules may differ.

@@ -68,7 +68,7 @@ pub enum Origin {
 pub struct CopyInfo {
     /// The instant that it shows; 0 if it is incomplete or damaged.
     pub taken_ms: i64,
-    /// Why it exists.
+    /// The reason why the copy exists.
     pub origin: Origin,
     /// The IDs of all volumes that were copied at that instant.
     pub group: Vec<String>,
@@ -103,14 +103,14 @@ impl CopyInfo {
 pub struct StoredCopy {
     /// The volume, with the path of these files.
     pub volume: Volume,
-    /// Its role.
+    /// The role of these files: the live volume, or a kind of copy.
     pub place: Place,
-    /// Of a live volume, only `live_generation` counts.
+    /// What is known about the copy. For a live volume, only `live_generation` counts.
     pub info: CopyInfo,
 }
 
 impl Engine {
-    /// All volumes and copies with a readable record.
+    /// Lists all volumes and copies with a readable record.
     pub fn volume_copies(&self) -> Result<Vec<StoredCopy>> {
         let volumes = self.layout.volumes();
         // Renames take it too, so that none is seen half done.

@@ -91,7 +91,7 @@ struct Source<'a> {
 /// Sends volumes to one host, and remembers what that has.
 #[derive(Debug, Default)]
 pub struct Sender {
-    /// By the ID of the volume.
+    /// The index of what was sent, by the ID of the volume.
     sent: BTreeMap<String, Index>,
 }
 

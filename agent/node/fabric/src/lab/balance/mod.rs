@@ -33,7 +33,8 @@ struct Member {
 const CLIENT: &str = "192.0.2.100";
 
 impl Cluster {
-    /// `None` without root. Networks are `front` and `back`, which lead out, and `vault`.
+    /// Creates a cluster, or returns `None` without root. Its networks are `front` and `back`,
+    /// which lead out, and `vault`.
     fn new() -> Option<Cluster> {
         if !testkit::is_root() {
             return None;
@@ -92,7 +93,7 @@ impl Cluster {
         Some(cluster)
     }
 
-    /// One host's fabric.
+    /// Returns the fabric as one host sees it.
     fn seen_by(&self, number: u32) -> Fabric {
         let mut seen = self.fabric.clone();
         seen.own = samples::host(number);

@@ -151,7 +151,7 @@ impl Hosts {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// All that is programmed on a host, as text.
+    /// Returns all that is programmed on a host, as text.
     fn state(&self, number: u32) -> String {
         self.output(
             number,
@@ -252,7 +252,7 @@ fn fabric_of(count: u32, networks: &[(&str, &str)]) -> Fabric {
     }
 }
 
-/// The same fabric, as another host sees it.
+/// Returns a fabric as the host with this number sees it.
 fn seen_by(fabric: &Fabric, number: u32) -> Fabric {
     let mut seen = fabric.clone();
     seen.own = member(number);

@@ -140,7 +140,7 @@ fn what_somebody_else_does_is_seen() {
     });
 }
 
-/// Not asserted: printed with `--nocapture`.
+/// Measures the table of a large cluster. The times are not asserted: `--nocapture` prints them.
 #[test]
 fn what_a_large_cluster_costs() {
     lab::in_own_netns(|| {

@@ -36,7 +36,7 @@ const LABEL: &str = "mini.drill";
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Without a health check, a container must run this long, and its check is repeated this long.
+/// How long a container without a health check must run to pass a drill that has no check.
 const SETTLE_TIME: Duration = Duration::from_secs(5);
 const UNCHECKED_PATIENCE: Duration = Duration::from_secs(60);
 

@@ -16,7 +16,7 @@ use crate::volume::copies::store::{Place, now_ms, refusal};
 
 /// The result of backing up some volumes.
 pub struct BackedUp {
-    /// One for each volume.
+    /// The outcomes, one for each volume.
     pub outcomes: Vec<Outcome>,
     /// How long containers were frozen.
     pub paused: Duration,
@@ -123,7 +123,8 @@ impl Engine {
         }
     }
 
-    /// Without a copy, the files only show one instant if nothing writes to them.
+    /// Keeps the containers of volumes stopped, and fails if one runs. Without a copy, the files
+    /// only show one instant if nothing writes to them.
     fn keep_stopped(&self, volumes: &[Volume], cause: &Error) -> Result<Still> {
         let (locks, running) = self.block_starts(volumes)?;
         let names: Vec<String> = running.into_iter().map(|record| record.name).collect();

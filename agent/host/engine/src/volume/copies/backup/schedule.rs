@@ -18,9 +18,9 @@ pub(in crate::volume) const SCHEDULE: &str = "backup.json";
 /// Where and when a volume is backed up without a cluster.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupSchedule {
-    /// Where.
+    /// The place where the backups go.
     pub destination: Destination,
-    /// When.
+    /// The plan that says when backups are made.
     #[serde(flatten)]
     pub plan: Plan,
 }
