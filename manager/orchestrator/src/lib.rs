@@ -74,7 +74,7 @@
 //! - **A slot stays with its data**, which is the exception to that. The scheduler stores a
 //!   `DataClaim` before it assigns a task with a local volume or a bind mount. Nodes report which
 //!   volumes and paths they have, and reject a task whose claimed data is missing
-//!   (`docs/guides/data.md`).
+//!   (`docs/guides/volumes.md`).
 //!
 //! # A task leaves its service
 //!
