@@ -433,7 +433,7 @@ fn every_crate_has_a_description() {
     }
 }
 
-/// Lines of the log and names of metrics that docs/operations/cluster.md explains.
+/// Lines of the log and names of metrics that docs/operations/monitoring.md explains.
 #[test]
 fn log_messages_in_the_operations_page_exist() {
     let mut printed = String::new();
@@ -442,8 +442,8 @@ fn log_messages_in_the_operations_page_exist() {
             printed += &std::fs::read_to_string(path).expect("a source file");
         }
     }
-    let page =
-        std::fs::read_to_string(repository().join("docs/operations/cluster.md")).expect("the page");
+    let page = std::fs::read_to_string(repository().join("docs/operations/monitoring.md"))
+        .expect("the page");
     let part = |heading: &str| {
         let part = page.split("\n## ").find(|part| part.starts_with(heading));
         part.unwrap_or_else(|| panic!("the page has a part {heading:?}"))
