@@ -7,6 +7,7 @@ use api::v1::{ListVolumesRequest, OperationRequest, OperationView, VolumeSummary
 use client::Client;
 use console::{print_stderr, warn};
 use model::{OperationKind, VolumeOperation, VolumeRequest};
+use tonic::Code;
 
 use crate::failure::Failure;
 
@@ -64,7 +65,7 @@ pub(crate) fn run_to_end(client: &Client, request: &VolumeRequest) -> Result<Don
     let began = Instant::now();
     let operation = loop {
         match client.begin_operation(request.clone()) {
-            Err(failure) if failure.is_not_found() && began.elapsed() < REPORT_TIME => {
+            Err(error) if error.is(Code::NotFound) && began.elapsed() < REPORT_TIME => {
                 sleep(POLL_INTERVAL)
             }
             reply => break reply?.operation.unwrap_or_default(),
@@ -90,11 +91,8 @@ fn wait_for_end(client: &Client, id: &str) -> Result<Done, Failure> {
             volumes,
             to,
             status,
-        } = reply.map_err(|failure| {
-            format!(
-                "{}\nThe operation may go on: see `minictl volume ls`.",
-                failure.into_message()
-            )
+        } = reply.map_err(|error| {
+            format!("{error}\nThe operation may go on: see `minictl volume ls`.")
         })?;
         let operation = operation.unwrap_or_default();
         if operation.has_ended() {

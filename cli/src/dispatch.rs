@@ -40,10 +40,17 @@ pub(crate) fn typed_here(line: CommandLine, this_host: Option<&'static dyn ThisH
 
     let global = line.global;
     let target = reach.target(program, global.host.as_deref(), global.context.as_deref());
-    let invocation = Invocation::new(global, target.map_err(not_begun)?, this_host, Caller::default());
+    let invocation = Invocation::new(
+        global,
+        target.map_err(not_begun)?,
+        this_host,
+        Caller::default(),
+    );
     if reach.is_forwarded(program) {
         if let Some(host) = invocation.ssh_host() {
-            let forwarded = reach.into_forwarding().and_then(|needs| remote::forward(host, needs));
+            let forwarded = reach
+                .into_forwarding()
+                .and_then(|needs| remote::forward(host, needs));
             return forwarded.map_err(|error| match error {
                 remote::Error::Refused(_) => not_begun(error.into()),
                 remote::Error::Connection(_) | remote::Error::Io(_) => error.into(),

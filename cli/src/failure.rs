@@ -110,7 +110,11 @@ impl From<io::Error> for Failure {
 impl From<client::Error> for Failure {
     fn from(error: client::Error) -> Self {
         let failure = Failure::of(&error);
-        if error.is(tonic::Code::NotFound) { failure.with_not_found() } else { failure }
+        if error.is(tonic::Code::NotFound) {
+            failure.with_not_found()
+        } else {
+            failure
+        }
     }
 }
 
@@ -171,9 +175,9 @@ pub(crate) fn from_start(error: engine::Error) -> Failure {
 
 /// For a detail that a command can do without, for example while there is no leader: warns that
 /// `what` is missing from the output, and why.
-pub(crate) fn or_warn<T: Default>(what: &str, result: Result<T, Failure>) -> T {
+pub(crate) fn or_warn<T: Default>(what: &str, result: Result<T, impl Into<Failure>>) -> T {
     result.unwrap_or_else(|failure| {
-        let why = failure.message.unwrap_or_default();
+        let why = failure.into().into_message();
         warn(&format!("the output lacks {what}: {why}"));
         T::default()
     })

@@ -16,8 +16,7 @@ use registries::digest::Digest;
 use registries::reference::Reference;
 use remote::Caller;
 
-use crate::arguments::verb::HostVerb;
-use crate::failure::{Failure, Outcome};
+use crate::failure::Failure;
 
 /// Flags that stand before or after any verb.
 #[derive(Debug, Clone, Default, Args)]
@@ -87,9 +86,6 @@ pub(crate) struct Global {
 
 /// The parts of the program that only Linux has: the engine and the registry client.
 pub(crate) trait ThisHost: std::fmt::Debug + Sync {
-    /// Runs a verb that needs Linux.
-    fn perform(&self, verb: HostVerb, invocation: &Invocation) -> Outcome;
-
     /// Builds the images of a stack, and puts their IDs into it. For a plan, nothing is pushed.
     fn build(
         &self,

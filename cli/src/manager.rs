@@ -45,7 +45,11 @@ impl Invocation {
             Ok(client) => client?,
             Err(failure) => return Some(Err(failure)),
         };
-        let limit = if self.is_local() { TIMEOUT } else { REMOTE_TIMEOUT };
+        let limit = if self.is_local() {
+            TIMEOUT
+        } else {
+            REMOTE_TIMEOUT
+        };
         match ask(&client.with_time_limit(Some(limit))) {
             Err(error) if error.is(Code::NotFound) => None,
             answer => Some(answer.map_err(Failure::from)),

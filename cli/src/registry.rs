@@ -117,8 +117,8 @@ impl RegistryArgs {
                         }
                         // An image of the cluster never stands in for one of a named registry.
                         None if lookups[&image].registry() == "docker.io"
-                            && pin_in_cluster(spec, &lookups[&image], invocation).unwrap_or(false) => {
-                        }
+                            && pin_in_cluster(spec, &lookups[&image], invocation)
+                                .unwrap_or(false) => {}
                         None if !warned.insert(image.clone()) => {}
                         None => warn(&format!(
                             "can't look up image {image}; nodes may run different versions of it: {why}\n\
@@ -207,7 +207,10 @@ fn pin_in_cluster(
 }
 
 /// What Docker's configuration has for the image's registry.
-fn credentials(reference: &Reference, invocation: &Invocation) -> Result<Option<RegistryAuth>, Failure> {
+fn credentials(
+    reference: &Reference,
+    invocation: &Invocation,
+) -> Result<Option<RegistryAuth>, Failure> {
     let found = config_file::find(reference.registry(), &invocation.caller.logins())?;
     match encoded(&found) {
         Ok(auth) => Ok(auth),

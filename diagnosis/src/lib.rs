@@ -3,7 +3,7 @@
 //!
 //! There is one type for that, [`Problem`], and there are two lists of it. The crate `checkup`
 //! gathers the list of a host, and the leader gathers that of its cluster, in
-//! `manager/server/src/services/diagnose/`.
+//! `manager/server/src/handlers/diagnose/`.
 //!
 //! ```text
 //! checkup ────┐                  ┌─ doctor, why

@@ -60,7 +60,7 @@ pub use mountinfo::{mount_below, mount_inside};
 pub use mounts::idmap::{can_map_ids, create_files_as};
 pub use mounts::{clone_mount, mount_detached};
 pub use options::{
-    CgroupDriver, CheckpointOptions, CreateOptions, ExecOptions, StartGate, Stdio, Terminal,
+    CgroupDriver, CheckpointOptions, CreateOptions, ExecOptions, StartBarrier, Stdio, Terminal,
 };
 pub use process::exec::ExecProcess;
 pub use process::start::Created;

@@ -14,7 +14,7 @@ pub struct CreateOptions {
     /// The receiver of the terminal if `process.terminal` is set.
     pub terminal: Terminal,
     /// The rule for who can start the container.
-    pub start_gate: StartGate,
+    pub start_barrier: StartBarrier,
     /// The driver that creates the container's cgroup.
     pub cgroup_driver: CgroupDriver,
     /// Kill init when the caller of [`crate::Runtime::create`] ends.
@@ -156,7 +156,7 @@ pub enum CgroupDriver {
 
 /// The rule for who can start a created container.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum StartGate {
+pub enum StartBarrier {
     /// Only [`crate::Created::start`] can start the container. If [`crate::Created`] is dropped or
     /// its process dies, the container ends.
     #[default]

@@ -13,8 +13,8 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::hooks::{self, HookState, Point};
 use crate::id::ContainerId;
 use crate::options::{CheckpointOptions, CreateOptions, ExecOptions};
+use crate::process::barrier;
 use crate::process::exec::{self, ExecProcess};
-use crate::process::gate;
 use crate::process::spawn;
 use crate::process::start::{self, Created};
 use crate::spec::{self, plan::Plan};
@@ -57,7 +57,7 @@ impl Runtime {
         spawn::create(self, id, bundle, options)
     }
 
-    /// Starts a container that was created with an open start gate. Returns when its program is
+    /// Starts a container that was created with an open start barrier. Returns when its program is
     /// executed.
     ///
     /// # Errors
@@ -416,7 +416,7 @@ fn status(directory: &Path, record: Option<&Record>) -> Result<Status> {
             }
             let file =
                 std::fs::File::open(directory).map_err(Error::sys("open", directory.display()))?;
-            Ok(if gate::connect(&file)?.is_some() {
+            Ok(if barrier::connect(&file)?.is_some() {
                 Status::Created
             } else {
                 Status::Running

@@ -87,7 +87,7 @@ fn lose_node(lab: &mut LedgerCluster, (cause, end): (&str, &str)) -> &'static st
         lab.wait_for_copies(std::slice::from_ref(&home));
         let kept = lab.minictl(&list).ok().lines();
         assert!(volume != "s_data" || kept.len() == 1, "{kept:?}");
-        for snapshot in kept.iter() {
+        for snapshot in &kept {
             drop(
                 lab.minictl(&format!("volume rm-snapshot {volume} {snapshot}"))
                     .ok(),

@@ -44,7 +44,7 @@ fn main() {
     }
     let code = run(&mut test);
     // The namespace ends when all its processes have, and frozen ones can't.
-    for mount in cgroup_mounts().iter() {
+    for mount in &cgroup_mounts() {
         sweep::thaw(&mount.root);
     }
     process::exit(code);

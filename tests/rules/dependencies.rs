@@ -22,6 +22,9 @@ const DOUBLED: &[&str] = &[
     "hashbrown",
     "indexmap",
     "inout",
+    // Only named by a feature of `serde_with` that is off.
+    "jiff",
+    "jiff-core",
     "poly1305",
     "prettyplease",
     "rand_core",

@@ -9,10 +9,10 @@ use crate::walk;
 
 /// The code that shows problems.
 const VIEWS: &[&str] = &[
-    "cli/src/system/doctor.rs",
-    "cli/src/why",
-    "cli/src/alert",
-    "cli/src/ui",
+    "cli/src/commands/system/doctor.rs",
+    "cli/src/commands/why",
+    "cli/src/commands/alert",
+    "cli/src/commands/ui",
     "agent/frontend/dashboard/src",
     "agent/node/minid/src/metrics.rs",
     "manager/server/src/metrics.rs",

@@ -101,12 +101,10 @@ fn covers(name: &str, command: &str) -> bool {
 
 /// Returns the commands of `minictl` without their aliases, and without bare nouns.
 fn commands() -> Vec<String> {
-    let path = repository().join("cli/src/client/grammar.txt");
-    let grammar = std::fs::read_to_string(path).expect("the grammar of minictl");
-    let names = grammar
-        .lines()
-        .filter_map(|line| line.split([':', '|']).next());
-    let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
+    let path = repository().join("cli/src/arguments/snapshots/commands.snap");
+    let snapshot = std::fs::read_to_string(path).expect("the commands of minictl");
+    let (_header, list) = snapshot.rsplit_once("---\n").expect("a snapshot");
+    let names: Vec<&str> = list.lines().collect();
     let is_noun = |name: &str| {
         names
             .iter()

@@ -46,14 +46,27 @@ fn paths_of_others_are_opened_by_one_type() {
     ];
     for path in [
         "agent/host/backup/src/directory.rs",
-        "cli/src/caller/answer.rs",
-        "cli/src/caller/build_inputs.rs",
+        "cli/remote/src/answer.rs",
+        "cli/remote/src/build_inputs.rs",
     ] {
         let source = std::fs::read_to_string(repository().join(path)).expect("a source file");
         let product = source.split("#[cfg(test)]").next().unwrap_or_default();
         let found = by_path.iter().find(|call| product.contains(**call));
         assert_eq!(found, None, "{path}: use sys::root::Root");
     }
+}
+
+#[test]
+fn few_files_know_on_which_side_of_ssh_they_run() {
+    let allowed = [
+        "cli/remote",
+        "cli/src/archive_file.rs",
+        "cli/src/commands/compose/uploads/mod.rs",
+        "cli/src/commands/container/cp.rs",
+        "cli/src/commands/volume/extract.rs",
+    ];
+    let questions = ["caller.link()", "require_same_machine("];
+    only_in(&questions, &allowed, "declare it in the verb's reach");
 }
 
 #[test]

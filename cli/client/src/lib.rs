@@ -1,5 +1,6 @@
 #![forbid(unsafe_code)]
-//! Talks to a `minid`: over its socket, through ssh, or with a certificate or a deploy key over TLS.
+//! Talks to a `minid`: over its socket, through ssh, or with a certificate or a deploy key over
+//! TLS.
 //!
 //! [`Target`] finds the daemon that the user has named, and [`Client`] has one method for each
 //! request. The crate prints nothing, and decides nothing about the cluster.

@@ -148,7 +148,7 @@ impl<'text> Reader<'text> {
     /// A value, and whether variables in it are substituted.
     fn value(&mut self) -> Result<(String, bool), LineError> {
         let line = self.line;
-        let Some(quote @ '"' | '\'') = self.rest.chars().next() else {
+        let Some(quote @ ('"' | '\'')) = self.rest.chars().next() else {
             let end = self.rest.find('\n').unwrap_or(self.rest.len());
             let value = self.advance(end);
             // Only a space makes a comment of it, and only behind a value: colours and channels

@@ -6,7 +6,8 @@ use std::path::Path;
 
 use sys::files::{Draft, Durable};
 
-/// Lets `write` write to a path. A regular file is replaced only when it is complete, and only its owner may read it.
+/// Lets `write` write to a path. A regular file is replaced only when it is complete, and only its
+/// owner may read it.
 pub fn replace<E: From<io::Error>>(
     path: &Path,
     write: impl FnOnce(&mut dyn Write) -> Result<(), E>,

@@ -74,8 +74,8 @@ mod tests {
     fn signals_are_heard_by_async_code_too() {
         let mut signals = Signals::watch().unwrap();
         nix::sys::signal::raise(Signal::SIGUSR1).unwrap();
-        assert_eq!(signals.next(), Some(Signal::SIGUSR1));
-        assert_eq!(signals.next(), None);
+        assert_eq!(signals.take(), Some(Signal::SIGUSR1));
+        assert_eq!(signals.take(), None);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();

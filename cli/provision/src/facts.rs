@@ -20,6 +20,7 @@ pub(crate) const NODE_PORTS: [Port; 6] = [
     (7948, "udp"),
 ];
 
+/// What a server has reported about itself.
 pub struct Facts {
     /// The `NAME=VALUE` lines.
     pub(crate) lines: String,
@@ -36,6 +37,7 @@ impl Facts {
             .unwrap_or_default()
     }
 
+    /// Returns whether mini is installed.
     pub fn has_mini(&self) -> bool {
         !self.value("installed").is_empty()
     }

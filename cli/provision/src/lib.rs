@@ -19,8 +19,8 @@ use client::{Client, Endpoint, ssh};
 use console::print_stderr;
 use remote::tree::checksum;
 
-pub use facts::Facts;
-use facts::{NODE_PORTS, Port};
+use facts::NODE_PORTS;
+pub use facts::{Facts, Port};
 
 /// The label of a node with the URL by which it was added.
 pub const SSH_LABEL: &str = "mini.ssh";

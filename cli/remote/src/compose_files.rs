@@ -6,8 +6,8 @@ use compose::{Request, Source};
 
 use crate::{Caller, Error};
 
-/// Returns a request for the `given` files, or else for the default ones if there are any. It has the
-/// variables of the caller and of the env files.
+/// Returns a request for the `given` files, or else for the default ones if there are any. It has
+/// the variables of the caller and of the env files.
 pub fn request(
     given: &[PathBuf],
     env_files: &[PathBuf],

@@ -49,7 +49,7 @@ impl Link {
     /// that differ are sent.
     pub fn update(&self, root: &Path, wanted: &Listing, copy: &Path) -> io::Result<()> {
         tree::update(copy, wanted, |names| {
-            let files = names.iter().map(|name| name.to_path_buf()).collect();
+            let files = names.iter().map(|name| (*name).clone()).collect();
             let mut stream = self.begin(&Ask::Read {
                 root: root.to_owned(),
                 files,

@@ -102,18 +102,30 @@ pub(crate) struct TestArgs {
 
 impl AlertCommand {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-match self {
-Self::Check(CheckArgs { cluster: _ }) => Reach::host_or_cluster(),
-Self::Off(OffArgs { scope: ScopeArgs { local: _ } }) => Reach::host_or_cluster(),
-Self::Set(SetArgs { webhook, format: _, after: _, heartbeat, name: _, scope: ScopeArgs { local: _ } }) => {
-let urls = webhook.iter().chain(heartbeat);
-let files = urls.filter_map(|url| url.strip_prefix('@'));
-Reach::host_or_cluster().naming(files.map(|path| Named::SmallFile(path.into())))
-},
-Self::Status(StatusArgs { scope: ScopeArgs { local: _ } }) => Reach::host_or_cluster(),
-Self::Test(TestArgs { scope: ScopeArgs { local: _ } }) => Reach::host_or_cluster(),
+    pub(crate) fn reach(&self) -> Reach {
+        match self {
+            Self::Check(CheckArgs { cluster: _ }) => Reach::host_or_cluster(),
+            Self::Off(OffArgs {
+                scope: ScopeArgs { local: _ },
+            }) => Reach::host_or_cluster(),
+            Self::Set(SetArgs {
+                webhook,
+                format: _,
+                after: _,
+                heartbeat,
+                name: _,
+                scope: ScopeArgs { local: _ },
+            }) => {
+                let urls = webhook.iter().chain(heartbeat);
+                let files = urls.filter_map(|url| url.strip_prefix('@'));
+                Reach::host_or_cluster().naming(files.map(|path| Named::SmallFile(path.into())))
+            }
+            Self::Status(StatusArgs {
+                scope: ScopeArgs { local: _ },
+            }) => Reach::host_or_cluster(),
+            Self::Test(TestArgs {
+                scope: ScopeArgs { local: _ },
+            }) => Reach::host_or_cluster(),
+        }
+    }
 }
-}
-}
-

@@ -39,12 +39,16 @@ pub(crate) struct PruneArgs {
 
 impl BuilderCommand {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-match self {
-Self::Build(args) => args.reach(),
-Self::Du(DuArgs {  }) => Reach::host(),
-Self::Prune(PruneArgs { all: _, filter: _, keep_storage: _, force: _ }) => Reach::host(),
+    pub(crate) fn reach(&self) -> Reach {
+        match self {
+            Self::Build(args) => args.reach(),
+            Self::Du(DuArgs {}) => Reach::host(),
+            Self::Prune(PruneArgs {
+                all: _,
+                filter: _,
+                keep_storage: _,
+                force: _,
+            }) => Reach::host(),
+        }
+    }
 }
-}
-}
-

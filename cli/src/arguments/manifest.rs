@@ -1,7 +1,7 @@
 //! The arguments of `minictl manifest`.
 
 use clap::Subcommand;
-use engine::Reference;
+use registries::reference::Reference;
 
 use crate::arguments::reach::Reach;
 
@@ -110,14 +110,34 @@ pub(crate) struct RmArgs {
 
 impl ManifestCommand {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-match self {
-Self::Create(CreateArgs { amend: _, insecure: Insecure { insecure: _ }, list: _, images: _ }) => Reach::host().with_logins(),
-Self::Annotate(AnnotateArgs { arch: _, variant: _, os: _, os_version: _, os_features: _, list: _, image: _ }) => Reach::host().with_logins(),
-Self::Inspect(InspectArgs { verbose: _, insecure: Insecure { insecure: _ }, name: _ }) => Reach::host().with_logins(),
-Self::Push(PushArgs { purge: _, insecure: Insecure { insecure: _ }, list: _ }) => Reach::host().with_logins(),
-Self::Rm(RmArgs { lists: _ }) => Reach::host().with_logins(),
+    pub(crate) fn reach(&self) -> Reach {
+        match self {
+            Self::Create(CreateArgs {
+                amend: _,
+                insecure: Insecure { insecure: _ },
+                list: _,
+                images: _,
+            }) => Reach::host().with_logins(),
+            Self::Annotate(AnnotateArgs {
+                arch: _,
+                variant: _,
+                os: _,
+                os_version: _,
+                os_features: _,
+                list: _,
+                image: _,
+            }) => Reach::host().with_logins(),
+            Self::Inspect(InspectArgs {
+                verbose: _,
+                insecure: Insecure { insecure: _ },
+                name: _,
+            }) => Reach::host().with_logins(),
+            Self::Push(PushArgs {
+                purge: _,
+                insecure: Insecure { insecure: _ },
+                list: _,
+            }) => Reach::host().with_logins(),
+            Self::Rm(RmArgs { lists: _ }) => Reach::host().with_logins(),
+        }
+    }
 }
-}
-}
-

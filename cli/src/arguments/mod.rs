@@ -1,9 +1,11 @@
 //! A command line that isn't understood: what is wrong with it in one sentence, and the exit code.
 
 pub(crate) mod alert;
+mod alternatives;
 pub(crate) mod builder;
 pub(crate) mod compose;
 pub(crate) mod container;
+mod docker_options;
 pub(crate) mod image;
 pub(crate) mod line;
 pub(crate) mod manifest;
@@ -13,8 +15,6 @@ pub(crate) mod standalone;
 pub(crate) mod system;
 pub(crate) mod verb;
 pub(crate) mod volume;
-mod alternatives;
-mod docker_options;
 
 use std::error::Error as _;
 use std::ffi::OsString;
@@ -208,7 +208,7 @@ fn did_you_mean(typed: &str, known: impl Iterator<Item = String>) -> String {
     } else {
         2
     };
-    let near = known.map(|word| (compose::edits(typed, &word), word));
+    let near = known.map(|word| (::compose::edits(typed, &word), word));
     match near.filter(|(distance, _)| *distance <= most).min() {
         Some((_, word)) => format!(" (did you mean {word}?)"),
         None => String::new(),

@@ -1,7 +1,7 @@
 //! The arguments of `minictl network`.
 
 use clap::Subcommand;
-use engine::Driver;
+use spec::network_driver::Driver;
 
 use crate::arguments::reach::Reach;
 
@@ -169,16 +169,55 @@ pub(crate) struct RmArgs {
 
 impl NetworkCommand {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-match self {
-Self::Ls(LsArgs { quiet: _, no_trunc: _, format: _, filters: _ }) => Reach::host_or_cluster(),
-Self::Create(CreateArgs { driver: _, scope: _, attachable: _, ipv6: _, subnets: _, gateways: _, ip_ranges: _, aux_addresses: _, internal: _, labels: _, options: _, name: _ }) => Reach::host_or_cluster(),
-Self::Connect(ConnectArgs { aliases: _, ip: _, ip6: _, link_local_ips: _, links: _, options: _, network: _, container: _ }) => Reach::host(),
-Self::Disconnect(DisconnectArgs { force: _, network: _, container: _ }) => Reach::host(),
-Self::Rm(RmArgs { force: _, networks: _ }) => Reach::host_or_cluster(),
-Self::Inspect(InspectArgs { format: _, networks: _ }) => Reach::host_or_cluster(),
-Self::Prune(PruneArgs { filters: _, force: _ }) => Reach::host(),
+    pub(crate) fn reach(&self) -> Reach {
+        match self {
+            Self::Ls(LsArgs {
+                quiet: _,
+                no_trunc: _,
+                format: _,
+                filters: _,
+            }) => Reach::host_or_cluster(),
+            Self::Create(CreateArgs {
+                driver: _,
+                scope: _,
+                attachable: _,
+                ipv6: _,
+                subnets: _,
+                gateways: _,
+                ip_ranges: _,
+                aux_addresses: _,
+                internal: _,
+                labels: _,
+                options: _,
+                name: _,
+            }) => Reach::host_or_cluster(),
+            Self::Connect(ConnectArgs {
+                aliases: _,
+                ip: _,
+                ip6: _,
+                link_local_ips: _,
+                links: _,
+                options: _,
+                network: _,
+                container: _,
+            }) => Reach::host(),
+            Self::Disconnect(DisconnectArgs {
+                force: _,
+                network: _,
+                container: _,
+            }) => Reach::host(),
+            Self::Rm(RmArgs {
+                force: _,
+                networks: _,
+            }) => Reach::host_or_cluster(),
+            Self::Inspect(InspectArgs {
+                format: _,
+                networks: _,
+            }) => Reach::host_or_cluster(),
+            Self::Prune(PruneArgs {
+                filters: _,
+                force: _,
+            }) => Reach::host(),
+        }
+    }
 }
-}
-}
-

@@ -1,4 +1,5 @@
-//! Where a verb runs, and which host it acts on. A command acts on the host that was named, or fails.
+//! Where a verb runs, and which host it acts on. A command acts on the host that was named, or
+//! fails.
 //!
 //! Over ssh, a verb either asks the daemon about the cluster, or is forwarded: see [`remote`]. Any
 //! other connection reaches only the cluster. A verb that acts on a host is then refused before it
@@ -86,7 +87,13 @@ impl Reach {
     }
 
     fn new(subject: Subject, forwarded_by: ForwardedBy) -> Reach {
-        Reach { subject, forwarded_by, forwarding: Forwarding::default(), refusal: None, failure_code: 1 }
+        Reach {
+            subject,
+            forwarded_by,
+            forwarding: Forwarding::default(),
+            refusal: None,
+            failure_code: 1,
+        }
     }
 
     /// Makes the [client](Program::Client) forward the verb, because it needs a part of Linux.
@@ -152,11 +159,18 @@ impl Reach {
     }
 
     /// Finds the daemon that counts for the verb, given the values of `-H` and `--context`.
-    pub(crate) fn target(&self, program: Program, host: Option<&str>, context: Option<&str>) -> Result<Option<Target>, Failure> {
+    pub(crate) fn target(
+        &self,
+        program: Program,
+        host: Option<&str>,
+        context: Option<&str>,
+    ) -> Result<Option<Target>, Failure> {
         Ok(match self.subject {
             Subject::Nothing if !self.is_forwarded(program) => None,
             Subject::ThisMachine => Target::of_options(host, context)?,
-            Subject::Nothing | Subject::Host | Subject::HostOrCluster => Target::find(host, context)?,
+            Subject::Nothing | Subject::Host | Subject::HostOrCluster => {
+                Target::find(host, context)?
+            }
         })
     }
 
@@ -186,6 +200,9 @@ mod tests {
             ("volume ls", true, true),
             ("compose logs", true, true),
             ("compose config", false, true),
+            ("push web", true, true),
+            ("push --cluster web", false, true),
+            ("push cluster.local/web", false, true),
             ("stack up", false, true),
             ("ui", false, true),
             ("stack ls", false, false),
@@ -202,13 +219,19 @@ mod tests {
     fn only_the_options_of_the_verb_name_files() {
         for (line, expected) in [
             ("run --env-file a image --env-file b", r#"[SmallFile("a")]"#),
-            ("create --security-opt seccomp=a image", r#"[SmallFile("a")]"#),
+            (
+                "create --security-opt seccomp=a image",
+                r#"[SmallFile("a")]"#,
+            ),
             ("exec web cat --env-file a", "[]"),
             ("save -o a image", r#"[Output("a")]"#),
             ("image load -i a", r#"[Archive("a")]"#),
             ("volume extract data file a", r#"[NewOutput("a")]"#),
             ("volume extract data file -", "[]"),
-            ("alert set --webhook @a --heartbeat https://b", r#"[SmallFile("a")]"#),
+            (
+                "alert set --webhook @a --heartbeat https://b",
+                r#"[SmallFile("a")]"#,
+            ),
             ("compose ls", "[]"),
         ] {
             let forwarding = reach(line).into_forwarding().unwrap();
@@ -218,7 +241,12 @@ mod tests {
 
     #[test]
     fn options_that_need_the_same_machine_are_refused() {
-        for line in ["run --cidfile a image", "up --watch", "compose watch", "ui --web"] {
+        for line in [
+            "run --cidfile a image",
+            "up --watch",
+            "compose watch",
+            "ui --web",
+        ] {
             assert!(reach(line).into_forwarding().is_err(), "{line}");
         }
     }

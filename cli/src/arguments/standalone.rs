@@ -190,42 +190,71 @@ pub(crate) struct WhyArgs {
 
 impl AdoptArgs {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-let Self { names: _, apply: _, undo: _, swarm: _, accept: _, stop_first: _, wait_timeout: _, docker_socket: _, node: _ } = self;
-Reach::host()
-}
+    pub(crate) fn reach(&self) -> Reach {
+        let Self {
+            names: _,
+            apply: _,
+            undo: _,
+            swarm: _,
+            accept: _,
+            stop_first: _,
+            wait_timeout: _,
+            docker_socket: _,
+            node: _,
+        } = self;
+        Reach::host()
+    }
 }
 
 impl DockerSocketArgs {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-let Self { socket: _, options: _ } = self;
-Reach::host_where_typed()
-}
+    pub(crate) fn reach(&self) -> Reach {
+        let Self {
+            socket: _,
+            options: _,
+        } = self;
+        Reach::host_where_typed()
+    }
 }
 
 impl InspectArgs {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-let Self { format: _, noun: _, size: _, names: _ } = self;
-Reach::host_or_cluster()
-}
+    pub(crate) fn reach(&self) -> Reach {
+        let Self {
+            format: _,
+            noun: _,
+            size: _,
+            names: _,
+        } = self;
+        Reach::host_or_cluster()
+    }
 }
 
 impl UiArgs {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-let Self { verb: _, web, listen: _, read_only: _ } = self;
-Reach::cluster().forwarded_by_client().refusing(*web, "--web", "use `minictl ui`, or start minid with --ui")
-}
+    pub(crate) fn reach(&self) -> Reach {
+        let Self {
+            verb: _,
+            web,
+            listen: _,
+            read_only: _,
+        } = self;
+        Reach::cluster().forwarded_by_client().refusing(
+            *web,
+            "--web",
+            "use `minictl ui`, or start minid with --ui",
+        )
+    }
 }
 
 impl WhyArgs {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-let Self { name } = self;
-let project = ProjectFiles { purpose: ProjectUse::Read, ..ProjectFiles::default() };
-Reach::host_or_cluster().naming(name.is_none().then_some(Named::Project(project)))
+    pub(crate) fn reach(&self) -> Reach {
+        let Self { name } = self;
+        let project = ProjectFiles {
+            purpose: ProjectUse::Read,
+            ..ProjectFiles::default()
+        };
+        Reach::host_or_cluster().naming(name.is_none().then_some(Named::Project(project)))
+    }
 }
-}
-

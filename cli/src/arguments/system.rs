@@ -142,27 +142,43 @@ pub(crate) struct VersionArgs {
 
 impl SystemCommand {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-match self {
-Self::Df(DfArgs { format: _, verbose: _ }) => Reach::host(),
-Self::DialStdio(DialStdioArgs {  }) => Reach::host_where_typed(),
-Self::Doctor(DoctorArgs { format: _ }) => Reach::host_or_cluster(),
-Self::Events(EventsArgs { since: _, until: _, filters: _, format: _ }) => Reach::host_or_cluster().on_hangup(Hangup::Kill),
-Self::Info(InfoArgs { format: _ }) => Reach::host(),
-Self::Install(_) => Reach::this_machine(),
-Self::Jobs(JobsArgs { run: _, format: _, jobs: _ }) => Reach::host_or_cluster(),
-Self::Prune(PruneArgs { all: _, volumes: _, filters: _, force: _ }) => Reach::host(),
-Self::StartContainers(StartContainersArgs {  }) => Reach::host(),
-Self::StopContainers(StopContainersArgs {  }) => Reach::host(),
-}
-}
+    pub(crate) fn reach(&self) -> Reach {
+        match self {
+            Self::Df(DfArgs {
+                format: _,
+                verbose: _,
+            }) => Reach::host(),
+            Self::DialStdio(DialStdioArgs {}) => Reach::host_where_typed(),
+            Self::Doctor(DoctorArgs { format: _ }) => Reach::host_or_cluster(),
+            Self::Events(EventsArgs {
+                since: _,
+                until: _,
+                filters: _,
+                format: _,
+            }) => Reach::host_or_cluster().on_hangup(Hangup::Kill),
+            Self::Info(InfoArgs { format: _ }) => Reach::host(),
+            Self::Install(_) => Reach::this_machine(),
+            Self::Jobs(JobsArgs {
+                run: _,
+                format: _,
+                jobs: _,
+            }) => Reach::host_or_cluster(),
+            Self::Prune(PruneArgs {
+                all: _,
+                volumes: _,
+                filters: _,
+                force: _,
+            }) => Reach::host(),
+            Self::StartContainers(StartContainersArgs {}) => Reach::host(),
+            Self::StopContainers(StopContainersArgs {}) => Reach::host(),
+        }
+    }
 }
 
 impl VersionArgs {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-let Self { format: _ } = self;
-Reach::host()
+    pub(crate) fn reach(&self) -> Reach {
+        let Self { format: _ } = self;
+        Reach::host()
+    }
 }
-}
-

@@ -30,171 +30,184 @@ use crate::commands::{internal::InternalCommand, lab::LabCommand};
 
 /// A verb with its arguments.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "a process has one")]
 pub(crate) enum Verb {
-Certificate(CertificateCommand),
-Cluster(ClusterCommand),
-Config(ConfigCommand),
-Context(ContextCommand),
-Key(KeyCommand),
-Node(NodeCommand),
-Secret(SecretCommand),
-Service(ServiceCommand),
-Stack(StackCommand),
-Task(TaskCommand),
-Completion(completion::Args),
-Install(install::Args),
-Login(login::Args),
-Logout(logout::Args),
-Host(HostVerb),
+    Certificate(CertificateCommand),
+    Cluster(ClusterCommand),
+    Config(ConfigCommand),
+    Context(ContextCommand),
+    Key(KeyCommand),
+    Node(NodeCommand),
+    Secret(SecretCommand),
+    Service(ServiceCommand),
+    Stack(StackCommand),
+    Task(TaskCommand),
+    Completion(completion::Args),
+    Install(install::Args),
+    Login(login::Args),
+    Logout(logout::Args),
+    Host(HostVerb),
 }
 
 /// A verb whose code is only compiled for Linux.
 #[derive(Debug)]
 pub(crate) enum HostVerb {
-Alert(AlertCommand),
-Builder(BuilderCommand),
-Container(ContainerCommand),
-Image(ImageCommand),
-Manifest(ManifestCommand),
-Network(NetworkCommand),
-Volume(VolumeCommand),
-System(SystemCommand),
-Compose(Box<ComposeArgs>),
-Adopt(AdoptArgs),
-DockerSocket(DockerSocketArgs),
-Inspect(InspectArgs),
-Search(SearchArgs),
-Ui(UiArgs),
-Version(VersionArgs),
-Why(WhyArgs),
-#[cfg(target_os = "linux")]
-Internal(InternalCommand),
-#[cfg(target_os = "linux")]
-Lab(LabCommand),
+    Alert(AlertCommand),
+    Builder(BuilderCommand),
+    Container(ContainerCommand),
+    Image(ImageCommand),
+    Manifest(ManifestCommand),
+    Network(NetworkCommand),
+    Volume(VolumeCommand),
+    System(SystemCommand),
+    Compose(Box<ComposeArgs>),
+    Adopt(AdoptArgs),
+    DockerSocket(DockerSocketArgs),
+    Inspect(InspectArgs),
+    Search(SearchArgs),
+    Ui(UiArgs),
+    Version(VersionArgs),
+    Why(WhyArgs),
+    #[cfg(target_os = "linux")]
+    Internal(InternalCommand),
+    #[cfg(target_os = "linux")]
+    Lab(LabCommand),
 }
 
 impl Verb {
     /// Declares where the verb runs, and which files it names.
-pub(crate) fn reach(&self) -> Reach {
-match self {
-Verb::Certificate(_) | Verb::Cluster(_) | Verb::Config(_) | Verb::Key(_) | Verb::Node(_) | Verb::Secret(_) | Verb::Task(_) => Reach::cluster(),
-Verb::Service(verb) => verb.reach(),
-Verb::Stack(verb) => verb.reach(),
-Verb::Completion(_) | Verb::Context(_) | Verb::Login(_) | Verb::Logout(_) => Reach::no_host(),
-Verb::Install(_) => Reach::this_machine(),
-Verb::Host(verb) => verb.reach(),
-}
-}
+    pub(crate) fn reach(&self) -> Reach {
+        match self {
+            Verb::Certificate(_)
+            | Verb::Cluster(_)
+            | Verb::Config(_)
+            | Verb::Key(_)
+            | Verb::Node(_)
+            | Verb::Secret(_)
+            | Verb::Task(_) => Reach::cluster(),
+            Verb::Service(verb) => verb.reach(),
+            Verb::Stack(verb) => verb.reach(),
+            Verb::Completion(_) | Verb::Context(_) | Verb::Login(_) | Verb::Logout(_) => {
+                Reach::no_host()
+            }
+            Verb::Install(_) => Reach::this_machine(),
+            Verb::Host(verb) => verb.reach(),
+        }
+    }
 }
 
 impl HostVerb {
-fn reach(&self) -> Reach {
-match self {
-HostVerb::Alert(verb) => verb.reach(),
-HostVerb::Builder(verb) => verb.reach(),
-HostVerb::Container(verb) => verb.reach(),
-HostVerb::Image(verb) => verb.reach(),
-HostVerb::Manifest(verb) => verb.reach(),
-HostVerb::Network(verb) => verb.reach(),
-HostVerb::Volume(verb) => verb.reach(),
-HostVerb::System(verb) => verb.reach(),
-HostVerb::Compose(args) => args.reach(),
-HostVerb::Adopt(args) => args.reach(),
-HostVerb::DockerSocket(args) => args.reach(),
-HostVerb::Inspect(args) => args.reach(),
-HostVerb::Search(args) => args.reach(),
-HostVerb::Ui(args) => args.reach(),
-HostVerb::Version(args) => args.reach(),
-HostVerb::Why(args) => args.reach(),
-#[cfg(target_os = "linux")]
-HostVerb::Internal(_) | HostVerb::Lab(_) => Reach::this_machine(),
-}
-}
+    fn reach(&self) -> Reach {
+        match self {
+            HostVerb::Alert(verb) => verb.reach(),
+            HostVerb::Builder(verb) => verb.reach(),
+            HostVerb::Container(verb) => verb.reach(),
+            HostVerb::Image(verb) => verb.reach(),
+            HostVerb::Manifest(verb) => verb.reach(),
+            HostVerb::Network(verb) => verb.reach(),
+            HostVerb::Volume(verb) => verb.reach(),
+            HostVerb::System(verb) => verb.reach(),
+            HostVerb::Compose(args) => args.reach(),
+            HostVerb::Adopt(args) => args.reach(),
+            HostVerb::DockerSocket(args) => args.reach(),
+            HostVerb::Inspect(args) => args.reach(),
+            HostVerb::Search(args) => args.reach(),
+            HostVerb::Ui(args) => args.reach(),
+            HostVerb::Version(args) => args.reach(),
+            HostVerb::Why(args) => args.reach(),
+            #[cfg(target_os = "linux")]
+            HostVerb::Internal(_) | HostVerb::Lab(_) => Reach::this_machine(),
+        }
+    }
 }
 
 impl From<Command> for Verb {
-fn from(command: Command) -> Verb {
-let container = |verb| Verb::Host(HostVerb::Container(verb));
-let image = |verb| Verb::Host(HostVerb::Image(verb));
-let system = |verb| Verb::Host(HostVerb::System(verb));
-let compose = |project, command| {
-let settings = Settings::default();
-Verb::Host(HostVerb::Compose(Box::new(ComposeArgs { project, settings, command })))
-};
-match command {
-Command::Up(top) => compose(top.project, ComposeCommand::Up(top.args)),
-Command::Down(top) => compose(top.project, ComposeCommand::Down(top.args)),
-Command::Run(args) => container(ContainerCommand::Run(args)),
-Command::Create(args) => container(ContainerCommand::Create(args)),
-Command::Start(args) => container(ContainerCommand::Start(args)),
-Command::Stop(args) => container(ContainerCommand::Stop(args)),
-Command::Restart(args) => container(ContainerCommand::Restart(args)),
-Command::Kill(args) => container(ContainerCommand::Kill(args)),
-Command::Pause(args) => container(ContainerCommand::Pause(args)),
-Command::Unpause(args) => container(ContainerCommand::Unpause(args)),
-Command::Rm(args) => container(ContainerCommand::Rm(args)),
-Command::Rename(args) => container(ContainerCommand::Rename(args)),
-Command::Update(args) => container(ContainerCommand::Update(args)),
-Command::Ps(args) => container(ContainerCommand::Ls(args)),
-Command::Logs(args) => container(ContainerCommand::Logs(args)),
-Command::Exec(args) => container(ContainerCommand::Exec(args)),
-Command::Attach(args) => container(ContainerCommand::Attach(args)),
-Command::Wait(args) => container(ContainerCommand::Wait(args)),
-Command::Stats(args) => container(ContainerCommand::Stats(args)),
-Command::Top(args) => container(ContainerCommand::Top(args)),
-Command::Port(args) => container(ContainerCommand::Port(args)),
-Command::Cp(args) => container(ContainerCommand::Cp(args)),
-Command::Diff(args) => container(ContainerCommand::Diff(args)),
-Command::Export(args) => container(ContainerCommand::Export(args)),
-Command::Commit(args) => container(ContainerCommand::Commit(args)),
-Command::Import(args) => image(ImageCommand::Import(args)),
-Command::Build(args) => image(ImageCommand::Build(args)),
-Command::Pull(args) => image(ImageCommand::Pull(args)),
-Command::Push(args) => image(ImageCommand::Push(args)),
-Command::Tag(args) => image(ImageCommand::Tag(args)),
-Command::History(args) => image(ImageCommand::History(args)),
-Command::Save(args) => image(ImageCommand::Save(args)),
-Command::Load(args) => image(ImageCommand::Load(args)),
-Command::Images(args) => image(ImageCommand::Ls(args)),
-Command::Rmi(args) => image(ImageCommand::Rm(args)),
-Command::Doctor(args) => system(SystemCommand::Doctor(args)),
-Command::Events(args) => system(SystemCommand::Events(args)),
-Command::Info(args) => system(SystemCommand::Info(args)),
-Command::System(Noun { verb: SystemCommand::Install(args) }) => Verb::Install(args),
-Command::System(Noun { verb }) => system(verb),
-Command::Alert(Noun { verb }) => Verb::Host(HostVerb::Alert(verb)),
-Command::Builder(Noun { verb }) => Verb::Host(HostVerb::Builder(verb)),
-Command::Container(Noun { verb }) => Verb::Host(HostVerb::Container(verb)),
-Command::Image(Noun { verb }) => Verb::Host(HostVerb::Image(verb)),
-Command::Manifest(Noun { verb }) => Verb::Host(HostVerb::Manifest(verb)),
-Command::Network(Noun { verb }) => Verb::Host(HostVerb::Network(verb)),
-Command::Volume(Noun { verb }) => Verb::Host(HostVerb::Volume(verb)),
-Command::Compose(args) => Verb::Host(HostVerb::Compose(args)),
-Command::Adopt(args) => Verb::Host(HostVerb::Adopt(args)),
-Command::DockerSocket(args) => Verb::Host(HostVerb::DockerSocket(args)),
-Command::Inspect(args) => Verb::Host(HostVerb::Inspect(args)),
-Command::Search(args) => Verb::Host(HostVerb::Search(args)),
-Command::Ui(args) => Verb::Host(HostVerb::Ui(args)),
-Command::Version(args) => Verb::Host(HostVerb::Version(args)),
-Command::Why(args) => Verb::Host(HostVerb::Why(args)),
-#[cfg(target_os = "linux")]
-Command::Internal(Noun { verb }) => Verb::Host(HostVerb::Internal(verb)),
-#[cfg(target_os = "linux")]
-Command::Lab(Noun { verb }) => Verb::Host(HostVerb::Lab(verb)),
-Command::Certificate(Noun { verb }) => Verb::Certificate(verb),
-Command::Cluster(Noun { verb }) => Verb::Cluster(verb),
-Command::Config(Noun { verb }) => Verb::Config(verb),
-Command::Context(Noun { verb }) => Verb::Context(verb),
-Command::Key(Noun { verb }) => Verb::Key(verb),
-Command::Node(Noun { verb }) => Verb::Node(verb),
-Command::Secret(Noun { verb }) => Verb::Secret(verb),
-Command::Service(Noun { verb }) => Verb::Service(verb),
-Command::Stack(Noun { verb }) => Verb::Stack(verb),
-Command::Task(Noun { verb }) => Verb::Task(verb),
-Command::Completion(args) => Verb::Completion(args),
-Command::Login(args) => Verb::Login(args),
-Command::Logout(args) => Verb::Logout(args),
-}
-}
+    fn from(command: Command) -> Verb {
+        let container = |verb| Verb::Host(HostVerb::Container(verb));
+        let image = |verb| Verb::Host(HostVerb::Image(verb));
+        let system = |verb| Verb::Host(HostVerb::System(verb));
+        let compose = |project, command| {
+            let settings = Settings::default();
+            Verb::Host(HostVerb::Compose(Box::new(ComposeArgs {
+                project,
+                settings,
+                command,
+            })))
+        };
+        match command {
+            Command::Up(top) => compose(top.project, ComposeCommand::Up(top.args)),
+            Command::Down(top) => compose(top.project, ComposeCommand::Down(top.args)),
+            Command::Run(args) => container(ContainerCommand::Run(args)),
+            Command::Create(args) => container(ContainerCommand::Create(args)),
+            Command::Start(args) => container(ContainerCommand::Start(args)),
+            Command::Stop(args) => container(ContainerCommand::Stop(args)),
+            Command::Restart(args) => container(ContainerCommand::Restart(args)),
+            Command::Kill(args) => container(ContainerCommand::Kill(args)),
+            Command::Pause(args) => container(ContainerCommand::Pause(args)),
+            Command::Unpause(args) => container(ContainerCommand::Unpause(args)),
+            Command::Rm(args) => container(ContainerCommand::Rm(args)),
+            Command::Rename(args) => container(ContainerCommand::Rename(args)),
+            Command::Update(args) => container(ContainerCommand::Update(args)),
+            Command::Ps(args) => container(ContainerCommand::Ls(args)),
+            Command::Logs(args) => container(ContainerCommand::Logs(args)),
+            Command::Exec(args) => container(ContainerCommand::Exec(args)),
+            Command::Attach(args) => container(ContainerCommand::Attach(args)),
+            Command::Wait(args) => container(ContainerCommand::Wait(args)),
+            Command::Stats(args) => container(ContainerCommand::Stats(args)),
+            Command::Top(args) => container(ContainerCommand::Top(args)),
+            Command::Port(args) => container(ContainerCommand::Port(args)),
+            Command::Cp(args) => container(ContainerCommand::Cp(args)),
+            Command::Diff(args) => container(ContainerCommand::Diff(args)),
+            Command::Export(args) => container(ContainerCommand::Export(args)),
+            Command::Commit(args) => container(ContainerCommand::Commit(args)),
+            Command::Import(args) => image(ImageCommand::Import(args)),
+            Command::Build(args) => image(ImageCommand::Build(args)),
+            Command::Pull(args) => image(ImageCommand::Pull(args)),
+            Command::Push(args) => image(ImageCommand::Push(args)),
+            Command::Tag(args) => image(ImageCommand::Tag(args)),
+            Command::History(args) => image(ImageCommand::History(args)),
+            Command::Save(args) => image(ImageCommand::Save(args)),
+            Command::Load(args) => image(ImageCommand::Load(args)),
+            Command::Images(args) => image(ImageCommand::Ls(args)),
+            Command::Rmi(args) => image(ImageCommand::Rm(args)),
+            Command::Doctor(args) => system(SystemCommand::Doctor(args)),
+            Command::Events(args) => system(SystemCommand::Events(args)),
+            Command::Info(args) => system(SystemCommand::Info(args)),
+            Command::System(Noun {
+                verb: SystemCommand::Install(args),
+            }) => Verb::Install(args),
+            Command::System(Noun { verb }) => system(verb),
+            Command::Alert(Noun { verb }) => Verb::Host(HostVerb::Alert(verb)),
+            Command::Builder(Noun { verb }) => Verb::Host(HostVerb::Builder(verb)),
+            Command::Container(Noun { verb }) => Verb::Host(HostVerb::Container(verb)),
+            Command::Image(Noun { verb }) => Verb::Host(HostVerb::Image(verb)),
+            Command::Manifest(Noun { verb }) => Verb::Host(HostVerb::Manifest(verb)),
+            Command::Network(Noun { verb }) => Verb::Host(HostVerb::Network(verb)),
+            Command::Volume(Noun { verb }) => Verb::Host(HostVerb::Volume(verb)),
+            Command::Compose(args) => Verb::Host(HostVerb::Compose(args)),
+            Command::Adopt(args) => Verb::Host(HostVerb::Adopt(args)),
+            Command::DockerSocket(args) => Verb::Host(HostVerb::DockerSocket(args)),
+            Command::Inspect(args) => Verb::Host(HostVerb::Inspect(args)),
+            Command::Search(args) => Verb::Host(HostVerb::Search(args)),
+            Command::Ui(args) => Verb::Host(HostVerb::Ui(args)),
+            Command::Version(args) => Verb::Host(HostVerb::Version(args)),
+            Command::Why(args) => Verb::Host(HostVerb::Why(args)),
+            #[cfg(target_os = "linux")]
+            Command::Internal(Noun { verb }) => Verb::Host(HostVerb::Internal(verb)),
+            #[cfg(target_os = "linux")]
+            Command::Lab(Noun { verb }) => Verb::Host(HostVerb::Lab(verb)),
+            Command::Certificate(Noun { verb }) => Verb::Certificate(verb),
+            Command::Cluster(Noun { verb }) => Verb::Cluster(verb),
+            Command::Config(Noun { verb }) => Verb::Config(verb),
+            Command::Context(Noun { verb }) => Verb::Context(verb),
+            Command::Key(Noun { verb }) => Verb::Key(verb),
+            Command::Node(Noun { verb }) => Verb::Node(verb),
+            Command::Secret(Noun { verb }) => Verb::Secret(verb),
+            Command::Service(Noun { verb }) => Verb::Service(verb),
+            Command::Stack(Noun { verb }) => Verb::Stack(verb),
+            Command::Task(Noun { verb }) => Verb::Task(verb),
+            Command::Completion(args) => Verb::Completion(args),
+            Command::Login(args) => Verb::Login(args),
+            Command::Logout(args) => Verb::Logout(args),
+        }
+    }
 }

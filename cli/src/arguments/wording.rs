@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use clap::{Command, CommandFactory};
 
-use crate::arguments::line::CommandLine;
 use super::without_global_options;
+use crate::arguments::line::CommandLine;
 
 /// `--help` of a command line, on a terminal of 100 columns.
 fn help(root: &Command, path: &str) -> String {
@@ -38,6 +38,23 @@ fn check(name: &str, helps: &[(String, String)]) {
     let text = texts.collect::<Vec<_>>().join("\n\n");
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
         insta::assert_snapshot!(name, text);
+    });
+}
+
+/// `tests/rules` reads this list.
+#[test]
+fn command_names() {
+    fn names(command: &Command, path: &str, found: &mut Vec<String>) {
+        for verb in command.get_subcommands() {
+            let path = format!("{path}{}", verb.get_name());
+            found.push(path.clone());
+            names(verb, &format!("{path} "), found);
+        }
+    }
+    let mut found = Vec::new();
+    names(CommandLine::tree(), "", &mut found);
+    insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
+        insta::assert_snapshot!("commands", found.join("\n"));
     });
 }
 

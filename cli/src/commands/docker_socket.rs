@@ -9,7 +9,6 @@ use crate::invocation::Invocation;
 
 const PROGRAM: &str = "mini-docker-api";
 
-
 /// Returns only if the server can't be executed. It keeps this process's ID, to which systemd has
 /// addressed its sockets.
 pub(crate) fn serve(args: DockerSocketArgs, invocation: &Invocation) -> Outcome {

@@ -58,49 +58,50 @@ use crate::invocation::Invocation;
 
 /// Runs a verb on this machine.
 pub(crate) fn perform(verb: Verb, invocation: &Invocation) -> Outcome {
-match verb {
-Verb::Certificate(verb) => certificate::perform(verb, invocation),
-Verb::Cluster(verb) => cluster::perform(verb, invocation),
-Verb::Config(verb) => config::perform(verb, invocation),
-Verb::Context(verb) => context::perform(verb),
-Verb::Key(verb) => key::perform(verb, invocation),
-Verb::Node(verb) => node::perform(verb, invocation),
-Verb::Secret(verb) => secret::perform(verb, invocation),
-Verb::Service(verb) => service::perform(verb, invocation),
-Verb::Stack(verb) => stack::perform(verb, invocation),
-Verb::Task(verb) => task::perform(verb, invocation),
-Verb::Completion(args) => completion::completion(&args),
-Verb::Install(args) => install::install(&args),
-Verb::Login(args) => login::login(&args, invocation),
-Verb::Logout(args) => logout::logout(&args),
-Verb::Host(verb) => match invocation.this_host {
-Some(host) => host.perform(verb, invocation),
-None => Err(Failure::new("this command works only on Linux; log in to a server and run it there")),
-},
-}
+    match verb {
+        Verb::Certificate(verb) => certificate::perform(verb, invocation),
+        Verb::Cluster(verb) => cluster::perform(verb, invocation),
+        Verb::Config(verb) => config::perform(verb, invocation),
+        Verb::Context(verb) => context::perform(verb),
+        Verb::Key(verb) => key::perform(verb, invocation),
+        Verb::Node(verb) => node::perform(verb, invocation),
+        Verb::Secret(verb) => secret::perform(verb, invocation),
+        Verb::Service(verb) => service::perform(verb, invocation),
+        Verb::Stack(verb) => stack::perform(verb, invocation),
+        Verb::Task(verb) => task::perform(verb, invocation),
+        Verb::Completion(args) => completion::completion(&args),
+        Verb::Install(args) => install::install(&args),
+        Verb::Login(args) => login::login(&args, invocation),
+        Verb::Logout(args) => logout::logout(&args),
+        #[cfg(target_os = "linux")]
+        Verb::Host(verb) if invocation.this_host.is_some() => perform_on_host(verb, invocation),
+        Verb::Host(_) => Err(Failure::new(
+            "this command works only on Linux; log in to a server and run it there",
+        )),
+    }
 }
 
 /// Runs a verb that needs Linux.
 #[cfg(target_os = "linux")]
-pub(crate) fn perform_on_host(verb: HostVerb, invocation: &Invocation) -> Outcome {
-match verb {
-HostVerb::Alert(verb) => alert::perform(verb, invocation),
-HostVerb::Builder(verb) => builder::perform(verb, invocation),
-HostVerb::Container(verb) => container::perform(verb, invocation),
-HostVerb::Image(verb) => image::perform(verb, invocation),
-HostVerb::Manifest(verb) => manifest::perform(verb, invocation),
-HostVerb::Network(verb) => network::perform(verb, invocation),
-HostVerb::Volume(verb) => volume::perform(verb, invocation),
-HostVerb::System(verb) => system::perform(verb, invocation),
-HostVerb::Internal(verb) => internal::perform(verb, invocation),
-HostVerb::Lab(verb) => lab::perform(verb),
-HostVerb::Compose(args) => compose::perform(*args, invocation),
-HostVerb::Adopt(args) => adopt::adopt(&args, invocation),
-HostVerb::DockerSocket(args) => docker_socket::serve(args, invocation),
-HostVerb::Inspect(args) => inspect::inspect(args, invocation),
-HostVerb::Search(args) => image::search::search(&args, invocation),
-HostVerb::Ui(args) => ui::ui(args, invocation),
-HostVerb::Version(args) => system::version::version(args, invocation),
-HostVerb::Why(args) => why::why(&args, invocation),
-}
+fn perform_on_host(verb: HostVerb, invocation: &Invocation) -> Outcome {
+    match verb {
+        HostVerb::Alert(verb) => alert::perform(verb, invocation),
+        HostVerb::Builder(verb) => builder::perform(verb, invocation),
+        HostVerb::Container(verb) => container::perform(verb, invocation),
+        HostVerb::Image(verb) => image::perform(verb, invocation),
+        HostVerb::Manifest(verb) => manifest::perform(verb, invocation),
+        HostVerb::Network(verb) => network::perform(verb, invocation),
+        HostVerb::Volume(verb) => volume::perform(verb, invocation),
+        HostVerb::System(verb) => system::perform(verb, invocation),
+        HostVerb::Internal(verb) => internal::perform(verb, invocation),
+        HostVerb::Lab(verb) => lab::perform(verb),
+        HostVerb::Compose(args) => compose::perform(*args, invocation),
+        HostVerb::Adopt(args) => adopt::adopt(&args, invocation),
+        HostVerb::DockerSocket(args) => docker_socket::serve(args, invocation),
+        HostVerb::Inspect(args) => inspect::inspect(args, invocation),
+        HostVerb::Search(args) => image::search::search(&args, invocation),
+        HostVerb::Ui(args) => ui::ui(args, invocation),
+        HostVerb::Version(args) => system::version::version(args, invocation),
+        HostVerb::Why(args) => why::why(&args, invocation),
+    }
 }

@@ -9,9 +9,8 @@ use engine::{Config, Credentials, Engine, PullOptions, Reference};
 use model::{Platform, StackSpec};
 use nix::sys::stat::{Mode, umask};
 
-use crate::arguments::verb::HostVerb;
 use crate::commands::stack;
-use crate::failure::{Failure, Outcome};
+use crate::failure::Failure;
 use crate::invocation::{Invocation, Lookups, Sites, ThisHost};
 
 impl Invocation {
@@ -82,10 +81,6 @@ impl Invocation {
 pub(super) struct Linux;
 
 impl ThisHost for Linux {
-    fn perform(&self, verb: HostVerb, invocation: &Invocation) -> Outcome {
-        crate::commands::perform_on_host(verb, invocation)
-    }
-
     fn build(
         &self,
         project: &Project,

@@ -18,7 +18,10 @@ pub fn main() -> ExitCode {
 }
 
 fn perform(line: CommandLine) -> Outcome {
-    let Command::Internal(Noun { verb: InternalCommand::Forwarded(args) }) = &line.command else {
+    let Command::Internal(Noun {
+        verb: InternalCommand::Forwarded(args),
+    }) = &line.command
+    else {
         return dispatch::typed_here(line, Some(&Linux));
     };
     let (caller, words) = args.receive()?;

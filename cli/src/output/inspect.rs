@@ -3,8 +3,8 @@
 use console::print_error;
 use serde_json::Value;
 
-use crate::failure::{Failure, Outcome, print};
 use super::format::inspection;
+use crate::failure::{Failure, Outcome, print};
 
 /// Looks up every name, reports errors, and prints the objects that were found.
 pub(crate) fn several(

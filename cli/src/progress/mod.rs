@@ -10,8 +10,8 @@ use std::io::{self, IsTerminal, Write};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use rate::Rate;
 use console::screen::Screen;
+use rate::Rate;
 use view::{LayerState, LayerView, frame};
 
 /// Between two drawings.

@@ -108,11 +108,11 @@ pub(crate) fn frame(layers: &[LayerView], rows: usize, columns: usize) -> Vec<St
 /// One line, with a bar if there is enough room.
 fn line(layer: &LayerView, columns: usize) -> String {
     let words = layer.state.words();
-    let (done, total) = match layer.state {
-        LayerState::Downloading { done, total }
-        | LayerState::Extracting { done, total }
-        | LayerState::Uploading { done, total } => (done, total),
-        _ => return cut(&format!("{}: {words}", layer.name), columns),
+    let (LayerState::Downloading { done, total }
+    | LayerState::Extracting { done, total }
+    | LayerState::Uploading { done, total }) = layer.state
+    else {
+        return cut(&format!("{}: {words}", layer.name), columns);
     };
     let mut figures = if total > 0 {
         format!("{}/{}", decimal(done), decimal(total))

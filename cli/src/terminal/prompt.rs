@@ -1,6 +1,6 @@
 //! Questions that a person answers at a terminal.
 
-use std::io::{BufRead, IsTerminal, self, stdin};
+use std::io::{self, BufRead, IsTerminal, stdin};
 
 use console::print_stderr;
 use console::raw::RawMode;

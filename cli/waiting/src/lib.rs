@@ -230,11 +230,11 @@ fn passes(status: &Status) -> bool {
 /// waited for, `left` what continues after an interrupt: `the update`.
 pub fn report(what: &str, left: &str, ended: &WaitOutcome) -> i32 {
     if let WaitOutcome::Held(ways) = ended {
-        for way in ways.iter() {
+        for way in ways {
             print_stderr(&format!("{way}\n"));
         }
     }
-    for line in messages(what, left, ended).iter() {
+    for line in &messages(what, left, ended) {
         print_error(line);
     }
     match ended {

@@ -69,7 +69,7 @@ pub fn load(
         };
         let mut images = contents::images(&archive, store, options.platform.as_ref())?;
         if options.without_names {
-            for image in images.iter_mut() {
+            for image in &mut images {
                 image.names.clear();
             }
         }

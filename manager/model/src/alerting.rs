@@ -2,9 +2,6 @@
 
 use crate::Meta;
 
-/// The feature level from which managers can store [`Alerting`].
-pub const ALERTING_LEVEL: u32 = 11;
-
 /// Where the alerts of a cluster go, and which were sent. There is at most one. The leader's
 /// `minid` runs `minictl alert check`, which reads and writes it.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]

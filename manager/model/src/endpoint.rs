@@ -6,9 +6,6 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use crate::{Cluster, EndpointMode, Node, PortSpec};
 
-/// The feature level from which nodes encrypt all traffic between public addresses.
-pub const PUBLIC_TUNNELS_LEVEL: u32 = 13;
-
 /// A node, to others.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Peer {
@@ -38,19 +35,14 @@ impl Peer {
     /// Describes a node of a cluster to the others.
     pub fn of(node: &Node, cluster: Option<&Cluster>) -> Peer {
         let description = &node.description;
-        let is_wanted = cluster.is_some_and(|cluster| {
-            cluster.spec.encrypt_public != Some(false)
-                && cluster.feature_level >= PUBLIC_TUNNELS_LEVEL
-        });
+        let is_wanted = cluster.is_some_and(|cluster| cluster.spec.encrypt_public != Some(false));
         Peer {
             node_id: node.id.clone(),
             hostname: description.hostname.clone(),
             number: node.number,
             address: node.status.address.clone(),
             tunnel_key: description.tunnel_key.clone(),
-            encrypts_public: is_wanted
-                && !description.tunnel_key.is_empty()
-                && description.feature_level >= PUBLIC_TUNNELS_LEVEL,
+            encrypts_public: is_wanted && !description.tunnel_key.is_empty(),
         }
     }
 

@@ -2,12 +2,6 @@
 
 use std::collections::BTreeMap;
 
-/// The feature level that deploy keys need. Older managers would forget them.
-pub const KEYS_LEVEL: u32 = 11;
-
-/// The feature level from which a deploy key can have quotas other than the defaults.
-pub const QUOTAS_LEVEL: u32 = 13;
-
 /// The record of a deploy key. It has nothing secret: the holder has a certificate with this ID.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct DeployKey {

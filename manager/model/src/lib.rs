@@ -94,10 +94,5 @@ spec::into_message!(
 /// The feature level of this program. The cluster's level is raised when every manager supports it,
 /// and a manager refuses to start if the cluster's level is higher than its own.
 ///
-/// Level 9 has added [volumes](volume::VOLUMES_LEVEL), level 10 [HTTPS](site::HTTPS_LEVEL),
-/// level 11 [deploy keys](key::KEYS_LEVEL), [alerts](alerting::ALERTING_LEVEL) and
-/// [log drivers](retention::LOGS_LEVEL), level 12
-/// [proven backups](volume::PROVEN_BACKUPS_LEVEL), and level 13
-/// [encryption between public addresses](endpoint::PUBLIC_TUNNELS_LEVEL) and
-/// [several sites of a service](site::SEVERAL_SITES_LEVEL). Nothing depends on the lower ones.
+/// Nothing depends on a lower level yet. A feature that an earlier release would misread raises it.
 pub const FEATURE_LEVEL: u32 = 13;

@@ -4,9 +4,6 @@ use std::time::Duration;
 
 use spec::disk::CacheLimits;
 
-/// The feature level that has added [`DiskRetention`], the logs of removed tasks, and log drivers.
-pub const LOGS_LEVEL: u32 = 11;
-
 const WEEK_S: u64 = 7 * 24 * 3600;
 
 /// The limits for old logs, unused images and the build cache. They apply to each node.

@@ -6,11 +6,6 @@ use std::net::Ipv4Addr;
 
 use crate::{HttpRules, Meta};
 
-/// The feature level that has added these objects, and most HTTP labels.
-pub const HTTPS_LEVEL: u32 = 10;
-/// The feature level from which a service can have several sites, and tasks can speak HTTPS.
-pub const SEVERAL_SITES_LEVEL: u32 = 13;
-
 /// The authority that issues a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Authority {

@@ -70,7 +70,8 @@
 //! - **A task never changes its node, and its state only moves forward.** A report that would take
 //!   it back is dropped. To run elsewhere, the slot gets another task. No task starts while another
 //!   one of its slot may be alive, except when it replaces that one start-first. On a node that is
-//!   down, no task counts as alive: all are replaced at once, and ended when the node comes back.
+//!   down, only a task with a lease counts as alive, until the node is fenced. The others are
+//!   replaced at once, and ended when the node comes back.
 //! - **A slot stays with its data**, which is the exception to that. The scheduler stores a
 //!   `DataClaim` before it assigns a task with a local volume or a bind mount. Nodes report which
 //!   volumes and paths they have, and reject a task whose claimed data is missing

@@ -97,7 +97,7 @@ impl EventJournal {
             let later = self
                 .records(segment)?
                 .filter(|record| record.version > after_version);
-            let records = Vec::from_iter(later);
+            let records = later.collect::<Vec<_>>();
             if !records.is_empty() {
                 return Ok(records);
             }

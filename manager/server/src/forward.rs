@@ -19,14 +19,14 @@ use tonic::{Code, Status};
 use tower::{Service, ServiceExt};
 use tracing::Instrument;
 
+use crate::access::MAX_ID_LENGTH;
+use crate::access::{Caller, Connection, Refusal, admit};
 use crate::actor;
 use crate::budget::Budgets;
 use crate::clock::now_ms;
 use crate::complete_body::CompleteBody;
-use crate::gate::MAX_ID_LENGTH;
-use crate::gate::{Caller, Connection, Refusal, admit};
+use crate::handlers::for_keys;
 use crate::manager::{Leader, Manager};
-use crate::services::for_keys;
 use crate::unauthenticated::MAX_UNAUTHENTICATED_BYTES;
 
 /// How long a request waits for a leader to be found.

@@ -11,7 +11,7 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tower::util::MapRequestLayer;
 
-use crate::gate::Connection;
+use crate::access::Connection;
 use crate::listener::Listening;
 use crate::tls::Tls;
 

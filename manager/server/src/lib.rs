@@ -2,9 +2,9 @@
 //! A running manager. It keeps a replica of the cluster's state, serves people and nodes, issues
 //! certificates, and runs the leader's tasks.
 //!
-//! A request passes three stages: [`gate`] checks the caller's access, [`forward`] sends it to the
-//! leader if another manager leads, and [`services`] answers it. Decisions that need no network are
-//! pure functions beside them.
+//! A request passes three stages: [`access`] checks the caller's access, [`forward`] sends it to
+//! the leader if another manager leads, and [`handlers`] answers it. Decisions that need no network
+//! are pure functions beside them.
 //!
 //! Invariants:
 //! - The role and cluster of a caller are checked for every request, against its certificate *and*
@@ -17,12 +17,12 @@
 //! # `minictl node update --label-add disk=ssd node4`
 //!
 //! ```text
-//! minictl ── socket ── minid node2 ── gate        who asks, and may they?          a person on this socket: yes
+//! minictl ── socket ── minid node2 ── access      who asks, and may they?          a person on this socket: yes
 //!    same request ID       │
 //!    until answered,       ├────────── forward    does this manager lead?          no: forward to the leader, in the caller's name
 //!    at most 15 s          ▼
-//!                     minid node1 ── gate         a manager forwards for a person: yes
-//!                          ├────────── services   builds a transaction on the current state (versions, term, request ID)
+//!                     minid node1 ── access       a manager forwards for a person: yes
+//!                          ├────────── handlers   builds a transaction on the current state (versions, term, request ID)
 //!                          ├────────── proposer   up to 200 waiting transactions become one log entry
 //!                          ├────────── consensus  sends the entry to the others and writes it to disk, until a majority has synced it
 //!                          ├────────── store      every manager applies it, and checks again that its base has not changed
@@ -30,11 +30,11 @@
 //!                        reply    the new version, or the reason why not; if another change came first: built again, at most ten times
 //! ```
 //!
-//! - **Access check** (`gate`). Only a manager may ask in somebody's name. A manager that is behind
-//!   does not know yet who was promoted. So it accepts on the Raft service whoever shows a newer
-//!   certificate than it knows (otherwise it could never catch up), and leaves refusals that rest
-//!   on its own view to the leader. A removed node is refused by every manager that knows of the
-//!   removal.
+//! - **Access check** (`access`). Only a manager may ask in somebody's name. A manager that is
+//!   behind does not know yet who was promoted. So it accepts on the Raft service whoever shows a
+//!   newer certificate than it knows (otherwise it could never catch up), and leaves refusals that
+//!   rest on its own view to the leader. A removed node is refused by every manager that knows of
+//!   the removal.
 //! - **Forwarding.** A request is forwarded once at most. Without a leader, it waits for five
 //!   seconds. If the leader is lost while it answers, the answer ends with an error status, and a
 //!   node that connects in the meantime keeps its connection and is sent on to the next leader.
@@ -48,7 +48,7 @@
 //! and no certificate yet. Nodes may call `Dispatcher` and `Images`; managers may call `Raft`,
 //! `Membership`, `Control` and `ImageUpload`. People use the socket, where `minid` answers `Host`
 //! and the manager on this host, if there is one, answers `Control` and `ImageUpload`; or they use
-//! TLS with a manager's certificate. Deploy keys get a part of these two: `services/for_keys.rs`.
+//! TLS with a manager's certificate. Deploy keys get a part of these two: `handlers/for_keys.rs`.
 //!
 //! # The session of a node
 //!
@@ -97,13 +97,14 @@
 //! | question | look in |
 //! |---|---|
 //! | Why was this connection to a manager closed? | `unauthenticated.rs` |
-//! | Why was this node turned away? | `services/description.rs` |
+//! | Why was this node turned away? | `handlers/description.rs` |
 //! | When is a node down? | `sessions.rs` |
-//! | What is wrong with the cluster? | `services/diagnose/` |
-//! | Which tasks does the dashboard show? | `services/overview/`, `agent/frontend/dashboard/src/headline.rs` |
+//! | What is wrong with the cluster? | `handlers/diagnose/` |
+//! | Which tasks does the dashboard show? | `handlers/overview/`, `agent/frontend/dashboard/src/headline.rs` |
 //! | Which nodes have acknowledged a change? | `dispatcher/acks.rs`, `manager/orchestrator/src/acks.rs` |
 //! | Which node gets the packets if two have the same address? | `dispatcher/topology/addresses.rs` |
 
+mod access;
 mod actor;
 mod background;
 pub mod backup;
@@ -116,7 +117,7 @@ mod errands;
 mod event_journal;
 mod failure;
 mod forward;
-mod gate;
+mod handlers;
 mod image_port;
 mod image_tracker;
 mod leader;
@@ -126,20 +127,19 @@ mod metrics;
 mod proposer;
 mod raft_runtime;
 mod replica;
-mod services;
 mod sessions;
 mod start;
 mod tls;
 mod transport;
 mod unauthenticated;
 
+#[cfg(any(test, feature = "fuzz"))]
+pub use handlers::fuzz;
+pub use handlers::{check_pools, check_spec, refuse_beside_majority};
 pub use image_port::serve_nodes;
 pub use listener::Listening;
 pub use manager::{HostAddress, Manager, ManagerError, ManagerSetup, manager_addresses, timings};
 pub use metrics::{Metric, MetricKind, metrics_text};
 pub use replica::Replica;
-#[cfg(any(test, feature = "fuzz"))]
-pub use services::fuzz;
-pub use services::{check_pools, check_spec, refuse_beside_majority};
 pub use tls::Tls;
 pub use transport::runs_elsewhere;

@@ -16,8 +16,8 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
+use crate::access::{Connection, is_revoked};
 use crate::clock::now_ms;
-use crate::gate::{Connection, is_revoked};
 use crate::replica::Replica;
 use crate::tls::Tls;
 use crate::unauthenticated::{

@@ -39,9 +39,9 @@ use diagnosis::Subject;
 use model::{NodeState, TaskState};
 use store::View;
 
+use crate::handlers::subject::{node_subject, service_subject};
+use crate::handlers::{certificates, diagnose};
 use crate::manager::Manager;
-use crate::services::subject::{node_subject, service_subject};
-use crate::services::{certificates, diagnose};
 
 /// A number under a name.
 #[derive(Clone, Debug, PartialEq)]

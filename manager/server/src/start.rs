@@ -16,7 +16,7 @@ use crate::budget::Budgets;
 use crate::forward::{Gateway, Origin};
 use crate::listener::{Incoming, Listening};
 use crate::manager::{Manager, ManagerError, ManagerSetup};
-use crate::{leader, services};
+use crate::{handlers, leader};
 
 /// The maximum number of requests that another manager may cancel at once. It forwards those of
 /// many nodes. Clients that cancel more are disconnected, because it may be an attack.
@@ -57,7 +57,7 @@ impl Manager {
         let serving_raft = serve(manager.clone(), raft, for_nodes(), closed);
         manager.raft_runtime().spawn(serving_raft);
         manager.spawn(leader::lead(manager.clone()));
-        manager.spawn(services::events::record(manager.clone()));
+        manager.spawn(handlers::events::record(manager.clone()));
         Ok(manager)
     }
 
@@ -65,7 +65,7 @@ impl Manager {
     pub async fn answer(&self, request: Request<Body>) -> Response<Body> {
         let gateway = Gateway {
             manager: self.clone(),
-            routes: services::routes(self),
+            routes: handlers::routes(self),
             origin: Origin::Socket,
             budgets: Budgets::default(),
         };
@@ -102,7 +102,7 @@ async fn serve(
     server: Server,
     mut closed: watch::Receiver<()>,
 ) {
-    let routes = services::routes(&manager);
+    let routes = handlers::routes(&manager);
     let budgets = Budgets::default();
     let gateway = tower::layer::layer_fn(move |routes: Routes| Gateway {
         manager: manager.clone(),

@@ -8,7 +8,7 @@ use super::arguments::{Id, parsed, usage, value};
 use super::global::Global;
 use crate::error::Result;
 use crate::id::ContainerId;
-use crate::options::{CreateOptions, StartGate, Terminal};
+use crate::options::{CreateOptions, StartBarrier, Terminal};
 use crate::{detach, notify};
 
 pub(super) const HELP: &str = "\
@@ -40,7 +40,7 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
         }
     }
     let (id, bundle, mut options) = arguments.finish(global)?;
-    options.start_gate = StartGate::Open;
+    options.start_barrier = StartBarrier::Open;
     global.runtime.create(&id, &bundle, options).map(|_| 0)
 }
 

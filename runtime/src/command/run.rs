@@ -13,7 +13,7 @@ use super::start;
 use super::stdio::StdioForwarder;
 use crate::error::Result;
 use crate::notify::Proxy;
-use crate::options::{CheckpointOptions, CreateOptions, StartGate};
+use crate::options::{CheckpointOptions, CreateOptions, StartBarrier};
 
 pub(super) const HELP: &str = "\
 Create and start a container, wait until it exits, and delete it
@@ -79,7 +79,7 @@ fn run_from(
     options.checkpoint = checkpoint;
     if detach {
         let options = CreateOptions {
-            start_gate: StartGate::Open,
+            start_barrier: StartBarrier::Open,
             ..options
         };
         global.runtime.create(&id, &bundle, options)?;

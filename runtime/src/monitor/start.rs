@@ -21,7 +21,7 @@ use crate::cgroup::Cgroups;
 use crate::log::{LogWriter, Rotation, Stream};
 use crate::sys::descriptors;
 use crate::{
-    ContainerId, CreateOptions, Created, Error, ErrorKind, Result, Runtime, StartGate, Stdio,
+    ContainerId, CreateOptions, Created, Error, ErrorKind, Result, Runtime, StartBarrier, Stdio,
     Terminal,
 };
 
@@ -133,7 +133,7 @@ fn create(
     let create = CreateOptions {
         stdio: Stdio::Given(streams),
         terminal: Terminal::Caller,
-        start_gate: StartGate::Held,
+        start_barrier: StartBarrier::Held,
         die_with_parent: true,
         external: options.external_runtime.clone(),
         ..CreateOptions::default()

@@ -9,8 +9,8 @@ use nix::errno::Errno;
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::setsid;
 
+use super::barrier::Listener;
 use super::enter;
-use super::gate::Listener;
 use super::program::{self, ExecContext, PreparedExec};
 use super::sync::{Channel, Report};
 use crate::cgroup::Entry;
@@ -33,7 +33,7 @@ pub(crate) struct Setup {
     pub(crate) plan: Plan,
     pub(crate) channel: Channel,
     /// Waits here for the start; otherwise on the channel.
-    pub(crate) gate: Option<Listener>,
+    pub(crate) barrier: Option<Listener>,
     pub(crate) entry: Entry,
     /// It still has to join the unified cgroup.
     pub(crate) join_unified: bool,
@@ -107,7 +107,7 @@ fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Inf
     let Setup {
         mut plan,
         channel,
-        gate,
+        barrier,
         entry,
         proc,
         streams,
@@ -123,16 +123,16 @@ fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Inf
         process::die_with_parent(false)
             .map_err(Error::sys("withdraw", "a signal at the parent's end"))?;
     }
-    if gate.is_some() {
+    if barrier.is_some() {
         process::exit_on_signals();
     }
     channel.report(&Report::Created)?;
-    // The gate is closed here, so the container does not count as created any more when `start`
+    // The barrier is closed here, so the container does not count as created any more when `start`
     // returns.
-    let starter = match gate {
+    let starter = match barrier {
         None if channel.wait()? => None,
         None => exit_unstarted(),
-        Some(gate) => match gate.wait()? {
+        Some(barrier) => match barrier.wait()? {
             Some(starter) => Some(starter),
             None => exit_unstarted(),
         },

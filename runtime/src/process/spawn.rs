@@ -6,8 +6,8 @@ use std::time::SystemTime;
 
 use oci_spec::runtime::Hooks;
 
+use super::barrier;
 use super::enter;
-use super::gate;
 use super::init::{self, Setup};
 use super::program;
 use super::start::{Created, Starter, WaitingInit, init_died};
@@ -21,7 +21,9 @@ use crate::hooks::{self, HookState, Point};
 use crate::id::ContainerId;
 use crate::mounts::idmap::MappedMounts;
 use crate::mounts::{self, Context};
-use crate::options::{CgroupDriver, CheckpointOptions, CreateOptions, StartGate, Stdio, Terminal};
+use crate::options::{
+    CgroupDriver, CheckpointOptions, CreateOptions, StartBarrier, Stdio, Terminal,
+};
 use crate::runtime::Runtime;
 use crate::safefs::{Proc, Root};
 use crate::spec::namespaces::Kind;
@@ -50,7 +52,7 @@ pub(crate) fn create(
             "--console-socket needs process.terminal in config.json",
         )));
     }
-    let unattended = options.start_gate == StartGate::Open;
+    let unattended = options.start_barrier == StartBarrier::Open;
     if terminal_wanted && unattended && !matches!(options.terminal, Terminal::Socket(_)) {
         return Err(failed(Error::invalid(
             "process.terminal in config.json needs --console-socket, because nobody else could use the terminal",
@@ -208,9 +210,9 @@ fn make(
             partial,
         );
     }
-    let gate = match options.start_gate {
-        StartGate::Open => Some(gate::open(directory)?),
-        StartGate::Held => None,
+    let barrier = match options.start_barrier {
+        StartBarrier::Open => Some(barrier::open(directory)?),
+        StartBarrier::Held => None,
     };
     cgroups.create()?;
     let entry = cgroups.entry();
@@ -252,7 +254,7 @@ fn make(
                 mount_point,
                 plan,
                 channel: theirs,
-                gate,
+                barrier,
                 entry,
                 join_unified,
                 proc,
@@ -262,7 +264,7 @@ fn make(
         }
         Cloned::Parent(pid, pidfd) => (pid.as_raw(), pidfd),
     };
-    drop((theirs, gate, entry, console, mapped));
+    drop((theirs, barrier, entry, console, mapped));
     let pidfd = &*partial.init.insert(pidfd);
     let kept = pidfd
         .try_clone()
@@ -311,7 +313,8 @@ fn make(
         pid,
         pidfd: kept,
         terminal,
-        starter: (options.start_gate == StartGate::Held).then(|| Starter::Init(Box::new(waiting))),
+        starter: (options.start_barrier == StartBarrier::Held)
+            .then(|| Starter::Init(Box::new(waiting))),
     })
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use oci_spec::runtime::Hooks;
 
-use super::gate;
+use super::barrier;
 use super::sync::{Channel, Report};
 use crate::cgroup::Cgroups;
 use crate::error::{Error, ErrorKind, Result};
@@ -87,7 +87,7 @@ impl WaitingInit {
     }
 }
 
-/// Starts a container at its open gate. `root` is the state directory of all containers.
+/// Starts a container at its open barrier. `root` is the state directory of all containers.
 pub(crate) fn start(root: &Path, id: &ContainerId) -> Result<()> {
     let directory = StateDir::open(root, id)?;
     let wrong = |status: &str| {
@@ -106,7 +106,7 @@ pub(crate) fn start(root: &Path, id: &ContainerId) -> Result<()> {
         return Err(wrong("paused"));
     }
     let mut init = WaitingInit {
-        channel: gate::connect(directory.file())?.ok_or_else(|| wrong("running"))?,
+        channel: barrier::connect(directory.file())?.ok_or_else(|| wrong("running"))?,
         hooks: Hooks::default(),
         agent: None,
         state: HookState::of(&record),

@@ -79,11 +79,6 @@ impl Schedule {
         }
     }
 
-    /// Whether it names a time zone.
-    pub fn has_zone(&self) -> bool {
-        self.zone.is_some()
-    }
-
     fn read(text: &str) -> Result<Schedule, ScheduleError> {
         let (zone, text) = split_zone(text.trim())?;
         let text = match text.trim() {

@@ -236,9 +236,8 @@ fn the_client_says_what_it_needs() {
         unset MINI_HOST
         for verb in ps 'node ls' 'cluster init'; do refuses 'minictl context use' minictl $verb; done
         refuses 'only on Linux' minictl lab up; refuses 'only over ssh' minictl -H /run/other.sock ps
-        refuses 'no command "typo"' minictl typo; prints 'need a server' minictl --help
+        refuses 'no command "typo"' minictl typo; prints --detach minictl run --help
         refuses missing.deb minictl system install ssh://prod --package missing.deb
-        prints --detach minictl run -H ssh://prod --help
         minictl context create prod --endpoint ssh://prod; minictl context use prod
         echo 'services: {web: {image: $NAME}}' >compose.yaml; NAME=shop minictl compose config -o all; prints 'image: shop' cat all
         refuses --web minictl ui --web

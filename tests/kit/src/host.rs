@@ -54,7 +54,7 @@ impl Host {
             fs::create_dir(directory.path().join(name)).expect("a directory of the host");
         }
         let path = |name: &str| directory.path().join(name).display().to_string();
-        let environment = BTreeMap::from([
+        let mut environment = BTreeMap::from([
             ("MINI_DATA_ROOT".to_owned(), path("data")),
             ("MINI_RUN_ROOT".to_owned(), path("run")),
             ("MINI_CGROUP_PARENT".to_owned(), cgroup_parent.clone()),
@@ -64,6 +64,10 @@ impl Host {
                 "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".to_owned(),
             ),
         ]);
+        // Scripts look for the cached images.
+        if let Ok(cache) = std::env::var("MINI_CACHE") {
+            environment.insert("MINI_CACHE".to_owned(), cache);
+        }
         let namespaces = Namespaces::new();
         let mut host = Host {
             namespaces,

@@ -36,7 +36,7 @@ pub(crate) trait Mover {
     fn check_running(&self, journal: &Journal<Self::Group>) -> Result<()>;
 }
 
-/// Holds the options of `minictl adopt`, which `cli/src/adopt.rs` explains and sends.
+/// Holds the options of `minictl adopt`, which `cli/src/commands/adopt.rs` explains and sends.
 #[derive(Deserialize)]
 pub(crate) struct Options {
     pub(crate) names: BTreeSet<String>,

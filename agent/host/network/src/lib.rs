@@ -44,6 +44,7 @@ mod networks;
 pub mod nft;
 mod overlay;
 mod owner;
+mod plug;
 mod ports;
 mod protocol;
 mod release;

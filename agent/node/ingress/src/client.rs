@@ -55,8 +55,6 @@ pub struct Client {
     stream: UnixStream,
     /// Why an older program still runs.
     older: Option<String>,
-    /// Whether the process applies the options of routes.
-    knows_options: bool,
     /// The ports of the configuration that was applied. The process gets sockets for no others,
     /// whatever it asks for.
     ports: BTreeSet<u16>,
@@ -94,7 +92,6 @@ impl Client {
         match outcome {
             Ok(()) => Self::wait(socket).await,
             Err(error) => {
-                client.knows_options = identity.feature_level >= model::site::HTTPS_LEVEL;
                 client.older = Some(format!("an older ingress serves on: {error}"));
                 Ok(client)
             }
@@ -113,7 +110,6 @@ impl Client {
             socket: socket.to_owned(),
             stream,
             older: None,
-            knows_options: true,
             ports: BTreeSet::new(),
         })
     }
@@ -142,20 +138,7 @@ impl Client {
 
     /// Replaces the configuration. Once this returns, all new requests use it.
     pub async fn apply(&mut self, config: &Config) -> Result<Applied> {
-        let mut config = Box::new(config.clone());
-        // An older program would ignore rules that it doesn't know, and let everybody in.
-        for listener in config.listeners.iter_mut().filter(|_| !self.knows_options) {
-            let lacks_tls = listener.tls && listener.certificates.is_empty();
-            for route in &mut listener.routes {
-                if lacks_tls
-                    || route.tls_port.is_some()
-                    || !route.users.is_empty()
-                    || route.options != Default::default()
-                {
-                    route.backends.clear();
-                }
-            }
-        }
+        let config = Box::new(config.clone());
         self.ports = config
             .listeners
             .iter()

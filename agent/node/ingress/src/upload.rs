@@ -54,15 +54,15 @@ pub(crate) struct Stream {
     allowance: u64,
     progress: Arc<Progress>,
     /// What has to happen before the client is asked for the body.
-    gate: Option<Gate>,
+    hold: Option<Hold>,
 }
 
 /// Waits for the task's `100 Continue`. hyper sends the client one when the body is first read.
-struct Gate(Pin<Box<dyn Future<Output = ()> + Send + Sync>>);
+struct Hold(Pin<Box<dyn Future<Output = ()> + Send + Sync>>);
 
-impl std::fmt::Debug for Gate {
+impl std::fmt::Debug for Hold {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("Gate")
+        formatter.write_str("Hold")
     }
 }
 
@@ -133,12 +133,12 @@ impl Upload {
             size_hint: body.size_hint(),
             rest: Some(body),
             progress: Arc::default(),
-            gate: None,
+            hold: None,
         };
         if waits_for_task {
             let progress = stream.progress.clone();
             progress.is_withheld.store(true, Relaxed);
-            stream.gate = Some(Gate(Box::pin(async move {
+            stream.hold = Some(Hold(Box::pin(async move {
                 let _ = tokio::time::timeout(CONTINUE_TIMEOUT, progress.continued.notified()).await;
                 progress.is_withheld.store(false, Relaxed);
             })));
@@ -165,7 +165,7 @@ impl Upload {
             .size_hint()
             .exact()
             .is_some_and(|length| length <= KEPT);
-        let is_withheld = matches!(&self, Self::Stream(stream) if stream.gate.is_some());
+        let is_withheld = matches!(&self, Self::Stream(stream) if stream.hold.is_some());
         if self.is_end_stream() || !is_repeatable || !is_short || is_withheld {
             return Ok(self);
         }
@@ -265,9 +265,9 @@ impl Stream {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        if let Some(Gate(gate)) = &mut self.gate {
-            ready!(gate.as_mut().poll(context));
-            self.gate = None;
+        if let Some(Hold(hold)) = &mut self.hold {
+            ready!(hold.as_mut().poll(context));
+            self.hold = None;
         }
         let polled = match std::mem::take(&mut self.start) {
             start if start.is_empty() => self.poll_rest(context),

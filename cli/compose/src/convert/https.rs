@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::http::{self, FIRST_LABELS, LATER_LABELS, PLAIN_PORT, RulesError, TLS_PORT};
+use model::http::{self, PLAIN_PORT, RulesError, TLS_PORT};
 use model::{PortSpec, PublishMode};
 
 use super::tables::Tables;
@@ -80,11 +80,8 @@ pub(super) fn labels(
 fn read<'a>(site: &View<'a>) -> Result<(u16, Vec<(String, View<'a>)>)> {
     let fields = site.fields()?;
     let mut values = Vec::new();
-    for key in FIRST_LABELS
-        .into_iter()
-        .chain(LATER_LABELS)
-        .chain(["http2"])
-    {
+    // The port of a site is read below.
+    for key in http::KEYS.into_iter().filter(|key| *key != "port") {
         let name = key.trim_start_matches("tls.");
         match fields.get(name) {
             Some(view) => values.push((key.to_owned(), view)),

@@ -7,7 +7,7 @@ use spec::detach::DetachKeys;
 use spec::port::PortSpec;
 use spec::security::CapabilityName;
 
-use crate::arguments::compose::project::ImageArgs;
+use crate::arguments::compose::project::{ImageArgs, for_service};
 use crate::arguments::container;
 use crate::arguments::container::access::CopyArgs;
 
@@ -180,4 +180,3 @@ pub(crate) struct ExportArgs {
     #[arg(long, value_name = "NUMBER")]
     pub(crate) index: Option<u64>,
 }
-

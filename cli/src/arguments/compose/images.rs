@@ -45,7 +45,10 @@ pub(crate) struct BuildArgs {
 }
 
 /// Accepts only the value that asks for what is done anyway.
-pub(crate) fn only(value: &'static str, why: &'static str) -> impl Fn(&str) -> Result<(), String> + Clone {
+pub(crate) fn only(
+    value: &'static str,
+    why: &'static str,
+) -> impl Fn(&str) -> Result<(), String> + Clone {
     move |text| {
         (text == value)
             .then_some(())
@@ -112,4 +115,3 @@ pub(crate) struct ImagesArgs {
     #[arg(value_name = "SERVICE")]
     pub(crate) services: Vec<String>,
 }
-

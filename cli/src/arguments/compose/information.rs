@@ -229,4 +229,3 @@ pub(crate) struct VersionArgs {
     #[arg(short, long, value_parser = ["pretty", "json"], default_value = "pretty")]
     pub(crate) format: String,
 }
-

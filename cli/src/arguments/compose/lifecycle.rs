@@ -1,8 +1,9 @@
 //! The arguments of the verbs that create, start, stop and remove the containers of a project.
 
-use project::RemoveImages;
-
 use crate::arguments::compose::project::{ImageArgs, ProjectArgs, Style, Timeout};
+
+/// The options with which no logs are shown.
+const DETACHED: [&str; 3] = ["detach", "wait", "no_start"];
 
 /// Create and start the services of a compose file on this host
 #[derive(Debug, clap::Args)]
@@ -169,7 +170,14 @@ pub(crate) struct DownArgs {
     pub(crate) services: Vec<String>,
 }
 
-pub(crate) fn which_images(text: &str) -> Result<RemoveImages, &'static str> {
+/// The values of `down --rmi`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RemoveImages {
+    Local,
+    All,
+}
+
+fn which_images(text: &str) -> Result<RemoveImages, &'static str> {
     match text {
         "local" => Ok(RemoveImages::Local),
         "all" => Ok(RemoveImages::All),
@@ -307,4 +315,3 @@ pub(crate) struct WatchArgs {
     #[arg(value_name = "SERVICE")]
     pub(crate) services: Vec<String>,
 }
-

@@ -11,8 +11,14 @@ use clap::Subcommand;
 
 use containers::{AttachArgs, CommitArgs, CpArgs, ExecArgs, ExportArgs, RunArgs};
 use images::{BuildArgs, ImagesArgs, PullArgs, PushArgs};
-use information::{ConfigArgs, EventsArgs, LogsArgs, LsArgs, PortArgs, PsArgs, StatsArgs, TopArgs, VersionArgs, VolumesArgs};
-use lifecycle::{CreateArgs, DownArgs, KillArgs, PauseArgs, RestartArgs, RmArgs, ScaleArgs, StartArgs, StopArgs, UnpauseArgs, UpArgs, WaitArgs, WatchArgs};
+use information::{
+    ConfigArgs, EventsArgs, LogsArgs, LsArgs, PortArgs, PsArgs, StatsArgs, TopArgs, VersionArgs,
+    VolumesArgs,
+};
+use lifecycle::{
+    CreateArgs, DownArgs, KillArgs, PauseArgs, RestartArgs, RmArgs, ScaleArgs, StartArgs, StopArgs,
+    UnpauseArgs, UpArgs, WaitArgs, WatchArgs,
+};
 use project::{ProjectArgs, Settings};
 
 /// Run the services of compose files on this host
@@ -66,4 +72,3 @@ pub(crate) enum ComposeCommand {
     #[command(short_flag_alias = 'v', long_flag_alias = "version")]
     Version(VersionArgs),
 }
-

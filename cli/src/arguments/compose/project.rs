@@ -123,4 +123,3 @@ pub(crate) struct ImageArgs {
     #[arg(long)]
     pub(crate) quiet_build: bool,
 }
-

@@ -134,4 +134,3 @@ pub(crate) struct CommitArgs {
     #[arg(value_name = "REPOSITORY[:TAG]")]
     pub(crate) name: Option<String>,
 }
-

@@ -140,4 +140,3 @@ pub(crate) struct DiffArgs {
     /// Name or ID
     pub(crate) container: String,
 }
-

@@ -10,7 +10,10 @@ use clap::Subcommand;
 
 use access::{AttachArgs, CommitArgs, CpArgs, ExecArgs, ExportArgs};
 use information::{DiffArgs, InspectArgs, LogsArgs, PortArgs, PsArgs, StatsArgs, TopArgs};
-use lifecycle::{CreateArgs, KillArgs, PauseArgs, PruneArgs, RenameArgs, RestartArgs, RmArgs, RunArgs, StartArgs, StopArgs, UnpauseArgs, UpdateArgs, WaitArgs};
+use lifecycle::{
+    CreateArgs, KillArgs, PauseArgs, PruneArgs, RenameArgs, RestartArgs, RmArgs, RunArgs,
+    StartArgs, StopArgs, UnpauseArgs, UpdateArgs, WaitArgs,
+};
 
 /// Manage containers
 #[derive(Debug, Subcommand)]
@@ -43,4 +46,3 @@ pub(crate) enum ContainerCommand {
     Commit(CommitArgs),
     Prune(PruneArgs),
 }
-

@@ -80,7 +80,7 @@ pub(crate) struct Options {
     pub(crate) image_and_command: Vec<String>,
     /// Print help
     #[arg(long, action = ArgAction::Help)]
-    help: Option<bool>,
+    pub(crate) help: Option<bool>,
 }
 
 /// What is started, and as whom.

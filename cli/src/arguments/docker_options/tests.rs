@@ -6,10 +6,10 @@ use std::fmt::Write as _;
 
 use clap::Parser;
 
+use super::{Missing, missing};
 use crate::arguments::line::{Command, CommandLine};
 use crate::arguments::{command_of, message};
 use crate::commands::container::request;
-use super::{Missing, missing};
 
 const DOCUMENT: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),

@@ -138,4 +138,3 @@ pub(crate) enum ProgressMode {
     #[value(alias = "none")]
     Quiet,
 }
-

@@ -1,13 +1,16 @@
 //! The arguments of `minictl image`.
 
 pub(crate) mod build;
-pub(crate) mod store;
 mod reach;
+pub(crate) mod store;
 
 use clap::Subcommand;
 
 use build::BuildArgs;
-use store::{HistoryArgs, ImportArgs, InspectArgs, LoadArgs, LsArgs, PruneArgs, PullArgs, PushArgs, RmArgs, SaveArgs, TagArgs, VerifyArgs};
+use store::{
+    HistoryArgs, ImportArgs, InspectArgs, LoadArgs, LsArgs, PruneArgs, PullArgs, PushArgs, RmArgs,
+    SaveArgs, TagArgs, VerifyArgs,
+};
 
 /// Manage images
 #[derive(Debug, Subcommand)]
@@ -28,4 +31,3 @@ pub(crate) enum ImageCommand {
     Import(ImportArgs),
     Prune(PruneArgs),
 }
-

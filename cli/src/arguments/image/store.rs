@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use registries::reference::Reference;
 use spec::size::ByteSize;
 
 /// List images
@@ -72,6 +73,18 @@ pub(crate) struct PushArgs {
     /// Images: [HOST[:PORT]/]NAME[:TAG]
     #[arg(required = true, value_name = "IMAGE")]
     pub(crate) images: Vec<String>,
+}
+
+impl PushArgs {
+    /// Returns whether the images go to a cluster, and so are taken from the machine where the
+    /// command is typed.
+    pub(crate) fn is_for_cluster(&self) -> bool {
+        let is_in_cluster = |name: &String| {
+            name.parse()
+                .is_ok_and(|reference: Reference| reference.is_in_cluster())
+        };
+        self.cluster || self.images.iter().all(is_in_cluster)
+    }
 }
 
 /// Give an image another name
@@ -255,4 +268,3 @@ pub(crate) struct SearchArgs {
     #[arg(value_name = "TERM")]
     pub(crate) term: String,
 }
-

@@ -240,7 +240,7 @@ pub(crate) enum Command {
     Events(EventsArgs),
     Ui(UiArgs),
     Why(WhyArgs),
-    Invocation(Noun<ContextCommand>),
+    Context(Noun<ContextCommand>),
     #[cfg(target_os = "linux")]
     Lab(Noun<LabCommand>),
     Info(InfoArgs),

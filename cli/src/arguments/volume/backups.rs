@@ -177,4 +177,3 @@ pub(crate) struct RestoreArgs {
     #[arg(value_name = "SNAPSHOT", required_unless_present_any = ["at", "backup", "from"], conflicts_with_all = ["at", "backup", "repo"], value_parser = NonEmptyStringValueParser::new())]
     pub(crate) snapshot: Option<String>,
 }
-

@@ -198,4 +198,3 @@ pub(crate) struct CancelArgs {
     #[arg(value_name = "VOLUME")]
     pub(crate) volume: String,
 }
-

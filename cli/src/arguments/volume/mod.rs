@@ -6,8 +6,13 @@ mod reach;
 
 use clap::Subcommand;
 
-use backups::{BackupArgs, BackupsArgs, DrillArgs, ExtractArgs, FilesArgs, RestoreArgs, VerifyArgs};
-use local::{CancelArgs, CreateArgs, InspectArgs, LsArgs, MoveArgs, PromoteArgs, PruneArgs, RmArgs, RmSnapshotArgs, SnapshotArgs, SnapshotsArgs};
+use backups::{
+    BackupArgs, BackupsArgs, DrillArgs, ExtractArgs, FilesArgs, RestoreArgs, VerifyArgs,
+};
+use local::{
+    CancelArgs, CreateArgs, InspectArgs, LsArgs, MoveArgs, PromoteArgs, PruneArgs, RmArgs,
+    RmSnapshotArgs, SnapshotArgs, SnapshotsArgs,
+};
 
 /// Manage volumes
 #[derive(Debug, Subcommand)]
@@ -33,4 +38,3 @@ pub(crate) enum VolumeCommand {
     Promote(PromoteArgs),
     Cancel(CancelArgs),
 }
-

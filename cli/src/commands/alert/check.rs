@@ -3,14 +3,14 @@
 use diagnosis::{Problem, Subject};
 use jiff::Timestamp;
 
+use super::delivery::send_queue;
+use super::message::Message;
+use super::store::{Document, Store};
 use crate::arguments::alert::CheckArgs;
 use crate::commands::why::Report;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 use crate::problems;
-use super::delivery::send_queue;
-use super::message::Message;
-use super::store::{Document, Store};
 
 pub(crate) fn check(args: &CheckArgs, invocation: &Invocation) -> Outcome {
     if args.cluster {

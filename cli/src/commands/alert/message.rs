@@ -1,16 +1,14 @@
 //! Turns the queued notices into one request for a webhook. Pure.
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::arguments::alert::Format;
 use super::tracker::{Notice, Status};
+use crate::arguments::alert::Format;
 
 /// The maximum size of a text. ntfy turns more than 4,096 bytes into an attachment, and Slack
 /// splits more than 4,000 characters.
 const MAX_BYTES: usize = 3800;
-
 
 /// The content of a POST request.
 pub(super) struct Message {
@@ -60,7 +58,7 @@ impl Message {
 fn text(notices: &[Notice], omitted: usize, source: &str) -> String {
     let mut text = String::new();
     if omitted > 0 {
-        text += &format!("[{source}] {} earlier alerts are omitted\n", omitted);
+        text += &format!("[{source}] {omitted} earlier alerts are omitted\n");
     }
     for notice in notices {
         let what = format!("{} ({})", notice.subject, notice.problems.join(", "));
@@ -100,7 +98,7 @@ mod tests {
         let node = |number| Subject::Node(Object::new("", &format!("node{number}")));
         let found = (0..count).map(|number| Problem::new(node(number), Kind::Disk, problem));
         let mut tracker = Tracker::default();
-        tracker.observe(&Vec::from_iter(found), 0, 0, |_| String::new());
+        tracker.observe(&found.collect::<Vec<_>>(), 0, 0, |_| String::new());
         Message::of(&tracker.queue, 0, "prod", format)
     }
 

@@ -15,14 +15,11 @@ mod test;
 mod tracker;
 mod webhook;
 
-use clap::Subcommand;
-
 use crate::arguments::alert::AlertCommand;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
 pub(crate) use check::check_host;
-
 
 pub(crate) fn perform(command: AlertCommand, invocation: &Invocation) -> Outcome {
     match command {

@@ -4,14 +4,13 @@ use std::process::Command;
 
 use console::warn;
 
+use super::store::{Document, Store};
+use super::webhook::SecretUrl;
 use crate::arguments::alert::SetArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::store::{Document, Store};
-use super::webhook::SecretUrl;
 
 const DEFAULT_AFTER_MS: i64 = 120_000;
-
 
 pub(crate) fn set(args: &SetArgs, invocation: &Invocation) -> Outcome {
     let read = |option, value: Option<&str>| {

@@ -2,10 +2,10 @@
 
 use spec::duration::rough;
 
+use super::store::OFF;
 use crate::arguments::alert::StatusArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::store::OFF;
 
 pub(crate) fn status(args: &StatusArgs, invocation: &Invocation) -> Outcome {
     let stored = args

@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 use sys::files::{self, Durable, if_there};
 use sys::lock::{self, Lock};
 
+use super::tracker::Tracker;
+use super::webhook::SecretUrl;
 use crate::arguments::alert::{Format, ScopeArgs};
 use crate::failure::Failure;
 use crate::invocation::Invocation;
-use super::tracker::Tracker;
-use super::webhook::SecretUrl;
 
 pub(super) const OFF: &str = "alerts are off; set them up with `minictl alert set --webhook URL`";
 
@@ -33,7 +33,6 @@ pub(super) struct Document {
     /// Why the last request to the webhook or the heartbeat URL has failed.
     pub(super) error: Option<String>,
 }
-
 
 impl ScopeArgs {
     pub(super) fn open(&self, invocation: &Invocation) -> Result<Store, Failure> {

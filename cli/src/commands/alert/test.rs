@@ -5,16 +5,15 @@ use std::time::{Duration, Instant};
 use console::print_stderr;
 use jiff::Timestamp;
 
-use crate::arguments::alert::TestArgs;
-use crate::failure::{Failure, Outcome, print};
-use crate::invocation::Invocation;
 use super::check::deliver;
 use super::store::{OFF, Store};
 use super::tracker::Notice;
+use crate::arguments::alert::TestArgs;
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
 
 pub(crate) fn test(args: &TestArgs, invocation: &Invocation) -> Outcome {
     let store = args.scope.open(invocation)?;

@@ -4,7 +4,6 @@ mod du;
 mod prune;
 
 use builder::{CacheItem, CacheKind};
-use clap::Subcommand;
 use jiff::Timestamp;
 use spec::units::decimal;
 

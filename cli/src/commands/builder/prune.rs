@@ -19,7 +19,7 @@ pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
     let keys = ["until", "unused-for"];
     if let Some(until) = filter::only(&filter::parse_all(&args.filter, &keys)?, &keys)? {
         let until = age::parse_moment(until, Timestamp::now())?;
-        spec.until = Some(until.try_into().map_err(|error| Failure::of(&error))?);
+        spec.until = Some(until.into());
     }
     let warning = if args.all {
         "This will remove all build cache."
@@ -29,7 +29,8 @@ pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
     if !args.force && !confirmed(warning, invocation)? {
         return Ok(0);
     }
-    let report = builder::prune(&invocation.engine()?, &spec).map_err(|error| Failure::of(&error))?;
+    let report =
+        builder::prune(&invocation.engine()?, &spec).map_err(|error| Failure::of(&error))?;
     let removed = report
         .removed
         .iter()

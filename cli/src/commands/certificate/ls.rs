@@ -3,10 +3,10 @@
 use model::CertificateSummary;
 use serde_json::{Value, json};
 
+use super::scope::{ScopeArgs, time};
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::format::{Columns, listing};
-use super::scope::{ScopeArgs, time};
 
 /// List the certificates of sites, with the last error of each
 #[derive(Debug, clap::Args)]

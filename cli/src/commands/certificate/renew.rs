@@ -2,9 +2,9 @@
 
 use api::v1::CertificatesRequest;
 
+use super::scope::ScopeArgs;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::scope::ScopeArgs;
 
 /// Order new certificates now, and wait for them
 ///

@@ -1,8 +1,8 @@
 //! `minictl certificate root`.
 
+use super::scope::ScopeArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::scope::ScopeArgs;
 
 /// Print the root certificate that clients need for names such as app.localhost
 #[derive(Debug, clap::Args)]

@@ -28,7 +28,11 @@ impl ScopeArgs {
         invocation: &Invocation,
         work: impl FnOnce(Scope<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        match if self.local { None } else { invocation.manager()? } {
+        match if self.local {
+            None
+        } else {
+            invocation.manager()?
+        } {
             Some(client) => work(Scope::Cluster(&client)),
             None => {
                 invocation.require_host()?;
@@ -59,7 +63,7 @@ pub(crate) fn names<'a>(services: impl IntoIterator<Item = &'a ServiceSpec>) -> 
 impl Scope<'_> {
     pub(super) fn ask(self, request: CertificatesRequest) -> Result<CertificatesReply, Failure> {
         match self {
-            Scope::Cluster(client) => client.certificates(request),
+            Scope::Cluster(client) => Ok(client.certificates(request)?),
             Scope::Host(sites) => sites.certificates(request),
         }
     }

@@ -3,9 +3,9 @@
 use api::v1::CertificatesRequest;
 use model::AcmeSettings;
 
+use super::scope::{Scope, ScopeArgs};
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::scope::{Scope, ScopeArgs};
 
 /// Show or change how certificates are ordered
 ///

@@ -12,11 +12,11 @@ use spec::backup::{BackupOf, Consent, Duty};
 use spec::schedule::Schedule;
 use sys::files::{Draft, Durable};
 
+use super::repository::{RepositoryArgs, retention};
 use crate::backups::{ConsentArgs, outcome};
 use crate::cluster_volumes;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::repository::{RepositoryArgs, retention};
 
 /// Back up the cluster on a schedule, or its state to a file
 ///
@@ -113,8 +113,8 @@ fn set_schedule(
         backups,
         consent: BackupConsent::from(consent).into(),
     };
-    let reply = client.schedule_cluster_backups(request);
-    reply.map(drop)
+    client.schedule_cluster_backups(request)?;
+    Ok(())
 }
 
 fn back_up_now(client: &Client, consent: Option<Consent>) -> Outcome {

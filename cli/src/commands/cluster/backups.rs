@@ -4,10 +4,10 @@ use api::v1::ListClusterBackupsRequest;
 use console::instant::last_verified;
 use console::warn;
 
+use super::repository::RepositoryArgs;
 use crate::backups::listing::Listed;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::repository::RepositoryArgs;
 
 /// List the backups of the cluster, oldest first
 #[derive(Debug, clap::Args)]

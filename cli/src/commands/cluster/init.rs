@@ -8,10 +8,10 @@ use console::print_error;
 use model::{Availability, ClusterSpec};
 use provision::Server;
 
-use crate::failure::{Failure, Outcome, print};
-use crate::invocation::Invocation;
 use super::messages::{availability, join_command};
 use super::settings::Settings;
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
 
 /// Create a cluster with this host as its first manager
 #[derive(Debug, clap::Args)]

@@ -7,11 +7,11 @@ use client::Client;
 use console::warn;
 use model::NodeRole;
 
+use super::init::AddressArgs;
+use super::messages::even_managers_warning;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::terminal::prompt::hidden;
-use super::init::AddressArgs;
-use super::messages::even_managers_warning;
 
 /// Join this host to a cluster
 #[derive(Debug, clap::Args)]

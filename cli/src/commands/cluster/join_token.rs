@@ -3,9 +3,9 @@
 use api::v1::{GetJoinTokensRequest, RotateJoinTokenRequest};
 use model::NodeRole;
 
+use super::messages::join_command;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
-use super::messages::join_command;
 
 /// Show the join token for workers or managers
 #[derive(Debug, clap::Args)]

@@ -8,12 +8,12 @@ use console::instant::{age, time};
 use console::{print_error, warn};
 use spec::backup::{Backup, LATEST};
 
-use crate::backups::ChoiceArgs;
-use crate::failure::{Failure, Outcome, print};
-use crate::invocation::Invocation;
 use super::init::{AddressArgs, OLD_TASKS_WARNING, init_message};
 use super::recovery;
 use super::repository::RepositoryArgs;
+use crate::backups::ChoiceArgs;
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
 
 /// Bytes sent at once.
 const CHUNK: usize = 256 << 10;

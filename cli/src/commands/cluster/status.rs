@@ -4,10 +4,10 @@ use api::v1::{GetStatusRequest, ManagerStatus, StatusReply};
 use diagnosis::quorum;
 use serde_json::{Value, json};
 
+use super::messages::even_managers_warning;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::format::{Columns, listing};
-use super::messages::even_managers_warning;
 
 const COLUMNS: Columns = Columns {
     all: &[

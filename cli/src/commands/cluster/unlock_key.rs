@@ -2,9 +2,9 @@
 
 use api::v1::{GetUnlockKeyRequest, UpdateClusterRequest};
 
+use super::init::unlock_key_message;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::init::unlock_key_message;
 
 /// Show the unlock key
 #[derive(Debug, clap::Args)]

@@ -3,10 +3,10 @@
 use api::v1::{GetClusterRequest, GetUnlockKeyRequest, UpdateClusterRequest};
 use client::Client;
 
-use crate::failure::{Failure, Outcome, print};
-use crate::invocation::Invocation;
 use super::init::unlock_key_message;
 use super::settings::Settings;
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
 
 /// Update the settings of the cluster
 #[derive(Debug, clap::Args)]
@@ -29,7 +29,7 @@ pub(crate) fn update(args: &Args, invocation: &Invocation) -> Outcome {
     }
     let client = invocation.client()?;
     let mut locks = false;
-    let prepare = || {
+    let prepare = || -> Result<_, Failure> {
         let cluster = client.get_cluster(GetClusterRequest {})?;
         let mut spec = cluster.spec.unwrap_or_default();
         let locked = spec.autolock;

@@ -6,7 +6,11 @@ use crate::commands::container::attach;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
-pub(super) fn attach(mut args: AttachArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
+pub(super) fn attach(
+    mut args: AttachArgs,
+    project: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
     let (_, container) = project.running(&args.plain.container, args.index, invocation)?;
     args.plain.container = container.record.id;
     attach::attach(args.plain, invocation)

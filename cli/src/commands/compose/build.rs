@@ -2,13 +2,13 @@
 
 use console::warn;
 
+use super::images::{BuildOptions, build_all, report_each};
+use super::push::push_all;
 use crate::arguments::compose::images::BuildArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 use crate::output::pairs;
-use super::images::{BuildOptions, build_all, report_each};
-use super::push::push_all;
 
 pub(super) fn build(args: &BuildArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
     let mut project = source.load_for_images(&args.services)?;
@@ -33,7 +33,8 @@ pub(super) fn build(args: &BuildArgs, source: &ProjectSource, invocation: &Invoc
         report_each(&services, "Would be built");
         return Ok(0);
     }
-    let given = spec::environment::resolve(&args.build_args, &|name| invocation.caller.variable(name));
+    let given =
+        spec::environment::resolve(&args.build_args, &|name| invocation.caller.variable(name));
     let options = BuildOptions {
         args: pairs(&given.map_err(String::from)?),
         no_cache: args.no_cache,

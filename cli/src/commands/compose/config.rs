@@ -4,12 +4,12 @@ use compose::{Document, Request, Unresolved};
 use engine::{Engine, Reference};
 use serde_json::{Value, json};
 
+use super::source::load;
 use crate::arguments::compose::information::ConfigArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::format::{Columns, listing, pretty};
-use super::source::load;
 
 const VARIABLES: Columns = Columns {
     all: &[
@@ -21,7 +21,11 @@ const VARIABLES: Columns = Columns {
     shown: &["Name", "Required", "DefaultValue", "PresenceValue"],
 };
 
-pub(super) fn config(args: &ConfigArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
+pub(super) fn config(
+    args: &ConfigArgs,
+    source: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
     let mut document = args.load(source)?;
     if args.resolve_image_digests || args.lock_image_digests {
         let engine = invocation.engine()?;
@@ -118,7 +122,7 @@ fn variables(document: &Document, as_json: bool) -> Result<String, Failure> {
     Ok(if as_json {
         pretty(&found.keys().zip(rows).collect::<Value>()) + "\n"
     } else {
-        listing(&Vec::from_iter(rows), &VARIABLES, None)?
+        listing(&rows.collect::<Vec<_>>(), &VARIABLES, None)?
     })
 }
 

@@ -2,13 +2,17 @@
 
 use project::UpOptions;
 
+use super::up::detached;
 use crate::arguments::compose::lifecycle::CreateArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::up::detached;
 
-pub(super) fn create(args: &CreateArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
+pub(super) fn create(
+    args: &CreateArgs,
+    source: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
     let (project, uploads) = super::images::load_to_run(source, &args.services, invocation)?;
     let services = project::select(&project, &args.services, true)?;
     let named = project::select(&project, &args.services, false)?;
@@ -20,7 +24,9 @@ pub(super) fn create(args: &CreateArgs, source: &ProjectSource, invocation: &Inv
     };
     if source.args.dry_run {
         uploads.check(&engine, &project, &services)?;
-        return args.create.dry_run(&engine, &project, &services, &options);
+        return args
+            .create
+            .dry_run(&engine, &project, &services, &options, &invocation.caller);
     }
     args.create
         .images

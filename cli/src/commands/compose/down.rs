@@ -1,9 +1,9 @@
 //! `minictl down`, also `minictl compose down`.
 
 use console::warn;
-use project::{DownOptions, RemoveImages};
+use project::DownOptions;
 
-use crate::arguments::compose::lifecycle::DownArgs;
+use crate::arguments::compose::lifecycle::{DownArgs, RemoveImages};
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
@@ -25,7 +25,10 @@ pub(crate) fn down(args: DownArgs, project: &ProjectSource, invocation: &Invocat
     };
     let options = DownOptions {
         volumes: args.volumes,
-        images: args.rmi,
+        images: args.rmi.map(|images| match images {
+            RemoveImages::Local => project::RemoveImages::Local,
+            RemoveImages::All => project::RemoveImages::All,
+        }),
         external,
         stop_timeout: args.timeout.seconds,
     };

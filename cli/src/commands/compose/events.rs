@@ -10,7 +10,11 @@ use crate::commands::events::{host_event, of_host};
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
-pub(super) fn events(args: &EventsArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
+pub(super) fn events(
+    args: &EventsArgs,
+    project: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
     let (opened, _) = project.replicas(&args.services, invocation)?;
     let since = args.since.as_deref();
     let until = args.until.as_deref();

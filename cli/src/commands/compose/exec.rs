@@ -21,7 +21,11 @@ impl ProcessArgs {
     }
 }
 
-pub(super) fn exec(mut args: ExecArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
+pub(super) fn exec(
+    mut args: ExecArgs,
+    project: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
     project.fill_in(&mut args.process.env)?;
     let process = args.process;
     let spec = ExecSpec {
@@ -35,6 +39,7 @@ pub(super) fn exec(mut args: ExecArgs, project: &ProjectSource, invocation: &Inv
         privileged: args.privileged,
         ..ExecSpec::default()
     };
-    let (opened, container) = project.running(&args.service_and_command[0], args.index, invocation)?;
+    let (opened, container) =
+        project.running(&args.service_and_command[0], args.index, invocation)?;
     become_command(&opened.engine, container.name(), &spec, invocation)
 }

@@ -13,9 +13,9 @@ use jiff::{SignedDuration, Timestamp};
 use nix::poll::{PollFd, PollFlags, poll};
 use project::labels;
 
+use super::printer::Printer;
 use crate::arguments::compose::project::{Settings, Style};
 use crate::failure::Failure;
-use super::printer::Printer;
 
 /// How often to look for containers that other commands have started, in milliseconds.
 const LOOK_MS: u16 = 250;
@@ -66,7 +66,9 @@ impl<'a> Output<'a> {
         options: &LogOptions,
     ) -> Result<(), Failure> {
         let names: Vec<String> = containers.iter().map(name_of).collect();
-        names.iter().for_each(|name| self.add(name));
+        for name in &names {
+            self.add(name);
+        }
         let mut entries = Vec::new();
         for (index, container) in containers.iter().enumerate() {
             let mut position = (options.tail == Some(0)).then(Timestamp::now);

@@ -10,6 +10,8 @@ use remote::Caller;
 use spec::mode::PullPolicy;
 use spec::network::NetworkAttach;
 
+use super::source::report;
+use super::uploads::Uploads;
 use crate::arguments::compose::project::{ImageArgs, Settings};
 use crate::arguments::image::build::ProgressMode;
 use crate::commands::compose::source::ProjectSource;
@@ -17,8 +19,6 @@ use crate::commands::image::build::{build_image, caches};
 use crate::failure::Failure;
 use crate::invocation::Invocation;
 use crate::progress::{Reporter, Target};
-use super::source::report;
-use super::uploads::Uploads;
 
 impl ImageArgs {
     /// Pulls and builds the images of services, as their policies say. An image that can be built
@@ -33,7 +33,8 @@ impl ImageArgs {
         self.provide(engine, project, services, false, caller)
     }
 
-    /// Works like [`ensure`](Self::ensure), but with `dry_run` it only reports what it would pull and build.
+    /// Works like [`ensure`](Self::ensure), but with `dry_run` it only reports what it would pull
+    /// and build.
     pub(super) fn provide(
         &self,
         engine: &Engine,
@@ -61,7 +62,7 @@ impl ImageArgs {
             all.filter(|one| image_of(one) == name && build_of(one).is_some())
                 .collect::<Vec<_>>()
         };
-        let mut to_pull = services.to_vec();
+        let mut to_pull = services.clone();
         to_pull.retain(|service| {
             let policy = given.or(service.spec.task.container.pull_policy().ok());
             let is_built = builders(image_of(service)).into_iter().any(must_build);
@@ -78,7 +79,7 @@ impl ImageArgs {
             is_wanted && has_name && !is_built
         });
         let to_build = || {
-            let mut all = services.to_vec();
+            let mut all = services.clone();
             all.retain(|one| must_build(one) || (build_of(one).is_some() && is_missing(one)));
             all
         };

@@ -2,11 +2,11 @@
 
 use project::{Verb, is_active};
 
+use super::source::change_each;
 use crate::arguments::compose::lifecycle::KillArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::source::change_each;
 
 pub(super) fn kill(args: &KillArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
     let opened = project.open(invocation)?;

@@ -5,11 +5,11 @@ use std::thread;
 use engine::{Container, LogOptions};
 use project::{is_active, labels};
 
+use super::follow::{Followers, Output};
 use crate::arguments::compose::information::LogsArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::follow::{Followers, Output};
 
 pub(super) fn logs(args: &LogsArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
     let options = LogOptions {

@@ -40,8 +40,6 @@ mod volumes;
 mod wait;
 mod watch;
 
-use clap::Subcommand;
-
 use crate::arguments::compose::project::Progress;
 use crate::arguments::compose::{ComposeArgs, ComposeCommand};
 use crate::failure::{Failure, Outcome};

@@ -2,11 +2,11 @@
 
 use engine::Status;
 
+use super::source::change_each;
 use crate::arguments::compose::lifecycle::PauseArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::source::change_each;
 
 pub(super) fn pause(args: &PauseArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
     let (opened, _, mut containers) = project.selected(&args.services, invocation)?;

@@ -10,7 +10,6 @@ use crate::output::COLOURS;
 /// A line is printed at the latest when it has this many bytes.
 const MAX_LINE_LENGTH: usize = 64 << 10;
 
-
 /// Puts lines together and gives them prefixes.
 #[derive(Debug, Default)]
 pub(super) struct Printer {
@@ -124,9 +123,9 @@ mod tests {
     #[test]
     fn each_name_has_its_colour() {
         let mut printer = Printer::new(Style::default(), false);
-        ["a", "b", "a"]
-            .into_iter()
-            .for_each(|name| printer.add(name));
+        for name in ["a", "b", "a"].into_iter() {
+            printer.add(name);
+        }
         assert_eq!(
             take(&mut printer, "a", "x\n").unwrap(),
             "\x1b[36ma  |\x1b[0m x\n"

@@ -3,11 +3,11 @@
 use compose::Service;
 use engine::{Engine, Reference};
 
+use super::images::{hook_images, image_of, pull_all, report_each};
 use crate::arguments::compose::images::PullArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::images::{hook_images, image_of, pull_all, report_each};
 
 pub(super) fn pull(args: &PullArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
     let project = source.load_for_images(&args.services)?;

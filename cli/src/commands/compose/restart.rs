@@ -5,7 +5,11 @@ use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
-pub(super) fn restart(args: &RestartArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
+pub(super) fn restart(
+    args: &RestartArgs,
+    project: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
     let (opened, _) = project.replicas(&args.services, invocation)?;
     let selection = project.selection(&args.services)?;
     let runner = opened.runner();

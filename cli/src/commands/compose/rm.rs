@@ -4,12 +4,12 @@ use console::print_stderr;
 use engine::Container;
 use project::is_active;
 
+use super::source::change_each;
 use crate::arguments::compose::lifecycle::RmArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 use crate::terminal::confirmed;
-use super::source::change_each;
 
 pub(super) fn remove(args: &RmArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
     let (opened, selection, mut containers) = project.selected(&args.services, invocation)?;
@@ -22,7 +22,12 @@ pub(super) fn remove(args: &RmArgs, project: &ProjectSource, invocation: &Invoca
         return change_each(&containers, "Would be removed", |_| Ok(()));
     }
     let names: Vec<&str> = containers.iter().map(Container::name).collect();
-    if args.force || confirmed(&format!("This will remove {}.", names.join(", ")), invocation)? {
+    if args.force
+        || confirmed(
+            &format!("This will remove {}.", names.join(", ")),
+            invocation,
+        )?
+    {
         let runner = opened.runner();
         if args.stop {
             runner.stop(selection.files.as_ref(), &containers, None)?;

@@ -7,13 +7,13 @@ use remote::Caller;
 use spec::mount::MountSpec;
 use spec::network::NetworkAttach;
 
+use super::source::{report, report_all};
 use crate::arguments::compose::containers::RunArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::commands::container::foreground::{self, Foreground};
 use crate::failure::{Failure, Outcome, from_start, print_id};
 use crate::invocation::Invocation;
 use crate::output::pairs;
-use super::source::{report, report_all};
 
 /// The exit code is that of the container, if it was waited for.
 pub(super) fn run(mut args: RunArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {

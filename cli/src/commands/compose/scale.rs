@@ -2,12 +2,12 @@
 
 use project::{Recreate, UpOptions};
 
+use super::up::detached;
 use crate::arguments::compose::lifecycle::ScaleArgs;
 use crate::arguments::compose::project::ImageArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::up::detached;
 
 pub(super) fn scale(args: &ScaleArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
     let names: Vec<String> = args.numbers.iter().map(|(name, _)| name.clone()).collect();

@@ -4,7 +4,7 @@
 use std::io::{self, IsTerminal};
 use std::sync::OnceLock;
 
-use clap::{ColorChoice, ValueEnum};
+use clap::ColorChoice;
 
 use crate::arguments::compose::project::{Progress, Settings};
 use crate::arguments::image::build::ProgressMode;
@@ -13,8 +13,6 @@ use crate::arguments::image::build::ProgressMode;
 const PARALLEL_PULLS: usize = 4;
 
 static CURRENT: OnceLock<Settings> = OnceLock::new();
-
-
 
 impl Settings {
     /// Makes these the settings of the process.

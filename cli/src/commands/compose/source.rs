@@ -14,7 +14,6 @@ use crate::invocation::Invocation;
 
 const REMOVE_ORPHANS: &str = "COMPOSE_REMOVE_ORPHANS";
 
-
 /// The project that a command line means. Its files are read when they are needed.
 pub(super) struct ProjectSource {
     pub(super) args: ProjectArgs,
@@ -321,8 +320,6 @@ pub(super) fn report_all(errors: Vec<project::Error>) -> Failure {
     }
     Failure::silent(1)
 }
-
-
 
 /// Loads files and prints their warnings.
 pub(super) fn load(request: &Request) -> Result<Project, Failure> {

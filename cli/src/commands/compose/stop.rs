@@ -1,10 +1,10 @@
 //! `minictl compose stop`.
 
+use super::source::change_each;
 use crate::arguments::compose::lifecycle::StopArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::source::change_each;
 
 pub(super) fn stop(args: &StopArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
     let (opened, selection, mut containers) = project.selected(&args.services, invocation)?;

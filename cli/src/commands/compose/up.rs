@@ -13,16 +13,17 @@ use engine::{Container, Engine, Volume};
 use jiff::Timestamp;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use project::{Event, Recreate, Runner, UpOptions, is_active, labels};
+use remote::Caller;
 use sys::signals::Signals;
 
+use super::follow::{Followers, Output};
+use super::source::{report, report_all};
+use super::watch::Watcher;
 use crate::arguments::compose::lifecycle::{CreateOptions, UpArgs};
 use crate::commands::certificate::scope as certificates;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
-use super::follow::{Followers, Output};
-use super::source::{report, report_all};
-use super::watch::Watcher;
 
 impl CreateOptions {
     /// Warns of volumes whose settings have changed, and refuses `--yes`, which would be the
@@ -67,8 +68,10 @@ impl CreateOptions {
         project: &Project,
         services: &[&Service],
         options: &UpOptions,
+        caller: &Caller,
     ) -> Outcome {
-        self.images.provide(engine, project, services, true)?;
+        self.images
+            .provide(engine, project, services, true, caller)?;
         Runner::new(engine, &project.name, &report).dry_up(project, services, options)?;
         Ok(0)
     }
@@ -95,10 +98,6 @@ impl CreateOptions {
 }
 
 const STOP_SIGNALS: [i32; 3] = [libc::SIGINT, libc::SIGTERM, libc::SIGHUP];
-
-/// The options with which no logs are shown.
-const DETACHED: [&str; 3] = ["detach", "wait", "no_start"];
-
 
 /// The limit that `--wait-timeout` sets; 0 is none.
 pub(super) fn time_limit(seconds: Option<u64>) -> Option<Duration> {
@@ -128,7 +127,9 @@ pub(crate) fn up(mut args: UpArgs, source: &ProjectSource, invocation: &Invocati
     if source.args.dry_run {
         uploads.check(&engine, &project, &services)?;
         let options = args.options(&services);
-        return args.create.dry_run(&engine, &project, &services, &options);
+        return args
+            .create
+            .dry_run(&engine, &project, &services, &options, &invocation.caller);
     }
     if args.watch {
         return watching(&args, &engine, &project, &services);

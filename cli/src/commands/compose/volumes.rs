@@ -8,7 +8,11 @@ use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
-pub(super) fn list(args: &VolumesArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
+pub(super) fn list(
+    args: &VolumesArgs,
+    project: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
     let (opened, containers) = project.replicas(&args.services, invocation)?;
     let mut volumes = opened.engine.volumes()?;
     volumes.retain(|volume| {

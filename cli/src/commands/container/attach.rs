@@ -9,10 +9,11 @@ use crate::invocation::Invocation;
 /// Stays with the container until it ends or we leave.
 pub(crate) fn attach(args: AttachArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
-    let container =
-        engine
-            .container(&args.container)
-            .map_err(explain(invocation, "attach", &args.container))?;
+    let container = engine.container(&args.container).map_err(explain(
+        invocation,
+        "attach",
+        &args.container,
+    ))?;
     let stdin = container.record.process.stdin && !args.no_stdin;
     if stdin && container.record.process.tty {
         crate::terminal::require_terminal()?;

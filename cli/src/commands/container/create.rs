@@ -18,7 +18,9 @@ use crate::progress::{Reporter, Target};
 /// Creates the container and prints its id.
 pub(crate) fn create(args: CreateArgs, invocation: &Invocation) -> Outcome {
     let request = request::read(args.options, &invocation.caller)?;
-    let engine = invocation.engine().map_err(|failure| failure.with_code(125))?;
+    let engine = invocation
+        .engine()
+        .map_err(|failure| failure.with_code(125))?;
     let id = make(&engine, &request, invocation)?;
     print_id(&id, &format!("container {id} was created"))?;
     Ok(0)

@@ -2,9 +2,9 @@
 
 use engine::Engine;
 
+use super::suggest::explain;
 use crate::failure::{Outcome, for_each, print};
 use crate::invocation::Invocation;
-use super::suggest::explain;
 
 /// How many containers are changed at the same time. Most of a stop is waiting.
 const LIMIT: usize = 64;

@@ -1,9 +1,9 @@
 //! `minictl kill`: a signal to the first process.
 
+use super::each::at_once;
 use crate::arguments::container::lifecycle::KillArgs;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::each::at_once;
 
 pub(crate) fn kill(args: KillArgs, invocation: &Invocation) -> Outcome {
     at_once(invocation, "stop", &args.containers, |engine, name| {

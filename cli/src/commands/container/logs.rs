@@ -5,11 +5,11 @@ use std::io::{self, BufWriter, Write};
 use engine::{LogEntry, LogOptions, LogStream};
 use jiff::Timestamp;
 
+use super::suggest::explain;
 use crate::arguments::container::information::{LogArgs, LogsArgs};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 use crate::output::age::parse_moment;
-use super::suggest::explain;
 
 impl LogArgs {
     pub(crate) fn options(&self) -> Result<LogOptions, Failure> {

@@ -12,7 +12,6 @@ pub(crate) mod foreground;
 pub(crate) mod inspect;
 pub(crate) mod kill;
 pub(crate) mod logs;
-pub(crate) mod options;
 pub(crate) mod pause;
 pub(crate) mod port;
 pub(crate) mod prune;
@@ -33,8 +32,6 @@ pub(crate) mod unpause;
 pub(crate) mod update;
 pub(crate) mod view;
 pub(crate) mod wait;
-
-use clap::Subcommand;
 
 use crate::arguments::container::ContainerCommand;
 use crate::failure::Outcome;

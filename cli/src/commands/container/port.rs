@@ -2,10 +2,10 @@
 
 use engine::Container;
 
+use super::suggest::explain;
 use crate::arguments::container::information::PortArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::suggest::explain;
 
 /// Prints `80/tcp -> 0.0.0.0:8080`, or only the address for one port.
 pub(crate) fn port(args: PortArgs, invocation: &Invocation) -> Outcome {

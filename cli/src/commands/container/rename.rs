@@ -5,6 +5,8 @@ use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
 pub(crate) fn rename(args: RenameArgs, invocation: &Invocation) -> Outcome {
-    invocation.engine()?.rename(&args.container, &args.new_name)?;
+    invocation
+        .engine()?
+        .rename(&args.container, &args.new_name)?;
     Ok(0)
 }

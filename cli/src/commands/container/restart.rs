@@ -1,9 +1,9 @@
 //! `minictl restart`: stop, then start.
 
+use super::suggest::explain;
 use crate::arguments::container::lifecycle::RestartArgs;
 use crate::failure::{Outcome, for_each, print};
 use crate::invocation::Invocation;
-use super::suggest::explain;
 
 pub(crate) fn restart(args: RestartArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;

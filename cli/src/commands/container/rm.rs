@@ -1,9 +1,9 @@
 //! `minictl rm`: containers and their writable layers go.
 
+use super::each::at_once;
 use crate::arguments::container::lifecycle::RmArgs;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::each::at_once;
 
 pub(crate) fn remove(args: RmArgs, invocation: &Invocation) -> Outcome {
     at_once(

@@ -17,7 +17,9 @@ pub(crate) fn run(args: RunArgs, invocation: &Invocation) -> Outcome {
         crate::terminal::require_terminal()?;
     }
     let request = request::read(args.options, &invocation.caller)?;
-    let engine = invocation.engine().map_err(|failure| failure.with_code(125))?;
+    let engine = invocation
+        .engine()
+        .map_err(|failure| failure.with_code(125))?;
     let container = create::make(&engine, &request, invocation)?;
     if args.detach {
         let started = engine

@@ -1,9 +1,9 @@
 //! `minictl stop`: the stop signal, then SIGKILL when the time is over.
 
+use super::each::at_once;
 use crate::arguments::container::lifecycle::StopArgs;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::each::at_once;
 
 pub(crate) fn stop(args: StopArgs, invocation: &Invocation) -> Outcome {
     at_once(invocation, "stop", &args.containers, |engine, name| {

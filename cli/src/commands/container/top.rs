@@ -2,18 +2,18 @@
 
 use engine::ProcessTable;
 
+use super::suggest::explain;
 use crate::arguments::container::information::TopArgs;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::table::Table;
-use super::suggest::explain;
 
 pub(crate) fn top(args: TopArgs, invocation: &Invocation) -> Outcome {
-    let processes =
-        invocation
-            .engine()?
-            .top(&args.container)
-            .map_err(explain(invocation, "top", &args.container))?;
+    let processes = invocation.engine()?.top(&args.container).map_err(explain(
+        invocation,
+        "top",
+        &args.container,
+    ))?;
     print(&table(processes).to_string())?;
     Ok(0)
 }

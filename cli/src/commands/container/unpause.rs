@@ -1,9 +1,9 @@
 //! `minictl unpause`: out of the freezer.
 
+use super::suggest::explain;
 use crate::arguments::container::lifecycle::UnpauseArgs;
 use crate::failure::{Outcome, for_each, print};
 use crate::invocation::Invocation;
-use super::suggest::explain;
 
 pub(crate) fn unpause(args: UnpauseArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use client::TlsFiles;
 use client::saved::{Contexts, DEFAULT, SavedContext};
 
-use crate::failure::{Failure, Outcome, print};
 use super::{check, existing};
+use crate::failure::{Failure, Outcome, print};
 
 /// Create a context: a name for a daemon on another host
 #[derive(Debug, clap::Args)]

@@ -153,5 +153,6 @@ fn existing(path: PathBuf) -> Result<PathBuf, Failure> {
 
 /// Whether an endpoint can be read.
 fn check(saved: &SavedContext) -> Result<(), Failure> {
-    Endpoint::from_saved(saved).map(|_| ())
+    Endpoint::from_saved(saved)?;
+    Ok(())
 }

@@ -6,9 +6,9 @@ use console::warn;
 use jiff::Timestamp;
 use tonic::{Code, Status};
 
-use crate::failure::{Failure, Outcome};
 use super::cluster_event::{Event, Names};
 use super::selection::Selection;
+use crate::failure::{Failure, Outcome};
 
 const GAP: &str = "the leader no longer has some events of the cluster";
 
@@ -88,7 +88,7 @@ pub(super) async fn follow(
                 // There is a new leader: another manager has the next events.
                 Ok(None) => break,
                 Err(status) if again(&status) => break,
-                Err(status) => return Err(failed(status)),
+                Err(status) => return Err(failed(status).into()),
             }
         }
     }

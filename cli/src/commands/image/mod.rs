@@ -16,8 +16,6 @@ pub(crate) mod tag;
 pub(crate) mod upload;
 mod verify;
 
-use clap::Subcommand;
-
 use crate::arguments::image::ImageCommand;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;

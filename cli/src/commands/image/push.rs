@@ -10,11 +10,7 @@ use crate::progress::{Reporter, Target};
 
 /// Checks that all names exist, then pushes one after another.
 pub(crate) fn push(args: &PushArgs, invocation: &Invocation) -> Outcome {
-    let is_in_cluster = |name: &String| {
-        name.parse()
-            .is_ok_and(|reference: Reference| reference.is_in_cluster())
-    };
-    let engine = if args.cluster || args.images.iter().all(is_in_cluster) {
+    let engine = if args.is_for_cluster() {
         invocation.engine_for_upload()?
     } else {
         invocation.engine()?

@@ -39,7 +39,11 @@ pub(crate) fn search(args: &SearchArgs, invocation: &Invocation) -> Outcome {
             }
         }
     }
-    let found = engine::search(&args.term, args.limit.into(), &invocation.registry_options()?);
+    let found = engine::search(
+        &args.term,
+        args.limit.into(),
+        &invocation.registry_options()?,
+    );
     let rows: Vec<Value> = found
         .map_err(|error| Failure::of(&error))?
         .iter()

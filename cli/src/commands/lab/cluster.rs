@@ -26,7 +26,7 @@ fn boxed(failure: Failure) -> Box<dyn std::error::Error + Send + Sync> {
 
 impl Cluster for Daemons {
     fn init(&self, socket: &Path, advertise: &str) -> ClusterResult<Tokens> {
-        let client = Client::to(Endpoint::Unix(socket.to_owned())).map_err(boxed)?;
+        let client = Client::to(Endpoint::Unix(socket.to_owned()))?;
         let made =
             create_cluster(&client, &place(advertise), self.0.clone(), false).map_err(boxed)?;
         Ok(Tokens {
@@ -42,7 +42,7 @@ impl Cluster for Daemons {
         token: &str,
         managers: &[String],
     ) -> ClusterResult<()> {
-        let client = Client::to(Endpoint::Unix(socket.to_owned())).map_err(boxed)?;
+        let client = Client::to(Endpoint::Unix(socket.to_owned()))?;
         join_cluster(
             &client,
             &place(advertise),

@@ -6,11 +6,11 @@ use std::time::Instant;
 use lab::{CITIES, Cluster, Ipv4Net, Spec};
 use model::ClusterSpec;
 
-use crate::commands::cluster::settings::Settings;
-use crate::failure::{Failure, Outcome, print};
 use super::args::LabArgs;
 use super::cluster::Daemons;
 use super::links::LinkArgs;
+use crate::commands::cluster::settings::Settings;
+use crate::failure::{Failure, Outcome, print};
 
 /// Start a cluster of several hosts on this machine
 #[derive(Debug, clap::Args)]

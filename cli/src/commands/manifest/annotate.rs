@@ -1,11 +1,9 @@
 //! `minictl manifest annotate`: changes the platform that a list has an image for.
 
-use engine::Reference;
-
+use super::lists;
 use crate::arguments::manifest::AnnotateArgs;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
-use super::lists;
 
 pub(super) fn annotate(args: AnnotateArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;

@@ -1,11 +1,11 @@
 //! `minictl manifest create`: puts a list together on this host.
 
-use engine::{ManifestList, Reference};
+use engine::ManifestList;
 
+use super::lists;
 use crate::arguments::manifest::CreateArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::lists;
 
 /// Stores the list only if all images were found.
 pub(super) fn create(args: &CreateArgs, invocation: &Invocation) -> Outcome {

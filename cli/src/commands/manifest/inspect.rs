@@ -1,13 +1,13 @@
 //! `minictl manifest inspect`: shows a list on this host, or what a name refers to at its registry.
 
-use engine::{ListEntry, Reference};
+use engine::ListEntry;
 use serde_json::{Value, json};
 
+use super::lists;
 use crate::arguments::manifest::InspectArgs;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::format::pretty;
-use super::lists;
 
 pub(super) fn inspect(args: &InspectArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;

@@ -7,8 +7,6 @@ mod lists;
 mod push;
 mod rm;
 
-use clap::Subcommand;
-
 use crate::arguments::manifest::ManifestCommand;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;

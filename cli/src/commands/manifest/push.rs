@@ -1,12 +1,10 @@
 //! `minictl manifest push`: uploads a list to its registry.
 
-use engine::Reference;
-
+use super::lists;
 use crate::arguments::manifest::PushArgs;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::progress::{Reporter, Target};
-use super::lists;
 
 pub(super) fn push(args: &PushArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;

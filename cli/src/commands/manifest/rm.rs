@@ -2,10 +2,10 @@
 
 use engine::Reference;
 
+use super::lists;
 use crate::arguments::manifest::RmArgs;
 use crate::failure::{Failure, Outcome, for_each};
 use crate::invocation::Invocation;
-use super::lists;
 
 pub(super) fn remove(args: &RmArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;

@@ -10,9 +10,9 @@ use model::network::INGRESS;
 use serde_json::{Value, json};
 use tonic::Code;
 
+use super::members;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
-use super::members;
 
 /// All networks; `None` if there is no manager. An error of this host's manager is only printed,
 /// so that the caller can list the other networks.

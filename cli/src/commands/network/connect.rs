@@ -32,6 +32,8 @@ pub(crate) fn connect(args: ConnectArgs, invocation: &Invocation) -> Outcome {
         options: pairs(&args.options),
     };
     let warnings = invocation.engine()?.connect(&args.container, endpoint)?;
-    warnings.iter().for_each(|warning| print_error(warning));
+    for warning in &warnings {
+        print_error(warning);
+    }
     Ok(0)
 }

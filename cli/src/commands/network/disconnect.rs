@@ -7,7 +7,10 @@ use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
 pub(crate) fn disconnect(args: DisconnectArgs, invocation: &Invocation) -> Outcome {
-    match invocation.engine()?.disconnect(&args.container, &args.network) {
+    match invocation
+        .engine()?
+        .disconnect(&args.container, &args.network)
+    {
         Err(error) if args.force && error.kind() == ErrorKind::Conflict => Ok(0),
         other => Ok(other.map(|()| 0)?),
     }

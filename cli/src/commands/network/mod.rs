@@ -10,8 +10,6 @@ mod members;
 pub(crate) mod prune;
 pub(crate) mod rm;
 
-use clap::Subcommand;
-
 use crate::arguments::network::NetworkCommand;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;

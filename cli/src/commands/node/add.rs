@@ -8,11 +8,11 @@ use client::{Client, ssh};
 use model::NodeState;
 use provision::{Server, wait};
 
+use super::requests;
+use super::role::Role;
 use crate::commands::cluster::{AddressArgs, join_cluster};
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::requests;
-use super::role::Role;
 
 /// How long a node that has joined may take to be ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);

@@ -1,8 +1,8 @@
 //! `minictl node approve`.
 
+use super::requests::{get, update};
 use crate::failure::{Outcome, for_each, print};
 use crate::invocation::Invocation;
-use super::requests::{get, update};
 
 /// Approve new workers, so that they get tasks and secrets
 #[derive(Debug, clap::Args)]

@@ -10,10 +10,10 @@ use model::{Availability, Node, OperationKind, Reason, Task, TaskState};
 use tokio::time::Instant;
 use waiting::{ChangeWatcher, MAX_INTERVAL};
 
+use super::requests::get;
 use crate::cluster_volumes;
 use crate::commands::task::view::tasks;
 use crate::failure::{Failure, Outcome};
-use super::requests::get;
 
 /// The minimum time between two checks: each lists all tasks of several services.
 const MIN_INTERVAL: Duration = Duration::from_millis(200);

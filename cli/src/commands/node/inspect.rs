@@ -8,11 +8,11 @@ use model::{Node, NodeRole};
 use serde_json::{Value, json};
 use spec::units::binary;
 
+use super::requests::{get, membership};
 use crate::failure::{Failure, Outcome, for_each, or_warn, print};
 use crate::invocation::Invocation;
 use crate::output::inspect::several;
 use crate::output::table::Table;
-use super::requests::{get, membership};
 
 /// Show details of nodes
 #[derive(Debug, clap::Args)]

@@ -6,12 +6,12 @@ use docker_objects::node::{FILTERS, matches};
 use model::{Node, NodeRole, NodeState};
 use serde_json::{Value, json};
 
+use super::requests::membership;
 use crate::commands::cluster::messages::even_managers_warning;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::filter::{Filter, parse_all, passes};
 use crate::output::format::{Columns, listing};
-use super::requests::membership;
 
 const COLUMNS: Columns = Columns {
     all: &[

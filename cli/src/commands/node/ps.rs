@@ -1,9 +1,9 @@
 //! `minictl node ps`.
 
+use super::requests::{SELF, get};
 use crate::commands::task::view::{ListingArgs, show_all, tasks};
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::requests::{SELF, get};
 
 /// List the tasks on nodes
 #[derive(Debug, clap::Args)]

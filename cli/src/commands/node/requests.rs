@@ -69,7 +69,7 @@ pub(super) fn update(
     approve: bool,
     change: impl Fn(&mut NodeSpec) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let prepare = || {
+    let prepare = || -> Result<_, Failure> {
         let (mut node, _) = get(client, name)?;
         change(&mut node.spec)?;
         Ok(UpdateNodeRequest {

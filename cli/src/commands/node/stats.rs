@@ -1,9 +1,9 @@
 //! `minictl node stats`.
 
+use super::requests::get;
 use crate::commands::task::stats::{ClusterStats, OF_NODES, StatsArgs, watch};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
-use super::requests::get;
 
 /// Show a live stream of the resource usage of tasks, per node
 #[derive(Debug, clap::Args)]

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use model::{Availability, NodeRole};
 
+use super::evacuation;
+use super::role::Role;
 use crate::commands::cluster::messages::availability;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::evacuation;
-use super::role::Role;
 
 /// Update a node
 #[derive(Debug, Default, clap::Args)]

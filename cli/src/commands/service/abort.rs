@@ -2,10 +2,10 @@
 
 use api::v1::AbortServiceRequest;
 
-use crate::failure::Outcome;
-use crate::invocation::Invocation;
 use super::requests::WaitArgs;
 use super::rollback;
+use crate::failure::Outcome;
+use crate::invocation::Invocation;
 
 /// Abort the current update of a service and roll it back
 #[derive(Debug, clap::Args)]

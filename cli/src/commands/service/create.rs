@@ -6,12 +6,12 @@ use api::v1::CreateServiceRequest;
 use console::warn;
 use waiting::report;
 
+use super::requests::{ChangedService, WaitArgs};
+use super::spec::{Lists, Settings, new};
 use crate::arguments::reach::Reach;
 use crate::failure::{Failure, Outcome, print_id};
 use crate::invocation::Invocation;
 use crate::registry::{RegistryArgs, Resolve};
-use super::requests::{ChangedService, WaitArgs};
-use super::spec::{Lists, Settings, new};
 
 /// Create a service
 #[derive(Debug, clap::Args)]
@@ -104,7 +104,8 @@ pub(crate) fn create(args: &Args, invocation: &Invocation) -> Outcome {
     } else {
         Resolve::Always
     };
-    args.registry.prepare([&mut spec], &[], resolve, invocation)?;
+    args.registry
+        .prepare([&mut spec], &[], resolve, invocation)?;
     let client = invocation.client()?;
     let request = CreateServiceRequest { spec: Some(spec) };
     let reply = client.create_service(request)?;
@@ -120,5 +121,5 @@ pub(crate) fn create(args: &Args, invocation: &Invocation) -> Outcome {
         before: None,
     };
     let ended = args.wait.with(&client, &made)?;
-    report(&format!("service {name}"), "the service", &ended)
+    Ok(report(&format!("service {name}"), "the service", &ended))
 }

@@ -1,6 +1,6 @@
 //! `minictl service exec`: a further process in a task's container, on whatever node that is.
 
-use std::io::{Read, Write, self, stdin};
+use std::io::{self, Read, Write, stdin};
 use std::os::fd::AsFd;
 use std::thread;
 

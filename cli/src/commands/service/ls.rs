@@ -2,9 +2,9 @@
 
 use api::v1::ListServicesRequest;
 
+use super::view::{ListingArgs, show};
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::view::{ListingArgs, show};
 
 /// List services
 #[derive(Debug, clap::Args)]

@@ -4,9 +4,9 @@ use api::v1::MoveServiceRequest;
 use console::warn;
 use waiting::report;
 
+use super::requests::{ChangedService, WaitArgs};
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::requests::{ChangedService, WaitArgs};
 
 /// Run a task on another node than the one that has its data
 ///
@@ -58,5 +58,5 @@ pub(crate) fn move_slot(args: &Args, invocation: &Invocation) -> Outcome {
     let ended = args
         .wait
         .with(&client, &ChangedService { service, before })?;
-    report(&format!("move of {slot}"), "the move", &ended)
+    Ok(report(&format!("move of {slot}"), "the move", &ended))
 }

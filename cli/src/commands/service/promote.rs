@@ -4,9 +4,9 @@ use api::v1::PromoteServiceRequest;
 use console::warn;
 use waiting::report;
 
+use super::requests::{ChangedService, WaitArgs};
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
-use super::requests::{ChangedService, WaitArgs};
 
 /// Continue an update after its canary tasks
 #[derive(Debug, clap::Args)]
@@ -38,5 +38,5 @@ pub(crate) fn promote(args: &Args, invocation: &Invocation) -> Outcome {
     };
     let ended = args.wait.with(&client, &begun)?;
     let what = format!("update of service {}", args.service);
-    report(&what, "the update", &ended)
+    Ok(report(&what, "the update", &ended))
 }

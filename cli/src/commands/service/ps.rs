@@ -2,11 +2,11 @@
 
 use console::warn;
 
+use super::requests::get;
 use crate::commands::service::suggest::suggest_container_command;
 use crate::commands::task::view::{ListingArgs, show_all, tasks};
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::requests::get;
 
 /// List the tasks of services
 #[derive(Debug, clap::Args)]

@@ -36,7 +36,7 @@ pub(super) fn change(
     change: impl Fn(&mut ServiceSpec) -> Result<(), Failure>,
 ) -> Result<ChangedService, Failure> {
     let mut before = None;
-    let prepare = || {
+    let prepare = || -> Result<_, Failure> {
         let (service, _) = get(client, name)?;
         before = service.rollout.as_ref().map(|rollout| rollout.started_ms);
         let mut spec = service.spec;
@@ -91,6 +91,6 @@ impl WaitArgs {
             limit: None,
             quiet: self.quiet,
         };
-        wait_for(client, target, options)
+        Ok(wait_for(client, target, options)?)
     }
 }

@@ -4,9 +4,9 @@ use api::v1::RemoveServiceRequest;
 use console::warn;
 use waiting::{Target, WaitOutcome, report};
 
+use super::requests::{WaitArgs, get};
 use crate::failure::{Outcome, for_each, print};
 use crate::invocation::Invocation;
-use super::requests::{WaitArgs, get};
 
 /// Remove services and wait until their tasks have ended
 #[derive(Debug, clap::Args)]
@@ -42,7 +42,7 @@ pub(crate) fn remove(args: &Args, invocation: &Invocation) -> Outcome {
         let ended = args
             .wait
             .until(&client, &Target::ServiceRemoval { id, name })?;
-        code = code.max(report(&what, "the removal", &ended)?);
+        code = code.max(report(&what, "the removal", &ended));
         if matches!(ended, WaitOutcome::Interrupted) {
             break;
         }

@@ -5,9 +5,9 @@ use client::Client;
 use console::warn;
 use waiting::report;
 
+use super::requests::{ChangedService, WaitArgs};
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
-use super::requests::{ChangedService, WaitArgs};
 
 /// Roll a service back to its previous configuration
 #[derive(Debug, clap::Args)]
@@ -51,9 +51,9 @@ pub(super) fn stay_until_returned(
         before: None,
     };
     let ended = wait.with(client, &begun)?;
-    report(
+    Ok(report(
         &format!("rollback of service {name}"),
         "the rollback",
         &ended,
-    )
+    ))
 }

@@ -3,9 +3,9 @@
 use model::{ServiceMode, ServiceSpec};
 use waiting::{WaitOutcome, report};
 
+use super::requests::{WaitArgs, change};
 use crate::failure::{Failure, Outcome, for_each, print};
 use crate::invocation::Invocation;
-use super::requests::{WaitArgs, change};
 
 /// Change the number of tasks of services
 #[derive(Debug, clap::Args)]
@@ -45,7 +45,7 @@ pub(crate) fn scale(args: &Args, invocation: &Invocation) -> Outcome {
     for changed in &scaled {
         let ended = args.wait.with(&client, changed)?;
         let name = &changed.service.spec.name;
-        code = code.max(report(&format!("service {name}"), "the service", &ended)?);
+        code = code.max(report(&format!("service {name}"), "the service", &ended));
         if matches!(ended, WaitOutcome::Interrupted) {
             break;
         }

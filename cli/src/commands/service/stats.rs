@@ -1,9 +1,9 @@
 //! `minictl service stats`.
 
+use super::requests::get;
 use crate::commands::task::stats::{ClusterStats, OF_TASKS, StatsArgs, watch};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
-use super::requests::get;
 
 /// Show a live stream of the resource usage of tasks, on all nodes
 #[derive(Debug, clap::Args)]

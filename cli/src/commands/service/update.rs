@@ -2,13 +2,13 @@
 
 use waiting::report;
 
+use super::requests::{WaitArgs, get};
+use super::rollback::return_to_previous;
+use super::spec::{Changes, Settings, change};
 use crate::arguments::reach::Reach;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::registry::{RegistryArgs, Resolve};
-use super::requests::{WaitArgs, get};
-use super::rollback::return_to_previous;
-use super::spec::{Changes, Settings, change};
 
 /// Update a service
 #[derive(Debug, clap::Args)]
@@ -76,7 +76,8 @@ pub(crate) fn update(args: &Args, invocation: &Invocation) -> Outcome {
     } else {
         Resolve::Never
     };
-    args.registry.prepare([&mut spec], &[], resolve, invocation)?;
+    args.registry
+        .prepare([&mut spec], &[], resolve, invocation)?;
     let prepared = spec.task;
     let changed = super::requests::change(&client, name, |spec| {
         change(spec, &args.settings, &args.changes, &ours).map_err(refused)?;
@@ -100,5 +101,9 @@ pub(crate) fn update(args: &Args, invocation: &Invocation) -> Outcome {
     })?;
     print(&format!("{name}\n"))?;
     let ended = args.wait.with(&client, &changed)?;
-    report(&format!("update of service {name}"), "the update", &ended)
+    Ok(report(
+        &format!("update of service {name}"),
+        "the update",
+        &ended,
+    ))
 }

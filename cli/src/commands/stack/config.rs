@@ -1,8 +1,8 @@
 //! `minictl stack config`.
 
+use super::source::{FileArgs, load};
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::source::{FileArgs, load};
 
 /// Print the merged compose files, with all variables replaced
 #[derive(Debug, clap::Args)]

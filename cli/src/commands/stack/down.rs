@@ -4,9 +4,9 @@ use api::v1::RemoveStackRequest;
 use console::warn;
 use waiting::{Target, WaitOptions, WaitOutcome, report_stack, wait_for};
 
+use super::up::WaitArgs;
 use crate::failure::{Outcome, for_each, print};
 use crate::invocation::Invocation;
-use super::up::WaitArgs;
 
 /// Remove stacks
 #[derive(Debug, clap::Args)]
@@ -47,7 +47,7 @@ pub(crate) fn down(args: &Args, invocation: &Invocation) -> Outcome {
         };
         let ended = wait_for(&client, &Target::StackRemoval(name.clone()), options)?;
         let what = format!("removal of stack {name}");
-        code = code.max(report_stack(&what, "the removal", &ended)?);
+        code = code.max(report_stack(&what, "the removal", &ended));
         if matches!(ended, WaitOutcome::Interrupted) {
             break;
         }

@@ -5,11 +5,11 @@ use jiff::Timestamp;
 use model::{Deployment, DeploymentOutcome};
 use serde_json::{Value, json};
 
+use super::{get, ls};
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::age::{ago, moment_of};
 use crate::output::format::{Columns, listing};
-use super::{get, ls};
 
 const COLUMNS: Columns = Columns {
     all: &[

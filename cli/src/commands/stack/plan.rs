@@ -3,10 +3,10 @@
 use api::v1::PlannedChange;
 use api::v1::planned_change::What;
 
+use super::source::{DeployArgs, deploy};
 use crate::arguments::reach::Reach;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
-use super::source::{DeployArgs, deploy};
 
 /// Show what 'stack up' would change
 #[derive(Debug, clap::Args)]

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use console::warn;
 
+use super::get;
 use crate::commands::task::view::{ListingArgs, show_all, tasks};
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::get;
 
 /// List the tasks of stacks
 #[derive(Debug, clap::Args)]
@@ -27,7 +27,9 @@ pub(crate) fn list(args: &Args, invocation: &Invocation) -> Outcome {
         let problems = stack.services.iter().flat_map(|view| &view.problems);
         // Several services may have the same one.
         let problems: BTreeSet<&String> = problems.collect();
-        problems.into_iter().for_each(|problem| warn(problem));
+        for problem in problems.into_iter() {
+            warn(problem);
+        }
         tasks(&client, "", "", name)
     })
 }

@@ -3,11 +3,11 @@
 use api::v1::RollbackStackRequest;
 use console::warn;
 
-use crate::failure::{Outcome, print};
-use crate::invocation::Invocation;
 use super::plan::{exit_code, text};
 use super::requests;
 use super::up::{WaitArgs, follow};
+use crate::failure::{Outcome, print};
+use crate::invocation::Invocation;
 
 /// Roll a stack back to an earlier deployment
 #[derive(Debug, clap::Args)]

@@ -1,9 +1,9 @@
 //! `minictl stack services`.
 
+use super::get;
 use crate::commands::service::view::{ListingArgs, show};
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::get;
 
 /// List the services of a stack
 #[derive(Debug, clap::Args)]

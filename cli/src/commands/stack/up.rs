@@ -10,14 +10,14 @@ use model::http::Site;
 use remote::Hangup;
 use waiting::{OwnDeployment, Target, WaitOptions, WaitOutcome, report_stack, wait_for};
 
+use super::plan::{exit_code, text};
+use super::requests;
+use super::source::{DeployArgs, deploy};
 use crate::arguments::reach::Reach;
 use crate::commands::certificate::scope::{self, Scope};
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::age::parse_age;
-use super::plan::{exit_code, text};
-use super::requests;
-use super::source::{DeployArgs, deploy};
 
 /// Deploy or update a stack from compose files
 #[derive(Debug, clap::Args)]
@@ -139,7 +139,7 @@ pub(super) fn follow(
     if !nothing && ended == WaitOutcome::Converged {
         tell("deployed")?;
     }
-    let code = report_stack(&format!("stack {stack}"), "the deployment", &ended)?;
+    let code = report_stack(&format!("stack {stack}"), "the deployment", &ended);
     let is_own = !matches!(ended, WaitOutcome::Interrupted | WaitOutcome::Replaced(_));
     if let Some(before) = before.filter(|_| is_own && !nothing) {
         requests::report(client, stack, &before)?;

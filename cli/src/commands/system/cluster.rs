@@ -13,7 +13,7 @@ pub(crate) type HostResult = Result<HostReply, String>;
 
 pub(crate) fn fetch(invocation: &Invocation) -> HostResult {
     let client = invocation.client().map_err(Failure::into_message)?;
-    client.host_once().map_err(Failure::into_message)
+    client.host_once().map_err(|error| error.to_string())
 }
 
 fn state(state: State) -> &'static str {

@@ -50,7 +50,7 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
     } else {
         let client = invocation.client()?;
         match client.run(Daemon::ask(client.channel())) {
-            Daemon::Silent(status) => return Err(client.error(&status)),
+            Daemon::Silent(status) => return Err(client.error(&status).into()),
             daemon => (daemon.problem(true).into_iter().collect(), daemon),
         }
     };

@@ -11,8 +11,6 @@ pub(crate) mod start_containers;
 pub(crate) mod stop_containers;
 pub(crate) mod version;
 
-use clap::Subcommand;
-
 use crate::arguments::system::SystemCommand;
 use crate::commands::{events, install};
 use crate::failure::Outcome;

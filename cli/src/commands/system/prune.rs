@@ -96,7 +96,7 @@ fn prune_build_cache(engine: &Engine, conditions: &[PruneCondition]) -> Result<u
             PruneCondition::HasLabel(_) => return Ok(0),
             PruneCondition::LacksLabel(_) => {}
             PruneCondition::CreatedBefore(until) => {
-                spec.until = Some((*until).try_into().map_err(|error| Failure::of(&error))?);
+                spec.until = Some((*until).into());
             }
         }
     }

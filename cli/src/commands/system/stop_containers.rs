@@ -1,8 +1,8 @@
 //! `minictl system stop-containers`: what the boot unit runs when the host shuts down.
 
+use super::start_containers::report;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::start_containers::report;
 
 pub(crate) fn stop(invocation: &Invocation) -> Outcome {
     report(invocation.engine()?.stop_at_shutdown()?)

@@ -1,8 +1,8 @@
 //! `minictl task ls`.
 
+use super::view::{ListingArgs, show, tasks};
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::view::{ListingArgs, show, tasks};
 
 /// List tasks
 #[derive(Debug, clap::Args)]

@@ -10,10 +10,10 @@ use model::{Node, Task};
 use serde_json::{Value, json};
 use spec::units::binary;
 
+use super::view::tasks;
 use crate::failure::{Failure, Outcome, refresh};
 use crate::output::format::{Columns, listing};
 use crate::output::short_id;
-use super::view::tasks;
 
 /// Nodes report every few seconds, so asking more often shows nothing new.
 const INTERVAL: Duration = Duration::from_secs(2);

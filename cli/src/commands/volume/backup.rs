@@ -5,6 +5,7 @@ use model::volume::BackupConsent;
 use model::{OperationKind, VolumeRequest};
 use spec::backup::{BackupOf, Duty};
 
+use super::cluster;
 use crate::arguments::volume::backups::BackupArgs;
 use crate::backups::outcome;
 use crate::failure::Outcome;

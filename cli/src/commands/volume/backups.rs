@@ -5,11 +5,11 @@ use console::instant::{last_verified, last_verified_in};
 use console::warn;
 use model::OperationKind;
 
+use super::cluster;
 use crate::arguments::volume::backups::BackupsArgs;
 use crate::backups::listing::Listed;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
-use super::cluster;
 
 pub(crate) fn list(args: &BackupsArgs, invocation: &Invocation) -> Outcome {
     let name = &args.volume;

@@ -3,10 +3,10 @@
 use api::v1::OperationRequest;
 use client::Client;
 
+use super::cluster;
 use crate::arguments::volume::local::CancelArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::cluster;
 
 pub(crate) fn cancel(args: &CancelArgs, invocation: &Invocation) -> Outcome {
     let name = &args.volume;
@@ -48,6 +48,6 @@ pub(crate) fn cancel(args: &CancelArgs, invocation: &Invocation) -> Outcome {
 }
 
 fn cancel_operation(client: &Client, id: String) -> Result<(), Failure> {
-    let reply = client.cancel_operation(OperationRequest { id });
-    reply.map(drop)
+    client.cancel_operation(OperationRequest { id })?;
+    Ok(())
 }

@@ -9,7 +9,6 @@ use crate::invocation::Invocation;
 
 pub(super) use crate::cluster_volumes::{list, request, run};
 
-
 impl Scope {
     /// The managers, unless the name stands for a volume of this host that no service uses.
     pub(super) fn managers(
@@ -78,7 +77,10 @@ pub(super) fn elsewhere(engine: &Engine, name: &str, invocation: &Invocation) ->
 }
 
 /// The name of this host's node, if this command can read its volumes.
-pub(super) fn own_node(client: &Client, invocation: &Invocation) -> Result<Option<String>, Failure> {
+pub(super) fn own_node(
+    client: &Client,
+    invocation: &Invocation,
+) -> Result<Option<String>, Failure> {
     let can_read = invocation.is_local() && sys::user_namespace::ordinary_user().is_none();
     can_read.then(|| Ok(client.host()?.hostname)).transpose()
 }

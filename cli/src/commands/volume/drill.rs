@@ -4,6 +4,7 @@ use engine::copies::Cancellation;
 use model::{OperationKind, VolumeRequest};
 use spec::backup::{BackupOf, Duty};
 
+use super::cluster;
 use crate::arguments::volume::backups::DrillArgs;
 use crate::backups::outcome;
 use crate::failure::Outcome;

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use console::instant::time;
 
+use super::files::in_volume;
 use crate::archive_file;
 use crate::arguments::volume::backups::ExtractArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::files::in_volume;
 
 pub(crate) fn extract(args: &ExtractArgs, invocation: &Invocation) -> Outcome {
     let target = &args.target;

@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 use spec::backup::History;
 use spec::units::decimal;
 
+use super::cluster;
 use crate::arguments::volume::local::LsArgs;
 use crate::failure::{Failure, Outcome, or_warn, print};
 use crate::invocation::Invocation;
 use crate::output::age::moment_of;
 use crate::output::format::{Columns, listing};
 use crate::output::{filter, joined, one_line};
-use super::cluster;
 
 const COLUMNS: Columns = Columns {
     all: &[
@@ -133,7 +133,11 @@ fn report_problems(engine: &Engine) -> Result<(), Failure> {
     Ok(())
 }
 
-fn show_cluster(mut volumes: Vec<VolumeSummary>, args: &LsArgs, invocation: &Invocation) -> Outcome {
+fn show_cluster(
+    mut volumes: Vec<VolumeSummary>,
+    args: &LsArgs,
+    invocation: &Invocation,
+) -> Outcome {
     if let Some(node) = cluster::own_node(&invocation.client()?, invocation)? {
         // The managers don't know anonymous volumes, nor the changes of the last seconds.
         let engine = invocation.engine()?;
@@ -198,7 +202,7 @@ fn cluster_row(volume: &VolumeSummary) -> Value {
         "Node": volume.node,
         "Size": if volume.bytes == 0 { "-".to_owned() } else { decimal(volume.bytes) },
         "Users": or_dash(volume.users.join(", ")),
-        "Copies": or_dash(Vec::from_iter(copies).join(", ")),
+        "Copies": or_dash(copies.collect::<Vec<_>>().join(", ")),
         "Backup": or_dash(backup),
         "Verified": or_dash(last_verified(volume.verified_ms, volume.drilled_ms).unwrap_or_default()),
         "Status": or_dash(status),

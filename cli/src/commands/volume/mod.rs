@@ -21,8 +21,6 @@ mod snapshot;
 mod snapshots;
 mod verify;
 
-use clap::Subcommand;
-
 use crate::arguments::volume::VolumeCommand;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;

@@ -3,10 +3,10 @@
 use console::instant::{age, time};
 use model::{OperationKind, VolumeRequest};
 
+use super::cluster;
 use crate::arguments::volume::local::PromoteArgs;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
-use super::cluster;
 
 pub(crate) fn promote(args: PromoteArgs, invocation: &Invocation) -> Outcome {
     let request = VolumeRequest {

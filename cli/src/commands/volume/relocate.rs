@@ -2,10 +2,10 @@
 
 use model::{OperationKind, VolumeRequest};
 
+use super::cluster;
 use crate::arguments::volume::local::MoveArgs;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
-use super::cluster;
 
 pub(crate) fn relocate(args: MoveArgs, invocation: &Invocation) -> Outcome {
     let request = VolumeRequest {

@@ -9,11 +9,11 @@ use model::OperationKind;
 use remote::Caller;
 use spec::backup::{Destination, Keep, Keys, Location, Wanted};
 
+use super::cluster;
 use crate::arguments::volume::backups::RepositoryArgs;
 use crate::backups::ChoiceArgs;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
-use super::cluster;
 
 impl RepositoryArgs {
     /// The managers, if they are in charge of the backups of this volume.

@@ -5,13 +5,14 @@ use engine::copies::{Download, Place, Restore};
 use engine::{Engine, ErrorKind, Volume};
 use jiff::Timestamp;
 use model::{OperationKind, VolumeRequest};
+use remote::Caller;
 use spec::backup::Wanted;
 
+use super::cluster;
+use super::repository::existing_or_new;
 use crate::arguments::volume::backups::RestoreArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use super::cluster;
-use super::repository::existing_or_new;
 
 pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
     if args.repository.is_given() && args.choice.wanted().is_none() {
@@ -39,7 +40,7 @@ pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
         (what, done.operation.taken_ms)
     } else {
         let engine = invocation.engine()?;
-        let restore = on_host(args, &engine)?;
+        let restore = on_host(args, &engine, &invocation.caller)?;
         let names: Vec<String> = restore.volumes().iter().map(shown_name).collect();
         (names.join(", "), engine.restore_volumes(&restore)?)
     };
@@ -60,21 +61,26 @@ fn shown_name(volume: &Volume) -> String {
     }
 }
 
-fn on_host(args: &RestoreArgs, engine: &Engine) -> Result<Restore, Failure> {
+fn on_host(args: &RestoreArgs, engine: &Engine, caller: &Caller) -> Result<Restore, Failure> {
     match (args.choice.wanted(), &args.from) {
         (_, Some(source)) if *source == args.volume => {
             Err(format!("volume {source} can't be restored from itself; leave --from out").into())
         }
-        (Some(wanted), _) => from_backups(args, engine, wanted),
+        (Some(wanted), _) => from_backups(args, engine, wanted, caller),
         (None, Some(source)) => from_other_volume(args, engine, source),
         (None, None) => from_snapshot(args, engine, args.snapshot.as_deref().unwrap_or_default()),
     }
 }
 
-fn from_backups(args: &RestoreArgs, engine: &Engine, wanted: Wanted) -> Result<Restore, Failure> {
+fn from_backups(
+    args: &RestoreArgs,
+    engine: &Engine,
+    wanted: Wanted,
+    caller: &Caller,
+) -> Result<Restore, Failure> {
     let mut downloads: Vec<Download> = match &args.from {
         Some(source) => {
-            let source = args.repository.one(engine, source, &context.caller)?;
+            let source = args.repository.one(engine, source, caller)?;
             let target = existing_or_new(engine, &args.volume)?;
             vec![Download {
                 nested: engine.nested_volumes(&target, &source.plan.without)?,
@@ -83,9 +89,7 @@ fn from_backups(args: &RestoreArgs, engine: &Engine, wanted: Wanted) -> Result<R
             }]
         }
         None => {
-            let mut group = args
-                .repository
-                .group(engine, &args.volume, &context.caller)?;
+            let mut group = args.repository.group(engine, &args.volume, caller)?;
             keep_wanted(args, &mut group, |one| &one.volume.name)?;
             group.into_iter().map(Download::in_place).collect()
         }

@@ -3,10 +3,10 @@
 use console::warn;
 use model::OperationKind;
 
+use super::cluster;
 use crate::arguments::volume::local::RmArgs;
 use crate::failure::{Failure, Outcome, for_each, print};
 use crate::invocation::Invocation;
-use super::cluster;
 
 pub(crate) fn remove(args: RmArgs, invocation: &Invocation) -> Outcome {
     if args.node.is_some() {

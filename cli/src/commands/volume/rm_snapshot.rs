@@ -2,10 +2,10 @@
 
 use model::{OperationKind, VolumeRequest};
 
+use super::cluster;
 use crate::arguments::volume::local::RmSnapshotArgs;
 use crate::failure::{Outcome, for_each, print};
 use crate::invocation::Invocation;
-use super::cluster;
 
 pub(crate) fn remove(args: &RmSnapshotArgs, invocation: &Invocation) -> Outcome {
     let managers = args.scope.managers(&args.volume, invocation)?;

@@ -6,10 +6,10 @@ use console::print_stderr;
 use engine::copies::snapshot_name;
 use model::{OperationKind, VolumeRequest};
 
+use super::cluster;
 use crate::arguments::volume::local::SnapshotArgs;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
-use super::cluster;
 
 /// Prints the name of the snapshot.
 pub(crate) fn snapshot(args: SnapshotArgs, invocation: &Invocation) -> Outcome {

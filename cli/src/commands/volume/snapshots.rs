@@ -6,11 +6,11 @@ use engine::copies::{Place, StoredCopy};
 use serde_json::{Value, json};
 use spec::volume::REPLICA;
 
+use super::cluster;
 use crate::arguments::volume::local::SnapshotsArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::format::{Columns, listing};
-use super::cluster;
 
 const ON_HOST: Columns = Columns {
     all: &[
@@ -30,7 +30,11 @@ const IN_CLUSTER: Columns = Columns {
 };
 
 pub(crate) fn list(args: &SnapshotsArgs, invocation: &Invocation) -> Outcome {
-    let managers = if args.local { None } else { invocation.manager()? };
+    let managers = if args.local {
+        None
+    } else {
+        invocation.manager()?
+    };
     let mut rows = Vec::new();
     let mut known = Vec::new();
     let mut own = None;

@@ -4,11 +4,11 @@ use engine::copies::Cancellation;
 use model::OperationKind;
 use spec::backup::{BackupOf, Duty, PARTS};
 
+use super::cluster;
 use crate::arguments::volume::backups::VerifyArgs;
 use crate::backups::outcome;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use super::cluster;
 
 pub(crate) fn verify(args: &VerifyArgs, invocation: &Invocation) -> Outcome {
     let name = &args.volume;

@@ -10,12 +10,12 @@ use jiff::Timestamp;
 use model::{Task, TaskState};
 use tonic::{Code, Status};
 
+use super::report::Report;
+use super::{LOG_LINES, lines};
 use crate::commands::service::view::replicas;
 use crate::commands::task::view::{current, tasks};
 use crate::failure::Failure;
 use crate::problems::{self, OfHost};
-use super::report::Report;
-use super::{LOG_LINES, lines};
 
 /// How long a node may take to send the last lines of a log.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
@@ -52,7 +52,7 @@ pub(super) fn services(
         asked_task = Some(task);
     } else {
         views = match services_of(name) {
-            Err(failure) if failure.is_not_found() => return Ok(Vec::new()),
+            Err(error) if error.is(Code::NotFound) => return Ok(Vec::new()),
             other => other?,
         };
     }

@@ -19,7 +19,6 @@ pub(crate) use self::report::Report;
 /// How many lines of a log are shown.
 const LOG_LINES: u64 = 10;
 
-
 pub(crate) fn why(args: &WhyArgs, invocation: &Invocation) -> Outcome {
     let reports = match &args.name {
         Some(name) => reports(name, invocation)?,

@@ -160,7 +160,7 @@ impl E {
 
 fn archive(entries: &[E]) -> Vec<u8> {
     let mut archive = Vec::new();
-    for entry in entries.iter() {
+    for entry in entries {
         entry.write(&mut archive);
     }
     archive.resize(archive.len() + 1024, 0);

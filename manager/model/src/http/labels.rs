@@ -14,8 +14,8 @@ const CERTIFICATE: &str = "tls.certificate";
 const KEY: &str = "tls.key";
 const USERS: &str = "basic-auth";
 
-/// The keys that nodes below [`HTTPS_LEVEL`](crate::site::HTTPS_LEVEL) know.
-pub const FIRST_LABELS: [&str; 7] = [
+/// The keys of a site, except `headers.NAME`.
+pub const KEYS: [&str; 27] = [
     "host",
     "path",
     CERTIFICATE,
@@ -23,9 +23,6 @@ pub const FIRST_LABELS: [&str; 7] = [
     "retries",
     "timeout",
     "protocol",
-];
-/// The keys that came with that level, except `headers.NAME`.
-pub const LATER_LABELS: [&str; 18] = [
     "tls",
     "redirect-from",
     "hsts",
@@ -44,9 +41,9 @@ pub const LATER_LABELS: [&str; 18] = [
     "proxy-protocol",
     "wait",
     "error-margin",
+    "port",
+    "http2",
 ];
-/// The keys that came with [`SEVERAL_SITES_LEVEL`](crate::site::SEVERAL_SITES_LEVEL).
-pub const NEWEST_LABELS: [&str; 2] = ["port", "http2"];
 
 /// The most sites that a service can have.
 const MAX_SITES: usize = 32;
@@ -121,7 +118,7 @@ fn site(index: usize, values: &BTreeMap<&str, &str>) -> Result<HttpRules, RulesE
             Ok(true) => {}
             Ok(false) => {
                 let headers = ["headers.NAME"];
-                let known = [&FIRST_LABELS[..], &LATER_LABELS, &NEWEST_LABELS, &headers].concat();
+                let known = [&KEYS[..], &headers].concat();
                 let known = format!("{PREFIX}{}", known.join(", ."));
                 return Err(RulesError::Unknown(label(index, key), known));
             }

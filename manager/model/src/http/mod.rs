@@ -9,10 +9,7 @@ mod users;
 use std::collections::BTreeMap;
 
 pub use conflict::{Conflict, Site};
-pub use labels::{
-    FIRST_LABELS, LATER_LABELS, NEWEST_LABELS, PREFIX, keep_secrets, label, names_secret, rules,
-    secrets, split_label,
-};
+pub use labels::{KEYS, PREFIX, keep_secrets, label, names_secret, rules, secrets, split_label};
 pub use options::{ForwardAuth, RateLimit, RouteOptions};
 pub use users::{UsersError, users};
 
@@ -461,7 +458,7 @@ mod tests {
             let refused = rules(&labels.collect()).expect_err(given).to_string();
             assert!(refused.contains(expected), "{given}: {refused}");
         }
-        for key in [&FIRST_LABELS[..], &LATER_LABELS, &NEWEST_LABELS].concat() {
+        for key in KEYS {
             assert_ne!(HttpRules::default().set(key, ""), Ok(false), "{key}");
         }
     }

@@ -2,10 +2,6 @@
 
 use spec::backup::{Attempt, Backup, Cause, Failure, History, Outcome, Proof, Report};
 
-/// The feature level from which nodes read backups back, carry out drills, and have one writer for
-/// a repository, and from which schedules can name a time zone.
-pub const PROVEN_BACKUPS_LEVEL: u32 = 12;
-
 /// The stored form of [`Backup`].
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct StoredBackup {

@@ -8,8 +8,7 @@ mod policy;
 mod writer;
 
 pub use backups::{
-    BackupFault, BackupHistory, BackupProof, BackupResult, PROVEN_BACKUPS_LEVEL, StoredAttempt,
-    StoredBackup,
+    BackupFault, BackupHistory, BackupProof, BackupResult, StoredAttempt, StoredBackup,
 };
 pub use object::{FormerNode, Holding, Inheritance, Replica, Volume, VolumeSnapshot};
 pub use operation::{
@@ -21,9 +20,6 @@ pub use orders::{
 };
 pub use policy::{BackupPolicy, DrillPolicy, ReplicationPolicy, Retention, VolumePolicy};
 pub use writer::VolumeWriter;
-
-/// The feature level from which a cluster has these objects, and a node obeys leases.
-pub const VOLUMES_LEVEL: u32 = 9;
 
 /// How long a task with a lease may run after its node has last asked the managers, in
 /// milliseconds. It is long enough to find a new leader.

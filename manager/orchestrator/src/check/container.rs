@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use model::retention::LOGS_LEVEL;
 use model::{ContainerSpec, FileKind, FileReference, ResourceSpec, ServiceSpec};
 use spec::resources::MIN_MEMORY;
 use store::View;
@@ -112,21 +111,8 @@ pub(super) fn resources(resources: &ResourceSpec) -> Result<(), String> {
     Ok(())
 }
 
-/// Refuses a log driver that a node would ignore, and warns about options without an effect.
-pub(super) fn log(
-    view: &View,
-    container: &ContainerSpec,
-    warnings: &mut Vec<String>,
-) -> Result<(), String> {
-    let mut nodes = view.nodes().iter();
-    if !container.log_driver.is_empty()
-        && let Some(old) = nodes.find(|node| node.description.feature_level < LOGS_LEVEL)
-    {
-        return Err(format!(
-            "node {} runs a version without log drivers; upgrade or remove it",
-            old.description.hostname
-        ));
-    }
+/// Checks the log driver, and warns about options without an effect.
+pub(super) fn log(container: &ContainerSpec, warnings: &mut Vec<String>) -> Result<(), String> {
     let unsupported = container.log()?.settings()?.unsupported.into_iter();
     warnings.extend(unsupported.map(|name| format!("the log option {name} has no effect")));
     Ok(())

@@ -1,7 +1,6 @@
 //! HTTP routing rules, which are labels of the service.
 
-use model::http::{self, Conflict, FIRST_LABELS, NEWEST_LABELS, PREFIX, Site};
-use model::site::{HTTPS_LEVEL, SEVERAL_SITES_LEVEL};
+use model::http::{self, Conflict, PREFIX, Site};
 use model::{STACK_LABEL, ServiceSpec};
 use store::View;
 
@@ -41,28 +40,7 @@ pub(super) fn check(
     if let Some(why) = Site::obstacle(&sites) {
         return Err(why);
     }
-    require_new_nodes(view, spec)?;
     conflicts(view, spec, &sites, warnings)
-}
-
-fn require_new_nodes(view: &View, spec: &ServiceSpec) -> Result<(), String> {
-    for (label, value) in &spec.labels {
-        let level = match http::split_label(label) {
-            Some((0, "protocol")) if matches!(value.trim(), "https" | "h2") => SEVERAL_SITES_LEVEL,
-            Some((0, key)) if FIRST_LABELS.contains(&key) => continue,
-            Some((0, key)) if !NEWEST_LABELS.contains(&key) => HTTPS_LEVEL,
-            Some(_) => SEVERAL_SITES_LEVEL,
-            None => continue,
-        };
-        let mut nodes = view.nodes().iter();
-        if let Some(old) = nodes.find(|node| node.description.feature_level < level) {
-            return Err(format!(
-                "node {} runs a version without {label}; upgrade or remove it",
-                old.description.hostname
-            ));
-        }
-    }
-    Ok(())
 }
 
 /// Within a stack, one service may hand a route to another, or lend it a certificate.

@@ -14,6 +14,7 @@ use model::{
     Autoscale, EndpointMode, Node, PortProtocol, PortSpec, PublishMode, RestartCondition, Service,
     ServiceMode, ServiceSpec, UpdateConfig,
 };
+use spec::schedule::Schedule;
 use store::{Change, View};
 
 use crate::constraint::{Constraint, Key};
@@ -87,7 +88,7 @@ fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
     container::resources(&spec.task.resources)?;
     spec.task.container.config(&spec.task.resources)?;
     container::files_of(view, &spec.task.container)?;
-    container::log(view, &spec.task.container, warnings)?;
+    container::log(&spec.task.container, warnings)?;
     placement(view, spec, warnings)?;
     data::check(view, spec, warnings)?;
     volumes::check(view, spec, warnings)?;
@@ -107,7 +108,7 @@ fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
     if let Some(autoscale) = &spec.autoscale {
         autoscaling(autoscale, spec, warnings)?;
     }
-    schedule(view, spec)?;
+    schedule(spec)?;
     container::warn(spec, warnings);
     Ok(())
 }
@@ -507,7 +508,7 @@ fn autoscaling(
     Ok(())
 }
 
-fn schedule(view: &View, spec: &ServiceSpec) -> Result<(), String> {
+fn schedule(spec: &ServiceSpec) -> Result<(), String> {
     if spec.schedule.is_empty() {
         return Ok(());
     }
@@ -517,6 +518,7 @@ fn schedule(view: &View, spec: &ServiceSpec) -> Result<(), String> {
                 .to_owned(),
         );
     }
-    volumes::check_schedule(view, &spec.schedule)
+    Schedule::parse(&spec.schedule)
+        .map(drop)
         .map_err(|error| format!("schedule `{}`: {error}", spec.schedule))
 }

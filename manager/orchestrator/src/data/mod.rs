@@ -15,7 +15,7 @@
 //! - `moves` has what a person can do, and `check` what a person is told before a deployment.
 //!
 //! A claim doesn't say that a task has written anything, only that it could have. The tests are in
-//! `tests/sim/services/tests/data`, where simulated nodes have disks.
+//! `tests/sim/services/tests/simulations`, where simulated nodes have disks.
 
 mod advice;
 mod check;

@@ -12,7 +12,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use model::key::{KEYS_LEVEL, QUOTAS_LEVEL, Resource};
+use model::key::Resource;
 use model::{DeployKey, StackSpec};
 use store::View;
 
@@ -28,11 +28,6 @@ const KINDS: [&str; 18] = [
 /// Why a deploy key can't be created, or may not do something.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// A manager would forget the key.
-    #[error(
-        "a manager runs a version without deploy keys or their quotas; upgrade all managers first"
-    )]
-    OldManagers,
     /// The name is in use.
     #[error("deploy key `{0}` already exists; choose another name, or remove it first")]
     Exists(String),
@@ -96,17 +91,6 @@ fn lines(missing: &BTreeMap<String, String>) -> String {
 /// Checks a new key, and allows it the ports and host names that only its stack serves now, and the
 /// registries that it uses.
 pub fn create(view: &View, mut key: DeployKey) -> Result<DeployKey, KeyError> {
-    let level = if key.quotas.is_empty() {
-        KEYS_LEVEL
-    } else {
-        QUOTAS_LEVEL
-    };
-    if view
-        .cluster()
-        .is_none_or(|cluster| cluster.feature_level < level)
-    {
-        return Err(KeyError::OldManagers);
-    }
     if let Some(name) = key
         .quotas
         .keys()

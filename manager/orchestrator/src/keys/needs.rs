@@ -46,7 +46,7 @@ pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
         needs.service(service);
         needs.shared_network(service, networks);
     }
-    for network in networks.iter() {
+    for network in networks {
         needs.network(network);
     }
     for SecretSpec {
@@ -122,7 +122,7 @@ impl Needs<'_> {
         } = spec;
         self.object("network", name, self.stack.has_network(name), labels);
         // Nodes route a subnet to its containers, even if it is that of another machine.
-        for subnet in subnets.iter() {
+        for subnet in subnets {
             self.add("subnet", subnet);
         }
         self.add_unless(
@@ -385,10 +385,10 @@ impl Needs<'_> {
         }
         self.add_unless(self.stack.may_run(&image), "image", &image);
         self.labels(labels, Some("mini.snapshot."));
-        for mount in mounts.iter() {
+        for mount in mounts {
             self.mount(mount);
         }
-        for device in devices.iter() {
+        for device in devices {
             self.add("device", device);
         }
         for name in secrets.iter().map(source) {

@@ -89,7 +89,7 @@ fn key(stack: &str, allowances: &str) -> DeployKey {
 #[rustfmt::skip]
 fn cluster() -> View {
     let deploy_keys = vec![DeployKey { name: "ci".into(), ..key("shop", "") }];
-    let mut changes = vec![Change::create(Cluster { id: "c".into(), feature_level: KEYS_LEVEL, deploy_keys, ..Default::default() })];
+    let mut changes = vec![Change::create(Cluster { id: "c".into(), deploy_keys, ..Default::default() })];
     for (stack, settings) in [
         ("shop", "name=shop_api image=example.org/api auth port=81 http=80 host=shop.org,both.org privileged"),
         ("blog", "name=shop_theirs image=acme/private:1 auth volume=shop_planned http=80 host=both.org"),

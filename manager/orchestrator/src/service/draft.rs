@@ -16,7 +16,7 @@ use crate::drain::{self, Step, Wait};
 use crate::plan::{Ids, Plan};
 
 /// How long to wait for tasks of a node that is down before they are orphaned, in milliseconds.
-pub(super) const LEASE_MS: i64 = 300_000;
+pub(super) const ORPHAN_AFTER_MS: i64 = 300_000;
 
 /// A plan that is being made.
 pub(super) struct Draft<'a, 'i> {
@@ -204,7 +204,7 @@ impl<'a, 'i> Draft<'a, 'i> {
                 let down_ms = nodes
                     .get(&task.node_id)
                     .map_or(0, |node| node.meta.updated_ms);
-                let due_ms = down_ms.max(task.meta.updated_ms) + LEASE_MS;
+                let due_ms = down_ms.max(task.meta.updated_ms) + ORPHAN_AFTER_MS;
                 if due_ms > self.now_ms {
                     self.recheck_at(due_ms)
                 } else {

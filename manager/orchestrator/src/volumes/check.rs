@@ -1,8 +1,6 @@
 //! Refuses policies and leases that could not be kept.
 
-use model::volume::{
-    BackupPolicy, LEASE_MS, PROVEN_BACKUPS_LEVEL, ReplicationPolicy, VOLUMES_LEVEL,
-};
+use model::volume::{BackupPolicy, LEASE_MS, ReplicationPolicy};
 use model::{
     ClusterBackups, MountKind, MountSpec, SecretSpec, ServiceMode, ServiceSpec, UpdateOrder,
 };
@@ -25,16 +23,6 @@ pub(crate) fn check(
     warnings: &mut Vec<String>,
 ) -> Result<(), String> {
     let has_lease = spec.task.placement.at_most_one;
-    let mut nodes = view
-        .nodes()
-        .iter()
-        .filter(|_| has_lease || !spec.volumes.is_empty());
-    if let Some(old) = nodes.find(|node| node.description.feature_level < VOLUMES_LEVEL) {
-        return Err(format!(
-            "node {} runs a version without leases, replication and backups; upgrade or remove it",
-            old.description.hostname
-        ));
-    }
     if has_lease
         && [spec.update, spec.rollback]
             .iter()
@@ -106,34 +94,12 @@ pub(crate) fn check(
 pub struct InvalidBackups(String);
 
 /// Checks the settings of a cluster's own backups.
-pub fn check_cluster_backups(view: &View, wanted: &ClusterBackups) -> Result<(), InvalidBackups> {
+pub fn check_cluster_backups(wanted: &ClusterBackups) -> Result<(), InvalidBackups> {
     let check = || {
-        require_level(view, "scheduled backups of the cluster")?;
-        schedule(view, &wanted.policy.schedule)?;
+        Schedule::parse(&wanted.policy.schedule)?;
         keys(&wanted.policy, &wanted.secret)
     };
     check().map_err(InvalidBackups)
-}
-
-/// Checks the schedule of a job or of backups.
-pub(crate) fn schedule(view: &View, text: &str) -> Result<(), String> {
-    if Schedule::parse(text)?.has_zone() {
-        require_level(view, "time zones")?;
-    }
-    Ok(())
-}
-
-/// Fails if a node is older than proven backups, and so lacks `what`. As a manager, it would never
-/// run such a schedule, and would forget the new settings.
-fn require_level(view: &View, what: &str) -> Result<(), String> {
-    let mut nodes = view.nodes().iter();
-    match nodes.find(|node| node.description.feature_level < PROVEN_BACKUPS_LEVEL) {
-        Some(old) => Err(format!(
-            "node {} runs a version without {what}; upgrade or remove it",
-            old.description.hostname
-        )),
-        None => Ok(()),
-    }
 }
 
 /// Checks the volume that stands for the directory of a bind mount.
@@ -141,7 +107,6 @@ fn directory(view: &View, mount: &MountSpec) -> Result<(), String> {
     let Some(name) = &mount.directory_volume else {
         return Ok(());
     };
-    require_level(view, "backups of bind mounts")?;
     spec::mount::volume_name(name).map_err(|why| format!("volume `{name}`: {why}"))?;
     let path = mount.local_source().filter(|path| !has_placeholder(path));
     let Some(path) = path.filter(|_| mount.kind() == MountKind::Bind) else {
@@ -179,16 +144,13 @@ fn replication(policy: &ReplicationPolicy) -> Result<(), String> {
 }
 
 fn backup(view: &View, policy: &BackupPolicy) -> Result<(), String> {
-    schedule(view, &policy.schedule)?;
+    Schedule::parse(&policy.schedule)?;
     if let Some(text) = policy
         .drill
         .as_ref()
         .and_then(|drill| drill.schedule.as_ref())
     {
-        schedule(view, text)?;
-    }
-    if policy.drill.is_some() || !policy.without.is_empty() {
-        require_level(view, "`drill` and `without`")?;
+        Schedule::parse(text)?;
     }
     let secret = view.secrets().named(&policy.secret);
     let secret =

@@ -20,7 +20,7 @@
 //! - A cluster that was restored without its nodes restores their volumes by itself ([`recover`]).
 //! - A task on a lost node counts as running until its lease has expired ([`Fences`]).
 //!
-//! Most tests are in `tests/sim/services/tests/data`.
+//! Most tests are in `tests/sim/services/tests/simulations`.
 
 mod automatic;
 mod check;
@@ -45,8 +45,8 @@ mod target;
 mod tests;
 
 pub use automatic::reconcile;
+pub(crate) use check::check;
 pub use check::{InvalidBackups, check_cluster_backups};
-pub(crate) use check::{check, schedule as check_schedule};
 pub use departure::{Departure, departure, leave_behind};
 pub use description::describe;
 pub use group::relocation_of;

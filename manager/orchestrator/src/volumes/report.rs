@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::volume::{Holding, Inheritance, VOLUMES_LEVEL};
+use model::volume::{Holding, Inheritance};
 use model::{StepReport, Volume, VolumeOperation};
 use store::{Change, View};
 
@@ -11,12 +11,6 @@ use crate::service::slots::node_name;
 /// The changes for a complete report of a node, in which each volume has one holding. A node only
 /// speaks for itself: about what it has, and about steps in which it is its turn.
 pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepReport]) -> Vec<Change> {
-    if view
-        .cluster()
-        .is_none_or(|cluster| cluster.feature_level < VOLUMES_LEVEL)
-    {
-        return Vec::new();
-    }
     let holding = |volume: &Volume| {
         Some(Holding {
             node_id: node_id.to_owned(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::OperationKind::{
     Backup, Drill, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
 };
-use model::volume::{BackupAccess, BackupConsent, PROVEN_BACKUPS_LEVEL};
+use model::volume::BackupAccess;
 use model::{Node, Volume, VolumeOperation, VolumeRequest};
 use store::{Change, View};
 
@@ -187,7 +187,6 @@ pub(super) fn plan<'a>(
             node_name(view, to)
         ));
     }
-    require_version(view, request, to)?;
     match kind {
         ListBackups | Verify | RemoveSnapshot | Remove => group.volumes.truncate(1),
         Backup if request.only => group.volumes.truncate(1),
@@ -239,22 +238,6 @@ fn require_backups(
         ))
     } else {
         Ok(())
-    }
-}
-
-/// An older node would take these requests for others.
-fn require_version(view: &View, request: &VolumeRequest, node_id: &str) -> Result<(), String> {
-    let is_new = matches!(request.kind(), Verify | Drill)
-        || request.consent() != BackupConsent::None
-        || !request.backup_id.is_empty()
-        || !request.source.is_empty();
-    let node = view.nodes().get(node_id);
-    match node.filter(|node| is_new && node.description.feature_level < PROVEN_BACKUPS_LEVEL) {
-        Some(old) => Err(format!(
-            "{} runs a version that can't do that; upgrade it",
-            old.description.hostname
-        )),
-        None => Ok(()),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use model::volume::{FormerNode, VOLUMES_LEVEL};
+use model::volume::FormerNode;
 use model::{Node, Volume};
 use store::View;
 
@@ -51,7 +51,6 @@ pub(super) fn name_taken<'a>(view: &View, group: &Group<'a>, node: &Node) -> Opt
 /// Fails if a node can't run the users of a group.
 fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
     let state = match condition_of(node) {
-        _ if node.description.feature_level < VOLUMES_LEVEL => Some("runs an older version"),
         NodeCondition::Gone => Some("has left the cluster"),
         _ if !node.status.gets_traffic() => Some("does not answer"),
         _ if node.disk_fault().is_some() => Some("has no usable disk"),

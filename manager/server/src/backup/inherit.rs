@@ -9,8 +9,8 @@ use store::{Change, State, Transaction, View};
 use tonic::Status;
 
 use crate::clock::now_ms;
-use crate::services::diagnose::probe;
-use crate::services::nodes::removal;
+use crate::handlers::diagnose::probe;
+use crate::handlers::nodes::removal;
 
 /// What becomes of the nodes in a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

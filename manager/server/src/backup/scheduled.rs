@@ -68,8 +68,7 @@ pub(crate) async fn schedule(
 ) -> Result<(), Status> {
     let view = manager.read().await?;
     if let Some(wanted) = &request.backups {
-        check_cluster_backups(&view, wanted)
-            .map_err(|why| Status::invalid_argument(why.to_string()))?;
+        check_cluster_backups(wanted).map_err(|why| Status::invalid_argument(why.to_string()))?;
         let tried = with_history(cluster(&view)?, wanted);
         let repository = tried.repository(cluster(&view)?.backup_owner());
         let probe = Action::Probe(request.consent().into());

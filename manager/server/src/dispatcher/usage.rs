@@ -41,9 +41,9 @@ impl Usages {
             }
             let rate = usage.requests_per_second;
             if rate.is_finite() && rate > 0.0 {
-                drop(known.requests.insert(node_id.to_owned(), (rate, now)))
+                known.requests.insert(node_id.to_owned(), (rate, now));
             } else {
-                drop(known.requests.remove(node_id))
+                known.requests.remove(node_id);
             }
         }
     }

@@ -16,8 +16,8 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
 use super::{CallerChannels, ErrandHandle};
+use crate::handlers::find;
 use crate::manager::Manager;
-use crate::services::find;
 
 /// How long a node may take to call back.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(10);

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use model::http::Site;
-use model::site::{HTTPS_LEVEL, Issuer};
+use model::site::Issuer;
 use model::{Cluster, SiteCertificate};
 use store::{Change, View};
 use tokio::time::{Instant, sleep};
@@ -43,16 +43,10 @@ pub(crate) fn state(view: &View) -> acme::State {
     state
 }
 
-/// The cluster, if all of its managers can store certificates.
+/// Returns a copy of the cluster's object.
 pub(crate) fn cluster(view: &View) -> Result<Cluster, Status> {
-    let cluster = view
-        .cluster()
-        .filter(|cluster| cluster.feature_level >= HTTPS_LEVEL);
-    cluster
-        .map(|cluster| Cluster::clone(cluster))
-        .ok_or_else(|| {
-            Status::failed_precondition("a manager runs a version without HTTPS; upgrade it")
-        })
+    let cluster = view.cluster().map(|cluster| Cluster::clone(cluster));
+    cluster.ok_or_else(|| Status::unavailable("this manager has not caught up yet"))
 }
 
 /// Waits until the nodes serve a version of the store.

@@ -7,8 +7,8 @@ use tokio::time::sleep;
 
 use super::requests;
 use crate::clock::now_ms;
+use crate::handlers::status_reader;
 use crate::manager::Manager;
-use crate::services::status_reader;
 
 /// The shortest and the longest pause between two looks, in milliseconds.
 const MIN_PAUSE_MS: i64 = 25;

@@ -6,8 +6,8 @@ use model::{Node, NodeState};
 use store::{Change, View};
 use tonic::Status;
 
+use crate::handlers::paths;
 use crate::manager::Manager;
-use crate::services::paths;
 
 /// Nodes that were up, and those that were admitted and have not registered yet.
 pub(super) fn present(view: &View) -> Vec<String> {

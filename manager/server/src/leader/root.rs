@@ -7,8 +7,8 @@ use tonic::Status;
 
 use crate::clock::now_ms;
 use crate::failure;
+use crate::handlers::trust;
 use crate::manager::Manager;
-use crate::services::trust;
 
 /// Stops trusting the old root when every node has a certificate of the new one.
 pub(super) async fn finish(manager: &Manager) -> Result<(), Status> {

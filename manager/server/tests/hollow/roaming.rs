@@ -167,7 +167,9 @@ impl Node {
                 .filter(|id| !named.contains(id))
                 .cloned()
                 .collect();
-            gone.iter().for_each(|id| self.remove(id));
+            for id in &gone {
+                self.remove(id);
+            }
         }
         for put in message.put {
             if let Some(Object::Task(task)) = put.object {

@@ -242,7 +242,7 @@ impl Agent {
                     }
                     Ok(Done::Told(running)) => {
                         telling = false;
-                        for id in running.iter() { self.known_to_run(id); }
+                        for id in &running { self.known_to_run(id); }
                         None
                     }
                     Err(status) => Some(status),
@@ -281,7 +281,7 @@ impl Agent {
         if message.complete {
             let mut gone = self.tasks();
             gone.retain(|id| !named.contains(id));
-            for id in gone.iter() {
+            for id in &gone {
                 self.drop_task(id);
             }
         }

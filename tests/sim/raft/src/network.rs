@@ -173,7 +173,7 @@ pub(crate) fn partition(rng: &mut Rng, members: &[u64]) -> (&'static str, BTreeS
     match shape {
         0 => {
             let (alone, rest) = order.split_at(1);
-            for other in rest.iter() {
+            for other in rest {
                 both(&mut pairs, alone[0], *other);
             }
             ("one alone", pairs)
@@ -181,7 +181,7 @@ pub(crate) fn partition(rng: &mut Rng, members: &[u64]) -> (&'static str, BTreeS
         1 => {
             let (left, right) = order.split_at(half);
             for one in left {
-                for other in right.iter() {
+                for other in right {
                     both(&mut pairs, *one, *other);
                 }
             }
@@ -191,7 +191,7 @@ pub(crate) fn partition(rng: &mut Rng, members: &[u64]) -> (&'static str, BTreeS
             // Two sides with only one member in common.
             let (left, right) = order[1..].split_at(half.max(1).min(order.len() - 1));
             for one in left {
-                for other in right.iter() {
+                for other in right {
                     both(&mut pairs, *one, *other);
                 }
             }

@@ -1,6 +1,7 @@
 //! The executor that runs containers, with the engine of this node. Blocking work uses a few
 //! threads.
 
+mod containers;
 mod data;
 #[cfg(test)]
 mod engine_tests;
@@ -28,12 +29,11 @@ mod watch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec};
 use engine::{Config, Engine, Status, Stdio, TASK_LABEL};
-use spec::network::NetworkAttach;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 
@@ -44,20 +44,20 @@ use crate::fabric::DesiredNetworkState;
 use crate::failure::{Failure, absent, ended_is_fine};
 use crate::step::Observed;
 use crate::volumes::Volumes;
-pub use host_network::{open_node_ports, used_ranges};
 use memory_files::MemoryFiles;
-pub use network_changes::AddressChanges;
 use network_changes::NetworkChanges;
 use networks::Networks;
-pub use node_info::NodeInfo;
 use node_info::NodeInfoSource;
 use observe::observed;
 use programmer::NetworkProgrammer;
 use proxy::Proxy;
 use pull::Pulls;
-use run_spec::{run_spec, with_template_values};
-pub use tunnel::Tunnel;
 use watch::{Process, Replacements};
+
+pub use host_network::{open_node_ports, used_ranges};
+pub use network_changes::AddressChanges;
+pub use node_info::NodeInfo;
+pub use tunnel::Tunnel;
 
 /// How many containers are made, started or removed at once.
 const AT_ONCE: usize = 8;
@@ -228,107 +228,6 @@ impl EngineExecutor {
             inner.look(&id)
         };
         self.blocking("waiting for a container", wait).await
-    }
-}
-
-impl Inner {
-    fn tasks(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn stopping(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.stopping.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn look(&self, container: &str) -> Result<Container, Failure> {
-        match absent(self.engine.container(container))? {
-            Some(found) => self.settled(observed(&found)),
-            None => Ok(Container::missing(container)),
-        }
-    }
-
-    /// Removes an exited container's in-memory files; a start writes them again.
-    fn forget_files(&self, container: &str) -> Result<(), Failure> {
-        let found = absent(self.engine.container(container))?;
-        let labels = found
-            .as_ref()
-            .map(|found| &found.record.spec.container.labels);
-        match labels.and_then(|labels| labels.get(TASK_LABEL)) {
-            Some(task) => self.files.remove(task),
-            None => Ok(()),
-        }
-    }
-
-    /// Waits until an exit is recorded: before that, the container looks as if it was never
-    /// started. After an exit, removes its files.
-    fn settled(&self, mut container: Container) -> Result<Container, Failure> {
-        if container.observed == Observed::Created {
-            absent(self.engine.wait(&container.id))?;
-            match absent(self.engine.container(&container.id))? {
-                Some(found) => container = observed(&found),
-                None => container.observed = Observed::Missing,
-            }
-        }
-        if matches!(container.observed, Observed::Exited { .. }) {
-            self.forget_files(&container.id)?;
-        }
-        Ok(container)
-    }
-
-    /// Finds a task's existing container by its unique name.
-    fn known(&self, assigned: &AssignedTask) -> Result<Option<Container>, Failure> {
-        let found = absent(self.engine.container(&assigned.container_name()))?;
-        let own = found.filter(|found| {
-            found.record.spec.container.labels.get(TASK_LABEL) == Some(&assigned.task.id)
-        });
-        own.map(|found| self.settled(observed(&found))).transpose()
-    }
-
-    fn find(&self) -> Result<BTreeMap<String, Container>, Failure> {
-        let mut result = BTreeMap::new();
-        for found in self.engine.containers(true)? {
-            let Some(task) = found.record.spec.container.labels.get(TASK_LABEL) else {
-                continue;
-            };
-            let networks = found.record.spec.networks.iter();
-            let names = networks.filter_map(|attach| match attach {
-                NetworkAttach::Network(endpoint) => Some(endpoint.network.as_str()),
-                _ => None,
-            });
-            self.networks.note(task, names);
-            let found = self.settled(observed(&found))?;
-            self.tasks().insert(found.id.clone(), task.clone());
-            result.insert(task.clone(), found);
-        }
-        self.files.sweep(|task| result.contains_key(task))?;
-        self.networks.sweep(&self.engine)?;
-        Ok(result)
-    }
-
-    fn make(&self, assigned: &AssignedTask) -> Result<Container, Failure> {
-        if let Some(known) = self.known(assigned)? {
-            return Ok(known);
-        }
-        self.networks.ensure(&self.engine, assigned)?;
-        let files = self.files.write(assigned)?;
-        let node = self.node.0();
-        let mut spec = run_spec(assigned, &node, &files)?;
-        spec.lease_file = assigned
-            .needs_lease()
-            .then(|| self.volumes.lease_file(&assigned.task.id));
-        let image = &spec.container.image;
-        let mounts = &mut spec.container.mounts;
-        if data::keeps_anonymous_volumes(assigned) {
-            data::name_anonymous_volumes(mounts, self.engine.image_volumes(image)?, assigned);
-        }
-        with_template_values(assigned, &node, |values| {
-            data::require_existing(&self.engine, mounts, assigned, values)
-        })?;
-        let requested = assigned.revision.task.container.mounts.iter();
-        for (name, volume) in requested.filter_map(model::MountSpec::volume_for_directory) {
-            self.engine.ensure_directory_volume(name, &volume)?;
-        }
-        Ok(observed(&self.engine.create(&spec)?))
     }
 }
 

@@ -6,7 +6,9 @@ mod plan;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use api::v1::{GetClusterRequest, ListNodesRequest, ListServicesRequest, NodeView, ServiceView, host_reply};
+use api::v1::{
+    GetClusterRequest, ListNodesRequest, ListServicesRequest, NodeView, ServiceView, host_reply,
+};
 use client::Client;
 use model::{Availability, Node};
 use provision::{Facts, Package, SSH_LABEL, Server, wait};
@@ -64,13 +66,13 @@ pub(crate) fn upgrade(args: &Args, invocation: &Invocation) -> Outcome {
 
 struct Upgrade<'a> {
     args: &'a Args,
-    context: &'a Invocation,
+    invocation: &'a Invocation,
 }
 
 impl Upgrade<'_> {
     /// A new connection each time, because its manager is restarted too.
     fn client(&self) -> Result<Client, Failure> {
-        Client::of(self.context)
+        self.invocation.client()
     }
 
     fn package_for(&self, server: &Facts) -> Result<Option<Package>, Failure> {
@@ -79,6 +81,7 @@ impl Upgrade<'_> {
             .as_deref()
             .map(|path| Package::open(path, server))
             .transpose()
+            .map_err(Failure::from)
     }
 
     fn state(&self) -> Result<(Vec<NodeView>, Vec<ServiceView>), Failure> {
@@ -93,9 +96,7 @@ impl Upgrade<'_> {
         let (views, services) = self.state()?;
         let nodes = plan::order(views);
         nodes.iter().try_for_each(plan::check_label)?;
-        let reply = self
-            .client()?
-            .get_cluster(GetClusterRequest {})?;
+        let reply = self.client()?.get_cluster(GetClusterRequest {})?;
         if reply.spec.is_some_and(|spec| spec.autolock) {
             return Err(Failure::new(
                 "managers would be locked after their restart; run `minictl cluster update --autolock=false` for the time of the upgrade",
@@ -157,7 +158,7 @@ impl Upgrade<'_> {
         }
         // The managers may still know the node as ready from before.
         wait(limit, || match server.daemon()?.host()? {
-            host if host.state() == host_reply::State::Active => Ok(()),
+            host if host.state() == host_reply::State::Active => Ok::<_, Failure>(()),
             host => Err(format!(
                 "its minid has not returned to the cluster; see `journalctl -u minid` there. {}",
                 host.error
@@ -253,7 +254,7 @@ fn log_in(node: &Node) -> Result<Facts, Failure> {
     );
     let facts = server
         .facts()
-        .map_err(|failure| format!("{}\n{hint}", failure.into_message().trim()))?;
+        .map_err(|error| format!("{}\n{hint}", error.to_string().trim()))?;
     server.check(&facts, &[])?;
     if facts.node_id() == node.id {
         Ok(facts)

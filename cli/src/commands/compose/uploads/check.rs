@@ -11,9 +11,9 @@ use remote::binds::{binds, is_relative, overlap};
 use remote::tree::{self, Content, Listing};
 use sys::files;
 
+use super::{Upload, Uploads};
 use crate::commands::compose::source::report;
 use crate::failure::Failure;
-use super::{Upload, Uploads};
 
 impl Uploads {
     /// Fails if these services can't get their files without losing sight of data.

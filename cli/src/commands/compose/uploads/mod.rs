@@ -30,10 +30,10 @@ use sys::error::at;
 use sys::files::{self, Durable, beneath, if_there};
 use sys::lock::{self, Lock};
 
+use super::source::report;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
-use super::source::report;
 
 const VERSIONS: &str = "versions";
 const LATEST: &str = "latest";

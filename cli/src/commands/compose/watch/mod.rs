@@ -17,22 +17,21 @@ use project::{Event, Runner, Selection, UpOptions, is_active};
 use remote::Caller;
 use sys::signals::Signals;
 
+use super::follow::{Followers, Output};
+use super::images::{BuildOptions, build_all};
+use super::source::{report, report_all};
 use crate::arguments::compose::lifecycle::WatchArgs;
 use crate::arguments::compose::project::ImageArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 use mounted::Mounted;
-use super::follow::{Followers, Output};
-use super::images::{BuildOptions, build_all};
-use super::source::{report, report_all};
 use tree::{Change, Tree};
 
 /// Changes are applied when there has been no further one for this many milliseconds.
 const QUIET_MS: u16 = 100;
 /// They are applied anyway after this many such pauses.
 const MAX_PAUSES: u32 = 20;
-
 
 pub(super) fn watch(args: &WatchArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
     let project = source.load(&args.services)?;
@@ -41,8 +40,10 @@ pub(super) fn watch(args: &WatchArgs, source: &ProjectSource, invocation: &Invoc
     let options = UpOptions::default();
     let mut watcher = Watcher::new(&engine, &project, &services, &options)?;
     (watcher.build.quiet, watcher.prune) = (args.quiet, args.prune);
-    let mut images = ImageArgs::default();
-    images.quiet_build = args.quiet;
+    let images = ImageArgs {
+        quiet_build: args.quiet,
+        ..ImageArgs::default()
+    };
     let shown = services.iter().filter(|service| !service.host.is_detached);
     let shown: Vec<String> = shown.map(|service| service.name.clone()).collect();
     let output = Output::new(&engine, args.style, false)?;

@@ -15,7 +15,9 @@ use spec::mount::MountSpec;
 use spec::resources::Resources;
 use spec::{ContainerConfig, ParseError, environment};
 
-use crate::arguments::container::options::{ChangeableLimits, HealthOptions, LimitOptions, Options, StorageOptions};
+use crate::arguments::container::options::{
+    ChangeableLimits, HealthOptions, LimitOptions, Options, StorageOptions,
+};
 use crate::failure::Failure;
 
 /// What `run` and `create` ask the engine for, and what they do around it.

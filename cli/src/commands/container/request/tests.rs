@@ -2,8 +2,8 @@ use clap::Parser;
 use spec::mode::PullPolicy;
 use spec::network::NetworkAttach;
 
-use crate::arguments::line::{Command, CommandLine};
 use super::*;
+use crate::arguments::line::{Command, CommandLine};
 
 fn request(line: &str) -> Result<Request, Failure> {
     let Command::Run(args) = CommandLine::try_parse_from(line.split_whitespace())

@@ -5,7 +5,6 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use builder::{Dockerfile, ExternalCache, Output, Request, Source, Target};
-use clap::ValueEnum;
 use remote::Caller;
 
 use crate::arguments::image::build::{BuildArgs, Privilege, ProgressMode};
@@ -138,7 +137,6 @@ pub(crate) fn caches(
         .map(parse)
         .collect()
 }
-
 
 fn contexts(texts: &[String]) -> Result<BTreeMap<String, Source>, String> {
     let context = |text: &String| match text.split_once('=') {

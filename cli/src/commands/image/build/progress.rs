@@ -10,7 +10,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use builder::{Event, Outcome};
-use clap::ValueEnum;
 use console::print_stderr;
 use console::screen::Screen;
 use engine::{Image, Platform};
@@ -25,7 +24,6 @@ const TAIL: usize = 6;
 const KEPT_OUTPUT: usize = 8 << 20;
 /// Output without a line end is printed when it has this many bytes.
 const LONGEST_LINE: usize = 64 << 10;
-
 
 pub(super) struct Reporter {
     view: Mutex<View>,

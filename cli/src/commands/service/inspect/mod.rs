@@ -10,11 +10,11 @@ use client::Client;
 use docker_objects::names::Names;
 use serde_json::Value;
 
+use super::requests::get_reply;
 use crate::commands::service::suggest::suggest_container_command;
 use crate::failure::{Failure, Outcome, for_each, or_warn, print};
 use crate::invocation::Invocation;
 use crate::output::inspect::several;
-use super::requests::get_reply;
 
 /// Show details of services
 #[derive(Debug, clap::Args)]

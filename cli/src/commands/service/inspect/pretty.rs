@@ -32,9 +32,9 @@ pub(super) fn text(service: &Service, view: &ServiceView, networks: &[Network]) 
             _ => "converging",
         };
         page.line("State", state);
-        sentences(&view.reasons)
-            .iter()
-            .for_each(|reason| page.under("Because", reason));
+        for reason in &sentences(&view.reasons) {
+            page.under("Because", reason);
+        }
     }
     page.line("Trouble", &service.trouble);
     update_status(&mut page, service);

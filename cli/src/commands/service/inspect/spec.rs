@@ -62,7 +62,7 @@ pub(super) fn extra(spec: &ServiceSpec) -> Value {
             "Cooldown": of.cooldown_ms * NANOS,
         })),
         "Schedule": spec.schedule,
-        "VolumePolicies": Vec::from_iter(spec.volumes.iter().map(volume_policy)),
+        "VolumePolicies": spec.volumes.iter().map(volume_policy).collect::<Vec<_>>(),
     })
 }
 

@@ -80,10 +80,11 @@ pub(crate) fn logs(args: &Args, invocation: &Invocation) -> Outcome {
                 task: task(&client, &args.of)?,
                 ..args.options.request()?
             };
-            let shown = show(&client, task, &args.options).map_err(|_| client.error(&status));
+            let shown = show(&client, task, &args.options)
+                .map_err(|_| Failure::from(client.error(&status)));
             shown.map_err(suggest_container_command(invocation, &args.of, "logs {}"))
         }
-        shown => shown.map_err(|status| client.error(&status)),
+        shown => shown.map_err(|status| Failure::from(client.error(&status))),
     }
 }
 
@@ -103,7 +104,7 @@ pub(crate) fn of_stack(client: &Client, stack: &str, options: &LogOptions) -> Ou
         stack: stack.to_owned(),
         ..options.request()?
     };
-    show(client, request, options).map_err(|status| client.error(&status))
+    show(client, request, options).map_err(|status| Failure::from(client.error(&status)))
 }
 
 impl LogOptions {

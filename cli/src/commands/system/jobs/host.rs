@@ -25,7 +25,6 @@ const MINUTE_MS: i64 = 60_000;
 /// With enough room on the disk, there is a clean-up once in this time.
 const CLEAN_UP_INTERVAL_MS: i64 = 60 * MINUTE_MS;
 
-
 impl HostJob {
     pub(super) const ALL: [HostJob; 3] = [HostJob::Backups, HostJob::Alerts, HostJob::CleanUp];
 

@@ -5,7 +5,7 @@ use model::{
 };
 
 use super::world::{World, web};
-use crate::service::draft::LEASE_MS;
+use crate::service::draft::ORPHAN_AFTER_MS;
 
 fn on(world: &World, id: &str, node: &str) -> Vec<Task> {
     let tasks = world.tasks(id).into_iter();
@@ -205,7 +205,7 @@ fn a_node_that_was_down_for_five_minutes_is_not_waited_for() {
     world.run();
     world.seen("n1", NodeState::Down);
     world.run();
-    world.pass(LEASE_MS - 10_000);
+    world.pass(ORPHAN_AFTER_MS - 10_000);
     assert_eq!(on(&world, &id, "n1").len(), 1);
     let due_ms = world.run().expect("something is due");
     assert!(due_ms > world.now_ms && due_ms < world.now_ms + 20_000);

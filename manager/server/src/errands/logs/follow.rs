@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use api::v1::ArchivedLogs;
-use model::retention::LOGS_LEVEL;
 use model::{Node, NodeState, Task, TaskState};
 use store::{Event, EventObject, View};
 
@@ -44,11 +43,10 @@ impl LogTarget {
                 .map(|service| service.id.clone())
                 .collect(),
         };
-        let nodes = view.nodes().iter().filter(|node| {
-            node.description.feature_level >= LOGS_LEVEL
-                && !node.pending
-                && node.status.state() != NodeState::Disconnected
-        });
+        let nodes = view
+            .nodes()
+            .iter()
+            .filter(|node| !node.pending && node.status.state() != NodeState::Disconnected);
         let request = |node: &Arc<Node>| {
             let known = view.tasks_on(&node.id).filter(|task| has_log(task));
             let archived = ArchivedLogs {

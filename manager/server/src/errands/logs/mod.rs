@@ -19,8 +19,8 @@ use tonic::Status;
 use super::LogMessage;
 use super::merge::Merge;
 use crate::clock::now_ms;
+use crate::handlers::find;
 use crate::manager::Manager;
-use crate::services::find;
 use follow::LogTarget;
 use source::{NextEvent, Source, SourceEvent};
 

@@ -85,7 +85,7 @@ impl Engine {
         });
         // The guard has no output, so it ignores failures.
         let for_all = |action: fn(&Engine, &str) -> Result<()>| {
-            for id in containers.iter() {
+            for id in containers {
                 drop(action(self, id));
             }
         };

@@ -160,7 +160,7 @@ fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
     );
 
     fs::write(volumes[1].path.join("file"), "late").unwrap();
-    for volume in volumes.iter() {
+    for volume in volumes {
         hosts
             .from
             .retire_volume(volume, 0, Vec::new(), taken_ms)

@@ -41,16 +41,6 @@ pub(crate) async fn update(
                 if pools(spec) != pools(&cluster.spec) {
                     check_pools(spec, view.nodes().iter().map(AsRef::as_ref))?;
                 }
-                if spec.retention.is_some() && cluster.feature_level < model::retention::LOGS_LEVEL {
-                    return Err(Status::failed_precondition(
-                        "a manager runs a version without limits for logs and images; upgrade all managers first",
-                    ));
-                }
-                if spec.encrypt_public.is_some() && cluster.feature_level < model::endpoint::PUBLIC_TUNNELS_LEVEL {
-                    return Err(Status::failed_precondition(
-                        "a manager runs a version without --encrypt-public; upgrade all managers first",
-                    ));
-                }
                 cluster.replace_spec(spec.clone());
             }
             if !cluster.spec.autolock {

@@ -6,8 +6,8 @@ use prost::Message;
 use store::Change;
 use tonic::{Request, Status};
 
-use crate::gate::Caller;
-use crate::gate::MAX_ID_LENGTH;
+use crate::access::Caller;
+use crate::access::MAX_ID_LENGTH;
 
 /// The maximum size of one change, in bytes. Managers have to replicate and sync it within a
 /// heartbeat.
@@ -35,13 +35,13 @@ pub(super) fn check_name(noun: &str, name: &str) -> Result<(), Status> {
     Ok(())
 }
 
-/// The caller that the gate identified.
+/// The caller that the access check has identified.
 pub(super) fn caller<T>(request: &Request<T>) -> Result<Caller, Status> {
     request
         .extensions()
         .get::<Caller>()
         .cloned()
-        .ok_or_else(|| Status::internal("a request that passed no gate"))
+        .ok_or_else(|| Status::internal("a request that passed no access check"))
 }
 
 /// The request ID, which makes a request idempotent; empty if there is none.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use api::v1::PeerPath;
 use api::v1::path_fault::Kind as Fault;
 use diagnosis::{Advice, Kind, Problem};
-use model::endpoint::{PUBLIC_TUNNELS_LEVEL, is_public};
+use model::endpoint::is_public;
 use model::{Cluster, Node, NodeState, Peer};
 use store::View;
 
@@ -50,10 +50,9 @@ pub(super) fn untested(view: &View, measured: &Measurements, node: &Node) -> Vec
         let mut paths = measured.paths(&from.id).iter();
         paths.any(|path| path.node_id == to.id && path.tested)
     };
-    let can_test =
-        |node: &Node| takes_part(node) && node.description.feature_level >= PUBLIC_TUNNELS_LEVEL;
     let others = view.nodes().iter();
-    let others = others.filter(|other| other.id != node.id && can_test(node) && can_test(other));
+    let others =
+        others.filter(|other| other.id != node.id && takes_part(node) && takes_part(other));
     let (tested, untested): (Vec<_>, Vec<_>) =
         others.partition(|other| is_tested(node, other) && is_tested(other, node));
     if tested.len() >= MAX_AWAITED {

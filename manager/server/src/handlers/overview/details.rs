@@ -13,10 +13,10 @@ use super::summaries::ports;
 use super::tasks::{slot_of, summary};
 use crate::clock::now_ms;
 use crate::errands::exec::health_results;
+use crate::handlers::paths;
+use crate::handlers::problems::Problems;
+use crate::handlers::problems::status_of;
 use crate::manager::Manager;
-use crate::services::paths;
-use crate::services::problems::Problems;
-use crate::services::problems::status_of;
 
 /// The maximum number of tasks, and of ended ones, in the details of a service. Those that don't
 /// run yet come first.

@@ -25,10 +25,10 @@ use super::keys::{status, valid};
 use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{certificates, diagnose, images, services, stacks, strip, tasks};
+use crate::access::not_for_keys;
 use crate::actor;
 use crate::budget::{Budget, Work};
 use crate::errands::logs;
-use crate::gate::not_for_keys;
 use crate::leader::requests;
 use crate::manager::Manager;
 

@@ -98,7 +98,6 @@ pub(super) fn valid<'a>(view: &'a View, id: &str) -> Result<&'a DeployKey, Statu
 
 pub(super) fn status(error: KeyError) -> Status {
     let code = match error {
-        KeyError::OldManagers => Code::FailedPrecondition,
         KeyError::Exists(_) => Code::AlreadyExists,
         KeyError::Stack(_) | KeyError::Allowance(_) | KeyError::UnknownQuota(_) => {
             Code::InvalidArgument

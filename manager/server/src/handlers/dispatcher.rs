@@ -22,9 +22,9 @@ use tonic::{Code, Request, Response, Status, Streaming};
 use super::description::{self, Reservation, UniqueValue};
 use super::nodes;
 use super::request::caller;
+use crate::access::Caller;
 use crate::dispatcher::{Report, check_report, send_assignments, send_session};
 use crate::errands::{CallerChannels, Errands, LogMessage};
-use crate::gate::Caller;
 use crate::leader;
 use crate::manager::Manager;
 

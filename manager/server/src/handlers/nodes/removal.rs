@@ -12,8 +12,8 @@ use store::{Change, View};
 use tonic::{Code, Status};
 
 use crate::clock::now_ms;
+use crate::handlers::subject::node_subject;
 use crate::leader::gossip;
-use crate::services::subject::node_subject;
 
 /// Most tasks that a message names.
 const MAX_NAMED: usize = 5;

@@ -7,7 +7,7 @@ use diagnosis::{Advice, Kind, Problem};
 use model::{Availability, Node, NodeState};
 use store::View;
 
-use crate::services::subject::node_subject;
+use crate::handlers::subject::node_subject;
 
 /// Returns the problems of a node that it can't report itself.
 pub(super) fn check(

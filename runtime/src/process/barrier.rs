@@ -1,4 +1,4 @@
-//! The start gate: a created container waits here until it is started.
+//! The start barrier: a created container waits here until it is started.
 //!
 //! The container's init listens on a socket in the state directory. To start the container, a
 //! process connects and sends a message. The connection is closed when the program is executed;
@@ -35,7 +35,7 @@ pub(crate) struct Listener {
     file: OwnedFd,
 }
 
-/// Creates the gate of a new container.
+/// Creates the barrier of a new container.
 pub(crate) fn open(directory: &StateDir) -> Result<Listener> {
     let socket = new_socket()?;
     let path = fd_path(directory.file(), NAME);
@@ -52,7 +52,7 @@ pub(crate) fn open(directory: &StateDir) -> Result<Listener> {
     })
 }
 
-/// Connects to the gate of a container; `None` if nobody listens.
+/// Connects to the barrier of a container; `None` if nobody listens.
 pub(crate) fn connect(directory: impl AsFd) -> Result<Option<Channel>> {
     let socket = new_socket()?;
     let address = UnixAddr::new(&fd_path(directory, NAME)).map_err(Error::sys("name", NAME))?;

@@ -30,10 +30,6 @@ mod problems;
 mod raft;
 mod request;
 mod secrets;
-#[expect(
-    clippy::module_inception,
-    reason = "one file for each noun, and service is one"
-)]
 mod services;
 mod stacks;
 mod storage;

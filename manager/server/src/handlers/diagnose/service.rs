@@ -10,7 +10,7 @@ use orchestrator::rollout::SLOW_MS;
 use orchestrator::status::{self, ServiceStatus};
 use store::View;
 
-use crate::services::subject::service_subject;
+use crate::handlers::subject::service_subject;
 
 /// Returns at most one problem of a service's tasks, and its notices. `shown` is its status as
 /// deployments see it. `of_slot` is a crash loop or a task without a node.

@@ -2,7 +2,6 @@
 
 use api::v1::UpdateAlertingReply;
 use model::Alerting;
-use model::alerting::ALERTING_LEVEL;
 use store::{Change, View};
 use tonic::Status;
 
@@ -24,14 +23,6 @@ pub(super) async fn update(
 ) -> Result<UpdateAlertingReply, Status> {
     new.id = manager.cluster_id().to_owned();
     let build = |view: &View| {
-        if view
-            .cluster()
-            .is_none_or(|cluster| cluster.feature_level < ALERTING_LEVEL)
-        {
-            return Err(Status::failed_precondition(
-                "a manager runs a version without alerts; upgrade it",
-            ));
-        }
         let changes = vec![match view.alerting() {
             None => Change::create(new.clone()),
             Some(old) if old.meta.version == new.meta.version => Change::update(new.clone()),

@@ -8,8 +8,8 @@ use diagnosis::{Kind, Problem};
 use model::{PortProtocol, PortSpec, Service, TaskState};
 use store::View;
 
+use crate::handlers::subject::service_subject;
 use crate::manager::Manager;
-use crate::services::subject::service_subject;
 
 /// Returns the problems with the requests and the published ports of a service.
 pub(crate) fn check(

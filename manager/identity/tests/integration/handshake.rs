@@ -327,5 +327,5 @@ fn a_token_belongs_to_its_roots() {
     let token = JoinToken::generate(bundle(&[&root]).digest());
     let read: JoinToken = token.to_string().parse().expect("a token");
     assert_eq!(read.digest(), &bundle(&[&root]).digest());
-    assert_ne!(read.digest(), &bundle(&[&crate::root()]).digest());
+    assert_ne!(read.digest(), &bundle(&[&self::root()]).digest());
 }

@@ -1,0 +1,116 @@
+//! Finds and creates the containers of tasks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{MutexGuard, PoisonError};
+
+use engine::TASK_LABEL;
+use spec::network::NetworkAttach;
+
+use super::observe::observed;
+use super::run_spec::{run_spec, with_template_values};
+use super::{Inner, data};
+use crate::assigned_task::AssignedTask;
+use crate::executor::Container;
+use crate::failure::{Failure, absent};
+use crate::step::Observed;
+
+impl Inner {
+    pub(super) fn tasks(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn stopping(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.stopping.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn look(&self, container: &str) -> Result<Container, Failure> {
+        match absent(self.engine.container(container))? {
+            Some(found) => self.settled(observed(&found)),
+            None => Ok(Container::missing(container)),
+        }
+    }
+
+    /// Removes an exited container's in-memory files; a start writes them again.
+    pub(super) fn forget_files(&self, container: &str) -> Result<(), Failure> {
+        let found = absent(self.engine.container(container))?;
+        let labels = found
+            .as_ref()
+            .map(|found| &found.record.spec.container.labels);
+        match labels.and_then(|labels| labels.get(TASK_LABEL)) {
+            Some(task) => self.files.remove(task),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits until an exit is recorded: before that, the container looks as if it was never
+    /// started. After an exit, removes its files.
+    pub(super) fn settled(&self, mut container: Container) -> Result<Container, Failure> {
+        if container.observed == Observed::Created {
+            absent(self.engine.wait(&container.id))?;
+            match absent(self.engine.container(&container.id))? {
+                Some(found) => container = observed(&found),
+                None => container.observed = Observed::Missing,
+            }
+        }
+        if matches!(container.observed, Observed::Exited { .. }) {
+            self.forget_files(&container.id)?;
+        }
+        Ok(container)
+    }
+
+    /// Finds a task's existing container by its unique name.
+    pub(super) fn known(&self, assigned: &AssignedTask) -> Result<Option<Container>, Failure> {
+        let found = absent(self.engine.container(&assigned.container_name()))?;
+        let own = found.filter(|found| {
+            found.record.spec.container.labels.get(TASK_LABEL) == Some(&assigned.task.id)
+        });
+        own.map(|found| self.settled(observed(&found))).transpose()
+    }
+
+    pub(super) fn find(&self) -> Result<BTreeMap<String, Container>, Failure> {
+        let mut result = BTreeMap::new();
+        for found in self.engine.containers(true)? {
+            let Some(task) = found.record.spec.container.labels.get(TASK_LABEL) else {
+                continue;
+            };
+            let networks = found.record.spec.networks.iter();
+            let names = networks.filter_map(|attach| match attach {
+                NetworkAttach::Network(endpoint) => Some(endpoint.network.as_str()),
+                _ => None,
+            });
+            self.networks.note(task, names);
+            let found = self.settled(observed(&found))?;
+            self.tasks().insert(found.id.clone(), task.clone());
+            result.insert(task.clone(), found);
+        }
+        self.files.sweep(|task| result.contains_key(task))?;
+        self.networks.sweep(&self.engine)?;
+        Ok(result)
+    }
+
+    pub(super) fn make(&self, assigned: &AssignedTask) -> Result<Container, Failure> {
+        if let Some(known) = self.known(assigned)? {
+            return Ok(known);
+        }
+        self.networks.ensure(&self.engine, assigned)?;
+        let files = self.files.write(assigned)?;
+        let node = self.node.0();
+        let mut spec = run_spec(assigned, &node, &files)?;
+        spec.lease_file = assigned
+            .needs_lease()
+            .then(|| self.volumes.lease_file(&assigned.task.id));
+        let image = &spec.container.image;
+        let mounts = &mut spec.container.mounts;
+        if data::keeps_anonymous_volumes(assigned) {
+            data::name_anonymous_volumes(mounts, self.engine.image_volumes(image)?, assigned);
+        }
+        with_template_values(assigned, &node, |values| {
+            data::require_existing(&self.engine, mounts, assigned, values)
+        })?;
+        let requested = assigned.revision.task.container.mounts.iter();
+        for (name, volume) in requested.filter_map(model::MountSpec::volume_for_directory) {
+            self.engine.ensure_directory_volume(name, &volume)?;
+        }
+        Ok(observed(&self.engine.create(&spec)?))
+    }
+}

@@ -1,0 +1,5 @@
+//! Loads compose files through the public interface.
+
+mod errors;
+mod files;
+mod stack;

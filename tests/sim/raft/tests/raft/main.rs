@@ -1,0 +1,4 @@
+//! Runs simulated groups of managers.
+
+mod planted;
+mod seeds;

@@ -1,0 +1,12 @@
+//! Runs simulated clusters with services.
+
+mod automation;
+mod chaos;
+mod data;
+mod deployments;
+mod draining;
+mod failures;
+mod graphs;
+mod lifecycle;
+mod neighbours;
+mod scenarios;
