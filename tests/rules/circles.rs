@@ -21,7 +21,7 @@ fn few_files_refer_to_each_other_in_a_circle() {
                 let root = Path::new(target["src_path"].as_str().expect("a path"));
                 let mut files = Files::default();
                 files.read(root.parent().expect("a directory"), "", root);
-                let circle = files.largest_circle();
+                let circle = largest_circle(&files.uses());
                 if circle.len() > largest.len() {
                     largest = circle;
                 }
@@ -35,6 +35,41 @@ fn few_files_refer_to_each_other_in_a_circle() {
         );
     }
 }
+
+#[test]
+fn the_parts_of_the_engine_use_each_other_in_one_direction() {
+    let engine = packages()
+        .into_iter()
+        .find(|package| name(package) == "engine");
+    let engine = engine.expect("the package of the engine");
+    let root = Path::new(engine["targets"][0]["src_path"].as_str().expect("a path"));
+    let mut files = Files::default();
+    files.read(root.parent().expect("a directory"), "", root);
+
+    let part_of = |module: &str| module.split("::").next().unwrap_or(module).to_owned();
+    let mut parts = Uses::new();
+    for (file, used) in files.uses() {
+        let part = part_of(&file);
+        let others = used.iter().map(|file| part_of(file));
+        let others: Vec<String> = others.filter(|other| *other != part).collect();
+        parts.entry(part).or_default().extend(others);
+    }
+    assert_eq!(largest_circle(&parts), BTreeSet::new());
+
+    let peers = ["image", "networking", "sites", "volume"];
+    for part in peers {
+        let reached = reachable(&parts, part);
+        let known: Vec<_> = peers
+            .iter()
+            .filter(|peer| reached.contains(*peer))
+            .collect();
+        assert!(known.is_empty(), "{part} uses {known:?}");
+        assert!(!reached.contains("container"), "{part} uses container");
+    }
+}
+
+/// The modules that each module uses directly.
+type Uses = BTreeMap<String, BTreeSet<String>>;
 
 /// The files of a program or library, without tests. Each is named by its module; the root's name
 /// is empty.
@@ -112,33 +147,23 @@ impl Files {
         }
     }
 
-    /// The files of the largest circle.
-    fn largest_circle(&self) -> BTreeSet<String> {
+    /// Returns the other files that each file uses.
+    fn uses(&self) -> Uses {
         let exports = self.exports.iter().filter_map(|(module, path)| {
             let name = path.rsplit("::").next()?;
             Some((join(module, name), self.absolute(module, path)?))
         });
         let exports: BTreeMap<String, String> = exports.collect();
-        let mut uses: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+        let mut uses = Uses::new();
         for (module, path) in &self.references {
             if let Some(path) = self.absolute(module, path) {
                 let file = self.file_of(path, &exports);
                 if file != *module {
-                    uses.entry(module).or_default().insert(file);
+                    uses.entry(module.clone()).or_default().insert(file);
                 }
             }
         }
-        let reached = uses
-            .keys()
-            .map(|module| (*module, reachable(&uses, module)));
-        let reached: BTreeMap<&str, BTreeSet<&str>> = reached.collect();
-        let circles = reached.iter().map(|(module, files)| {
-            let mut circle = files.clone();
-            circle.retain(|file| reached.get(file).is_some_and(|back| back.contains(module)));
-            circle
-        });
-        let largest = circles.max_by_key(BTreeSet::len).unwrap_or_default();
-        largest.into_iter().map(str::to_owned).collect()
+        uses
     }
 
     /// The file that contains an item, also if it is exported elsewhere.
@@ -161,11 +186,23 @@ impl Files {
     }
 }
 
+/// Returns the modules of the largest circle.
+fn largest_circle(uses: &Uses) -> BTreeSet<String> {
+    let reached = uses
+        .keys()
+        .map(|module| (module.as_str(), reachable(uses, module)));
+    let reached: BTreeMap<&str, BTreeSet<&str>> = reached.collect();
+    let circles = reached.iter().map(|(module, files)| {
+        let mut circle = files.clone();
+        circle.retain(|file| reached.get(file).is_some_and(|back| back.contains(module)));
+        circle
+    });
+    let largest = circles.max_by_key(BTreeSet::len).unwrap_or_default();
+    largest.into_iter().map(str::to_owned).collect()
+}
+
 /// Returns all files that a file uses, directly or indirectly.
-fn reachable<'a>(
-    uses: &'a BTreeMap<&'a str, BTreeSet<String>>,
-    from: &'a str,
-) -> BTreeSet<&'a str> {
+fn reachable<'a>(uses: &'a Uses, from: &'a str) -> BTreeSet<&'a str> {
     let mut reached = BTreeSet::new();
     let mut next = vec![from];
     while let Some(file) = next.pop() {

@@ -22,8 +22,8 @@ impl Runner<'_> {
     ) -> Result<()> {
         self.check(project, services, options)?;
         self.outdated_writers(project, services, options)?;
-        let networks = self.engine.networks()?;
-        let volumes = self.engine.volumes()?;
+        let networks = self.engine.networks().list()?;
+        let volumes = self.engine.volumes().list()?;
         let networks = project
             .networks_of(services)
             .filter(|new| networks.iter().all(|old| old.name != new.name))
@@ -102,12 +102,18 @@ impl Runner<'_> {
                 own_volumes(container).for_each(|name| tell("Volume", name));
             }
         }
-        for network in self.engine.networks()? {
+        for network in self.engine.networks().list()? {
             if is_own(&network.labels, &network.name) && scope.has_network(&network.name) {
                 tell("Network", &network.name);
             }
         }
-        for volume in self.engine.volumes()?.iter().filter(|_| options.volumes) {
+        for volume in self
+            .engine
+            .volumes()
+            .list()?
+            .iter()
+            .filter(|_| options.volumes)
+        {
             if is_own(&volume.labels, &volume.name) && scope.has_volume(&volume.name) {
                 tell("Volume", &volume.name);
             }

@@ -30,7 +30,7 @@ impl Runner<'_> {
         if options.no_start || writes_nothing {
             return Ok(outdated);
         }
-        let active = self.engine.active_writers()?;
+        let active = self.engine.volumes().active_writers()?;
         let containers = self.containers()?;
         for service in services {
             let own = writers(project, service);

@@ -67,7 +67,10 @@ impl Runner<'_> {
             ..ExecSpec::default()
         };
         let failed = || Error::io("execute", &self.engine.config().minirun);
-        let command = self.engine.exec_command(container.id(), &spec)?;
+        let command = self
+            .engine
+            .containers()
+            .exec_command(container.id(), &spec)?;
         let (mut child, output) = spawn(command).map_err(failed())?;
         let line = hook.command.join(" ");
         let waited = self.wait("Container", container.name(), timeout, |_| {
@@ -131,7 +134,7 @@ impl Runner<'_> {
         let grace = container.record.spec.container.stop_timeout.unwrap_or(0);
         let timeout = PRE_STOP_TIMEOUT.max(Duration::from_secs(grace.unsigned_abs()));
         for hook in hooks(container, labels::PRE_STOP) {
-            let now = self.engine.container(container.id());
+            let now = self.engine.containers().get(container.id());
             if now.is_ok_and(|now| now.state.status == Status::Running)
                 && let Err(error) = self.run_hook_within(container, &hook, Some(timeout))
             {

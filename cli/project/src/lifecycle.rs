@@ -42,7 +42,7 @@ impl Runner<'_> {
         selection: &'s Selection,
     ) -> Result<(Scope<'s>, Vec<Container>)> {
         // A container whose record is damaged may belong to this project, and may still run.
-        if let Some(damaged) = self.engine.damaged_containers()?.pop() {
+        if let Some(damaged) = self.engine.containers().damaged()?.pop() {
             return Err(damaged.into());
         }
         let mut containers = self.containers()?;
@@ -69,7 +69,7 @@ impl Runner<'_> {
         }
         if let Some(which) = options.images {
             for image in scope.images(self.name, which, &members(&containers)) {
-                if self.unless_in_use(self.engine.remove_image(&image, false).map(drop))? {
+                if self.unless_in_use(self.engine.images().remove(&image, false).map(drop))? {
                     self.tell("Image", &image, "Removed");
                 }
             }
@@ -133,7 +133,7 @@ impl Runner<'_> {
             |_| true,
             timeout,
             |container| {
-                match self.engine.container(container.id())?.state.status {
+                match self.engine.containers().get(container.id())?.state.status {
                     Status::Paused => return Err(Error::Paused(container.name().to_owned())),
                     Status::Running => return Ok(()),
                     _ => hooks[labels::service(container)].start(self, container)?,
@@ -226,7 +226,7 @@ impl Runner<'_> {
         })?;
         // The engine has left those that are inherited, or shared with another of these containers.
         for name in containers.iter().filter(|_| volumes).flat_map(own_volumes) {
-            self.unless_in_use(self.engine.remove_volume(name, true))?;
+            self.unless_in_use(self.engine.volumes().remove(name, true))?;
         }
         Ok(())
     }
@@ -250,7 +250,8 @@ impl Runner<'_> {
         for name in own_volumes(container) {
             if self
                 .engine
-                .volume(name)
+                .volumes()
+                .get(name)
                 .is_ok_and(|volume| has_files(&volume.path))
             {
                 self.warn(&format!(
@@ -289,8 +290,8 @@ impl Runner<'_> {
 
     /// Keeps the networks that containers need at their next start.
     fn remove_networks(&self, scope: &Scope<'_>, external: &[String]) -> Result<()> {
-        let left = self.engine.containers(true)?;
-        for network in self.engine.networks()? {
+        let left = self.engine.containers().list(true)?;
+        for network in self.engine.networks().list()? {
             let is_needed = left.iter().any(|one| is_on(one, &network.name));
             if !self.owns(&network.labels)
                 || !scope.has_network(&network.name)
@@ -300,7 +301,7 @@ impl Runner<'_> {
             }
             if is_needed {
                 self.tell("Network", &network.name, "Kept, still in use");
-            } else if self.unless_in_use(self.engine.remove_network(&network.name))? {
+            } else if self.unless_in_use(self.engine.networks().remove(&network.name))? {
                 self.tell("Network", &network.name, "Removed");
             }
         }
@@ -308,11 +309,11 @@ impl Runner<'_> {
     }
 
     fn remove_volumes(&self, scope: &Scope<'_>, external: &[String]) -> Result<()> {
-        for volume in self.engine.volumes()? {
+        for volume in self.engine.volumes().list()? {
             if self.owns(&volume.labels)
                 && scope.has_volume(&volume.name)
                 && !external.contains(&volume.name)
-                && self.unless_in_use(self.engine.remove_volume(&volume.name, true))?
+                && self.unless_in_use(self.engine.volumes().remove(&volume.name, true))?
             {
                 self.tell("Volume", &volume.name, "Removed");
             }

@@ -25,7 +25,7 @@ impl Runner<'_> {
         services: &[&Service],
         options: &UpOptions,
     ) -> Result<Vec<Change>> {
-        let existing = self.engine.networks()?;
+        let existing = self.engine.networks().list()?;
         let mut changed = Vec::new();
         for network in project.networks_of(services).filter(|one| !one.external) {
             let name = &network.name;
@@ -57,7 +57,7 @@ impl Runner<'_> {
                     .any(|service| service.name == labels::service(one))
                     || (options.remove_orphans && Member::of(one).is_orphan(Some(project)))
             });
-            for other in self.engine.containers(true)? {
+            for other in self.engine.containers().list(true)? {
                 if is_active(&other)
                     && is_on(&other, name)
                     && own.iter().all(|one| one.id() != other.id())
@@ -104,9 +104,9 @@ impl Runner<'_> {
     }
 
     fn recreate_network(&self, (old, new): &Change) -> Result<()> {
-        self.engine.remove_network(&old.name)?;
-        if let Err(error) = self.engine.create_network(new) {
-            self.engine.create_network(&NetworkSpec {
+        self.engine.networks().remove(&old.name)?;
+        if let Err(error) = self.engine.networks().create(new) {
+            self.engine.networks().create(&NetworkSpec {
                 name: old.name.clone(),
                 driver: old.driver,
                 subnets: old.subnets(),

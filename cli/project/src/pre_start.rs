@@ -50,17 +50,17 @@ impl Runner<'_> {
             .enumerate()
         {
             self.remove_hook_containers(|service| service == labels::service(container))?;
-            let own = self.engine.create(&spec(container, hook))?;
+            let own = self.engine.containers().create(&spec(container, hook))?;
             let name = format!("pre_start[{index}]");
             let mut code = None;
             let ended = self.start_container(own.id()).and_then(|()| {
                 self.wait("Service", labels::service(container), None, |_| {
-                    if is_active(&self.engine.container(own.id())?) {
+                    if is_active(&self.engine.containers().get(own.id())?) {
                         return Ok(Verdict::Waiting(format!(
                             "the hook {name} has not finished"
                         )));
                     }
-                    code = Some(self.engine.wait(own.id())?.exit_code);
+                    code = Some(self.engine.containers().wait(own.id())?.exit_code);
                     Ok(Verdict::Ready)
                 })
             });
@@ -80,7 +80,7 @@ impl Runner<'_> {
     /// Removes the containers of hooks that a killed command has left, for the services that
     /// `is_meant` accepts. The caller has the project's lock.
     pub(crate) fn remove_hook_containers(&self, is_meant: impl Fn(&str) -> bool) -> Result<()> {
-        for one in self.engine.containers(true)? {
+        for one in self.engine.containers().list(true)? {
             if labels::get(&one, labels::PROJECT) == self.name
                 && !labels::get(&one, labels::HOOK).is_empty()
                 && is_meant(labels::service(&one))

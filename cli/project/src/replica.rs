@@ -129,7 +129,7 @@ impl<'a> Replica<'a> {
 
     fn next_step(&mut self) -> Result<Step> {
         for container in &mut self.containers {
-            *container = self.runner.engine.container(container.id())?;
+            *container = self.runner.engine.containers().get(container.id())?;
         }
         let observe = |container: &Container| Observed {
             is_current: self.is_current(container),
@@ -199,9 +199,9 @@ impl<'a> Replica<'a> {
                 self.discard()?;
                 self.tell("Removed the new container of an unfinished update");
             }
-            Step::TakeOver => engine.take_over(id)?,
+            Step::TakeOver => engine.containers().take_over(id)?,
             Step::Rename => {
-                engine.rename(id, &self.name)?;
+                engine.containers().rename(id, &self.name)?;
                 self.tell("Recreated");
             }
             Step::Start => {
@@ -210,7 +210,9 @@ impl<'a> Replica<'a> {
             }
             Step::Restart => {
                 self.runner.before_stop(&self.containers[0]);
-                engine.restart(id, None, self.rules.stop_timeout)?;
+                engine
+                    .containers()
+                    .restart(id, None, self.rules.stop_timeout)?;
                 self.runner.after_start(&self.containers[0])?;
                 self.tell("Restarted");
             }
@@ -225,7 +227,7 @@ impl<'a> Replica<'a> {
 
     fn create_successor(&mut self, on_standby: bool) -> Result<()> {
         let old = &self.containers[0];
-        if let Ok(other) = self.runner.engine.container(&self.name)
+        if let Ok(other) = self.runner.engine.containers().get(&self.name)
             && other.name() == self.name
             && other.id() != old.id()
         {
@@ -256,6 +258,7 @@ impl<'a> Replica<'a> {
         let new = sites::create(self.runner.engine, self.runner.name, &spec)?;
         self.runner
             .engine
+            .networks()
             .inherit_addresses(&new.record, &old.record)?;
         self.warn_of_lost_volumes(old, &new);
         self.warn_of_lost_directories(old, &new);
@@ -327,7 +330,11 @@ impl<'a> Replica<'a> {
         self.tell("Replacing: the new container starts first");
         match self.try_beside_old() {
             // The trial lasts until the takeover, so that no request returns to the old container.
-            Ok(_trial) => Ok(self.runner.engine.take_over(self.containers[1].id())?),
+            Ok(_trial) => Ok(self
+                .runner
+                .engine
+                .containers()
+                .take_over(self.containers[1].id())?),
             Err(error) => {
                 self.discard()?;
                 Err(self.not_replaced(error))
@@ -425,7 +432,7 @@ impl<'a> Replica<'a> {
             given => Some(Duration::from_millis(given)),
         };
         let result = self.runner.wait("Container", &self.name, timeout, |age| {
-            let now = self.runner.engine.container(new.id())?;
+            let now = self.runner.engine.containers().get(new.id())?;
             let ports = now.listeners().ports;
             let verdict = readiness::of_successor(&expected, &now.state, &ports, age);
             Ok(readiness::of_service(&[("the new container", verdict)], 1))
@@ -553,7 +560,7 @@ impl<'a> Replica<'a> {
             self.runner.owns(&other.record.spec.container.labels)
                 && labels::service(other) == labels::service(old)
         };
-        let running = self.runner.engine.containers(false)?;
+        let running = self.runner.engine.containers().list(false)?;
         let others = running.iter().filter(|other| !is_sibling(other));
         let mut endpoints = others.flat_map(|other| &other.endpoints);
         Ok(endpoints.any(|on| networks.contains(&*on.network_id)))

@@ -161,7 +161,7 @@ impl RequestWatch {
                 let why = format!("the new container has failed {failed} of {total} requests");
                 return Ok(Verdict::Failed(why));
             }
-            let state = runner.engine.container(new.id())?.state;
+            let state = runner.engine.containers().get(new.id())?.state;
             let no_ports = BTreeSet::new();
             let verdict = readiness::of_successor(&Expectation::default(), &state, &no_ports, age);
             Ok(match verdict {

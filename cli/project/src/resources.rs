@@ -74,10 +74,10 @@ impl Runner<'_> {
     /// Warns if a volume is about to be created while one of the project has left the files.
     fn warn_of_renamed_volumes(&self, project: &Project, services: &[&Service]) -> Result<()> {
         let mut own = project.volumes_of(services).filter(|one| !one.external);
-        let Some(new) = own.find(|one| self.engine.volume(&one.name).is_err()) else {
+        let Some(new) = own.find(|one| self.engine.volumes().get(&one.name).is_err()) else {
             return Ok(());
         };
-        for old in self.engine.volumes()? {
+        for old in self.engine.volumes().list()? {
             let is_in_files =
                 old.directory().is_some() || project.volumes.iter().any(|one| one.name == old.name);
             if self.owns(&old.labels) && old.anonymous_of.is_none() && !is_in_files {
@@ -123,7 +123,8 @@ impl Runner<'_> {
         let name = &network.name;
         if self
             .engine
-            .networks()?
+            .networks()
+            .list()?
             .iter()
             .any(|other| other.name == *name)
         {
@@ -142,7 +143,7 @@ impl Runner<'_> {
                 "network {name}: the driver option {option} is ignored"
             ));
         }
-        self.engine.create_network(&spec)?;
+        self.engine.networks().create(&spec)?;
         self.tell("Network", name, "Created");
         Ok(())
     }
@@ -155,7 +156,7 @@ impl Runner<'_> {
             spec,
             backup: _,
         } = volume;
-        match self.engine.volume(name) {
+        match self.engine.volumes().get(name) {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             found => {
                 let creator = found?.labels.remove(labels::PROJECT);
@@ -185,7 +186,7 @@ impl Runner<'_> {
             labels: self.labelled(&spec.labels, labels::VOLUME, key),
             options: spec.options.clone(),
         };
-        self.engine.create_volume(Some(name), &spec)?;
+        self.engine.volumes().create(Some(name), &spec)?;
         self.tell("Volume", name, "Created");
         Ok(())
     }
@@ -199,7 +200,7 @@ impl Runner<'_> {
                 spec.labels.remove(model::STACK_LABEL);
                 let key = project.short_name(name);
                 spec.labels = self.labelled(&spec.labels, labels::VOLUME, key);
-                self.engine.ensure_directory_volume(name, &spec)?;
+                self.engine.volumes().ensure_for_directory(name, &spec)?;
                 let mut policies = service.spec.volumes.iter();
                 let policy = policies.find(|policy| policy.source == name);
                 let backup = policy.and_then(|policy| policy.backup.as_ref());
@@ -212,7 +213,7 @@ impl Runner<'_> {
             .iter()
             .flat_map(|service| &service.spec.task.container.mounts);
         let mounted: Vec<String> = mounts.filter_map(MountSpec::local_source).collect();
-        for volume in self.engine.volumes()? {
+        for volume in self.engine.volumes().list()? {
             let directory = volume.directory();
             let is_mounted = mounted
                 .iter()
@@ -243,10 +244,10 @@ impl Runner<'_> {
                 plan: policy.plan(),
             })
         });
-        let stored = self.engine.volume(name)?;
+        let stored = self.engine.volumes().get(name)?;
         if schedule.is_none() {
             if !self.owns(&stored.labels)
-                || matches!(self.engine.scheduled_backups(&stored), Ok(None))
+                || matches!(self.engine.backups().scheduled(&stored), Ok(None))
             {
                 return Ok(());
             }
@@ -254,13 +255,13 @@ impl Runner<'_> {
                 "volume {name} has no `x-backup` any more, so its backups end"
             ));
         }
-        Ok(self.engine.schedule_backups(&stored, schedule)?)
+        Ok(self.engine.backups().schedule(&stored, schedule)?)
     }
 
     /// Names the mounts that the backups of a service's volumes leave out. Only its container shows
     /// those that the image declares.
     pub(crate) fn warn_of_left_out_mounts(&self, service: &str, container: &engine::Container) {
-        match self.engine.left_out_of_backups(&container.record) {
+        match self.engine.backups().left_out(&container.record) {
             Ok(None) => {}
             Ok(Some(left_out)) => self.warn(&format!("service {service}: {left_out}")),
             Err(error) => self.warn(&sys::error::chain(&error)),
@@ -283,7 +284,7 @@ impl Runner<'_> {
 
     /// Whether a volume was created without a name. In doubt it was not, so that `-v` leaves it.
     pub(crate) fn is_anonymous(&self, volume: &str) -> bool {
-        let found = self.engine.volume(volume);
+        let found = self.engine.volumes().get(volume);
         found.is_ok_and(|volume| volume.anonymous_of.is_some())
     }
 

@@ -79,7 +79,7 @@ impl<'a> Runner<'a> {
     /// The containers of the project, also stopped ones and those of `compose run`; sorted by
     /// service, number and age.
     pub fn containers(&self) -> Result<Vec<Container>> {
-        let mut all = self.engine.containers(true)?;
+        let mut all = self.engine.containers().list(true)?;
         all.retain(|one| {
             // The label of the project alone is also set by hand, to group containers in other
             // tools.
@@ -217,7 +217,7 @@ impl<'a> Runner<'a> {
         let result = self.wait("Service", waiter, timeout, |_| {
             let mut verdicts = Vec::new();
             for container in containers {
-                let verdict = match self.engine.container(container.id()) {
+                let verdict = match self.engine.containers().get(container.id()) {
                     Ok(now) => judge(&now.state),
                     Err(error) if error.kind() == ErrorKind::NotFound => {
                         Verdict::Failed("was replaced or removed by a later command".to_owned())
@@ -287,15 +287,18 @@ impl<'a> Runner<'a> {
         };
         let mut log = Vec::new();
         // Without its log, the outcome is still worth telling.
-        let _ = self.engine.logs(container.id(), &options, &mut |entry| {
-            log.extend_from_slice(entry.bytes);
-            true
-        });
+        let _ = self
+            .engine
+            .logs()
+            .read(container.id(), &options, &mut |entry| {
+                log.extend_from_slice(entry.bytes);
+                true
+            });
         log
     }
 
     pub(crate) fn start_container(&self, id: &str) -> Result<()> {
-        let started = self.engine.start(id, Stdio::Detached)?;
+        let started = self.engine.containers().start(id, Stdio::Detached)?;
         for warning in &started.warnings {
             self.warn(&format!("{}: {warning}", started.container.name()));
         }
@@ -305,7 +308,7 @@ impl<'a> Runner<'a> {
     /// Stops a container. One that is gone counts as stopped.
     pub(crate) fn stop_container(&self, container: &Container, timeout: Option<i64>) -> Result<()> {
         self.before_stop(container);
-        ignore_missing(self.engine.stop(container.id(), timeout))
+        ignore_missing(self.engine.containers().stop(container.id(), timeout))
     }
 
     /// Stops and removes a container. One that is gone counts as removed.
@@ -316,7 +319,11 @@ impl<'a> Runner<'a> {
         volumes: bool,
     ) -> Result<()> {
         self.stop_container(container, timeout)?;
-        ignore_missing(self.engine.remove(container.id(), true, volumes))
+        ignore_missing(
+            self.engine
+                .containers()
+                .remove(container.id(), true, volumes),
+        )
     }
 }
 

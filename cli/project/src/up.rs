@@ -231,7 +231,7 @@ impl Runner<'_> {
             self.mount_by_hand(project, &mut spec, mount)?;
         }
         adjust(&mut spec);
-        Ok(self.engine.create(&spec)?)
+        Ok(self.engine.containers().create(&spec)?)
     }
 
     /// Adds a mount to a container, in place of any at the same path.
@@ -270,7 +270,7 @@ impl Runner<'_> {
         let mut owners = BTreeMap::new();
         for owner in service.host.owners() {
             let container = match owner {
-                Owner::Container(name) => self.engine.container(name)?,
+                Owner::Container(name) => self.engine.containers().get(name)?,
                 Owner::Service(name) => {
                     containers_of(name).into_iter().next().ok_or_else(|| {
                         Error::NotReady(format!("its dependency {name} has no container"))
@@ -279,8 +279,14 @@ impl Runner<'_> {
             };
             owners.insert(owner.clone(), container.record.id);
         }
-        let image = self.engine.image(&service.spec.task.container.image)?;
-        let volumes = self.engine.image_volumes(&image.id.to_string())?;
+        let image = self
+            .engine
+            .images()
+            .get(&service.spec.task.container.image)?;
+        let volumes = self
+            .engine
+            .images()
+            .declared_volumes(&image.id.to_string())?;
         let template = Template {
             project,
             service,
@@ -416,7 +422,7 @@ impl Run<'_> {
                 return Err(Error::Paused(paused.name().to_owned()));
             }
             if Site::is_served(&service.spec)
-                && let Some(problem) = runner.engine.sync_sites("")?.into_iter().find(|problem| {
+                && let Some(problem) = runner.engine.sites().sync("")?.into_iter().find(|problem| {
                     problem.kind == diagnosis::Kind::Site
                         && problem.concerns(&site::name(self.project, service))
                 })
@@ -472,7 +478,7 @@ impl Run<'_> {
             .namespace_owners()
             .filter_map(|owner| match owner {
                 Owner::Service(name) => self.containers_of(name).into_iter().next(),
-                Owner::Container(name) => self.runner.engine.container(name).ok(),
+                Owner::Container(name) => self.runner.engine.containers().get(name).ok(),
             });
         watched.any(|other| Some(other.record.created) > started)
             || owners.any(|owner| owner.state.started_at > started)

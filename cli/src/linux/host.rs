@@ -127,7 +127,7 @@ impl ThisHost for Linux {
     fn has_container(&self, name: &str, invocation: &Invocation) -> bool {
         invocation
             .engine_without_heal()
-            .is_ok_and(|engine| engine.container(name).is_ok())
+            .is_ok_and(|engine| engine.containers().get(name).is_ok())
     }
 
     fn sites(&self, invocation: &Invocation) -> Result<Box<dyn Sites>, Failure> {

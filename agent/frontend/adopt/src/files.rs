@@ -100,12 +100,13 @@ pub(crate) fn written_in_mini(
     container: &engine::Container,
 ) -> engine::Result<Vec<String>> {
     let mut changes: Vec<_> = engine
+        .containers()
         .changes(container.id())?
         .into_iter()
         .map(|change| change.path)
         .collect();
     // Its files can't be opened if a bind mount is missing. Directories then count as written.
-    if let Ok(files) = engine.files(container.id()) {
+    if let Ok(files) = engine.containers().files(container.id()) {
         changes.retain(|path| !files.stat(path).is_ok_and(|stat| stat.metadata.is_dir()));
     }
     let mounts: Vec<_> = container

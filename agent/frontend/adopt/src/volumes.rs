@@ -60,7 +60,7 @@ pub(crate) fn survey(docker: &Docker, engine: &Engine) -> Result<BTreeMap<String
     let mounts = String::from_utf8_lossy(&mounts);
     for listed in docker.volumes()? {
         let mut volume = Volume {
-            is_taken: if_found(engine.volume(&listed.name))?.is_some(),
+            is_taken: if_found(engine.volumes().get(&listed.name))?.is_some(),
             name: listed.name,
             driver: listed.driver,
             path: listed.mountpoint,
@@ -115,14 +115,16 @@ impl Copies {
             labels.remove(engine::Volume::ANONYMOUS_LABEL);
             let options = VolumeOptions::new(volume.options.clone())
                 .map_err(|why| Error::Failed(format!("volume {name}: {why}")))?;
-            let copy = engine.create_volume(Some(name), &VolumeSpec { labels, options })?;
+            let copy = engine
+                .volumes()
+                .create(Some(name), &VolumeSpec { labels, options })?;
             if !is_from(&copy.labels, attempt) {
                 fail!("mini already has the volume {name}");
             }
             if volume.is_copied() {
                 if !was_written(engine, name)? {
                     let why = "its copy from Docker is incomplete; finish that with `minictl adopt --apply`, or use --undo";
-                    engine.set_volume_incomplete(name, Some(why))?;
+                    engine.copies().set_volume_incomplete(name, Some(why))?;
                 }
                 copies.push(VolumeCopy {
                     original: volume.clone(),
@@ -149,7 +151,9 @@ impl Copies {
         self.update(engine, Pass::Last)?;
         self.refuse_writers(docker)?;
         for copy in &self.copies {
-            engine.set_volume_incomplete(&copy.original.name, None)?;
+            engine
+                .copies()
+                .set_volume_incomplete(&copy.original.name, None)?;
         }
         Ok(Timestamp::now())
     }
@@ -242,7 +246,8 @@ pub(crate) fn writes_to(container: &Container, volume: &str) -> bool {
 
 fn was_written(engine: &Engine, volume: &str) -> Result<bool> {
     Ok(engine
-        .containers(true)?
+        .containers()
+        .list(true)?
         .iter()
         .any(|container| container.state.started_at.is_some() && writes_to(container, volume)))
 }
@@ -256,7 +261,8 @@ pub(crate) fn release(
 ) -> Result<Vec<String>> {
     let mut kept = Vec::new();
     for volume in engine
-        .volumes()?
+        .volumes()
+        .list()?
         .iter()
         .filter(|volume| is_from(&volume.labels, attempt))
     {
@@ -266,7 +272,7 @@ pub(crate) fn release(
             None if was_written(engine, name)? => kept.push(format!(
                 "mini keeps its volume {name}; it was used before it was complete"
             )),
-            None => engine.remove_volume(name, false)?,
+            None => engine.volumes().remove(name, false)?,
         }
     }
     Ok(kept)

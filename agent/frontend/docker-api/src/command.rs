@@ -128,7 +128,7 @@ fn run(mut arguments: Arguments) -> Result<(), Box<dyn Error>> {
         minid_socket,
         arguments.view == View::Cluster,
     );
-    if let Err(error) = state.engine.link_for_monitors() {
+    if let Err(error) = state.engine.containers().link_for_monitors() {
         tracing::warn!(
             "cAdvisor will see no containers: {}",
             sys::error::chain(&error)

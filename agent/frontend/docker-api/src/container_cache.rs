@@ -59,7 +59,8 @@ impl ContainerCache {
         let mut cached = lock(&self.0);
         cached.apply_events(engine, feed)?;
         // Before the containers are read, so that a change in between is noticed next time.
-        let times: HashMap<String, SystemTime> = engine.change_times()?.into_iter().collect();
+        let times: HashMap<String, SystemTime> =
+            engine.containers().change_times()?.into_iter().collect();
         cached.by_id.retain(|id, one| {
             times.get(id) == Some(&one.changed)
                 && one.read.elapsed() < MAX_AGE
@@ -70,12 +71,12 @@ impl ContainerCache {
             .filter(|id| !cached.by_id.contains_key(*id))
             .collect();
         let read = if missing.len() > MAX_SINGLE_READS {
-            engine.containers(true)?
+            engine.containers().list(true)?
         } else {
             // One that is incomplete or damaged is not listed.
             missing
                 .iter()
-                .filter_map(|id| engine.container(id).ok())
+                .filter_map(|id| engine.containers().get(id).ok())
                 .collect()
         };
         for container in read {

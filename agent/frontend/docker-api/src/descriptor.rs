@@ -24,7 +24,7 @@ pub(crate) struct Process(Option<AsyncFd<OwnedFd>>);
 impl Process {
     pub(crate) fn of(engine: &engine::Engine, id: &str) -> io::Result<Process> {
         // The container may have been removed.
-        let pidfd = engine.process(id).ok().flatten();
+        let pidfd = engine.containers().process(id).ok().flatten();
         let registered = pidfd.map(|pidfd| register(pidfd, Interest::READABLE));
         Ok(Process(registered.transpose()?))
     }

@@ -47,15 +47,19 @@ async fn find(call: &mut Call) -> Result<Value> {
     if let Some(network) = predefined::find(&call.name) {
         // The docker command attaches a service to the ID that it gets here, and services know
         // these networks by name.
-        let containers = call.blocking(|engine, _| Ok(engine.containers(false)?));
+        let containers = call.blocking(|engine, _| Ok(engine.containers().list(false)?));
         let mut shown = describe_predefined(network, &containers.await?);
         if wants_swarm {
             shown["Id"] = json!(network.name);
         }
         return Ok(shown);
     }
-    let local = call
-        .blocking(|engine, name| Ok(describe(&engine.network(name)?, &engine.containers(false)?)));
+    let local = call.blocking(|engine, name| {
+        Ok(describe(
+            &engine.networks().get(name)?,
+            &engine.containers().list(false)?,
+        ))
+    });
     let local = local.await;
     let part = local
         .as_ref()
@@ -86,7 +90,7 @@ async fn create(mut call: Call) -> Result<Response> {
         return Ok(response::created(&json!({ "Id": id, "Warning": "" })));
     }
     let spec = local_spec(request)?;
-    let network = call.blocking(move |engine, _| Ok(engine.create_network(&spec)?));
+    let network = call.blocking(move |engine, _| Ok(engine.networks().create(&spec)?));
     Ok(response::created(
         &json!({ "Id": network.await?.id, "Warning": "" }),
     ))
@@ -142,7 +146,7 @@ async fn remove(mut call: Call) -> Result<Response> {
         Err(error) if error.status == StatusCode::SERVICE_UNAVAILABLE => return Err(error),
         // A damaged network can't be inspected, but it can be removed.
         _ => {
-            call.blocking(|engine, name| Ok(engine.remove_network(name)?))
+            call.blocking(|engine, name| Ok(engine.networks().remove(name)?))
                 .await?
         }
     }
@@ -169,7 +173,8 @@ async fn connect(mut call: Call) -> Result<Response> {
     let (container, mut settings): (String, _) =
         (body.get("Container")?, body.object("EndpointConfig")?);
     let endpoint = endpoint::read(call.name.clone(), &mut settings)?;
-    let connected = call.blocking(move |engine, _| Ok(engine.connect(&container, endpoint)?));
+    let connected =
+        call.blocking(move |engine, _| Ok(engine.containers().connect(&container, endpoint)?));
     let mut warnings = connected.await?;
     settings.finish(&mut warnings);
     for warning in warnings {
@@ -180,8 +185,10 @@ async fn connect(mut call: Call) -> Result<Response> {
 
 async fn disconnect(mut call: Call) -> Result<Response> {
     let request: NetworkDisconnectRequest = call.json().await?;
-    call.blocking(move |engine, name| Ok(engine.disconnect(&request.container, name)?))
-        .await?;
+    call.blocking(move |engine, name| {
+        Ok(engine.containers().disconnect(&request.container, name)?)
+    })
+    .await?;
     Ok(response::empty(StatusCode::OK))
 }
 

@@ -44,7 +44,7 @@ impl PendingAttaches {
 pub(crate) fn connect(engine: &Engine, id: &str, clients: Vec<oneshot::Sender<Attached>>) {
     for client in clients {
         // If it has exited already, the client sees the end of the stream.
-        if let Ok(streams) = engine.attach(id) {
+        if let Ok(streams) = engine.containers().attach(id) {
             let _ = client.send(Attached {
                 streams,
                 is_first: false,

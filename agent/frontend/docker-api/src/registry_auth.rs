@@ -27,7 +27,7 @@ async fn check(mut call: Call) -> Result<Response> {
             let message = "a user name and a password are required";
             return Err(ApiError::new(StatusCode::UNAUTHORIZED, message));
         }
-        let options = engine.pull_options(None)?;
+        let options = engine.images().pull_options(None)?;
         Ok(images::check_credentials(
             &registry,
             &credentials,

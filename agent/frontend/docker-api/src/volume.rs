@@ -27,7 +27,8 @@ async fn list(call: Call) -> Result<Response> {
     let list = call.blocking(move |engine, _| {
         let volumes = matching(engine, &filters)?;
         let warnings = engine
-            .damaged_volumes()?
+            .volumes()
+            .damaged()?
             .iter()
             .map(ToString::to_string)
             .collect();
@@ -40,7 +41,7 @@ async fn list(call: Call) -> Result<Response> {
 }
 
 async fn inspect(call: Call) -> Result<Response> {
-    let volume = call.blocking(|engine, name| Ok(engine.volume(name)?));
+    let volume = call.blocking(|engine, name| Ok(engine.volumes().get(name)?));
     Ok(response::json(&describe(&volume.await?)))
 }
 
@@ -52,13 +53,14 @@ async fn create(mut call: Call) -> Result<Response> {
         options: VolumeOptions::new(body.get("DriverOpts")?).map_err(ApiError::invalid)?,
     };
     let name: Option<String> = body.nonzero("Name")?;
-    let volume = call.blocking(move |engine, _| Ok(engine.create_volume(name.as_deref(), &spec)?));
+    let volume =
+        call.blocking(move |engine, _| Ok(engine.volumes().create(name.as_deref(), &spec)?));
     Ok(response::created(&describe(&volume.await?)))
 }
 
 async fn remove(call: Call) -> Result<Response> {
     let force = call.query.flag("force");
-    call.blocking(move |engine, name| Ok(engine.remove_volume(name, force)?))
+    call.blocking(move |engine, name| Ok(engine.volumes().remove(name, force)?))
         .await?;
     Ok(response::no_content())
 }

@@ -40,7 +40,7 @@ pub(crate) fn resolve(
         _ if name.reference == "scratch" => return Ok(Document::empty(platform)),
         _ => {}
     }
-    match engine.image(&name.reference) {
+    match engine.images().get(&name.reference) {
         Ok(image) if !request.pull => {
             let local = open(engine, lease, &image)?;
             if let Some(local) = local.filter(|local| platform.rank(&local.platform).is_some()) {
@@ -51,7 +51,7 @@ pub(crate) fn resolve(
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error.into()),
         _ => {}
     }
-    let options = engine.pull_options(Some(&name.platform))?;
+    let options = engine.images().pull_options(Some(&name.platform))?;
     let mut source = name.reference.clone();
     let reference: Reference = source.parse().map_err(images::Error::from)?;
     // The store has one image for each name. One that this host can't run must not take the name,
@@ -60,7 +60,9 @@ pub(crate) fn resolve(
         let digest = images::look_up(&reference, &options)?.digest;
         source = format!("{}@{digest}", reference.familiar_name());
     }
-    let image = engine.pull(&source, &options, &step.pull_progress());
+    let image = engine
+        .images()
+        .pull(&source, &options, &step.pull_progress());
     step.check()?;
     let image = image?;
     open(engine, lease, &image)?.ok_or_else(|| {
@@ -76,7 +78,7 @@ pub(crate) fn platform(text: &str) -> Result<Platform> {
 
 /// `None` if a part of the image has been removed.
 fn open(engine: &Engine, lease: &Lease, image: &Image) -> Result<Option<Document>> {
-    let store = engine.store()?;
+    let store = engine.images().store()?;
     let layers = store.layers_of(image)?;
     if lease.keep(&layers)? {
         Document::parse(&store.read_blob(&image.id)?, layers).map(Some)

@@ -46,7 +46,7 @@ pub fn solve(engine: &Engine, request: &Request, progress: &dyn Progress) -> Res
     let platforms = platforms(request)?;
     output::check(request, &platforms)?;
     let tracker = Tracker::new(progress, 0);
-    let store = engine.store()?;
+    let store = engine.images().store()?;
     let mut session = Session {
         engine,
         store,

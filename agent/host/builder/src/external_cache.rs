@@ -55,9 +55,10 @@ impl Imports {
 
     fn add(&mut self, engine: &Engine, place: &CachePlace) -> Result<()> {
         let origin = Arc::new(match place {
-            CachePlace::Registry(name) => {
-                Origin::Registry(name.clone(), engine.pull_options(None)?.impatient().into())
-            }
+            CachePlace::Registry(name) => Origin::Registry(
+                name.clone(),
+                engine.images().pull_options(None)?.impatient().into(),
+            ),
             CachePlace::Layout(layout) => Origin::Layout(layout.clone()),
             CachePlace::Inline | CachePlace::Unsupported(_) => return Err(unsupported()),
         });

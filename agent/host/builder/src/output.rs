@@ -121,7 +121,7 @@ pub fn export(
         request,
         built,
         tracker: Tracker::new(progress, built.reported),
-        lease: engine.store()?.lease("a running build")?,
+        lease: engine.images().store()?.lease("a running build")?,
     };
     let outputs = outputs(request);
     let mut exported = Exported::default();
@@ -159,7 +159,7 @@ struct Exporter<'a> {
 
 impl Exporter<'_> {
     fn output(&self, output: &Output, exported: &mut Exported) -> Result<()> {
-        let store = self.engine.store()?;
+        let store = self.engine.images().store()?;
         let tracker = &self.tracker;
         let documents = &self.built.documents;
         let names = names(self.request, output)?;
@@ -219,7 +219,7 @@ impl Exporter<'_> {
             tracker.step(&format!("push {shown}"), |step| {
                 self.push(&artifact, name, by_digest, step)
             })?;
-            self.engine.record_push(name);
+            self.engine.images().record_push(name);
         }
         if matches!(output.target, Target::Image) && documents.len() > 1 && !names.is_empty() {
             tracker.warn("only the image for this host's platform has the name here; to publish all, build with --push");
@@ -241,6 +241,7 @@ impl Exporter<'_> {
         self.tracker.step(title, |_| {
             let draft = self
                 .engine
+                .images()
                 .store()?
                 .draft_layer(&document.layers, &self.built.lease)?;
             write(&Tree::of_mount(draft.snapshot().mount_detached(true)?))
@@ -309,8 +310,8 @@ impl Exporter<'_> {
             } else {
                 &[]
             };
-            let image = artifact.commit(self.engine.store()?, position, names)?;
-            self.engine.record_tags(&image, names);
+            let image = artifact.commit(self.engine.images().store()?, position, names)?;
+            self.engine.images().record_tags(&image, names);
             Ok(image)
         };
         (0..platforms.len()).map(store).collect()
@@ -338,8 +339,8 @@ impl Exporter<'_> {
             };
             step.output(line.as_bytes());
         };
-        let store = self.engine.store()?;
-        let options = self.engine.pull_options(None)?;
+        let store = self.engine.images().store()?;
+        let options = self.engine.images().pull_options(None)?;
         let pushed =
             images::push_artifact(store, artifact, name, by_digest, &options, &report, &|| {
                 step.check().is_err()
@@ -372,7 +373,7 @@ impl Exporter<'_> {
             match place {
                 CachePlace::Registry(name) => self.push(&artifact, name, false, step),
                 CachePlace::Layout(layout) => {
-                    artifact.copy_to(self.engine.store()?, &**layout, &[])?;
+                    artifact.copy_to(self.engine.images().store()?, &**layout, &[])?;
                     exported.cache = Some(artifact.root);
                     Ok(())
                 }

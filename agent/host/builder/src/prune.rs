@@ -82,7 +82,7 @@ pub struct PruneReport {
 /// I/O errors.
 pub fn cache_usage(engine: &Engine) -> Result<Vec<CacheItem>> {
     let mut items = Vec::new();
-    for entry in engine.store()?.cached_steps()? {
+    for entry in engine.images().store()?.cached_steps()? {
         items.push(CacheItem {
             id: entry.key.hex(),
             kind: CacheKind::Step,
@@ -114,7 +114,7 @@ pub fn cache_usage(engine: &Engine) -> Result<Vec<CacheItem>> {
 /// Returns the bytes that were freed. Measuring the cache takes long, so with enough room that is
 /// only done if it `is_due`.
 pub fn trim_cache(engine: &Engine, limits: CacheLimits, is_due: bool) -> Result<u64> {
-    let mut missing = engine.missing_space(limits)?;
+    let mut missing = engine.images().missing_space(limits)?;
     if missing == 0 && !is_due {
         return Ok(0);
     }
@@ -142,7 +142,7 @@ pub fn trim_cache(engine: &Engine, limits: CacheLimits, is_due: bool) -> Result<
 /// # Errors
 /// I/O errors.
 pub fn prune(engine: &Engine, spec: &PruneSpec) -> Result<PruneReport> {
-    let store = engine.store()?;
+    let store = engine.images().store()?;
     let cache = Cache::open(engine)?;
     let mut report = PruneReport::default();
     let mut room = spec.keep_storage;

@@ -15,7 +15,7 @@ pub fn details(engine: &Engine, container: &Container) -> Vec<Problem> {
     if container.own_label(engine::TASK_LABEL).is_none() {
         facts.extend(restarts(container));
         facts.extend(reach(container));
-        let image = engine.image(&record.image);
+        let image = engine.images().get(&record.image);
         if image.is_ok_and(|image| image.id.to_string() != record.image_id) {
             facts.push(format!(
                 "its image {} has changed since it was created; to use the new one, create it again (with a compose file: `minictl up`)",

@@ -30,7 +30,7 @@ pub use webhook::alert_files;
 /// refresh these at different rates.
 pub fn of_host(engine: &Engine, daemon: &Daemon) -> Vec<Problem> {
     let mut problems = of_system(engine);
-    match engine.containers(true) {
+    match engine.containers().list(true) {
         Ok(containers) => problems.extend(of_containers(engine, &containers)),
         Err(error) => problems.push(unchecked(&error)),
     }

@@ -15,14 +15,14 @@ pub fn of_system(engine: &Engine) -> Vec<Problem> {
     };
     // This comes first, so that nothing is reported that it repairs.
     add(leftovers(engine));
-    let containers = engine.containers(true).unwrap_or_else(|error| {
+    let containers = engine.containers().list(true).unwrap_or_else(|error| {
         add(Err(error));
         Vec::new()
     });
     add(Ok(disk(engine, &containers).into_iter().collect()));
     add(Ok(networks(engine, &containers)));
     add(backups(engine, &containers));
-    add(engine.log_problems());
+    add(engine.logs().problems());
     add(Ok(sites(engine, &containers)));
     add(records(engine));
     problems.extend(setup::check(engine.config(), &containers));
@@ -45,10 +45,10 @@ fn disk(engine: &Engine, containers: &[Container]) -> Option<Problem> {
 
 fn networks(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
     let connected = ids(containers, |container| !container.endpoints.is_empty());
-    let problems = engine.network_problems().into_iter().map(|cause| {
+    let problems = engine.networks().problems().into_iter().map(|cause| {
         Problem::new(Subject::Host, Kind::Network, cause).affecting(connected.clone())
     });
-    let notices = engine.dropping_firewalls().into_iter().map(|chain| {
+    let notices = engine.networks().dropping_firewalls().into_iter().map(|chain| {
         let cause = format!(
             "{chain} drops forwarded packets; while containers run, rules are added to it that let theirs pass"
         );
@@ -59,13 +59,13 @@ fn networks(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
 
 fn backups(engine: &Engine, containers: &[Container]) -> engine::Result<Vec<Problem>> {
     let mut problems = Vec::new();
-    for volume in engine.volumes()? {
+    for volume in engine.volumes().list()? {
         let mounts_it = |container: &Container| {
             container.record.mounts.iter().any(
                 |mount| matches!(&mount.kind, MountKind::Volume { name, .. } if *name == volume.name),
             )
         };
-        for problem in engine.backup_problems(&volume) {
+        for problem in engine.backups().problems(&volume) {
             problems.push(problem.affecting(ids(containers, mounts_it)));
         }
     }
@@ -75,9 +75,9 @@ fn backups(engine: &Engine, containers: &[Container]) -> engine::Result<Vec<Prob
 fn sites(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
     let has_site = |container: &Container| container.record.spec.http.is_some();
     let found = if containers.iter().any(|one| has_site(one) && one.is_alive()) {
-        engine.sync_sites("")
+        engine.sites().sync("")
     } else {
-        engine.site_problems()
+        engine.sites().problems()
     };
     let problems = match found {
         Ok(problems) => problems,
@@ -95,9 +95,9 @@ fn sites(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
 
 fn records(engine: &Engine) -> engine::Result<Vec<Problem>> {
     let damaged = [
-        engine.damaged_containers()?,
-        engine.damaged_volumes()?,
-        engine.damaged_networks()?,
+        engine.containers().damaged()?,
+        engine.volumes().damaged()?,
+        engine.networks().damaged()?,
     ];
     Ok(damaged.iter().flatten().map(damaged_record).collect())
 }

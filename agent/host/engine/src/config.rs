@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use images::PullOptions;
 
 use crate::error::{Error, Result};
-use crate::rootless::session::Defaults;
+use crate::session::Defaults;
 
 /// Where the engine keeps its things and which programs it starts.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,14 +3,13 @@
 
 use std::net::SocketAddr;
 
-use crate::container::records;
-use crate::container::short;
-use crate::engine::Engine;
+use crate::base::Base;
 use crate::error::Error;
+use crate::record::{records, short};
 
 /// An error of the network, with the names of containers.
-pub(crate) fn of_network(engine: &Engine, error: network::Error) -> Error {
-    let name = |id: &str| container_name(engine, id);
+pub(crate) fn of_network(base: &Base, error: network::Error) -> Error {
+    let name = |id: &str| container_name(base, id);
     match error {
         network::Error::PortTaken {
             address,
@@ -54,14 +53,14 @@ pub(crate) fn of_network(engine: &Engine, error: network::Error) -> Error {
 }
 
 /// An error of the image store, with the name of the container.
-pub(crate) fn of_image(engine: &Engine, error: images::StoreError) -> Error {
+pub(crate) fn of_image(base: &Base, error: images::StoreError) -> Error {
     match error {
         images::StoreError::InUse { image, container } => Error::State {
             operation: "remove",
             object: format!("image {image}"),
             why: format!(
                 "it is in use by container {}; remove the container first",
-                container_name(engine, &container)
+                container_name(base, &container)
             ),
         },
         other => other.into(),
@@ -69,8 +68,8 @@ pub(crate) fn of_image(engine: &Engine, error: images::StoreError) -> Error {
 }
 
 /// The name of a container, or its short id if its record can't be read.
-fn container_name(engine: &Engine, id: &str) -> String {
-    match records::read(&engine.layout, id) {
+fn container_name(base: &Base, id: &str) -> String {
+    match records::read(&base.layout, id) {
         Ok(Some(record)) => record.name,
         _ => short(id).to_owned(),
     }

@@ -1,264 +1,139 @@
-//! The engine: configuration, directories, and access to images, networks and the runtime.
+//! The entrance to the engine, and the few operations that concern all of its parts.
 
 use std::ffi::OsString;
-use std::fs::{self, DirBuilder};
-use std::os::fd::{AsRawFd, OwnedFd};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
-use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::path::PathBuf;
 
-use images::{CredentialSource, Store};
-use network::Networks;
-use runtime::Runtime;
+use images::CredentialSource;
 
+use crate::base::Base;
 use crate::config::Config;
+use crate::container::{Containers, Logs};
+use crate::copies::handle::{Backups, Copies};
 use crate::error::{Error, Result};
-use crate::host::Host;
-use crate::rootless;
-use crate::state::json;
-use crate::state::layout::Layout;
-use crate::state::private::{self, private_directory};
+use crate::events::{self, Event, EventReader};
+use crate::heal::{self, HealReport};
+use crate::image::Images;
+use crate::networking::Networks;
+use crate::prune::{self, PruneReport, PruneSpec};
+use crate::sites::Sites;
+use crate::volume::Volumes;
+use crate::workspace::BuildWorkspace;
 
-/// The containers of this host.
+/// The containers, images, volumes and networks of this host.
+///
+/// Each kind of object has a type of its own, which borrows the engine and costs nothing to create:
+/// `engine.volumes().remove("data", false)`.
 #[derive(Debug)]
 pub struct Engine {
-    pub(crate) config: Config,
-    pub(crate) layout: Layout,
-    pub(crate) networks: Networks,
-    pub(crate) runtime: Runtime,
-    pub(crate) credentials: CredentialSource,
-    store: OnceLock<Store>,
-    host: OnceLock<Host>,
-    minirun: OnceLock<OwnedFd>,
+    pub(crate) base: Base,
 }
 
 impl Engine {
-    /// Opens the engine; makes its directories when they are missing. Needs root, or
-    /// [`rootless::enter`] before.
+    /// Opens the engine, and creates its directories if they are missing. It needs root, or
+    /// [`rootless::enter`](crate::rootless::enter) before.
     pub fn open(config: Config) -> Result<Engine> {
-        if !nix::unistd::geteuid().is_root() {
-            return Err(Error::Environment(
-                "permission denied: run as root, for example with sudo".to_owned(),
-            ));
-        }
-        check_root("data root", &config.data_root)?;
-        check_root("run root", &config.run_root)?;
-        let layout = Layout::new(&config);
-        check_roots_match(&layout, &config.data_root)?;
-        if !config.run_root.is_dir() {
-            // Members of the socket's group have to get past it.
-            DirBuilder::new()
-                .recursive(true)
-                .mode(0o711)
-                .create(&config.run_root)
-                .map_err(Error::io("make", &config.run_root))?;
-        }
-        for directory in layout.directories() {
-            private_directory(&directory).map_err(Error::io("make", &directory))?;
-        }
-        for path in layout.made_later() {
-            private::close(&path).map_err(Error::io("set the permissions of", &path))?;
-        }
-        let mut networks = Networks::open(network::Options {
-            data_root: config.data_root.clone(),
-            run_root: config.run_root.clone(),
-            resolver: [launcher(&config), internal(&config, &["resolver"])].concat(),
-        })?;
-        if let Some(netns) = rootless::private_network(&config.run_root) {
-            let uplink = [launcher(&config), internal(&config, &["uplink"])].concat();
-            networks = networks.rootless(netns, uplink);
-        }
-        Ok(Engine {
-            runtime: Runtime::new(layout.runtime()),
-            layout,
-            networks,
-            config,
-            credentials: CredentialSource::default(),
-            store: OnceLock::new(),
-            host: OnceLock::new(),
-            minirun: OnceLock::new(),
-        })
+        Base::open(config).map(|base| Engine { base })
     }
 
-    /// An engine on the same containers that pulls and pushes with other credentials than those of
-    /// Docker's configuration.
+    /// Returns an engine on the same containers that pulls and pushes with other credentials than
+    /// those of Docker's configuration.
     pub fn with_credentials(&self, credentials: CredentialSource) -> Engine {
         Engine {
-            config: self.config.clone(),
-            layout: self.layout.clone(),
-            networks: self.networks.clone(),
-            runtime: self.runtime.clone(),
-            credentials,
-            store: OnceLock::new(),
-            host: OnceLock::new(),
-            minirun: OnceLock::new(),
+            base: self.base.with_credentials(credentials),
         }
     }
 
-    /// The configuration.
+    /// Returns the containers of this host.
+    pub fn containers(&self) -> Containers<'_> {
+        Containers::new(&self.base)
+    }
+
+    /// Returns the logs of containers and of removed tasks.
+    pub fn logs(&self) -> Logs<'_> {
+        Logs::new(&self.base)
+    }
+
+    /// Returns the images of this host.
+    pub fn images(&self) -> Images<'_> {
+        Images::new(&self.base)
+    }
+
+    /// Returns the volumes of this host.
+    pub fn volumes(&self) -> Volumes<'_> {
+        Volumes::new(&self.base)
+    }
+
+    /// Returns the snapshots and replicas of volumes.
+    pub fn copies(&self) -> Copies<'_> {
+        Copies::new(&self.base)
+    }
+
+    /// Returns the backups of volumes.
+    pub fn backups(&self) -> Backups<'_> {
+        Backups::new(&self.base)
+    }
+
+    /// Returns the networks of this host.
+    pub fn networks(&self) -> Networks<'_> {
+        Networks::new(&self.base)
+    }
+
+    /// Returns the sites of this host's own ingress.
+    pub fn sites(&self) -> Sites<'_> {
+        Sites::new(&self.base)
+    }
+
+    /// Returns the configuration that the engine was opened with.
     pub fn config(&self) -> &Config {
-        &self.config
+        &self.base.config
     }
 
-    /// The image store, opened when it is needed first.
-    pub fn store(&self) -> Result<&Store> {
-        if let Some(store) = self.store.get() {
-            return Ok(store);
-        }
-        let store = Store::open(self.layout.images())?;
-        Ok(self.store.get_or_init(|| store))
-    }
-
-    /// Facts about the host, read at the first use.
-    pub(crate) fn host(&self) -> Result<&Host> {
-        if let Some(host) = self.host.get() {
-            return Ok(host);
-        }
-        let host = Host::detect()?;
-        Ok(self.host.get_or_init(|| host))
-    }
-
-    /// The path by which a child process executes minirun.
-    pub(crate) fn minirun(&self) -> PathBuf {
-        let program = match self.minirun.get() {
-            Some(program) => Ok(program),
-            None => runtime::protected(&self.config.minirun)
-                .map(|program| self.minirun.get_or_init(|| program)),
-        };
-        match program {
-            Ok(program) => format!("/proc/self/fd/{}", program.as_raw_fd()).into(),
-            Err(_) => self.config.minirun.clone(),
-        }
-    }
-
-    /// The words to put before a program and its arguments, so that it outlives its caller and
-    /// inherits nothing from it.
+    /// Returns the words to put before a program and its arguments, so that it outlives its caller
+    /// and inherits nothing from it.
     pub fn launcher(&self) -> Vec<OsString> {
-        launcher(&self.config)
+        self.base.launcher()
     }
 
-    /// The command that the monitor becomes after the end of a container.
-    pub(crate) fn exit_command(&self, id: &str) -> Vec<OsString> {
-        internal(&self.config, &["cleanup", id])
+    /// Returns the path of the lock that a command holds while it changes a project.
+    pub fn project_lock(&self, project: &str) -> PathBuf {
+        let directory = self.base.config.run_root.join("projects");
+        directory.join(format!("{project}.lock"))
     }
 
-    /// `minictl internal` with this verb.
-    pub(crate) fn internal_command(&self, verb: &str) -> Vec<OsString> {
-        internal(&self.config, &[verb])
+    /// Creates a workspace for a build.
+    pub fn build_workspace(&self) -> Result<BuildWorkspace<'_>> {
+        BuildWorkspace::create(&self.base)
     }
 
-    /// The command that runs if a monitor is killed.
-    pub(crate) fn watchdog_command(&self) -> Vec<OsString> {
-        internal(&self.config, &["heal"])
+    /// Appends an event to the journal. If the disk is full the event is lost, and the operation
+    /// that it reports still succeeds.
+    pub fn record_event(&self, event: Event) {
+        events::record(&self.base, event);
     }
 
-    /// The command that the monitor runs when the health of a container has changed. It adds the
-    /// new status as an argument.
-    pub(crate) fn health_command(&self, id: &str) -> Vec<OsString> {
-        internal(&self.config, &["health", id])
+    /// Opens the journal: at its oldest event with `history`, otherwise at its end.
+    pub fn events(&self, history: bool) -> Result<EventReader> {
+        let directory = self.base.layout.events();
+        EventReader::open(&directory, history).map_err(Error::io("watch", &directory))
     }
 
-    /// The command that monitors run after the host's packet filter has changed or the resolver has
-    /// ended.
-    pub(crate) fn firewall_command(&self) -> Vec<OsString> {
-        internal(&self.config, &["firewall"])
+    /// Cleans up after killed processes and reboots. Every command calls it first; it takes less
+    /// than a millisecond if there is nothing to do.
+    pub fn heal(&self) -> Result<HealReport> {
+        heal::heal(&self.base)
     }
 
-    /// The command that removes the rest of a container's network once its connections have closed.
-    pub(crate) fn linger_command(&self) -> Vec<OsString> {
-        internal(&self.config, &["tidy-networks"])
-    }
-}
-
-/// A root is absolute, for processes with other directories use it too; and colons and commas have
-/// a meaning of their own in the options of an overlay.
-fn check_root(what: &str, path: &Path) -> Result<()> {
-    let text = path.to_string_lossy();
-    if path.is_absolute() && !text.contains([':', ',', '\\']) && path.to_str().is_some() {
-        Ok(())
-    } else {
-        Err(Error::Invalid(format!(
-            "invalid {what} \"{text}\": use an absolute path without : , and \\"
-        )))
-    }
-}
-
-/// Refuses a run root with running containers of another data root. They have no records in this
-/// one, so they would be killed as leftovers.
-fn check_roots_match(layout: &Layout, data_root: &Path) -> Result<()> {
-    let identity = |path: &Path| {
-        fs::metadata(path)
-            .ok()
-            .map(|metadata| (metadata.dev(), metadata.ino()))
-    };
-    let mark = json::read_text(&layout.boot_mark())?.unwrap_or_default();
-    if let Some((_, other)) = mark.split_once('\n')
-        && Path::new(other) != data_root
-        && identity(Path::new(other)).is_some_and(|other| Some(other) != identity(data_root))
-        && !json::names(&layout.run_containers())?.is_empty()
-    {
-        return Err(Error::Environment(format!(
-            "the run root is in use by containers of the data root {other}; use that --data-root, or another --run-root too"
-        )));
-    }
-    Ok(())
-}
-
-fn launcher(config: &Config) -> Vec<OsString> {
-    let minirun = config.minirun.clone().into();
-    let parent = OsString::from(&config.cgroup_parent);
-    vec![minirun, "detach".into(), "--cgroup-parent".into(), parent]
-}
-
-fn internal(config: &Config, words: &[&str]) -> Vec<OsString> {
-    let mut command: Vec<OsString> = vec![config.minictl.clone().into()];
-    for (option, value) in [
-        ("--data-root", config.data_root.as_os_str()),
-        ("--run-root", config.run_root.as_os_str()),
-        ("--cgroup-parent", config.cgroup_parent.as_ref()),
-    ] {
-        command.push(option.into());
-        command.push(value.to_owned());
-    }
-    command.push("internal".into());
-    command.extend(words.iter().map(Into::into));
-    command
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn roots_are_checked() {
-        fn check(path: &str, valid: bool) {
-            assert_eq!(
-                check_root("data root", Path::new(path)).is_ok(),
-                valid,
-                "{path}"
-            );
-        }
-        check("/var/lib/mini", true);
-        check("relative", false);
-        check("/a:b", false);
-        check("/a,b", false);
+    /// Cleans up after a monitor that was killed, and restarts its container if the policy asks for
+    /// it. The monitor's watchdog runs it.
+    pub fn heal_after_monitor(&self) -> Result<()> {
+        let healed = self.heal();
+        // This process was a fork of the monitor, and is in the cgroup of the monitors.
+        runtime::detach::end(&self.base.config.cgroup_parent);
+        healed.map(drop)
     }
 
-    #[test]
-    fn our_own_commands_name_their_roots() {
-        let config = Config {
-            data_root: "/d".into(),
-            run_root: "/r".into(),
-            cgroup_parent: "p".to_owned(),
-            minirun: "/bin/minirun".into(),
-            minictl: "/bin/minictl".into(),
-            insecure_registries: Vec::new(),
-        };
-        let words = internal(&config, &["cleanup", "c"]);
-        let words: Vec<_> = words.iter().map(|word| word.to_str().unwrap()).collect();
-        assert_eq!(
-            words.join(" "),
-            "/bin/minictl --data-root /d --run-root /r --cgroup-parent p internal cleanup c"
-        );
+    /// Removes unused objects.
+    pub fn prune(&self, spec: &PruneSpec) -> Result<PruneReport> {
+        prune::prune(&self.base, spec)
     }
 }

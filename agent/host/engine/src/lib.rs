@@ -12,6 +12,20 @@
 //! The engine never mounts anything on the host, never pins a namespace, keeps no process of its
 //! own, and holds no lock over slow work that another container could wait for.
 //!
+//! # The parts
+//!
+//! Each line uses only the lines below it, and a test holds that.
+//!
+//! ```text
+//! Engine, heal, prune                 the entrance, and what concerns all parts
+//! Copies, Backups                     snapshots, replicas and backups of volumes; they pause and start containers
+//! Containers, Logs                    create, start, stop, exec, files, logs
+//! isolation, oci                      namespaces, devices, and the OCI configuration
+//! Images, Volumes, Networks, Sites    each reads the records to know what is in use, and knows none of the others
+//! record, events                      what a container is, its state, and the journal
+//! Base                                configuration, directories, the two stores and the runtime
+//! ```
+//!
 //! # `minictl run -d -p 8080:80 web`
 //!
 //! ```text
@@ -93,64 +107,66 @@
 //! |---|---|
 //! | Which IDs does `--userns auto` give, and who maps the files? | `isolation/userns.rs`, `runtime/src/mounts/idmap.rs` |
 //! | Which devices does `--gpus` give? | `spec/src/device.rs`, `isolation/cdi/mod.rs` |
-//! | How does a published port move to a new container? | `lifecycle/handover.rs`, `agent/host/network/src/handover.rs` |
-//! | What if the image has a link or a file where something is mounted? | `files/mount_points.rs`, `runtime/src/safefs.rs` |
-//! | Who completes a change of a running container whose command was killed? | `lifecycle/change.rs` |
+//! | How does a published port move to a new container? | `container/lifecycle/handover.rs`, `agent/host/network/src/handover.rs` |
+//! | What if the image has a link or a file where something is mounted? | `rootfs/mount_points.rs`, `runtime/src/safefs.rs` |
+//! | Who completes a change of a running container whose command was killed? | `container/lifecycle/change.rs` |
 //! | Who may write to a volume? | `volume/writers.rs`, `spec/src/writer.rs` |
 //! | Which fields do `inspect` and Docker's API show? | `docker/` |
 //! | What does AppArmor forbid? | `isolation/mini-default.apparmor`, loaded by `isolation/apparmor.rs` |
-//! | How does `cp` stay inside the container? | `files/`, `images/src/layer/extract.rs` |
-//! | Who removes what a killed build has left? | `image/build.rs` |
+//! | How does `cp` stay inside the container? | `container/files/`, `images/src/layer/extract.rs` |
+//! | Who removes what a killed build has left? | `workspace.rs` |
 
+mod base;
 mod config;
 mod conflicts;
 mod container;
+pub mod copies;
 pub mod docker;
 mod engine;
 mod error;
 mod events;
-mod files;
+mod heal;
 mod host;
 mod image;
 mod isolation;
-mod lifecycle;
-mod log_forwarding;
 mod networking;
 mod oci;
-mod operations;
 mod prune;
+mod prune_condition;
+mod record;
+mod rootfs;
 pub mod rootless;
+mod run;
+mod session;
+mod sites;
 mod state;
 mod volume;
+mod workspace;
 
 pub use config::Config;
 pub use container::attach::AttachClient;
 pub use container::exec::TrackedExec;
-pub use container::health::{Health, HealthLog, HealthStatus};
-pub use container::id::random_id;
+pub use container::files::writable_layer::ContainerSize;
+pub use container::files::{ContainerFiles, CopyOptions, FileInfo, archive_directory};
+pub use container::lifecycle::start::Started;
 pub use container::logs::{LogCursor, LogEntry, LogProgress, LogStream};
-pub use container::request::{DockerOptions, ExecSpec, HttpSite, LogOptions, RunSpec, Stdio};
 pub use container::stats::{InterfaceStats, ProcessTable, Stats};
 pub use container::terminal;
-pub use container::{
-    Backoff, Container, ExitStatus, IdRange, Mount, MountKind, ProcessConfig, Record, State, Status,
-};
+pub use container::{Containers, Logs};
+pub use copies::handle::{Backups, Copies};
 pub use dockerfile::health_json;
 pub use engine::Engine;
 pub use error::{Error, ErrorKind, Result};
 pub use events::{Event, EventKind, EventReader};
-pub use files::in_root::resolve as resolve_in_root;
-pub use files::writable_layer::ContainerSize;
-pub use files::{ContainerFiles, CopyOptions, FileInfo, archive_directory};
+pub use heal::HealReport;
 pub use host::disk::Disk;
 pub use host::socket;
 pub use host::system;
-pub use image::build::{BuildWorkspace, user_in};
-pub use image::commit::NewImage;
 pub use image::history::HistoryEntry;
-pub use image::matches_reference;
+pub use image::import::NewImage;
 pub use image::task_images::{ImageUses, TaskImage};
 pub use image::upkeep::{ImagePrune, ImagePruneReport};
+pub use image::{Images, matches_reference};
 pub use images::layer::expand_xz_or_bzip2;
 pub use images::store::{BlobStatus, Ingest, StoreError};
 pub use images::{
@@ -161,21 +177,28 @@ pub use images::{
     check_credentials, credentials, look_up, registry_of, remote_manifest, search,
 };
 pub use isolation::apparmor::apparmor_problem;
-pub use lifecycle::heal::HealReport;
-pub use lifecycle::start::Started;
 pub use network::resolver::TTL as NAME_TTL_SECONDS;
 pub use network::{
     Driver, Endpoint, Listeners, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol,
 };
-pub use networking::predefined;
-pub use networking::sites::site_subject;
-pub use prune::{PruneCondition, PruneReport, PruneSpec};
+pub use networking::{Networks, predefined};
+pub use prune::{PruneReport, PruneSpec};
+pub use prune_condition::PruneCondition;
+pub use record::health::{Health, HealthLog, HealthStatus};
+pub use record::id::random_id;
+pub use record::request::{DockerOptions, ExecSpec, HttpSite, LogOptions, RunSpec, Stdio};
+pub use record::{
+    Backoff, Container, ExitStatus, IdRange, Mount, MountKind, ProcessConfig, Record, State, Status,
+};
+pub use rootfs::in_root::resolve as resolve_in_root;
 pub use runtime::detach::reset_inherited;
 pub use runtime::monitor::attach as attach_packet;
+pub use sites::{Sites, site_subject};
 pub use state::private::private_directory;
 pub use volume::operations::{disk_fault, named_volumes, needed_volumes};
 pub use volume::writers::ActiveWriter;
-pub use volume::{Volume, copies, size as size_of_tree};
+pub use volume::{Volume, Volumes, size as size_of_tree};
+pub use workspace::{BuildWorkspace, user_in};
 
 /// The label of this host's part of a network of the cluster. Its value is the cluster's ID of the
 /// network.

@@ -39,7 +39,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// # Errors
 /// Its socket or the events of the host can't be used.
 pub fn serve(engine: &Engine) -> Result<(), Error> {
-    let socket = engine.sites_socket();
+    let socket = engine.sites().socket();
     engine::private_directory(&socket.with_file_name(""))?;
     let Some(lock) = Lock::attempt(sys::lock::open(&socket.with_extension("lock"))?)? else {
         return Ok(background::ready(background::nowhere()?)?);
@@ -72,7 +72,7 @@ pub fn serve(engine: &Engine) -> Result<(), Error> {
     // A name may still be being looked up.
     runtime.shutdown_background();
     drop(lock);
-    engine.end_sites(result?);
+    engine.sites().end(result?);
     Ok(())
 }
 
@@ -280,7 +280,7 @@ impl Controller<'_> {
                 problems.extend(routes.map(|route| problem(&route.service, &failure.text)));
             }
         }
-        self.shared.engine.open_site_ports(&open)?;
+        self.shared.engine.sites().open_ports(&open)?;
         let mut seen = BTreeSet::new();
         problems.retain(|problem| seen.insert((problem.subject.clone(), problem.cause.clone())));
         problems.extend(self.requests.problems(&self.shared.containers.borrow()));
@@ -318,15 +318,15 @@ impl Controller<'_> {
             proxy = sys::process::pidfd(client.pid().await?.cast_signed()).ok();
             client.stop().await?;
         }
-        self.shared.engine.open_site_ports(&BTreeSet::new())?;
-        files::remove(&self.shared.engine.sites_socket())?;
+        self.shared.engine.sites().open_ports(&BTreeSet::new())?;
+        files::remove(&self.shared.engine.sites().socket())?;
         Ok(proxy)
     }
 }
 
 /// Returns the path of the proxy's control socket.
 pub(crate) fn proxy_socket(engine: &Engine) -> PathBuf {
-    engine.sites_socket().with_file_name("ingress.sock")
+    engine.sites().socket().with_file_name("ingress.sock")
 }
 
 /// Waits until a container has no requests.

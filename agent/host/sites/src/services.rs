@@ -21,7 +21,7 @@ pub(crate) fn run_of(container: &Container) -> Run {
 
 /// The containers that have a site.
 pub(crate) fn containers(engine: &Engine) -> engine::Result<Vec<Container>> {
-    let mut all = engine.containers(true)?;
+    let mut all = engine.containers().list(true)?;
     all.retain(|container| container.record.spec.http.is_some());
     Ok(all)
 }
@@ -119,12 +119,12 @@ pub fn check<'a>(
 pub fn create(engine: &Engine, project: &str, spec: &RunSpec) -> Result<Container, Error> {
     let mut _lock = None;
     if let Some(http) = &spec.http {
-        let directory = engine.sites_socket().with_file_name("");
+        let directory = engine.sites().socket().with_file_name("");
         engine::private_directory(&directory)?;
         _lock = Some(Lock::wait(File::open(directory)?)?);
         check_conflicts(engine, project, &parsed(http))?;
     }
-    Ok(engine.create(spec)?)
+    Ok(engine.containers().create(spec)?)
 }
 
 /// Returns the sites of a service; none if its labels are invalid, because it is not served then.

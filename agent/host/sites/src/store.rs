@@ -55,7 +55,7 @@ impl Certificates<'_> {
         let containers = services::containers(self.0)?;
         let state = self.state(&containers)?;
         // The ingress has them after this.
-        self.0.site_problems()?;
+        self.0.sites().problems()?;
         Ok((
             self.summaries(&state, &containers),
             acme::settings::shown(&state.issuer.settings),

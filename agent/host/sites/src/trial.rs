@@ -26,8 +26,8 @@ impl Trial {
     /// # Errors
     /// The container is gone, or the ingress can't be configured.
     pub fn begin(engine: &Engine, id: &str) -> Result<Trial, Error> {
-        let lock = Lock::wait(sys::lock::open(&engine.site_trial_lock(id))?)?;
-        engine.sync_sites("")?;
+        let lock = Lock::wait(sys::lock::open(&engine.sites().trial_lock(id))?)?;
+        engine.sites().sync("")?;
         Ok(Trial { _lock: lock })
     }
 }
@@ -35,7 +35,7 @@ impl Trial {
 /// Whether a container is on standby, and gets requests all the same.
 pub(crate) fn is_on_trial(engine: &Engine, container: &Container) -> io::Result<bool> {
     Ok(container.record.spec.replaces.is_some()
-        && sys::lock::is_held(&engine.site_trial_lock(container.id()))?)
+        && sys::lock::is_held(&engine.sites().trial_lock(container.id()))?)
 }
 
 /// Returns the request counters of a site; `None` if the ingress doesn't serve it.

@@ -47,7 +47,7 @@ impl Repositories for HostRepositories {
 
     async fn run(&self, repository: Repository, action: Action) -> Outcome {
         let job = Job { repository, action };
-        self.blocking(move |engine, cancellation| engine.run_backup_job(&job, cancellation))
+        self.blocking(move |engine, cancellation| engine.backups().run_job_here(&job, cancellation))
             .await
     }
 }
@@ -83,13 +83,13 @@ fn save(
     cancellation: &Cancellation,
 ) -> Outcome {
     let taken_ms = jiff::Timestamp::now().as_millisecond();
-    let store = engine.store()?;
+    let store = engine.images().store()?;
     let blobs = store.staging().map_err(failed)?;
     let memory = StateDirectory::new(engine)?;
     let sources = directories(&memory.path, blobs.path())?;
     create(&memory.path.join(DATA).join(IMAGES))?;
 
-    let own = engine.cluster_images()?;
+    let own = engine.images().of_cluster()?;
     let mut digests = BTreeSet::new();
     let mut warnings = Vec::new();
     for image in state.images().iter() {
@@ -123,7 +123,9 @@ fn save(
         taken_ms,
         consent,
     });
-    let mut report = engine.run_backup_job(&Job { repository, action }, cancellation)?;
+    let mut report = engine
+        .backups()
+        .run_job_here(&Job { repository, action }, cancellation)?;
     report.warnings.extend(warnings);
     Ok(report)
 }
@@ -134,14 +136,16 @@ fn restore(
     wanted: Wanted,
     cancellation: &Cancellation,
 ) -> Result<(State, Backup), Failure> {
-    let blobs = engine.store()?.staging().map_err(failed)?;
+    let blobs = engine.images().store()?.staging().map_err(failed)?;
     let memory = StateDirectory::new(engine)?;
     let action = Action::Restore(Restore {
         wanted,
         targets: directories(&memory.path, blobs.path())?,
         ignores_mounts: false,
     });
-    let mut report = engine.run_backup_job(&Job { repository, action }, cancellation)?;
+    let mut report = engine
+        .backups()
+        .run_job_here(&Job { repository, action }, cancellation)?;
     let path = memory.path.join(DATA).join(STATE);
     let content = fs::read(&path).map_err(at(&path)).map_err(failed)?;
     let state = backup::read(&content.into()).map_err(failed)?;
@@ -153,7 +157,9 @@ fn restore(
         .filter(|image| !image.nodes.is_empty())
     {
         let manifest = image.manifest().parse().map_err(failed)?;
-        engine.image_from_files(&files, &blobs_of(image)?, &manifest, &image.id)?;
+        engine
+            .images()
+            .assemble_from_files(&files, &blobs_of(image)?, &manifest, &image.id)?;
     }
     Ok((state, report.backups.pop().unwrap_or_default()))
 }

@@ -120,7 +120,7 @@ fn is_disk_failure(error: &engine::Error) -> bool {
 /// The services of this host's projects that write to volumes. If they can't be listed, a plan
 /// misses them, but the engine still refuses to start a task beside them.
 fn project_writers(config: &Config) -> Vec<VolumeWriter> {
-    let active = Engine::open(config.clone()).and_then(|engine| engine.active_writers());
+    let active = Engine::open(config.clone()).and_then(|engine| engine.volumes().active_writers());
     let active = active.unwrap_or_else(|error| {
         tracing::debug!(%error, "can't find the projects that write to volumes");
         Vec::new()

@@ -48,7 +48,7 @@ impl SocketReadings {
 
 /// Reads the sockets of a container. Returns `None` if it has ended, or has too many to report.
 pub(crate) fn read(engine: &Engine, container: &str) -> Option<TaskSockets> {
-    let container = engine.container(container).ok()?;
+    let container = engine.containers().get(container).ok()?;
     let age = jiff::Timestamp::now().duration_since(container.state.started_at?);
     let listeners = container.sockets().filter(|all| all.len() <= MAX_SOCKETS)?;
     Some(TaskSockets {

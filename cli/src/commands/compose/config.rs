@@ -106,7 +106,7 @@ fn pinned(engine: &Engine, name: &str) -> Result<String, Failure> {
     if reference.digest().is_some() {
         return Ok(name.to_owned());
     }
-    let remote = engine::remote_manifest(&reference, false, &engine.pull_options(None)?);
+    let remote = engine::remote_manifest(&reference, false, &engine.images().pull_options(None)?);
     Ok(format!(
         "{name}@{}",
         remote.map_err(engine::Error::from)?.digest

@@ -72,11 +72,13 @@ impl<'a> Output<'a> {
         let mut entries = Vec::new();
         for (index, container) in containers.iter().enumerate() {
             let mut position = (options.tail == Some(0)).then(Timestamp::now);
-            self.engine.logs(container.id(), options, &mut |entry| {
-                position = Some(after(entry.time));
-                entries.push((entry.time, index, entry.stream, entry.bytes.to_vec()));
-                true
-            })?;
+            self.engine
+                .logs()
+                .read(container.id(), options, &mut |entry| {
+                    position = Some(after(entry.time));
+                    entries.push((entry.time, index, entry.stream, entry.bytes.to_vec()));
+                    true
+                })?;
             let id = container.id().to_owned();
             locked(&self.positions).extend(position.map(|time| (id, time)));
         }
@@ -114,7 +116,8 @@ impl<'a> Output<'a> {
         // A container that is removed meanwhile has no more to say.
         let _ = self
             .engine
-            .logs_until(id, &options, self.sockets.0.as_fd(), &mut |entry| {
+            .logs()
+            .read_until(id, &options, self.sockets.0.as_fd(), &mut |entry| {
                 position = Some(after(entry.time));
                 let line = locked(&self.printer).take(id, &name, entry);
                 line.is_none_or(|line| self.write(entry.stream, &line))
@@ -124,7 +127,7 @@ impl<'a> Output<'a> {
             let rest = locked(&self.printer).rest(id, stream);
             self.write(stream, &rest);
         }
-        if let Ok(now) = self.engine.container(id)
+        if let Ok(now) = self.engine.containers().get(id)
             && let (false, Some(code)) = (now.is_alive(), now.state.exit_code)
             && locked(&self.exits).insert((id.to_owned(), now.state.finished_at))
         {

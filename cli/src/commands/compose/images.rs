@@ -51,7 +51,7 @@ impl ImageArgs {
             "missing" | "if_not_present" | "build" => Some(PullPolicy::Missing),
             _ => None,
         };
-        let is_missing = |service: &Service| engine.image(image_of(service)).is_err();
+        let is_missing = |service: &Service| engine.images().get(image_of(service)).is_err();
         let build_of = |service: &Service| service.host.build.clone().filter(|_| !self.no_build);
         let must_build = |service: &Service| {
             build_of(service)
@@ -101,7 +101,7 @@ impl ImageArgs {
             caller,
         )?;
         for service in services {
-            engine.find_for_task(image_of(service))?;
+            engine.images().find_for_task(image_of(service))?;
         }
         Ok(())
     }
@@ -197,7 +197,7 @@ pub(crate) fn build_all(
             &request(project, service, build, options, caller)?,
             progress,
         )?;
-        engine.note_built_for_project(image_of(service))?;
+        engine.images().note_built_for_project(image_of(service))?;
         tell("Built");
     }
     Ok(())
@@ -317,8 +317,9 @@ pub(super) fn pull_all<'a>(
             Reporter::silent()
         };
         tell("Pulling");
-        let options = engine.pull_options(platform);
-        let pulled = options.and_then(|options| engine.pull_for_task(name, &options, &progress));
+        let options = engine.images().pull_options(platform);
+        let pulled =
+            options.and_then(|options| engine.images().pull_for_task(name, &options, &progress));
         progress.finish();
         let error = pulled.inspect(|_| tell("Pulled")).err()?;
         Some((name, Failure::from(error)))

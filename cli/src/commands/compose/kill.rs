@@ -19,5 +19,7 @@ pub(super) fn kill(args: &KillArgs, project: &ProjectSource, invocation: &Invoca
     }
     let signal = args.signal.as_deref();
     let text = signal.map_or("Killed", |_| "Signalled");
-    change_each(&containers, text, |name| opened.engine.kill(name, signal))
+    change_each(&containers, text, |name| {
+        opened.engine.containers().kill(name, signal)
+    })
 }

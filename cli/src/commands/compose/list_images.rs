@@ -31,7 +31,7 @@ pub(super) fn list(args: &ImagesArgs, project: &ProjectSource, invocation: &Invo
         print(&ids.iter().map(|id| format!("{id}\n")).collect::<String>())?;
         return Ok(0);
     }
-    let images = opened.engine.images()?;
+    let images = opened.engine.images().list()?;
     let rows: Vec<Value> = containers.iter().map(|one| row(one, &images)).collect();
     print(&match args.format.as_deref() {
         // Docker Compose prints one list here, not one object for each line.

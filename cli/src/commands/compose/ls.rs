@@ -22,7 +22,7 @@ const COLUMNS: Columns = Columns {
 };
 
 pub(super) fn list(args: &LsArgs, invocation: &Invocation) -> Outcome {
-    let containers = invocation.engine()?.containers(true)?;
+    let containers = invocation.engine()?.containers().list(true)?;
     let mut projects: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
     for container in containers.iter().filter(|one| args.all || is_active(one)) {
         let name = labels::get(container, labels::PROJECT);

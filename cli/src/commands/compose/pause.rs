@@ -11,5 +11,7 @@ use crate::invocation::Invocation;
 pub(super) fn pause(args: &PauseArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
     let (opened, _, mut containers) = project.selected(&args.services, invocation)?;
     containers.retain(|one| one.state.status == Status::Running);
-    change_each(&containers, "Paused", |name| opened.engine.pause(name))
+    change_each(&containers, "Paused", |name| {
+        opened.engine.containers().pause(name)
+    })
 }

@@ -52,7 +52,7 @@ impl PullArgs {
             .unwrap_or(&service.spec.task.container.pull)
         {
             "never" => false,
-            "missing" => engine.image(name).is_err() || name.parse().is_ok_and(is_latest),
+            "missing" => engine.images().get(name).is_err() || name.parse().is_ok_and(is_latest),
             _ => true,
         }
     }

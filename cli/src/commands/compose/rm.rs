@@ -33,7 +33,7 @@ pub(super) fn remove(args: &RmArgs, project: &ProjectSource, invocation: &Invoca
             runner.stop(selection.files.as_ref(), &containers, None)?;
         } else {
             // Some may have been started while the question was open.
-            let active = opened.engine.containers(false)?;
+            let active = opened.engine.containers().list(false)?;
             containers.retain(|one| active.iter().all(|other| other.id() != one.id()));
         }
         runner.remove_all(&containers, args.volumes)?;

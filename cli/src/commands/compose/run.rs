@@ -45,7 +45,10 @@ pub(super) fn run(mut args: RunArgs, source: &ProjectSource, invocation: &Invoca
     let container = runner.create_one_off(&project, service, mounts, change)?;
     let id = container.id();
     if args.process.detach {
-        let started = engine.start(id, Stdio::Detached).map_err(from_start)?;
+        let started = engine
+            .containers()
+            .start(id, Stdio::Detached)
+            .map_err(from_start)?;
         started.warnings.iter().for_each(|warning| warn(warning));
         runner.after_start(&container)?;
         print_id(id, &format!("container {id} was started"))?;

@@ -10,7 +10,7 @@ pub(super) fn top(args: &TopArgs, project: &ProjectSource, invocation: &Invocati
     let (opened, containers) = project.replicas(&args.services, invocation)?;
     let mut texts = Vec::new();
     for container in containers.iter().filter(|one| one.is_alive()) {
-        let processes = opened.engine.top(container.id())?;
+        let processes = opened.engine.containers().top(container.id())?;
         texts.push(format!("{}\n{}", container.name(), table(processes)));
     }
     print(&texts.join("\n"))?;

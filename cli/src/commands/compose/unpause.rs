@@ -15,5 +15,7 @@ pub(super) fn unpause(
 ) -> Outcome {
     let (opened, _, mut containers) = project.selected(&args.services, invocation)?;
     containers.retain(|one| one.state.status == Status::Paused);
-    change_each(&containers, "Unpaused", |name| opened.engine.unpause(name))
+    change_each(&containers, "Unpaused", |name| {
+        opened.engine.containers().unpause(name)
+    })
 }

@@ -43,7 +43,8 @@ impl CreateOptions {
                     || labels.any(|(key, value)| old.labels.get(key) != Some(value))
             };
             if engine
-                .volumes()?
+                .volumes()
+                .list()?
                 .iter()
                 .any(|old| old.name == *name && differs(old))
             {
@@ -416,7 +417,7 @@ impl<'a> Foreground<'a> {
     fn kill(&self, containers: &[Container]) {
         for container in containers.iter().filter(|one| is_active(one)) {
             // It may have exited meanwhile.
-            let _ = self.engine.kill(container.id(), None);
+            let _ = self.engine.containers().kill(container.id(), None);
         }
     }
 

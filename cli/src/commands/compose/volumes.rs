@@ -14,7 +14,7 @@ pub(super) fn list(
     invocation: &Invocation,
 ) -> Outcome {
     let (opened, containers) = project.replicas(&args.services, invocation)?;
-    let mut volumes = opened.engine.volumes()?;
+    let mut volumes = opened.engine.volumes().list()?;
     volumes.retain(|volume| {
         let mut mounts = containers.iter().flat_map(|one| &one.record.mounts);
         let is_mounted = mounts.any(

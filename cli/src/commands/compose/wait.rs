@@ -27,7 +27,7 @@ pub(super) fn wait(args: &WaitArgs, project: &ProjectSource, invocation: &Invoca
         }
     }
     let wait = |container: &Container| -> Outcome {
-        let code = opened.engine.wait(container.id())?.exit_code;
+        let code = opened.engine.containers().wait(container.id())?.exit_code;
         print(&format!("{} exited with code {code}\n", container.name()))?;
         Ok(code)
     };

@@ -9,7 +9,7 @@ use crate::invocation::Invocation;
 /// Stays with the container until it ends or we leave.
 pub(crate) fn attach(args: AttachArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
-    let container = engine.container(&args.container).map_err(explain(
+    let container = engine.containers().get(&args.container).map_err(explain(
         invocation,
         "attach",
         &args.container,

@@ -14,7 +14,10 @@ pub(crate) fn commit(args: CommitArgs, invocation: &Invocation) -> Outcome {
         changes: args.changes,
     };
     let pause = args.pause && !args.no_pause;
-    let image = invocation.engine()?.commit(&args.container, &new, pause)?;
+    let image = invocation
+        .engine()?
+        .containers()
+        .commit(&args.container, &new, pause)?;
     print(&format!("{}\n", image.id))?;
     Ok(0)
 }

@@ -43,7 +43,7 @@ impl CopyArgs {
             (Place::Host(source), Place::Container(name, target))
                 if let Some(link) = caller.link() =>
             {
-                let files = engine.files(name)?;
+                let files = engine.containers().files(name)?;
                 let workspace = engine.build_workspace()?;
                 // The copy is named as the source was typed: `dir/.` means the content.
                 let typed = source
@@ -67,21 +67,23 @@ impl CopyArgs {
             (Place::Container(name, source), Place::Host(target))
                 if let Some(link) = caller.link() =>
             {
-                let files = engine.files(name)?;
+                let files = engine.containers().files(name)?;
                 link.write(target, |out| {
                     files
                         .write_archive(source, &options, out)
                         .map_err(Failure::from)
                 })?
             }
-            (Place::Host(source), Place::Container(name, target)) => {
-                engine.files(name)?.copy_in(source, target, &options)?
-            }
-            (Place::Container(name, source), Place::Host(target)) => {
-                engine.files(name)?.copy_out(source, target, &options)?
-            }
+            (Place::Host(source), Place::Container(name, target)) => engine
+                .containers()
+                .files(name)?
+                .copy_in(source, target, &options)?,
+            (Place::Container(name, source), Place::Host(target)) => engine
+                .containers()
+                .files(name)?
+                .copy_out(source, target, &options)?,
             (Place::Stream, Place::Container(name, target)) => {
-                let files = engine.files(name)?;
+                let files = engine.containers().files(name)?;
                 files.extract(
                     archive_file::complete_input(engine, caller)?,
                     target,
@@ -89,7 +91,7 @@ impl CopyArgs {
                 )?
             }
             (Place::Container(name, source), Place::Stream) => {
-                let files = engine.files(name)?;
+                let files = engine.containers().files(name)?;
                 archive_file::write(None, caller, |out| {
                     Ok(files.write_archive(source, &options, out)?)
                 })?;

@@ -72,9 +72,9 @@ fn with_image(engine: &Engine, request: &Request) -> Result<Container, engine::E
     let image = spec.container.image.clone();
     spec.pull = PullPolicy::Never;
     match request.spec.pull {
-        PullPolicy::Never => return engine.create(&spec),
+        PullPolicy::Never => return engine.containers().create(&spec),
         PullPolicy::Always => {}
-        PullPolicy::Missing => match engine.create(&spec) {
+        PullPolicy::Missing => match engine.containers().create(&spec) {
             Err(Error::NoImage(_)) => {
                 progress.print_line(&format!("Unable to find image '{image}' locally"));
             }
@@ -82,7 +82,7 @@ fn with_image(engine: &Engine, request: &Request) -> Result<Container, engine::E
         },
     }
     pull::fetch(engine, &image, spec.platform.as_deref(), &progress)?;
-    engine.create(&spec)
+    engine.containers().create(&spec)
 }
 
 fn make_id_file(path: &Path) -> Result<File, Failure> {

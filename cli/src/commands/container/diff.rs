@@ -8,7 +8,7 @@ use crate::invocation::Invocation;
 
 pub(crate) fn diff(args: DiffArgs, invocation: &Invocation) -> Outcome {
     let mut text = String::new();
-    for change in invocation.engine()?.changes(&args.container)? {
+    for change in invocation.engine()?.containers().changes(&args.container)? {
         let letter = match change.kind {
             ChangeKind::Added => 'A',
             ChangeKind::Changed => 'C',

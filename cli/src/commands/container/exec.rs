@@ -43,6 +43,7 @@ pub(crate) fn become_command(
     invocation: &Invocation,
 ) -> Outcome {
     let mut command = engine
+        .containers()
         .exec_command(name, spec)
         .map_err(explain(invocation, "exec", name))?;
     if spec.stdin && !spec.detach {

@@ -8,7 +8,7 @@ use crate::invocation::Invocation;
 pub(crate) fn export(args: ExportArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     archive_file::write(args.output.as_deref(), &invocation.caller, |out| {
-        Ok(engine.export(&args.container, out)?)
+        Ok(engine.containers().export(&args.container, out)?)
     })?;
     Ok(0)
 }

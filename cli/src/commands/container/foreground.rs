@@ -48,6 +48,7 @@ pub(crate) fn start_and(
     let size = size::of(stdin().as_fd()).filter(|_| foreground.tty);
     let (rows, columns) = size.map_or((0, 0), |size| (size.rows, size.columns));
     let started = engine
+        .containers()
         .start(id, Stdio::Attached { rows, columns })
         .map_err(from_start)?;
     on_start();
@@ -64,7 +65,7 @@ pub(crate) fn start_and(
 
 /// Stays with a container that runs already, until it ends or we leave; the exit code.
 pub(crate) fn attach(engine: &Engine, id: &str, foreground: Foreground) -> Outcome {
-    let client = engine.attach(id)?;
+    let client = engine.containers().attach(id)?;
     let mut signals = Signals::watch()?;
     let raw = open_input(&foreground)?;
     relay(engine, id, client, foreground, &mut signals, raw)
@@ -114,13 +115,13 @@ fn relay(
         signals,
         |signal| {
             // A container that ends at this moment can't be signalled any more, and needs not.
-            let _ = engine.kill(id, Some(signal.as_str()));
+            let _ = engine.containers().kill(id, Some(signal.as_str()));
         },
     );
     drop(raw);
     match ended? {
         SessionEnd::Exited(Some(code)) => Ok(code),
-        SessionEnd::Exited(None) => Ok(engine.wait(id)?.exit_code),
+        SessionEnd::Exited(None) => Ok(engine.containers().wait(id)?.exit_code),
         SessionEnd::Detached => {
             // The cursor may be at the end of a line of output.
             print_stderr("\nminictl: detached; the container keeps running\n");

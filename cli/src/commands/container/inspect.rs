@@ -24,8 +24,10 @@ pub(crate) fn inspect(args: InspectArgs, invocation: &Invocation) -> Outcome {
 
 /// Adds the size of its files to the object of a container.
 pub(crate) fn add_size(engine: &Engine, object: &mut Value) -> Result<(), engine::Error> {
-    let container = engine.container(object["Id"].as_str().unwrap_or_default())?;
-    if let Some(size) = engine.size(&container.record)? {
+    let container = engine
+        .containers()
+        .get(object["Id"].as_str().unwrap_or_default())?;
+    if let Some(size) = engine.containers().size(&container.record)? {
         object["SizeRw"] = json!(size.writable);
         object["SizeRootFs"] = json!(size.total);
     }
@@ -34,7 +36,7 @@ pub(crate) fn add_size(engine: &Engine, object: &mut Value) -> Result<(), engine
 
 /// The container of this name, as JSON.
 pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Error> {
-    let container = engine.container(name)?;
+    let container = engine.containers().get(name)?;
     Ok(inspect::with_network_ids(&container, engine))
 }
 

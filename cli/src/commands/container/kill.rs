@@ -7,6 +7,9 @@ use crate::invocation::Invocation;
 
 pub(crate) fn kill(args: KillArgs, invocation: &Invocation) -> Outcome {
     at_once(invocation, "stop", &args.containers, |engine, name| {
-        engine.kill(name, Some(&args.signal)).map(|()| true)
+        engine
+            .containers()
+            .kill(name, Some(&args.signal))
+            .map(|()| true)
     })
 }

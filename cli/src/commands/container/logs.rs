@@ -33,7 +33,8 @@ pub(crate) fn logs(args: LogsArgs, invocation: &Invocation) -> Outcome {
     let mut err = io::stderr().lock();
     let mut written = Ok(());
     engine
-        .logs(&args.container, &options, &mut |entry| {
+        .logs()
+        .read(&args.container, &options, &mut |entry| {
             written = match entry.stream {
                 LogStream::Stdout => write_entry(&mut out, entry, log.timestamps, log.follow),
                 LogStream::Stderr => out

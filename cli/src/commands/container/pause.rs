@@ -9,6 +9,7 @@ pub(crate) fn pause(args: PauseArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     for_each(&args.containers, |name| {
         engine
+            .containers()
             .pause(name)
             .map_err(explain(invocation, "stop", name))?;
         print(&format!("{name}\n"))

@@ -11,7 +11,8 @@ use crate::invocation::Invocation;
 pub(crate) fn port(args: PortArgs, invocation: &Invocation) -> Outcome {
     let container = invocation
         .engine()?
-        .container(&args.container)
+        .containers()
+        .get(&args.container)
         .map_err(explain(invocation, "port", &args.container))?;
     let port = args.port.as_deref().map(|port| {
         if port.contains('/') {

@@ -16,12 +16,12 @@ pub(crate) fn list(args: PsArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     let filter = ContainerFilter::new(
         filters,
-        |name| engine.container(name),
-        |name| engine.image_id(name),
+        |name| engine.containers().get(name),
+        |name| engine.images().id_of(name),
     )?;
     let all = args.all || newest.is_some() || filter.asks_for_state();
-    let mut containers = engine.containers(all)?;
-    for error in engine.damaged_containers()? {
+    let mut containers = engine.containers().list(all)?;
+    for error in engine.containers().damaged()? {
         Failure::from(error).report();
     }
     containers.retain(|container| filter.matches(container));
@@ -42,7 +42,11 @@ pub(crate) fn list(args: PsArgs, invocation: &Invocation) -> Outcome {
     for container in &containers {
         let mut row = view::row(container, args.no_trunc, now);
         if with_size {
-            row["Size"] = engine.size(&container.record)?.map(view::size).into();
+            row["Size"] = engine
+                .containers()
+                .size(&container.record)?
+                .map(view::size)
+                .into();
         }
         rows.push(row);
     }

@@ -7,6 +7,7 @@ use crate::invocation::Invocation;
 pub(crate) fn rename(args: RenameArgs, invocation: &Invocation) -> Outcome {
     invocation
         .engine()?
+        .containers()
         .rename(&args.container, &args.new_name)?;
     Ok(0)
 }

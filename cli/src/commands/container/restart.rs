@@ -9,6 +9,7 @@ pub(crate) fn restart(args: RestartArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     for_each(&args.containers, |name| {
         engine
+            .containers()
             .restart(name, None, args.time)
             .map_err(explain(invocation, "restart", name))?;
         print(&format!("{name}\n"))

@@ -10,7 +10,7 @@ pub(crate) fn remove(args: RmArgs, invocation: &Invocation) -> Outcome {
         invocation,
         "rm",
         &args.containers,
-        |engine, name| match engine.remove(name, args.force, args.volumes) {
+        |engine, name| match engine.containers().remove(name, args.force, args.volumes) {
             Err(error) if args.force && error.kind() == engine::ErrorKind::NotFound => Ok(false),
             other => other.map(|()| true),
         },

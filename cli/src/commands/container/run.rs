@@ -23,6 +23,7 @@ pub(crate) fn run(args: RunArgs, invocation: &Invocation) -> Outcome {
     let container = create::make(&engine, &request, invocation)?;
     if args.detach {
         let started = engine
+            .containers()
             .start(&container, Stdio::Detached)
             .map_err(from_start)?;
         started

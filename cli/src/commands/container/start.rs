@@ -15,6 +15,7 @@ pub(crate) fn start(args: StartArgs, invocation: &Invocation) -> Outcome {
     if !args.attach && !args.interactive {
         return for_each(&args.containers, |name| {
             let started = engine
+                .containers()
                 .start(name, Stdio::Detached)
                 .map_err(explain(invocation, "start", name))?;
             started
@@ -30,7 +31,8 @@ pub(crate) fn start(args: StartArgs, invocation: &Invocation) -> Outcome {
         ));
     };
     let container = engine
-        .container(name)
+        .containers()
+        .get(name)
         .map_err(explain(invocation, "start", name))?;
     let stdin = args.interactive && container.record.process.stdin;
     if stdin && container.record.process.tty {

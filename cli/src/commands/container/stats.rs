@@ -39,12 +39,13 @@ pub(crate) fn stats(args: StatsArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     let named = |name: &String| {
         engine
-            .container(name)
+            .containers()
+            .get(name)
             .map_err(explain(invocation, "stats", name))
     };
     let list = || {
         if args.containers.is_empty() {
-            Ok(engine.containers(args.options.all)?)
+            Ok(engine.containers().list(args.options.all)?)
         } else {
             args.containers.iter().map(named).collect()
         }
@@ -91,7 +92,9 @@ type Reading = (Container, Option<Stats>);
 
 fn readings(engine: &Engine, containers: Vec<Container>) -> Vec<Reading> {
     let reading = |container: Container| {
-        let stats = container.is_alive().then(|| engine.stats(container.id()));
+        let stats = container
+            .is_alive()
+            .then(|| engine.containers().stats(container.id()));
         match stats.transpose() {
             Ok(stats) => Some((container, stats)),
             // A container that has exited meanwhile has no numbers.

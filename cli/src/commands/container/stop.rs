@@ -7,6 +7,6 @@ use crate::invocation::Invocation;
 
 pub(crate) fn stop(args: StopArgs, invocation: &Invocation) -> Outcome {
     at_once(invocation, "stop", &args.containers, |engine, name| {
-        engine.stop(name, args.time).map(|()| true)
+        engine.containers().stop(name, args.time).map(|()| true)
     })
 }

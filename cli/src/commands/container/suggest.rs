@@ -138,7 +138,7 @@ fn advice(found: &ClusterObject, verb: &str, name: &str) -> String {
 fn find(invocation: &Invocation, name: &str) -> Option<ClusterObject> {
     let here = invocation
         .engine_without_heal()
-        .and_then(|engine| Ok(engine.containers(true)?));
+        .and_then(|engine| Ok(engine.containers().list(true)?));
     let mut here = here.unwrap_or_default().into_iter();
     let known = here.find_map(|container| {
         let service = container.record.labels.get("mini.service.name")?;

@@ -9,11 +9,11 @@ use crate::invocation::Invocation;
 use crate::output::table::Table;
 
 pub(crate) fn top(args: TopArgs, invocation: &Invocation) -> Outcome {
-    let processes = invocation.engine()?.top(&args.container).map_err(explain(
-        invocation,
-        "top",
-        &args.container,
-    ))?;
+    let processes = invocation
+        .engine()?
+        .containers()
+        .top(&args.container)
+        .map_err(explain(invocation, "top", &args.container))?;
     print(&table(processes).to_string())?;
     Ok(0)
 }

@@ -9,6 +9,7 @@ pub(crate) fn unpause(args: UnpauseArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     for_each(&args.containers, |name| {
         engine
+            .containers()
             .unpause(name)
             .map_err(explain(invocation, "start", name))?;
         print(&format!("{name}\n"))

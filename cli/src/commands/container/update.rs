@@ -21,6 +21,7 @@ pub(crate) fn update(args: UpdateArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     for_each(&args.containers, |name| {
         let warning = engine
+            .containers()
             .update(name, &limits, restart)
             .map_err(explain(invocation, "update", name))?;
         if let Some(warning) = warning {

@@ -9,6 +9,7 @@ pub(crate) fn wait(args: WaitArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     for_each(&args.containers, |name| {
         let status = engine
+            .containers()
             .wait(name)
             .map_err(explain(invocation, "wait", name))?;
         print(&format!("{}\n", status.exit_code))

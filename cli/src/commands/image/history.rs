@@ -29,8 +29,8 @@ const COMMAND_WIDTH: usize = 45;
 /// Prints a row for each step, the last one first.
 pub(crate) fn history(args: &HistoryArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
-    let image = engine.image(&args.image)?;
-    let steps = engine.image_history(&image)?;
+    let image = engine.images().get(&args.image)?;
+    let steps = engine.images().history(&image)?;
     let id = image.id.to_string();
     // Only the last step is an image of its own.
     let ids = std::iter::once(short_id(&id, args.no_trunc)).chain(std::iter::repeat("<missing>"));

@@ -26,7 +26,9 @@ pub(crate) fn import(args: ImportArgs, invocation: &Invocation) -> Outcome {
     } else {
         archive_file::open(Some(&args.file), &engine, &invocation.caller)?
     };
-    let image = engine.import(input, &new, args.platform.as_deref())?;
+    let image = engine
+        .images()
+        .import(input, &new, args.platform.as_deref())?;
     print(&format!("{}\n", image.id))?;
     Ok(0)
 }

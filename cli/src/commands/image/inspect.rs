@@ -21,7 +21,7 @@ pub(crate) fn inspect(args: InspectArgs, invocation: &Invocation) -> Outcome {
 /// The image of this name, in Docker's shape.
 pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Error> {
     let image = find(engine, name)?;
-    let config = engine.image_document(&image.id)?;
+    let config = engine.images().document(&image.id)?;
     let extra = json!({ "History": config["history"], "Variant": "" });
     Ok(extended(describe(&image, &config), extra))
 }

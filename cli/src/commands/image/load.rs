@@ -12,11 +12,13 @@ pub(crate) fn load(args: &LoadArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     let input = archive_file::open(args.input.as_deref(), &engine, &invocation.caller)?;
     let mut printed = Ok(());
-    engine.load_images(input, args.platform.as_deref(), &mut |loaded| {
-        if printed.is_ok() {
-            printed = print(&lines(&loaded, args.quiet));
-        }
-    })?;
+    engine
+        .images()
+        .load(input, args.platform.as_deref(), &mut |loaded| {
+            if printed.is_ok() {
+                printed = print(&lines(&loaded, args.quiet));
+            }
+        })?;
     printed.map(|()| 0)
 }
 

@@ -18,7 +18,7 @@ pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
         return Ok(0);
     }
     let engine = invocation.engine()?;
-    let report = engine.prune_images(&ImagePrune {
+    let report = engine.images().prune(&ImagePrune {
         all: args.all,
         dry_run: args.dry_run,
         min_free_space: args.min_free_space.map(|size| size.0),
@@ -27,7 +27,7 @@ pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
     if (args.verbose || args.dry_run) && !report.kept.is_empty() {
         print(&format!(
             "{}\n",
-            kept(&report.kept, &engine.containers(true)?)
+            kept(&report.kept, &engine.containers().list(true)?)
         ))?;
     }
     if args.dry_run {

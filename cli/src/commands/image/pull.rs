@@ -15,7 +15,8 @@ pub(crate) fn pull(args: PullArgs, invocation: &Invocation) -> Outcome {
         Reporter::on(Target::Stdout)
     };
     let before = engine
-        .image(&args.image)
+        .images()
+        .get(&args.image)
         .ok()
         .map(|image| image.digest.to_string());
     let image = fetch(&engine, &args.image, args.platform.as_deref(), &progress)?;
@@ -45,8 +46,8 @@ pub(crate) fn fetch(
     platform: Option<&str>,
     progress: &Reporter,
 ) -> Result<Image, engine::Error> {
-    let options: PullOptions = engine.pull_options(platform)?;
-    let image = engine.pull(name, &options, progress);
+    let options: PullOptions = engine.images().pull_options(platform)?;
+    let image = engine.images().pull(name, &options, progress);
     progress.finish();
     image
 }

@@ -50,7 +50,7 @@ pub(crate) fn send(
 /// Pushes one image, and shows the progress and the result.
 pub(crate) fn upload(engine: &Engine, reference: &Reference, quiet: bool) -> Result<(), Failure> {
     show(reference, quiet, |progress| {
-        engine.push(reference, progress)
+        engine.images().push(reference, progress)
     })
     .map(drop)
 }
@@ -86,7 +86,7 @@ pub(super) fn show(
 /// The reference for a name that an image of this host has.
 pub(crate) fn local_name(engine: &Engine, name: &str) -> Result<Reference, Failure> {
     let reference: Reference = name.parse().map_err(|error| Failure::of(&error))?;
-    let tags = engine.tags_in(&reference)?;
+    let tags = engine.images().tags_in(&reference)?;
     if reference.digest().is_some() {
         return Err(Failure::new(format!(
             "{reference} can't be pushed; use a name without a digest"
@@ -114,7 +114,7 @@ fn all_tags(engine: &Engine, name: &str) -> Result<Vec<Reference>, Failure> {
             "--all-tags needs a name without a tag or digest, such as {repository}"
         )));
     }
-    match engine.tags_in(&reference)? {
+    match engine.images().tags_in(&reference)? {
         tags if tags.is_empty() => Err(Failure::new(format!(
             "repository {repository} has no tags on this host"
         ))),

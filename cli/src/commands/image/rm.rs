@@ -14,7 +14,7 @@ pub(crate) fn remove(args: RmArgs, invocation: &Invocation) -> Outcome {
     }
     let engine = invocation.engine()?;
     for_each(&args.images, |name| {
-        let removed = engine.remove_image(name, args.force)?;
+        let removed = engine.images().remove(name, args.force)?;
         print(&removed.iter().map(line).collect::<String>())
     })
 }

@@ -9,10 +9,10 @@ pub(crate) fn save(args: &SaveArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     let mut images = Vec::new();
     for name in &args.images {
-        images.extend(engine.images_to_save(name)?);
+        images.extend(engine.images().select_to_save(name)?);
     }
     archive_file::write(args.output.as_deref(), &invocation.caller, |output| {
-        Ok(engine.save_images(&images, output)?)
+        Ok(engine.images().save(&images, output)?)
     })?;
     Ok(0)
 }

@@ -5,6 +5,9 @@ use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
 pub(crate) fn tag(args: &TagArgs, invocation: &Invocation) -> Outcome {
-    invocation.engine()?.tag_image(&args.source, &args.target)?;
+    invocation
+        .engine()?
+        .images()
+        .tag(&args.source, &args.target)?;
     Ok(0)
 }

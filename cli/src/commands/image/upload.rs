@@ -27,7 +27,7 @@ pub(crate) fn push(
     quiet: bool,
     invocation: &Invocation,
 ) -> Result<(), Failure> {
-    let image = engine.image(&reference.canonical())?;
+    let image = engine.images().get(&reference.canonical())?;
     let name = reference.in_cluster();
     let count = image.layers.len();
     let id = format!("{name}@{}", image.id);
@@ -64,7 +64,7 @@ fn upload(
     };
     let (writer, written) = api::chunks::writer();
     let (reply, saved) = thread::scope(|scope| {
-        let saving = scope.spawn(|| engine.send_image(image, &known.chain_ids, writer));
+        let saving = scope.spawn(|| engine.images().send(image, &known.chain_ids, writer));
         let archive = ReceiverStream::new(written).map(|data| UploadRequest {
             name: String::new(),
             data,

@@ -7,7 +7,7 @@ use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
 pub(crate) fn verify(args: &VerifyArgs, invocation: &Invocation) -> Outcome {
-    let found = invocation.engine()?.verify_images(!args.dry_run)?;
+    let found = invocation.engine()?.images().verify(!args.dry_run)?;
     if found.is_empty() {
         print("No damage found\n")?;
     }

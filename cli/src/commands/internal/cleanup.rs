@@ -12,6 +12,9 @@ pub(crate) struct Args {
 
 /// Takes network, lease and record down.
 pub(crate) fn cleanup(args: Args, invocation: &Invocation) -> Outcome {
-    invocation.engine_without_heal()?.cleanup(&args.id)?;
+    invocation
+        .engine_without_heal()?
+        .containers()
+        .cleanup(&args.id)?;
     Ok(0)
 }

@@ -10,6 +10,6 @@ pub(crate) struct Args {}
 
 /// Looks once.
 pub(crate) fn mend(_: Args, invocation: &Invocation) -> Outcome {
-    invocation.engine_without_heal()?.mend_networks()?;
+    invocation.engine_without_heal()?.networks().mend()?;
     Ok(0)
 }

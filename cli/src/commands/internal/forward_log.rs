@@ -11,6 +11,6 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn forward(args: &Args, invocation: &Invocation) -> Outcome {
-    invocation.engine_without_heal()?.forward_log(&args.id)?;
+    invocation.engine_without_heal()?.logs().forward(&args.id)?;
     Ok(0)
 }

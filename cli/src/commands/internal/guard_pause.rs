@@ -13,6 +13,6 @@ pub(crate) struct Args {
 pub(crate) fn guard(args: &Args, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine_without_heal()?;
     sys::background::ready(sys::background::nowhere()?)?;
-    engine.guard_pause(&args.ids);
+    engine.copies().guard_pause(&args.ids);
     Ok(0)
 }

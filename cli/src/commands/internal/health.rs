@@ -14,6 +14,6 @@ pub(crate) struct Args {
 
 pub(crate) fn record(args: &Args, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine_without_heal()?;
-    engine.record_health(&args.id, &args.status)?;
+    engine.containers().record_health(&args.id, &args.status)?;
     Ok(0)
 }

@@ -9,6 +9,6 @@ pub(crate) struct Args {}
 
 /// Serves until no network needs it.
 pub(crate) fn resolver(_: Args, invocation: &Invocation) -> Outcome {
-    invocation.engine_without_heal()?.serve_names()?;
+    invocation.engine_without_heal()?.networks().serve_names()?;
     Ok(0)
 }

@@ -10,6 +10,6 @@ pub(crate) struct Args {}
 
 /// Takes links, addresses and bridges away that nobody needs any more.
 pub(crate) fn tidy(_: Args, invocation: &Invocation) -> Outcome {
-    invocation.engine_without_heal()?.tidy_networks()?;
+    invocation.engine_without_heal()?.networks().tidy()?;
     Ok(0)
 }

@@ -9,6 +9,9 @@ pub(crate) struct Args {}
 
 /// Serves until no network needs it.
 pub(crate) fn uplink(_: Args, invocation: &Invocation) -> Outcome {
-    invocation.engine_without_heal()?.serve_uplink()?;
+    invocation
+        .engine_without_heal()?
+        .networks()
+        .serve_uplink()?;
     Ok(0)
 }

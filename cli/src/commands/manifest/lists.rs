@@ -13,7 +13,7 @@ impl Insecure {
         engine: &Engine,
         name: &Reference,
     ) -> Result<PullOptions, Failure> {
-        let mut options = engine.pull_options(None)?;
+        let mut options = engine.images().pull_options(None)?;
         if self.insecure {
             options.insecure.push(name.registry().to_owned());
         }
@@ -26,7 +26,7 @@ pub(super) fn find(
     engine: &Engine,
     name: &Reference,
 ) -> Result<Option<ManifestList>, engine::Error> {
-    Ok(engine.store()?.manifest_list(name)?)
+    Ok(engine.images().store()?.manifest_list(name)?)
 }
 
 /// The list with this name, which has to be on this host.
@@ -39,9 +39,9 @@ pub(super) fn get(engine: &Engine, name: &Reference) -> Result<ManifestList, Fai
 }
 
 pub(super) fn put(engine: &Engine, list: &ManifestList) -> Result<(), engine::Error> {
-    Ok(engine.store()?.put_manifest_list(list)?)
+    Ok(engine.images().store()?.put_manifest_list(list)?)
 }
 
 pub(super) fn remove(engine: &Engine, name: &Reference) -> Result<(), engine::Error> {
-    Ok(engine.store()?.remove_manifest_list(name)?)
+    Ok(engine.images().store()?.remove_manifest_list(name)?)
 }

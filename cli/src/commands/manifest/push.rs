@@ -11,7 +11,9 @@ pub(super) fn push(args: &PushArgs, invocation: &Invocation) -> Outcome {
     let list = lists::get(&engine, &args.list)?;
     let options = args.insecure.options(&engine, &args.list)?;
     let progress = Reporter::on(Target::Stderr);
-    let pushed = engine.push_list(&list, &options, &|event| progress.push_event(event));
+    let pushed = engine
+        .images()
+        .push_list(&list, &options, &|event| progress.push_event(event));
     progress.finish();
     print(&format!("{}\n", pushed?.digest))?;
     if args.purge {

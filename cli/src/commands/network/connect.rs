@@ -31,7 +31,10 @@ pub(crate) fn connect(args: ConnectArgs, invocation: &Invocation) -> Outcome {
         links: all(&args.links)?,
         options: pairs(&args.options),
     };
-    let warnings = invocation.engine()?.connect(&args.container, endpoint)?;
+    let warnings = invocation
+        .engine()?
+        .containers()
+        .connect(&args.container, endpoint)?;
     for warning in &warnings {
         print_error(warning);
     }

@@ -56,7 +56,7 @@ fn of_host(args: CreateArgs, invocation: &Invocation) -> Outcome {
         labels: pairs(&args.labels),
         options: pairs(&args.options),
     };
-    let network = invocation.engine()?.create_network(&spec)?;
+    let network = invocation.engine()?.networks().create(&spec)?;
     print_id(
         &network.id,
         &format!("network {} was created", network.name),

@@ -9,6 +9,7 @@ use crate::invocation::Invocation;
 pub(crate) fn disconnect(args: DisconnectArgs, invocation: &Invocation) -> Outcome {
     match invocation
         .engine()?
+        .containers()
         .disconnect(&args.container, &args.network)
     {
         Err(error) if args.force && error.kind() == ErrorKind::Conflict => Ok(0),

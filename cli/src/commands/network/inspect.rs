@@ -35,12 +35,15 @@ pub(crate) fn inspect(args: InspectArgs, invocation: &Invocation) -> Outcome {
 /// The network of this host of this name, in Docker's shape.
 pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Error> {
     if let Some(network) = engine::predefined::find(name) {
-        return Ok(describe_predefined(network, &engine.containers(false)?));
+        return Ok(describe_predefined(
+            network,
+            &engine.containers().list(false)?,
+        ));
     }
-    let network = engine.network(name)?;
+    let network = engine.networks().get(name)?;
     let extra = json!({ "Bridge": network.bridge, "MTU": network.mtu });
     Ok(extended(
-        describe(&network, &engine.containers(false)?),
+        describe(&network, &engine.containers().list(false)?),
         extra,
     ))
 }

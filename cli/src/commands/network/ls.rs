@@ -39,7 +39,7 @@ pub(crate) fn list(args: LsArgs, invocation: &Invocation) -> Outcome {
     if invocation.is_local() {
         let engine = invocation.engine()?;
         networks = of_host(&engine, &filters)?;
-        for error in engine.damaged_networks()? {
+        for error in engine.networks().damaged()? {
             Failure::from(error).report();
         }
     }

@@ -24,13 +24,13 @@ pub(crate) fn remove(args: RmArgs, invocation: &Invocation) -> Outcome {
             )));
         }
         // The local part of a cluster network is removed with it.
-        let local = engine.network(name).ok();
+        let local = engine.networks().get(name).ok();
         let shared = local.and_then(|network| network.labels.get(CLUSTER_NETWORK_LABEL).cloned());
         if let Some(removed) = shared.and_then(|id| cluster::remove(invocation, &id)) {
             removed?;
             return print(&format!("{name}\n"));
         }
-        match engine.remove_network(name) {
+        match engine.networks().remove(name) {
             Err(error) if error.kind() == engine::ErrorKind::NotFound => {
                 match cluster::remove(invocation, name) {
                     Some(removed) => removed?,

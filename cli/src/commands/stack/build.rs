@@ -38,7 +38,7 @@ pub(crate) fn build(
         .filter(|spec| is_built(&spec.name))
     {
         let name = spec.task.container.image.clone();
-        let image = engine.image(&name)?;
+        let image = engine.images().get(&name)?;
         if !is_plan {
             let reference: Reference = name.parse().map_err(|error| Failure::of(&error))?;
             upload::push(&engine, &reference, false, invocation)?;

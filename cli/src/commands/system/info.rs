@@ -14,7 +14,7 @@ use crate::output::template::Template;
 
 pub(crate) fn info(args: InfoArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
-    let containers = engine.containers(true)?;
+    let containers = engine.containers().list(true)?;
     let count = |status: Status| {
         containers
             .iter()
@@ -24,9 +24,9 @@ pub(crate) fn info(args: InfoArgs, invocation: &Invocation) -> Outcome {
     let running = count(Status::Running);
     let paused = count(Status::Paused);
     let stopped = containers.len() - running - paused;
-    let images = engine.images()?.len();
-    let networks = engine.networks()?.len();
-    let volumes = engine.volumes()?.len();
+    let images = engine.images().list()?.len();
+    let networks = engine.networks().list()?.len();
+    let volumes = engine.volumes().list()?.len();
     let cluster = cluster::fetch(invocation);
     let config = engine.config();
     let rootless = rootless::is_rootless();

@@ -6,7 +6,7 @@ use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
 pub(crate) fn start(invocation: &Invocation) -> Outcome {
-    report(invocation.engine()?.start_at_boot()?)
+    report(invocation.engine()?.containers().start_at_boot()?)
 }
 
 /// Prints the name of each container, or its error. The exit code is 1 if there was an error.

@@ -5,5 +5,5 @@ use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
 pub(crate) fn stop(invocation: &Invocation) -> Outcome {
-    report(invocation.engine()?.stop_at_shutdown()?)
+    report(invocation.engine()?.containers().stop_at_shutdown()?)
 }

@@ -22,9 +22,9 @@ pub(crate) fn back_up(args: &BackupArgs, invocation: &Invocation) -> Outcome {
         return outcome::in_cluster(&client, &request, Duty::BackUp);
     }
     let engine = invocation.engine()?;
-    engine.volume(name)?;
+    engine.volumes().get(name)?;
     let group = args.repository.group(&engine, name, &invocation.caller)?;
-    let done = engine.back_up(
+    let done = engine.backups().back_up(
         &group,
         args.consent.given(),
         &mut None,

@@ -54,7 +54,7 @@ fn on_host(args: &BackupsArgs, invocation: &Invocation) -> Result<Listed, Failur
     let protected = args
         .repository
         .one(&engine, &args.volume, &invocation.caller)?;
-    let report = engine.list_backups(&protected);
+    let report = engine.backups().list(&protected);
     let report = report.map_err(|failure| Failure::of(&failure))?;
     Ok(Listed {
         backups: report.backups,

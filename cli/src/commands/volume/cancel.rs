@@ -14,7 +14,7 @@ pub(crate) fn cancel(args: &CancelArgs, invocation: &Invocation) -> Outcome {
     let cancelled = format!("Cancelled the work on the backups of {name}\n");
     let Some(client) = args.scope.managers(name, invocation)? else {
         let engine = invocation.engine()?;
-        if !engine.cancel_backup(&engine.volume(name)?)? {
+        if !engine.backups().cancel(&engine.volumes().get(name)?)? {
             return Err(idle().into());
         }
         return print(&cancelled).map(|()| 0);

@@ -29,7 +29,8 @@ impl Scope {
         };
         let engine = invocation.engine()?;
         let Some(volume) = engine
-            .volumes()?
+            .volumes()
+            .list()?
             .into_iter()
             .find(|volume| volume.name == name)
         else {
@@ -49,7 +50,8 @@ impl Scope {
             |user: &engine::Container| user.record.labels.contains_key(engine::TASK_LABEL);
         // The managers may not know a new volume yet.
         let tasks: Vec<_> = engine
-            .containers(false)?
+            .containers()
+            .list(false)?
             .into_iter()
             .filter(is_task)
             .collect();
@@ -61,7 +63,7 @@ impl Scope {
 /// Explains that a volume is missing on this host but is on other nodes, if this is a manager that
 /// knows so. `volume ls` lists such volumes, so "no such volume" would mislead.
 pub(super) fn elsewhere(engine: &Engine, name: &str, invocation: &Invocation) -> Option<String> {
-    let error = engine.volume(name).err()?;
+    let error = engine.volumes().get(name).err()?;
     if error.kind() != ErrorKind::NotFound {
         return None;
     }

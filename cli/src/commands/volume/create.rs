@@ -19,7 +19,8 @@ pub(crate) fn create(args: CreateArgs, invocation: &Invocation) -> Outcome {
     };
     let volume = invocation
         .engine()?
-        .create_volume(args.name.as_deref(), &spec)?;
+        .volumes()
+        .create(args.name.as_deref(), &spec)?;
     print_id(&volume.name, &format!("volume {} was created", volume.name))?;
     Ok(0)
 }

@@ -24,6 +24,6 @@ pub(crate) fn drill(args: DrillArgs, invocation: &Invocation) -> Outcome {
     let mut group = args.repository.group(&engine, name, &invocation.caller)?;
     let check = &mut group[0].plan.drill.check;
     *check = args.check.or(check.take());
-    let tried = engine.drill(&group, &Cancellation::default());
+    let tried = engine.backups().drill(&group, &Cancellation::default());
     outcome::show(&BackupOf::Volume(args.volume.clone()), Duty::Drill, tried)
 }

@@ -23,7 +23,7 @@ pub(crate) fn inspect(args: InspectArgs, invocation: &Invocation) -> Outcome {
 
 /// The volume of this name, in Docker's shape.
 pub(crate) fn object_of(engine: &Engine, name: &str) -> Result<Value, engine::Error> {
-    let volume = engine.volume(name)?;
+    let volume = engine.volumes().get(name)?;
     let mut object = engine::docker::volume::describe(&volume);
     object["Anonymous"] = json!(volume.is_anonymous());
     Ok(object)

@@ -92,7 +92,7 @@ pub(crate) fn show(
         return Ok(0);
     }
     // A schedule that can't be read is among the problems.
-    let history = |volume| Some(engine.scheduled_backups(volume).ok()??.history);
+    let history = |volume| Some(engine.backups().scheduled(volume).ok()??.history);
     let histories: Vec<Option<History>> = volumes.iter().copied().map(history).collect();
     let columns = if histories.iter().any(Option::is_some) {
         &WITH_BACKUPS
@@ -122,11 +122,11 @@ fn row((volume, history): (&Volume, Option<History>)) -> Value {
 }
 
 fn report_problems(engine: &Engine) -> Result<(), Failure> {
-    for error in engine.damaged_volumes()? {
+    for error in engine.volumes().damaged()? {
         Failure::from(error).report();
     }
-    for volume in engine.volumes()? {
-        for problem in engine.backup_problems(&volume) {
+    for volume in engine.volumes().list()? {
+        for problem in engine.backups().problems(&volume) {
             warn(&problem.to_string());
         }
     }
@@ -141,7 +141,7 @@ fn show_cluster(
     if let Some(node) = cluster::own_node(&invocation.client()?, invocation)? {
         // The managers don't know anonymous volumes, nor the changes of the last seconds.
         let engine = invocation.engine()?;
-        let own = engine.volumes()?;
+        let own = engine.volumes().list()?;
         let is_bare = |volume: &VolumeSummary| {
             volume.users.is_empty() && volume.copies.is_empty() && volume.snapshots.is_empty()
         };

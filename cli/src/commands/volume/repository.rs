@@ -62,9 +62,9 @@ impl RepositoryArgs {
         let given = self.given(caller)?;
         let volume = match given {
             Some(_) => existing_or_new(engine, name)?,
-            None => engine.volume(name)?,
+            None => engine.volumes().get(name)?,
         };
-        engine.protected(volume, given)?.ok_or_else(|| Failure::new(format!(
+        engine.backups().protected(volume, given)?.ok_or_else(|| Failure::new(format!(
             "this host has no backups of volume {name}; add `x-backup` to it in the compose file, or use --repo; for a stack, run this on a manager"
         )))
     }
@@ -77,13 +77,13 @@ impl RepositoryArgs {
         caller: &Caller,
     ) -> Result<Vec<Protected>, Failure> {
         let mut group = vec![self.one(engine, name, caller)?];
-        let others = match engine.volume_group(name) {
+        let others = match engine.copies().volume_group(name) {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             found => found?.split_off(1),
         };
         // Nobody could find the backups of a volume with a random name again.
         for other in others.into_iter().filter(|other| !other.is_anonymous()) {
-            group.extend(engine.protected(other, self.given(caller)?)?);
+            group.extend(engine.backups().protected(other, self.given(caller)?)?);
         }
         Ok(group)
     }
@@ -120,7 +120,7 @@ impl RepositoryArgs {
 
 /// Returns the volume with a name, or one that a restore can create.
 pub(super) fn existing_or_new(engine: &Engine, name: &str) -> engine::Result<Volume> {
-    match engine.volume(name) {
+    match engine.volumes().get(name) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Volume::new(
             name.to_owned(),
             Timestamp::now(),

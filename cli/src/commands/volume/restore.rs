@@ -42,7 +42,7 @@ pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
         let engine = invocation.engine()?;
         let restore = on_host(args, &engine, &invocation.caller)?;
         let names: Vec<String> = restore.volumes().iter().map(shown_name).collect();
-        (names.join(", "), engine.restore_volumes(&restore)?)
+        (names.join(", "), engine.copies().restore(&restore)?)
     };
     print(&format!(
         "Restored {what} as of {} ({} ago)\n",
@@ -83,7 +83,9 @@ fn from_backups(
             let source = args.repository.one(engine, source, caller)?;
             let target = existing_or_new(engine, &args.volume)?;
             vec![Download {
-                nested: engine.nested_volumes(&target, &source.plan.without)?,
+                nested: engine
+                    .backups()
+                    .nested_volumes(&target, &source.plan.without)?,
                 source,
                 target,
             }]
@@ -114,7 +116,7 @@ fn from_snapshot(args: &RestoreArgs, engine: &Engine, snapshot: &str) -> Result<
     keep_wanted(args, &mut found, |copy| &copy.volume.name)?;
     let place = found[0].place.clone();
     let sources: Vec<Volume> = found.into_iter().map(|copy| copy.volume).collect();
-    let target = |source: &Volume| match engine.volume(&source.name) {
+    let target = |source: &Volume| match engine.volumes().get(&source.name) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Volume::new(
             source.name.clone(),
             Timestamp::now(),
@@ -135,13 +137,13 @@ fn from_other_volume(args: &RestoreArgs, engine: &Engine, name: &str) -> Result<
             let copy = super::snapshots::find(engine, name, snapshot)?.remove(0);
             (copy.volume, copy.place)
         }
-        None => (engine.volume(name)?, Place::Live),
+        None => (engine.volumes().get(name)?, Place::Live),
     };
     let mut targets = vec![existing_or_new(engine, &args.volume)?];
     let mut sources = vec![source];
     if !args.ignore_mounts {
-        let mut ours = engine.nested_volumes(&targets[0], &[])?;
-        let mut theirs = engine.nested_volumes(&sources[0], &[])?;
+        let mut ours = engine.backups().nested_volumes(&targets[0], &[])?;
+        let mut theirs = engine.backups().nested_volumes(&sources[0], &[])?;
         ours.sort_by(|one, other| one.path.cmp(&other.path));
         theirs.sort_by(|one, other| one.path.cmp(&other.path));
         if !ours

@@ -29,9 +29,10 @@ pub(crate) fn remove(args: RmArgs, invocation: &Invocation) -> Outcome {
                 return Err(Failure::new(message));
             }
         }
-        engine.remove_volume(name, args.force)?;
+        engine.volumes().remove(name, args.force)?;
         if engine
-            .volume_copies()?
+            .copies()
+            .list()?
             .iter()
             .any(|copy| copy.volume.name == name)
         {

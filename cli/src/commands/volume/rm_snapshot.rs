@@ -26,7 +26,7 @@ pub(crate) fn remove(args: &RmSnapshotArgs, invocation: &Invocation) -> Outcome 
         } else {
             let engine = invocation.engine()?;
             let snapshot = &super::snapshots::find(&engine, &args.volume, name)?[0];
-            engine.remove_volume_copy(&snapshot.volume, &snapshot.place)?;
+            engine.copies().remove(&snapshot.volume, &snapshot.place)?;
         }
         print(&format!("{name}\n"))
     })

@@ -34,12 +34,13 @@ pub(crate) fn snapshot(args: SnapshotArgs, invocation: &Invocation) -> Outcome {
         )
     } else {
         let engine = invocation.engine()?;
-        let group = engine.volume_group(&args.volume)?;
+        let group = engine.copies().volume_group(&args.volume)?;
         let names = group.iter().map(|volume| volume.name.clone()).collect();
         (
             names,
             engine
-                .snapshot_volumes(group, &name, max_pause_ms.map(Duration::from_millis))?
+                .copies()
+                .snapshot(group, &name, max_pause_ms.map(Duration::from_millis))?
                 .paused,
         )
     };

@@ -59,7 +59,7 @@ pub(crate) fn list(args: &SnapshotsArgs, invocation: &Invocation) -> Outcome {
         }
     }
     if managers.is_none() || own.is_some() {
-        for copy in invocation.engine()?.volume_copies()? {
+        for copy in invocation.engine()?.copies().list()? {
             let node = own.as_deref().unwrap_or_default();
             let path = copy.volume.path.to_string_lossy();
             let name = name_of(&copy).filter(|name| managers.is_none() || *name != REPLICA);
@@ -110,7 +110,8 @@ pub(super) fn find(engine: &Engine, volume: &str, name: &str) -> Result<Vec<Stor
     let exact =
         |copy: &StoredCopy| Some(format!("{}@{}", name_of(copy)?, time(copy.info.taken_ms)));
     let named = engine
-        .volume_copies()?
+        .copies()
+        .list()?
         .into_iter()
         .filter(|copy| [name_of(copy), exact(copy).as_deref()].contains(&Some(name)));
     let (mut found, others): (Vec<_>, Vec<_>) = named.partition(|copy| copy.volume.name == volume);

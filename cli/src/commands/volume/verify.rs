@@ -19,6 +19,9 @@ pub(crate) fn verify(args: &VerifyArgs, invocation: &Invocation) -> Outcome {
     }
     let engine = invocation.engine()?;
     let protected = args.repository.one(&engine, name, &invocation.caller)?;
-    let read = engine.read_back(&protected, (0..PARTS).collect(), &Cancellation::default());
+    let read =
+        engine
+            .backups()
+            .read_back(&protected, (0..PARTS).collect(), &Cancellation::default());
     outcome::show(&BackupOf::Volume(args.volume.clone()), Duty::ReadBack, read)
 }

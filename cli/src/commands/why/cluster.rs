@@ -137,7 +137,7 @@ fn of_local_container(host: &OfHost, task: &Task) -> Vec<Problem> {
         return Vec::new();
     };
     // Most tasks run on other nodes.
-    let Ok(container) = engine.container(&task.status.container_id) else {
+    let Ok(container) = engine.containers().get(&task.status.container_id) else {
         return Vec::new();
     };
     let is_own = |problem: &&Problem| problem.kind == Kind::Log && problem.concerns(container.id());

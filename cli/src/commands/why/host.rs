@@ -30,7 +30,7 @@ pub(super) fn containers(
         });
     }
     if found.is_empty() && name.len() >= 4 {
-        match engine.container(name) {
+        match engine.containers().get(name) {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             other => found.push(other?),
         }
@@ -74,7 +74,7 @@ pub(super) fn project(
 }
 
 fn oldest_first(engine: &Engine) -> Result<Vec<Container>, Failure> {
-    Ok(engine.containers(true)?.into_iter().rev().collect())
+    Ok(engine.containers().list(true)?.into_iter().rev().collect())
 }
 
 fn report(engine: &Engine, list: &[Problem], container: &Container) -> Report {
@@ -88,7 +88,7 @@ fn report(engine: &Engine, list: &[Problem], container: &Container) -> Report {
     };
     let mut log = Vec::new();
     // The report is worth having without a log.
-    let _ = engine.logs(container.id(), &options, &mut |entry| {
+    let _ = engine.logs().read(container.id(), &options, &mut |entry| {
         log.extend_from_slice(entry.bytes);
         true
     });

@@ -213,9 +213,9 @@ pub(crate) fn load_image<R: Read + Send>(
     id: &str,
     archive: impl FnOnce() -> Result<R>,
 ) -> Result<String> {
-    let mut loaded = engine.image_id(id)?;
+    let mut loaded = engine.images().id_of(id)?;
     if loaded.is_none() {
-        engine.load_images(archive()?, None, &mut |image| {
+        engine.images().load(archive()?, None, &mut |image| {
             loaded = Some(image.id.to_string());
         })?;
     }

@@ -27,7 +27,9 @@ impl Host<'_> {
                 _ => RestartPolicy::No,
             };
             if policy != container.record.spec.restart {
-                engine.update(container.id(), &Resources::default(), Some(policy))?;
+                engine
+                    .containers()
+                    .update(container.id(), &Resources::default(), Some(policy))?;
                 say(format!(
                     "  mini's {} gets the restart policy {policy}",
                     container.name()
@@ -35,7 +37,7 @@ impl Host<'_> {
             }
         }
         for container in containers.iter().filter(|container| container.is_active()) {
-            engine.stop(container.id(), None)?;
+            engine.containers().stop(container.id(), None)?;
         }
         Ok(())
     }

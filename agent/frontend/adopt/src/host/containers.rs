@@ -44,14 +44,14 @@ impl Containers<'_> {
     /// Creates the images, networks and containers that are missing.
     pub(super) fn create(&self, docker: &Docker) -> Result<()> {
         let Journal { id, group, .. } = self.journal;
-        let existing = self.engine.networks()?;
+        let existing = self.engine.networks().list()?;
         for network in &group.networks {
             let name = self.name(&network.name);
             if !existing
                 .iter()
                 .any(|other| other.name == name && is_from(&other.labels, id))
             {
-                self.engine.create_network(&NetworkSpec {
+                self.engine.networks().create(&NetworkSpec {
                     name,
                     internal: network.internal,
                     ipv6: network.ipv6,
@@ -64,6 +64,7 @@ impl Containers<'_> {
         for member in group.waves().concat() {
             if (self.role == Role::Final || member.was_running()) && self.find(member)?.is_none() {
                 self.engine
+                    .containers()
                     .create(&self.spec(member, self.image(member, docker)?))?;
             }
         }
@@ -75,8 +76,14 @@ impl Containers<'_> {
         let theirs = member.inspect.image_id();
         let id = load_image(self.engine, theirs, || docker.save(theirs))?;
         match &member.tag {
-            Some(tag) if self.engine.image_id(tag)?.is_none_or(|tagged| tagged == id) => {
-                self.engine.tag_image(&id, tag)?;
+            Some(tag)
+                if self
+                    .engine
+                    .images()
+                    .id_of(tag)?
+                    .is_none_or(|tagged| tagged == id) =>
+            {
+                self.engine.images().tag(&id, tag)?;
                 Ok(tag.clone())
             }
             Some(tag) => {
@@ -135,7 +142,7 @@ impl Containers<'_> {
     pub(super) fn find(&self, member: &Member) -> Result<Option<Container>> {
         // The engine would also take a name such as `db` for the beginning of an ID.
         let name = self.name(&member.name);
-        let mut all = self.engine.containers(true)?.into_iter();
+        let mut all = self.engine.containers().list(true)?.into_iter();
         // After an interruption, `minictl up` may have replaced it.
         let may_be_replaced = self.role == Role::Final && self.journal.phase >= Phase::Starting;
         Ok(all.find(|found| {
@@ -181,7 +188,9 @@ impl Containers<'_> {
 
     fn start_one(&self, container: &Container) -> Result<()> {
         if !container.is_active() {
-            self.engine.start(container.id(), Stdio::Detached)?;
+            self.engine
+                .containers()
+                .start(container.id(), Stdio::Detached)?;
         }
         Ok(())
     }
@@ -227,17 +236,19 @@ impl Containers<'_> {
             ..LogOptions::default()
         };
         let mut text = String::new();
-        self.engine.logs(container.id(), &options, &mut |entry| {
-            text += &format!("\n  | {}", String::from_utf8_lossy(entry.bytes).trim_end());
-            true
-        })?;
+        self.engine
+            .logs()
+            .read(container.id(), &options, &mut |entry| {
+                text += &format!("\n  | {}", String::from_utf8_lossy(entry.bytes).trim_end());
+                true
+            })?;
         Ok(text)
     }
 
     /// Removes the networks of this set, unless a container still has them.
     pub(super) fn remove_networks(&self) -> Result<()> {
-        let containers = self.engine.containers(true)?;
-        for network in self.engine.networks()? {
+        let containers = self.engine.containers().list(true)?;
+        for network in self.engine.networks().list()? {
             let has_role = self.role == Role::Final || network.name.ends_with(STAND_IN);
             if !is_from(&network.labels, &self.journal.id) || !has_role {
                 continue;
@@ -252,7 +263,7 @@ impl Containers<'_> {
             if is_used {
                 say(format!("  mini keeps its network {}", network.name));
             } else {
-                self.engine.remove_network(&network.name)?;
+                self.engine.networks().remove(&network.name)?;
             }
         }
         Ok(())

@@ -114,7 +114,7 @@ impl Mover for Host<'_> {
         // Something like a systemd unit may have started them again meanwhile.
         self.check_stopped(journal)?;
         for member in &journal.group.members {
-            engine.update(
+            engine.containers().update(
                 containers.get(member)?.id(),
                 &Resources::default(),
                 Some(member.spec.restart),
@@ -241,13 +241,13 @@ impl<'a> Host<'a> {
         }
         survey.volumes = volumes::survey(docker, engine)?;
         survey.real_paths = real_paths(&survey)?;
-        for container in engine.containers(true)? {
+        for container in engine.containers().list(true)? {
             survey.taken.insert(Kind::Container.named(container.name()));
             if let Some(project) = project_of(&container.record.spec) {
                 survey.taken.insert(Kind::Project.named(project));
             }
         }
-        for network in engine.networks()? {
+        for network in engine.networks().list()? {
             survey.taken.insert(Kind::Network.named(network.name));
         }
         Ok(survey)
@@ -333,7 +333,7 @@ impl<'a> Host<'a> {
                         .filter(|_| !member.spec.ports.is_empty())
                         .as_slice(),
                 );
-                self.context.engine.stop(stand_in.id(), None)?;
+                self.context.engine.containers().stop(stand_in.id(), None)?;
                 self.remove_unless_written(&stand_in)?;
             }
         }
@@ -345,7 +345,7 @@ impl<'a> Host<'a> {
         let engine = &self.context.engine;
         let name = container.name();
         match &written_in_mini(engine, container)?[..] {
-            [] => engine.remove(container.id(), false, false)?,
+            [] => engine.containers().remove(container.id(), false, false)?,
             files => say(format!(
                 "  mini keeps its stopped container {name}, which has written {}",
                 sample(files)
@@ -438,7 +438,7 @@ impl<'a> Host<'a> {
     /// Returns the containers of mini that do the group's work, the newest first. `minictl up` or a
     /// person may have replaced the adopted ones.
     fn successors(&self, journal: &Journal<Group>) -> Result<Vec<Container>> {
-        let mut all = self.context.engine.containers(true)?;
+        let mut all = self.context.engine.containers().list(true)?;
         all.retain(|container| {
             let project = project_of(&container.record.spec);
             let is_newer = journal

@@ -43,7 +43,7 @@ impl Swarm<'_> {
                 let session = self.connect(&self.peer(&source.node)?.node)?;
                 session.save_image(&source.id)
             })?;
-            engine.tag_image(&id, name)?;
+            engine.images().tag(&id, name)?;
             self.minictl.run(&["push", "--cluster", "--quiet", name])?;
         }
         for (stack, text) in &group.files {

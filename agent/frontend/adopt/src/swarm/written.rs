@@ -28,7 +28,7 @@ pub(super) fn is_task_of(stacks: &BTreeSet<String>, container: &Container) -> bo
 }
 
 fn tasks(engine: &Engine, stacks: &BTreeSet<String>) -> Result<Vec<Container>> {
-    let mut all = engine.containers(true)?;
+    let mut all = engine.containers().list(true)?;
     all.retain(|container| is_task_of(stacks, container));
     Ok(all)
 }
@@ -37,7 +37,7 @@ fn tasks(engine: &Engine, stacks: &BTreeSet<String>) -> Result<Vec<Container>> {
 pub(super) fn protect(engine: &Engine, stacks: &BTreeSet<String>) -> Result<()> {
     let why = "its files have not been saved yet; finish `minictl adopt --swarm --undo`";
     for task in tasks(engine, stacks)? {
-        if_found(engine.set_protected(task.id(), Some(why)))?;
+        if_found(engine.containers().set_protected(task.id(), Some(why)))?;
     }
     Ok(())
 }
@@ -45,8 +45,8 @@ pub(super) fn protect(engine: &Engine, stacks: &BTreeSet<String>) -> Result<()> 
 /// Removes the stopped containers of these stacks.
 pub(super) fn remove(engine: &Engine, stacks: &BTreeSet<String>) -> Result<()> {
     for task in tasks(engine, stacks)? {
-        if_found(engine.set_protected(task.id(), None))?;
-        if_found(engine.remove(task.id(), false, false))?;
+        if_found(engine.containers().set_protected(task.id(), None))?;
+        if_found(engine.containers().remove(task.id(), false, false))?;
     }
     Ok(())
 }
@@ -68,7 +68,7 @@ pub(super) fn in_mini(
         let what = describe(task.name(), &files);
         lines.push(if save {
             let path = archive(context, task.name(), |out| {
-                Ok(engine.export(task.id(), out)?)
+                Ok(engine.containers().export(task.id(), out)?)
             })?;
             format!("{} has {what}", path.display())
         } else {

@@ -83,10 +83,11 @@ impl Host {
             };
             replies.blocking_send(reply).is_ok()
         };
-        if let Err(error) = self
-            .0
-            .engine
-            .logs_until(&record.id, &options, stop.as_fd(), &mut send)
+        if let Err(error) =
+            self.0
+                .engine
+                .logs()
+                .read_until(&record.id, &options, stop.as_fd(), &mut send)
         {
             // The viewer may have left.
             let _ = replies.blocking_send(warning(sys::error::chain(&error)));

@@ -127,7 +127,7 @@ impl Host {
         should_measure: bool,
         mut problems: Vec<Problem>,
     ) -> engine::Result<Overview> {
-        let containers: Arc<[Container]> = self.0.engine.containers(true)?.into();
+        let containers: Arc<[Container]> = self.0.engine.containers().list(true)?.into();
         if should_measure {
             self.measure(&containers);
         }
@@ -167,7 +167,9 @@ impl Host {
         {
             let id = &container.record.id;
             // It may have ended meanwhile.
-            let Ok(now) = engine.stats(id) else { continue };
+            let Ok(now) = engine.containers().stats(id) else {
+                continue;
+            };
             if let Some(sample) = earlier.get(id).map(|before| sample(before, &now)) {
                 samples.extend(summaries::subjects(container).map(|subject| (subject, sample)));
                 let network = UsageSample {

@@ -18,14 +18,15 @@ const STAT_HEADER: &str = "x-docker-container-path-stat";
 
 pub(super) async fn stat(call: Call) -> Result<Response> {
     let path = path(&call)?;
-    let info = call.blocking(move |engine, name| look_up(&engine.files(name)?, name, &path));
+    let info =
+        call.blocking(move |engine, name| look_up(&engine.containers().files(name)?, name, &path));
     with_stat(response::empty(StatusCode::OK), &info.await?)
 }
 
 pub(super) async fn download(call: Call) -> Result<Response> {
     let path = path(&call)?;
     let opened = call.blocking(move |engine, name| {
-        let files = engine.files(name)?;
+        let files = engine.containers().files(name)?;
         Ok((look_up(&files, name, &path)?, files, path))
     });
     let (info, files, path) = opened.await?;
@@ -48,7 +49,7 @@ pub(super) async fn upload(mut call: Call) -> Result<Response> {
     let mut body = call.reader();
     call.blocking(move |engine, name| {
         let mut extract = || {
-            let files = engine.files(name)?;
+            let files = engine.containers().files(name)?;
             look_up(&files, name, &path.join("."))?;
             let extracted = files.extract(&mut body, &path, &options);
             extracted.map_err(|error| match error {
@@ -65,12 +66,12 @@ pub(super) async fn upload(mut call: Call) -> Result<Response> {
 }
 
 pub(super) async fn export(call: Call) -> Result<Response> {
-    let container = call.blocking(|engine, name| Ok(engine.container(name)?));
+    let container = call.blocking(|engine, name| Ok(engine.containers().get(name)?));
     let id = container.await?.record.id;
     Ok(response::stream("application/octet-stream", |body| {
         call.blocking(move |engine, _| {
             let mut out = body.writer();
-            engine.export(&id, &mut out)?;
+            engine.containers().export(&id, &mut out)?;
             Ok(out.flush()?)
         })
     }))
@@ -78,7 +79,7 @@ pub(super) async fn export(call: Call) -> Result<Response> {
 
 pub(super) async fn changes(call: Call) -> Result<Response> {
     let changes = call
-        .blocking(|engine, name| Ok(engine.changes(name)?))
+        .blocking(|engine, name| Ok(engine.containers().changes(name)?))
         .await?;
     let changes = changes.iter().map(|change| {
         let kind = match change.kind {

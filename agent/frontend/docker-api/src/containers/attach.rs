@@ -47,17 +47,17 @@ async fn accept(call: Call) -> Result<Response> {
     let events = call.state.events.subscribe(&call.state.engine)?;
     let state = Arc::clone(&call.state);
     let opened = call.blocking(move |engine, name| {
-        let container = engine.container(name)?;
+        let container = engine.containers().get(name)?;
         check_state(&container)?;
         let streams = with_stream.then(|| state.pending_attaches.add(container.id()));
         // It may have been started since it was looked up.
-        if with_stream && engine.process(container.id())?.is_some() {
+        if with_stream && engine.containers().process(container.id())?.is_some() {
             let clients = state.pending_attaches.take(container.id());
             pending_attach::connect(engine, container.id(), clients);
         }
         let record = container.record;
         let has_log = with_logs && !record.spec.container.discard_logs;
-        let cursor = has_log.then(|| engine.open_log(&record, &LogOptions::default()));
+        let cursor = has_log.then(|| engine.logs().open(&record, &LogOptions::default()));
         Ok((record, streams, cursor.transpose()?))
     });
     let (record, streams, cursor) = opened.await?;
@@ -243,8 +243,9 @@ fn register(streams: AttachClient) -> io::Result<UnixDatagram> {
 
 pub(super) async fn resize(call: Call) -> Result<Response> {
     let (rows, columns) = call.query.terminal_size()?;
-    let streams =
-        call.blocking(move |engine, name| Ok(engine.attach_to_resize(name, rows, columns)?));
+    let streams = call.blocking(move |engine, name| {
+        Ok(engine.containers().attach_to_resize(name, rows, columns)?)
+    });
     let socket = register(streams.await?)?;
     let [a, b] = rows.to_le_bytes();
     let [c, d] = columns.to_le_bytes();

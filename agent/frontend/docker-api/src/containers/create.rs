@@ -13,7 +13,7 @@ pub(super) async fn create(mut call: Call) -> Result<Response> {
     let name = call.query.text("name").map(str::to_owned);
     let platform = call.query.text("platform").map(str::to_owned);
     call.blocking(move |engine, _| {
-        let network_name = |name: &str| match engine.network(name) {
+        let network_name = |name: &str| match engine.networks().get(name) {
             Ok(network) => network.name,
             // Creating the container reports it.
             Err(_) => name.to_owned(),
@@ -21,6 +21,7 @@ pub(super) async fn create(mut call: Call) -> Result<Response> {
         let (mut spec, warnings) = request::create(body, &network_name)?;
         (spec.name, spec.platform) = (name, platform);
         let record = engine
+            .containers()
             .create(&spec)
             .map_err(|error| match error {
                 // Clients take 404 for a missing image, and pull that.
@@ -33,10 +34,10 @@ pub(super) async fn create(mut call: Call) -> Result<Response> {
         // Compose puts the ID of the container that is replaced before the name.
         if record.labels.contains_key(REPLACES_LABEL)
             && let Some((id, _)) = record.name.split_once('_')
-            && let Ok(old) = engine.container(id)
+            && let Ok(old) = engine.containers().get(id)
             && old.short_id() == id
         {
-            engine.inherit_addresses(&record, &old.record)?;
+            engine.networks().inherit_addresses(&record, &old.record)?;
         }
         let id = record.id;
         Ok(response::created(
@@ -48,7 +49,8 @@ pub(super) async fn create(mut call: Call) -> Result<Response> {
 
 pub(super) async fn update(mut call: Call) -> Result<Response> {
     let (limits, restart) = request::update(Fields::new(call.json().await?))?;
-    let warning = call.blocking(move |engine, name| Ok(engine.update(name, &limits, restart)?));
+    let warning = call
+        .blocking(move |engine, name| Ok(engine.containers().update(name, &limits, restart)?));
     let warnings = warning.await?.map(|warning| [warning]);
     Ok(response::json(&json!({ "Warnings": warnings })))
 }

@@ -23,7 +23,7 @@ pub(super) async fn start(mut call: Call) -> Result<Response> {
     }
     let state = Arc::clone(&call.state);
     let status = call.blocking(move |engine, name| {
-        let container = engine.container(name)?;
+        let container = engine.containers().get(name)?;
         match container.state.status {
             Status::Running => Ok(StatusCode::NOT_MODIFIED),
             Status::Paused => Err(ApiError::conflict(format!(
@@ -49,7 +49,7 @@ fn start_attached(
         Some(_) => Stdio::Attached { rows, columns },
         None => Stdio::Detached,
     };
-    let started = engine.start(id, stdio)?;
+    let started = engine.containers().start(id, stdio)?;
     for warning in started.warnings {
         tracing::warn!("container {}: {warning}", container.name());
     }
@@ -68,16 +68,19 @@ pub(super) async fn stop(call: Call) -> Result<Response> {
     let timeout = call.query.number("t")?;
     let signal = call.query.text("signal").map(str::to_owned);
     let status = call.blocking(move |engine, name| {
-        let container = engine.container(name)?;
+        let container = engine.containers().get(name)?;
         // Even if it has just exited: its restart policy must not start it again.
         match &signal {
-            Some(signal) => engine.stop_with(container.id(), signal, timeout)?,
-            None => engine.stop(container.id(), timeout)?,
+            Some(signal) => engine
+                .containers()
+                .stop_with(container.id(), signal, timeout)?,
+            None => engine.containers().stop(container.id(), timeout)?,
         }
         // A start may have been under way. With `--rm`, the container is gone then.
         let has_not_run = || {
             engine
-                .container(container.id())
+                .containers()
+                .get(container.id())
                 .is_ok_and(|now| now.state.started_at == container.state.started_at)
         };
         Ok(match container.state.status {
@@ -92,7 +95,9 @@ pub(super) async fn restart(call: Call) -> Result<Response> {
     let timeout = call.query.number("t")?;
     let signal = call.query.text("signal").map(str::to_owned);
     change(&call, move |engine, name| {
-        engine.restart(name, signal.as_deref(), timeout)
+        engine
+            .containers()
+            .restart(name, signal.as_deref(), timeout)
     })
     .await
 }
@@ -100,22 +105,25 @@ pub(super) async fn restart(call: Call) -> Result<Response> {
 pub(super) async fn kill(call: Call) -> Result<Response> {
     let signal = call.query.text("signal").map(str::to_owned);
     change(&call, move |engine, name| {
-        engine.kill(name, signal.as_deref())
+        engine.containers().kill(name, signal.as_deref())
     })
     .await
 }
 
 pub(super) async fn pause(call: Call) -> Result<Response> {
-    change(&call, Engine::pause).await
+    change(&call, |engine, id| engine.containers().pause(id)).await
 }
 
 pub(super) async fn unpause(call: Call) -> Result<Response> {
-    change(&call, Engine::unpause).await
+    change(&call, |engine, id| engine.containers().unpause(id)).await
 }
 
 pub(super) async fn rename(call: Call) -> Result<Response> {
     let new = call.query.text("name").unwrap_or_default().to_owned();
-    change(&call, move |engine, name| engine.rename(name, &new)).await
+    change(&call, move |engine, name| {
+        engine.containers().rename(name, &new)
+    })
+    .await
 }
 
 pub(super) async fn remove(call: Call) -> Result<Response> {
@@ -127,7 +135,7 @@ pub(super) async fn remove(call: Call) -> Result<Response> {
     let force = call.query.flag("force");
     let volumes = call.query.flag("v");
     change(&call, move |engine, name| {
-        engine.remove(name, force, volumes)
+        engine.containers().remove(name, force, volumes)
     })
     .await
 }

@@ -29,8 +29,8 @@ pub(super) async fn list(call: Call) -> Result<Response> {
     call.blocking(move |engine, _| {
         let filter = ContainerFilter::new(
             filters,
-            |name| engine.container(name),
-            |name| engine.image_id(name),
+            |name| engine.containers().get(name),
+            |name| engine.images().id_of(name),
         )?;
         let all = all || limit.is_some() || filter.asks_for_state();
         let mut chosen = state.containers.list(engine, &state.events)?;
@@ -69,7 +69,7 @@ pub(super) async fn inspect(call: Call) -> Result<Response> {
     let with_size = call.query.flag("size");
     let version = call.version;
     call.blocking(move |engine, name| {
-        let container = engine.container(name)?;
+        let container = engine.containers().get(name)?;
         let mut object = inspect::with_network_ids(&container, engine);
         if with_size {
             add_size(&mut object, &container, engine)?;
@@ -100,7 +100,7 @@ pub(super) async fn inspect(call: Call) -> Result<Response> {
 }
 
 fn add_size(object: &mut Value, container: &Container, engine: &Engine) -> Result<()> {
-    if let Some(size) = engine.size(&container.record)? {
+    if let Some(size) = engine.containers().size(&container.record)? {
         object["SizeRw"] = json!(size.writable);
         object["SizeRootFs"] = json!(size.total);
     }

@@ -33,8 +33,8 @@ pub(super) async fn logs(call: Call) -> Result<Response> {
     let follow = options.follow;
     let until = options.until;
     let opened = call.blocking(move |engine, name| {
-        let record = engine.container(name)?.record;
-        Ok((engine.open_log(&record, &options)?, record))
+        let record = engine.containers().get(name)?.record;
+        Ok((engine.logs().open(&record, &options)?, record))
     });
     let (cursor, record) = opened.await?;
     let tty = record.process.tty;
@@ -54,7 +54,7 @@ pub(super) async fn logs(call: Call) -> Result<Response> {
         if follow {
             log = send_new(&state, log, &record, until, &body).await?;
             state
-                .blocking(move |engine| Ok(engine.wait_for_cleanup(&record)?))
+                .blocking(move |engine| Ok(engine.containers().wait_for_cleanup(&record)?))
                 .await?;
             log = send_stored(&state, log, &body).await?;
         }

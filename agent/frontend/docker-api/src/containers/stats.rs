@@ -56,8 +56,8 @@ pub(super) async fn stats(call: Call) -> Result<Response> {
 
 /// `before` is the previous sample, or null. All numbers of a container that doesn't run are zero.
 fn sample(engine: &Engine, name: &str, before: &Value) -> Result<Value> {
-    let container = engine.container(name)?;
-    let mut sample = match engine.stats(container.id()) {
+    let container = engine.containers().get(name)?;
+    let mut sample = match engine.containers().stats(container.id()) {
         Ok(stats) => object(&container, &stats, json!(Timestamp::now())),
         Err(error) if error.kind() == ErrorKind::Conflict => {
             object(&container, &Stats::default(), json!(NEVER))
@@ -159,7 +159,7 @@ pub(super) async fn top(call: Call) -> Result<Response> {
     }
     let table = call
         .blocking(move |engine, name| {
-            let table = engine.top(name)?;
+            let table = engine.containers().top(name)?;
             match arguments {
                 Some(arguments) => with_ps(&table, &arguments),
                 None => Ok(table),

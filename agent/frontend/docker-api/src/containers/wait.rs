@@ -32,7 +32,7 @@ pub(super) async fn wait(call: Call) -> Result<Response> {
     };
     // Subscribe first, so that no exit is missed.
     let events = call.state.events.subscribe(&call.state.engine)?;
-    let container = call.blocking(|engine, name| Ok(engine.container(name)?));
+    let container = call.blocking(|engine, name| Ok(engine.containers().get(name)?));
     let container = container.await?;
     if condition == Condition::NotRunning && !container.is_active() {
         let mut answer = json!({ "StatusCode": container.state.exit_code.unwrap_or(0) });
@@ -65,7 +65,7 @@ async fn exit_code(
             () = process.ended() => {
                 process = Process::default();
                 let record = container.record.clone();
-                state.blocking(move |engine| Ok(engine.wait_for_cleanup(&record)?)).await?;
+                state.blocking(move |engine| Ok(engine.containers().wait_for_cleanup(&record)?)).await?;
                 continue;
             }
         };

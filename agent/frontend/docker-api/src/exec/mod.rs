@@ -43,7 +43,7 @@ async fn create(mut call: Call) -> Result<Response> {
     if spec.command.is_empty() {
         return Err(body.invalid("Cmd", "no command given"));
     }
-    let container = call.blocking(|engine, name| Ok(engine.container(name)?));
+    let container = call.blocking(|engine, name| Ok(engine.containers().get(name)?));
     let container = container.await?;
     if container.state.status != Status::Running {
         return Err(ApiError::conflict(match container.state.status {

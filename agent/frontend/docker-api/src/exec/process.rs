@@ -105,8 +105,11 @@ async fn spawn(
         ..exec.spec.clone()
     };
     let asked = Arc::clone(exec);
-    let tracked = state
-        .blocking(move |engine| Ok(engine.tracked_exec(&asked.container, &spec, &asked.id)?));
+    let tracked = state.blocking(move |engine| {
+        Ok(engine
+            .containers()
+            .tracked_exec(&asked.container, &spec, &asked.id)?)
+    });
     let TrackedExec {
         mut command,
         pid_file,

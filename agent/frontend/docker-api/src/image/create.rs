@@ -25,7 +25,7 @@ pub(super) async fn import(mut call: Call) -> Result<Response> {
             "-" => expand_xz_or_bzip2(body)?,
             url => expand_xz_or_bzip2(download(engine, url)?)?,
         };
-        Ok(engine.import(archive, &new, platform.as_deref())?)
+        Ok(engine.images().import(archive, &new, platform.as_deref())?)
     });
     Ok(response::json(
         &json!({ "status": image.await?.id.to_string() }),
@@ -45,14 +45,14 @@ pub(super) async fn load(mut call: Call) -> Result<Response> {
     let body = call.reader();
     messages::stream(call, move |engine, messages| {
         let archive = expand_xz_or_bzip2(body)?;
-        Ok(
-            engine.load_images(archive, platform.as_deref(), &mut |loaded| {
+        Ok(engine
+            .images()
+            .load(archive, platform.as_deref(), &mut |loaded| {
                 messages.print(&match loaded.reference {
                     Some(name) => format!("Loaded image: {name}\n"),
                     None => format!("Loaded image ID: {}\n", loaded.id),
                 });
-            })?,
-        )
+            })?)
     })
     .await
 }
@@ -72,7 +72,8 @@ pub(super) async fn commit(mut call: Call) -> Result<Response> {
     let mut new = new_image(&call.query, "comment");
     new.changes = [instructions(&call.json().await?)?, new.changes].concat();
     let pause = call.query.flag_or("pause", true);
-    let image = call.blocking(move |engine, _| Ok(engine.commit(&container, &new, pause)?));
+    let image =
+        call.blocking(move |engine, _| Ok(engine.containers().commit(&container, &new, pause)?));
     Ok(response::created(
         &json!({ "Id": image.await?.id.to_string() }),
     ))

@@ -29,7 +29,7 @@ pub(crate) fn summaries(
     filters: &[Filter],
     version: ApiVersion,
 ) -> Result<Vec<Value>> {
-    let containers = engine.containers(true)?;
+    let containers = engine.containers().list(true)?;
     let show = |image: &ImageSummary| {
         let id = image.id.to_string();
         let users = containers.iter().filter(|user| user.record.image_id == id);
@@ -74,7 +74,7 @@ pub(super) async fn inspect(call: Call) -> Result<Response> {
     let version = call.version;
     let found = call.blocking(|engine, name| {
         let image = find(engine, name)?;
-        Ok((engine.image_document(&image.id)?, image))
+        Ok((engine.images().document(&image.id)?, image))
     });
     let (config, image) = found.await?;
     Ok(response::json(&details(&image, &config, version)))
@@ -105,7 +105,7 @@ pub(super) async fn history(call: Call) -> Result<Response> {
     let found = call.blocking(|engine, name| {
         Ok((
             find(engine, name)?,
-            engine.image_history(&engine.image(name)?)?,
+            engine.images().history(&engine.images().get(name)?)?,
         ))
     });
     let (image, history) = found.await?;

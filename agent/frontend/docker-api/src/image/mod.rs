@@ -46,7 +46,7 @@ async fn pull_or_import(call: Call) -> Result<Response> {
 async fn tag(call: Call) -> Result<Response> {
     let target = name_in(&call.query, "repo")
         .ok_or_else(|| ApiError::invalid("the parameter repo is required"))?;
-    call.blocking(move |engine, name| Ok(engine.tag_image(name, &target)?))
+    call.blocking(move |engine, name| Ok(engine.images().tag(name, &target)?))
         .await?;
     Ok(response::empty(StatusCode::CREATED))
 }
@@ -65,14 +65,16 @@ async fn save(call: Call) -> Result<Response> {
         return Err(ApiError::invalid("the parameter names is required"));
     }
     let images = call.blocking(move |engine, _| {
-        let found = names.iter().map(|name| engine.images_to_save(name));
+        let found = names
+            .iter()
+            .map(|name| engine.images().select_to_save(name));
         Ok(found.collect::<engine::Result<Vec<_>>>()?.concat())
     });
     let images = images.await?;
     Ok(response::stream(response::TAR, |client| {
         call.blocking(move |engine, _| {
             let mut archive = client.writer();
-            engine.save_images(&images, &mut archive)?;
+            engine.images().save(&images, &mut archive)?;
             Ok(archive.flush()?)
         })
     }))
@@ -80,7 +82,7 @@ async fn save(call: Call) -> Result<Response> {
 
 async fn remove(call: Call) -> Result<Response> {
     let force = call.query.flag("force");
-    let removed = call.blocking(move |engine, name| Ok(engine.remove_image(name, force)?));
+    let removed = call.blocking(move |engine, name| Ok(engine.images().remove(name, force)?));
     let item = |removed| match removed {
         Removed::Untagged(name) => json!({ "Untagged": name }),
         Removed::Image(id) | Removed::Layer(id) => json!({ "Deleted": id.to_string() }),
@@ -96,7 +98,7 @@ async fn prune(call: Call) -> Result<Response> {
     let all = switch(&filters, "dangling")? == Some(false);
     let conditions = PruneCondition::parse_all(&filters, Timestamp::now())?;
     let report = call.blocking(move |engine, _| {
-        Ok(engine.prune_images(&ImagePrune {
+        Ok(engine.images().prune(&ImagePrune {
             all,
             conditions: &conditions,
             ..ImagePrune::default()

@@ -16,7 +16,7 @@ pub(super) async fn pull(call: Call, name: String) -> Result<Response> {
     let platform = call.query.text("platform").map(str::to_owned);
     let credentials = registry_auth::source(&call.headers);
     messages::stream(call, move |engine, messages| {
-        let mut options = engine.pull_options(platform.as_deref())?;
+        let mut options = engine.images().pull_options(platform.as_deref())?;
         options.credentials = credentials;
         // A name without a tag stands for all tags.
         let names = match Reference::parse_repository(&name) {
@@ -31,9 +31,9 @@ pub(super) async fn pull(call: Call, name: String) -> Result<Response> {
         }
         for name in names {
             let reference: Reference = name.parse().map_err(ApiError::invalid)?;
-            let before = engine.image(&name).ok().map(|image| image.digest);
+            let before = engine.images().get(&name).ok().map(|image| image.digest);
             let progress = PullProgress::new(&reference, messages);
-            let digest = engine.pull(&name, &options, &progress)?.digest;
+            let digest = engine.images().pull(&name, &options, &progress)?.digest;
             messages.send(json!({ "status": format!("Digest: {digest}") }));
             let status = if before == Some(digest) {
                 format!("Status: Image is up to date for {reference}")
@@ -52,7 +52,7 @@ pub(super) async fn push(call: Call) -> Result<Response> {
     let reference: Reference = name.parse().map_err(ApiError::invalid)?;
     let credentials = registry_auth::source(&call.headers);
     messages::stream(call, move |engine, messages| {
-        let mut tags = engine.tags_in(&reference)?;
+        let mut tags = engine.images().tags_in(&reference)?;
         // A name without a tag stands for all tags.
         tags.retain(|tag| *tag == reference || Reference::parse_repository(&name).is_some());
         if tags.is_empty() {
@@ -69,7 +69,9 @@ pub(super) async fn push(call: Call) -> Result<Response> {
 
 fn push_tag(engine: &Engine, name: &Reference, messages: &Messages) -> Result<()> {
     let throttle = Throttle::new(messages);
-    let pushed = engine.push(name, &|event| throttle.offer(push_message(&event)))?;
+    let pushed = engine
+        .images()
+        .push(name, &|event| throttle.offer(push_message(&event)))?;
     let tag = name.tag().unwrap_or_default();
     let digest = pushed.digest.to_string();
     let size = pushed.size;
@@ -94,7 +96,7 @@ pub(super) async fn search(call: Call) -> Result<Response> {
         .map_err(|_| ApiError::invalid("invalid filter stars: use a number"))?;
     let credentials = registry_auth::source(&call.headers);
     let found = call.blocking(move |engine, _| {
-        let mut options = engine.pull_options(None)?;
+        let mut options = engine.images().pull_options(None)?;
         options.credentials = credentials;
         Ok(engine::search(&term, limit, &options)?)
     });

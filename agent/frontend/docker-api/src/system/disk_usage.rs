@@ -41,7 +41,11 @@ pub(super) async fn disk_usage(call: Call) -> Result<Response> {
 /// The bytes of all images, and each image with the bytes that it has on the disk and shares with
 /// others.
 fn images(engine: &Engine, version: ApiVersion) -> Result<(u64, Vec<Value>)> {
-    let store = engine.store()?.disk_usage().map_err(engine::Error::from)?;
+    let store = engine
+        .images()
+        .store()?
+        .disk_usage()
+        .map_err(engine::Error::from)?;
     let mut images = image::summaries(engine, &[], version)?;
     for image in &mut images {
         let id = image["Id"].as_str().and_then(|id| id.parse().ok());
@@ -54,8 +58,8 @@ fn images(engine: &Engine, version: ApiVersion) -> Result<(u64, Vec<Value>)> {
 
 fn containers(engine: &Engine) -> Result<Vec<Value>> {
     let mut summaries = Vec::new();
-    for container in engine.containers(true)? {
-        let size = engine.size(&container.record)?;
+    for container in engine.containers().list(true)? {
+        let size = engine.containers().size(&container.record)?;
         let mut summary = container_cache::summary(&container, engine.config());
         summary["Status"] = json!(status::status(&container, Timestamp::now()));
         summary["SizeRw"] = json!(size.map(|size| size.writable));
@@ -66,7 +70,7 @@ fn containers(engine: &Engine) -> Result<Vec<Value>> {
 }
 
 fn volumes(engine: &Engine) -> Result<Vec<Value>> {
-    let containers = engine.containers(true)?;
+    let containers = engine.containers().list(true)?;
     let with_usage = |volume| {
         let mut object = volume::describe(&volume);
         object["UsageData"] = json!({
@@ -75,7 +79,12 @@ fn volumes(engine: &Engine) -> Result<Vec<Value>> {
         });
         object
     };
-    Ok(engine.volumes()?.into_iter().map(with_usage).collect())
+    Ok(engine
+        .volumes()
+        .list()?
+        .into_iter()
+        .map(with_usage)
+        .collect())
 }
 
 fn build_cache(engine: &Engine) -> Result<Vec<Value>> {

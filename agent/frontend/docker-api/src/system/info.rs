@@ -30,7 +30,7 @@ pub(super) async fn info(call: Call) -> Result<Response> {
 }
 
 fn of_host(engine: &Engine) -> Result<Value> {
-    let containers = engine.containers(true)?;
+    let containers = engine.containers().list(true)?;
     let count = |status| {
         containers
             .iter()
@@ -51,7 +51,7 @@ fn of_host(engine: &Engine) -> Result<Value> {
         "ContainersRunning": running,
         "ContainersPaused": paused,
         "ContainersStopped": containers.len() - running - paused,
-        "Images": engine.images()?.len(),
+        "Images": engine.images().list()?.len(),
         "Driver": "overlay2",
         "DriverStatus": [],
         "DockerRootDir": config.data_root,
@@ -74,7 +74,7 @@ fn of_host(engine: &Engine) -> Result<Value> {
         "SecurityOptions": security,
         "Warnings": response::null_if_empty(rootless::problems(config)),
     });
-    info["RegistryConfig"] = registries(engine.pull_options(None)?);
+    info["RegistryConfig"] = registries(engine.images().pull_options(None)?);
     info["NFd"] = json!(sys::files::names("/proc/self/fd".as_ref())?.len());
     for name in ["Debug", "ExperimentalBuild"] {
         info[name] = json!(false);

@@ -90,7 +90,7 @@ pub(crate) fn run(
         rows: 0,
         columns: 0,
     };
-    let streams = match engine.start(&id, attached) {
+    let streams = match engine.containers().start(&id, attached) {
         Ok(started) => started.attach,
         // The name of the container means nothing to people.
         Err(engine::Error::Start { message, .. }) => return Err(Error::Invalid(message)),
@@ -102,7 +102,7 @@ pub(crate) fn run(
         drop(workspace);
         return Err(error);
     }
-    let exit = engine.wait(&id)?;
+    let exit = engine.containers().wait(&id)?;
     match exit.exit_code {
         0 => {}
         _ if exit.oom_killed => return Err(Error::OutOfMemory),

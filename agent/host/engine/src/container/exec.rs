@@ -13,22 +13,19 @@ use oci_spec::runtime::Process;
 use spec::environment;
 use sys::process::inherit;
 
-use crate::container::records;
-use crate::container::request::ExecSpec;
-use crate::container::{Record, Status};
-use crate::engine::Engine;
+use crate::base::Base;
+use crate::container::lifecycle::create;
+use crate::container::lifecycle::stop::not_running;
 use crate::error::{Error, Result};
-use crate::events::Event;
-use crate::files::rootfs;
-use crate::files::users::Identity;
+use crate::events::{self, Event};
 use crate::host::Host;
-use crate::isolation::apparmor;
-use crate::isolation::userns;
-use crate::lifecycle::create;
-use crate::lifecycle::stop::not_running;
+use crate::isolation::{apparmor, userns};
 use crate::networking::attachment::hostname_of;
-use crate::oci::run;
 use crate::oci::{self, capabilities};
+use crate::record::request::ExecSpec;
+use crate::record::{Record, Status, records, running};
+use crate::rootfs;
+use crate::rootfs::users::Identity;
 use crate::state::lock::Lock;
 
 /// A command that starts a process in a container, and always waits for its exit. With `detach`,
@@ -41,45 +38,48 @@ pub struct TrackedExec {
     pub pid_file: PathBuf,
 }
 
-pub(crate) fn command(engine: &Engine, name: &str, requested: &ExecSpec) -> Result<Command> {
-    let record = records::find(&engine.layout, name)?;
-    let mut command = without_container(engine, &record, requested)?;
+pub(crate) fn command(base: &Base, name: &str, requested: &ExecSpec) -> Result<Command> {
+    let record = records::find(&base.layout, name)?;
+    let mut command = without_container(base, &record, requested)?;
     if requested.detach {
         command.arg("--detach");
     }
     command.arg(&record.id);
     for action in ["exec_create", "exec_start"] {
-        engine.record_event(Event::exec(action, &record, &requested.command));
+        events::record(base, Event::exec(action, &record, &requested.command));
     }
     Ok(command)
 }
 
 pub(crate) fn tracked(
-    engine: &Engine,
+    base: &Base,
     record: &Record,
     requested: &ExecSpec,
     id: &str,
 ) -> Result<TrackedExec> {
-    let mut command = without_container(engine, record, requested)?;
-    let pid_file = engine.layout.exec_pid(&record.id, id);
+    let mut command = without_container(base, record, requested)?;
+    let pid_file = base.layout.exec_pid(&record.id, id);
     command.arg("--pid-file").arg(&pid_file).arg(&record.id);
-    engine.record_event(Event::exec("exec_start", record, &requested.command).with("execID", id));
+    events::record(
+        base,
+        Event::exec("exec_start", record, &requested.command).with("execID", id),
+    );
     Ok(TrackedExec { command, pid_file })
 }
 
 /// `minirun exec` with its options. The container's ID is still to be added.
-fn without_container(engine: &Engine, record: &Record, requested: &ExecSpec) -> Result<Command> {
+fn without_container(base: &Base, record: &Record, requested: &ExecSpec) -> Result<Command> {
     if requested.command.is_empty() {
         return Err(Error::Invalid(format!(
             "no command given; add one after the container {}",
             record.name
         )));
     }
-    if engine.layout.pause_mark(&record.id).exists() {
+    if base.layout.pause_mark(&record.id).exists() {
         // It is only paused for a moment, by the holder of this lock.
-        Lock::wait(&engine.layout.container(&record.id))?;
+        Lock::wait(&base.layout.container(&record.id))?;
     }
-    let status = run::status(&engine.runtime, &record.id)
+    let status = running::status(&base.runtime, &record.id)
         .ok_or_else(|| not_running("execute in", record))?;
     if status.status == Status::Paused {
         return Err(Error::State {
@@ -101,16 +101,16 @@ fn without_container(engine: &Engine, record: &Record, requested: &ExecSpec) -> 
     let identity = rootfs::identity(&root, user, further)?;
     userns::check_identity(record, &identity)?;
     let env = create::environment(&requested.env_files, &requested.env)?;
-    let process = process(record, requested, &identity, env, engine.host()?)?;
+    let process = process(record, requested, &identity, env, base.host()?)?;
     // The process gets the container's AppArmor profile. Load it again if it was unloaded.
-    apparmor::profile(&engine.layout, &record.spec)?;
+    apparmor::profile(&base.layout, &record.spec)?;
     let descriptor = write(&process)?;
 
-    let mut command = Command::new(engine.minirun());
+    let mut command = Command::new(base.minirun());
     command
-        .arg0(&engine.config.minirun)
+        .arg0(&base.config.minirun)
         .arg("--root")
-        .arg(engine.layout.runtime())
+        .arg(base.layout.runtime())
         .args(["exec", "--reset-inherited", "--process"])
         .arg(format!("/proc/self/fd/{}", descriptor.as_raw_fd()));
     command.args(match (requested.detach, requested.tty) {
@@ -191,7 +191,7 @@ mod tests {
     fn host() -> Host {
         Host {
             cpus: 2,
-            capabilities: capabilities::of_mask(u64::MAX),
+            capabilities: crate::host::capabilities::of_mask(u64::MAX),
             open_files: 1024,
             read_only_trees: true,
             masked: Vec::new(),

@@ -1,20 +1,19 @@
 //! The logs of removed tasks. Each is a directory with hard links to the files of its container.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
+use std::{fs, io};
 
 use jiff::Timestamp;
 use sys::files::if_there;
 
+use crate::container::Logs;
 use crate::container::logs::{LogCursor, LogEntry, LogProgress, LogStream};
-use crate::container::request::LogOptions;
-use crate::container::{Record, id};
-use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::record::request::LogOptions;
+use crate::record::{Record, id};
 use crate::state::json;
 use crate::state::layout::LOG;
 use crate::state::lock::Lock;
@@ -23,15 +22,16 @@ use crate::state::private::private_directory;
 /// A log counts as at least this many bytes, which limits the number of tiny ones.
 const MIN_SIZE: u64 = 64 << 10;
 
-impl Engine {
+impl Logs<'_> {
     /// Keeps the log of a container that is about to be removed, under the ID of a service and the
     /// name of a task. It can be repeated.
-    pub fn archive_log(&self, record: &Record, service: &str, task: &str) -> Result<()> {
-        let all = self.layout.task_logs();
+    pub fn archive(&self, record: &Record, service: &str, task: &str) -> Result<()> {
+        let all = self.base.layout.task_logs();
         let target = all
             .join(id::check_name(service)?)
             .join(id::check_name(task)?);
         let mut source = self
+            .base
             .layout
             .log(&record.id, record.spec.container.log.driver);
         source.pop();
@@ -52,7 +52,7 @@ impl Engine {
 
     /// Passes the lines of the wanted tasks of these services to `each`, in the order of their
     /// times and with the name of their task, as long as it returns true.
-    pub fn archived_logs(
+    pub fn read_archived(
         &self,
         services: &[String],
         is_wanted: &dyn Fn(&str) -> bool,
@@ -62,7 +62,7 @@ impl Engine {
         let mut logs = Vec::new();
         for service in services {
             logs.extend(list(
-                &self.layout.task_logs().join(id::check_name(service)?),
+                &self.base.layout.task_logs().join(id::check_name(service)?),
             )?);
         }
         let since = options.since.map(SystemTime::from);
@@ -75,8 +75,8 @@ impl Engine {
 
     /// Removes archived logs whose last line is older than `max_age`, and further ones until the
     /// rest has at most `max_bytes`.
-    pub fn trim_archived_logs(&self, max_age: Duration, max_bytes: u64) -> Result<()> {
-        let all = self.layout.task_logs();
+    pub fn trim_archive(&self, max_age: Duration, max_bytes: u64) -> Result<()> {
+        let all = self.base.layout.task_logs();
         let _lock = Lock::wait(&all)?;
         let services: Vec<_> = json::names(&all)?
             .iter()

@@ -10,12 +10,13 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 use runtime::log::{self, LogReader, Stream};
 
-use crate::container::Record;
-use crate::container::records;
-use crate::container::request::LogOptions;
-use crate::engine::Engine;
+use crate::base::Base;
+use crate::container::Logs;
+use crate::container::lifecycle::stop;
+use crate::container::lifecycle::stop::Process;
 use crate::error::{Error, Result};
-use crate::lifecycle::stop::{self, Process};
+use crate::record::request::LogOptions;
+use crate::record::{Record, records};
 
 /// The stream that a line of the log was written to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,26 +38,56 @@ pub struct LogEntry<'a> {
     pub bytes: &'a [u8],
 }
 
+impl Logs<'_> {
+    /// Reads a container's log. `each` returns whether to go on.
+    pub fn read(
+        &self,
+        name: &str,
+        options: &LogOptions,
+        each: &mut dyn FnMut(LogEntry<'_>) -> bool,
+    ) -> Result<()> {
+        read(self.base, name, options, None, each)
+    }
+
+    /// Reads a container's log like [`read`](Self::read), until `stop` becomes readable or its
+    /// other end is closed.
+    pub fn read_until(
+        &self,
+        name: &str,
+        options: &LogOptions,
+        stop: BorrowedFd<'_>,
+        each: &mut dyn FnMut(LogEntry<'_>) -> bool,
+    ) -> Result<()> {
+        read(self.base, name, options, Some(stop), each)
+    }
+
+    /// Opens a container's log, for a caller that waits for new entries itself. `follow` is
+    /// ignored.
+    pub fn open(&self, record: &Record, options: &LogOptions) -> Result<LogCursor> {
+        LogCursor::open(self.base, record, options)
+    }
+}
+
 /// Reads the log; `each` returns whether to go on, and `stop` breaks it off when it is readable.
-pub(crate) fn logs(
-    engine: &Engine,
+fn read(
+    base: &Base,
     name: &str,
     options: &LogOptions,
     stop: Option<BorrowedFd<'_>>,
     each: &mut dyn FnMut(LogEntry<'_>) -> bool,
 ) -> Result<()> {
-    let record = records::find(&engine.layout, name)?;
+    let record = records::find(&base.layout, name)?;
     // Watch first, so that no write is missed.
     let mut watch = if options.follow {
-        Watch::new(engine, &record)?
+        Watch::new(base, &record)?
     } else {
         None
     };
     if options.follow && watch.is_none() {
         // It has just ended, perhaps, and its last lines are still being written.
-        stop::wait_for_cleanup(engine, &record)?;
+        stop::wait_for_cleanup(base, &record)?;
     }
-    let mut cursor = LogCursor::open(engine, &record, options)?;
+    let mut cursor = LogCursor::open(base, &record, options)?;
     loop {
         if cursor.read(each)? != LogProgress::AtEnd {
             return Ok(());
@@ -66,7 +97,7 @@ pub(crate) fn logs(
                 Woken::Written => {}
                 Woken::Stopped => return Ok(()),
                 Woken::Ended => {
-                    stop::wait_for_cleanup(engine, &record)?;
+                    stop::wait_for_cleanup(base, &record)?;
                     // Read once more what was written last.
                     watch = None;
                 }
@@ -98,11 +129,7 @@ pub enum LogProgress {
 }
 
 impl LogCursor {
-    pub(crate) fn open(
-        engine: &Engine,
-        record: &Record,
-        options: &LogOptions,
-    ) -> Result<LogCursor> {
+    pub(crate) fn open(base: &Base, record: &Record, options: &LogOptions) -> Result<LogCursor> {
         if record.spec.container.discard_logs {
             return Err(Error::State {
                 operation: "show the log of",
@@ -113,7 +140,7 @@ impl LogCursor {
             });
         }
         let driver = record.spec.container.log.driver;
-        LogCursor::at(&engine.layout.log(&record.id, driver), options)
+        LogCursor::at(&base.layout.log(&record.id, driver), options)
     }
 
     /// Opens the log whose newest file is `path`.
@@ -215,11 +242,11 @@ struct Watch {
 
 impl Watch {
     /// `None` if the container doesn't run, and nothing more will be written.
-    fn new(engine: &Engine, record: &Record) -> Result<Option<Watch>> {
-        let Some(process) = stop::process(engine, record)? else {
+    fn new(base: &Base, record: &Record) -> Result<Option<Watch>> {
+        let Some(process) = stop::process(base, record)? else {
             return Ok(None);
         };
-        let mut directory = engine
+        let mut directory = base
             .layout
             .log(&record.id, record.spec.container.log.driver);
         directory.pop();

@@ -5,11 +5,11 @@ use std::fs;
 
 use serde::Serialize;
 
-use crate::container::records;
-use crate::engine::Engine;
+use crate::base::Base;
+use crate::container::lifecycle::stop::not_running;
 use crate::error::{Error, Result};
-use crate::lifecycle::stop::not_running;
-use crate::oci::run;
+use crate::record::{records, running};
+use crate::run;
 
 /// The resource usage of a container.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
@@ -60,12 +60,12 @@ pub struct ProcessTable {
 }
 
 /// Reads the resource usage of a container.
-pub(crate) fn stats(engine: &Engine, name: &str) -> Result<Stats> {
-    let record = records::find(&engine.layout, name)?;
-    let Some(status) = run::status(&engine.runtime, &record.id) else {
+pub(crate) fn stats(base: &Base, name: &str) -> Result<Stats> {
+    let record = records::find(&base.layout, name)?;
+    let Some(status) = running::status(&base.runtime, &record.id) else {
         return Err(not_running("measure", &record));
     };
-    let used = run::stats(engine, &record)?;
+    let used = run::stats(base, &record)?;
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let interfaces = interfaces(&read(&format!("/proc/{}/net/dev", status.pid)));
     let since_boot = nix::time::clock_gettime(nix::time::ClockId::CLOCK_BOOTTIME)
@@ -73,7 +73,7 @@ pub(crate) fn stats(engine: &Engine, name: &str) -> Result<Stats> {
     Ok(Stats {
         cpu_nanoseconds: used.cpu.usage,
         taken_at_nanoseconds: std::time::Duration::from(since_boot).as_nanos() as u64,
-        cpus: engine.host()?.cpus,
+        cpus: base.host()?.cpus,
         memory: used.memory.working_set(),
         memory_limit: limit(used.memory.limit, crate::host::system::memory()),
         network_received: interfaces.values().map(|one| one.received[0]).sum(),
@@ -115,14 +115,14 @@ fn interfaces(text: &str) -> BTreeMap<String, InterfaceStats> {
 }
 
 /// The processes of a container, as the host sees them.
-pub(crate) fn top(engine: &Engine, name: &str) -> Result<ProcessTable> {
-    let record = records::find(&engine.layout, name)?;
-    if run::status(&engine.runtime, &record.id).is_none() {
+pub(crate) fn top(base: &Base, name: &str) -> Result<ProcessTable> {
+    let record = records::find(&base.layout, name)?;
+    if running::status(&base.runtime, &record.id).is_none() {
         return Err(not_running("list the processes of", &record));
     }
     let clock = Clock::read()?;
     let users = users(&fs::read_to_string("/etc/passwd").unwrap_or_default());
-    let mut pids = run::pids(engine, &record)?;
+    let mut pids = run::pids(base, &record)?;
     pids.sort_unstable();
     // A process that has ended since is left out.
     let rows = pids

@@ -8,8 +8,8 @@ use spec::filter::{Filter, has_label, passes};
 use spec::port::ExposedPort;
 
 use super::status::{HEALTHS, health, networks};
-use crate::container::{Container, MountKind};
 use crate::error::{Error, Result};
+use crate::record::{Container, MountKind};
 
 /// Docker's states. No container is ever `removing` or `dead` here.
 const STATUSES: [&str; 7] = [

@@ -15,9 +15,9 @@ use spec::security::CapabilityName;
 use spec::size::SwapLimit;
 
 use super::status;
-use crate::container::request::RunSpec;
-use crate::container::{Container, IdRange, Record};
 use crate::networking::links;
+use crate::record::request::RunSpec;
+use crate::record::{Container, IdRange, Record};
 
 /// The size of `/dev/shm` in bytes, unless another one is asked for.
 const SHM_SIZE: u64 = 64 << 20;

@@ -20,7 +20,7 @@ pub const FILTERS: &[&str] = &["dangling", "reference", "label", "before", "sinc
 pub fn matching(engine: &Engine, filters: &[Filter]) -> Result<Vec<ImageSummary>> {
     let dangling = filter::switch(filters, "dangling")?;
     let (since, before) = period(engine, filters)?;
-    let mut images = engine.images()?;
+    let mut images = engine.images().list()?;
     images.sort_by_key(|image| Reverse(created(image)));
     images.retain_mut(|image| {
         image.digests.retain(|name, _| {
@@ -41,7 +41,7 @@ pub fn matching(engine: &Engine, filters: &[Filter]) -> Result<Vec<ImageSummary>
 
 /// The labels of an image; `None` if it was removed since it was listed.
 pub fn labels(engine: &Engine, image: &ImageSummary) -> Option<BTreeMap<String, String>> {
-    let config = engine.image_document(&image.id).ok()?;
+    let config = engine.images().document(&image.id).ok()?;
     Some(serde_json::from_value(config["config"]["Labels"].clone()).unwrap_or_default())
 }
 
@@ -68,7 +68,7 @@ fn period(engine: &Engine, filters: &[Filter]) -> Result<(Timestamp, Timestamp)>
     Ok((since, before))
 }
 
-/// An image as `image inspect` shows it. `config` is its [`Engine::image_document`].
+/// An image as `image inspect` shows it. `config` is its [`Images::document`].
 pub fn describe(image: &ImageSummary, config: &Value) -> Value {
     let text = |value: &Value| json!(value.as_str().unwrap_or_default());
     let last_step = config["history"].as_array().and_then(|steps| steps.last());
@@ -110,8 +110,12 @@ fn defaults(config: &Value) -> Value {
 
 /// Finds an image by name or ID.
 pub fn find(engine: &Engine, name: &str) -> Result<ImageSummary> {
-    let id = engine.image(name)?.id;
-    let found = engine.images()?.into_iter().find(|image| image.id == id);
+    let id = engine.images().get(name)?.id;
+    let found = engine
+        .images()
+        .list()?
+        .into_iter()
+        .find(|image| image.id == id);
     found.ok_or_else(|| Error::NotFound {
         what: "image",
         name: name.to_owned(),

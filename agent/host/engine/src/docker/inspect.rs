@@ -9,10 +9,10 @@ use spec::network::{NetworkAttach, NetworkEndpoint};
 use super::host_config::host_config;
 use super::status;
 use crate::config::Config;
-use crate::container::health::Health;
-use crate::container::{Container, Mount, MountKind, Status};
 use crate::engine::Engine;
 use crate::networking::plan::endpoints_of;
+use crate::record::health::Health;
+use crate::record::{Container, Mount, MountKind, Status};
 use crate::state::layout::Layout;
 use crate::volume;
 
@@ -23,7 +23,7 @@ pub fn with_network_ids(container: &Container, engine: &Engine) -> Value {
     let networks = object["NetworkSettings"]["Networks"].as_object_mut();
     for (name, endpoint) in networks.into_iter().flatten() {
         if endpoint["NetworkID"] == ""
-            && let Ok(network) = engine.network(name)
+            && let Ok(network) = engine.networks().get(name)
         {
             endpoint["NetworkID"] = json!(network.id);
         }

@@ -11,5 +11,4 @@ pub mod volume;
 
 pub use times::{age, moment};
 
-/// The label with which Compose names the container that a new one replaces.
-pub const REPLACES_LABEL: &str = "com.docker.compose.replace";
+pub use crate::record::compose::REPLACES_LABEL;

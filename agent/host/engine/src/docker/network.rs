@@ -9,10 +9,12 @@ use spec::filter::{self, Filter, FilterError};
 
 use super::filter::name_matches;
 use super::status::networks;
-use crate::container::Container;
 use crate::engine::Engine;
 use crate::error::Result;
-use crate::networking::predefined::{self, Predefined};
+use crate::networking::predefined;
+use crate::networking::predefined::Predefined;
+use crate::record::Container;
+use crate::record::records;
 
 /// The keys of the filters.
 pub const FILTERS: &[&str] = &["name", "id", "label", "driver", "scope", "type", "dangling"];
@@ -20,11 +22,11 @@ pub const FILTERS: &[&str] = &["name", "id", "label", "driver", "scope", "type",
 /// The networks of this host. As in Docker, a list has no containers unless a filter needs them.
 pub fn of_host(engine: &Engine, filters: &[Filter]) -> Result<Vec<Value>> {
     let containers = if filters.iter().any(|filter| filter.key == "dangling") {
-        engine.containers_without_doubt(false)?
+        records::list_without_doubt(&engine.base, false)?
     } else {
         Vec::new()
     };
-    let networks = engine.networks()?;
+    let networks = engine.networks().list()?;
     let networks = networks
         .iter()
         .map(|network| describe(network, &containers));

@@ -4,8 +4,8 @@ use jiff::Timestamp;
 use spec::network::NetworkAttach;
 
 use super::age;
-use crate::container::health::HealthStatus;
-use crate::container::{Container, Status};
+use crate::record::health::HealthStatus;
+use crate::record::{Container, Status};
 
 /// The values of [`health`].
 pub const HEALTHS: [&str; 4] = ["starting", "healthy", "unhealthy", "none"];

@@ -6,9 +6,10 @@ use serde_json::{Value, json};
 use spec::filter::{self, Filter};
 
 use super::filter::name_matches;
-use crate::container::{Container, MountKind};
 use crate::engine::Engine;
 use crate::error::Result;
+use crate::record::records;
+use crate::record::{Container, MountKind};
 use crate::volume::Volume;
 
 /// The keys of the filters.
@@ -18,10 +19,10 @@ pub const FILTERS: &[&str] = &["name", "label", "driver", "dangling"];
 pub fn matching(engine: &Engine, filters: &[Filter]) -> Result<Vec<Volume>> {
     let dangling = filter::switch(filters, "dangling")?;
     let containers = match dangling {
-        Some(_) => engine.containers_without_doubt(true)?,
+        Some(_) => records::list_without_doubt(&engine.base, true)?,
         None => Vec::new(),
     };
-    let mut volumes = engine.volumes()?;
+    let mut volumes = engine.volumes().list()?;
     volumes.retain(|volume| {
         filter::passes(filters, |key, value| match key {
             "dangling" => dangling == Some(users(volume, &containers) == 0),

@@ -58,7 +58,7 @@ pub struct EventReader {
 }
 
 impl EventReader {
-    pub(super) fn open(directory: &Path, history: bool) -> io::Result<EventReader> {
+    pub(crate) fn open(directory: &Path, history: bool) -> io::Result<EventReader> {
         private_directory(directory)?;
         let changes = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK)?;
         changes.add_watch(directory, AddWatchFlags::IN_MODIFY)?;

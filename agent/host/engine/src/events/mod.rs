@@ -11,9 +11,8 @@ use serde::{Deserialize, Serialize};
 
 pub use journal::EventReader;
 
-use crate::container::{MountKind, Record};
-use crate::engine::Engine;
-use crate::error::{Error, Result};
+use crate::base::Base;
+use crate::record::{MountKind, Record};
 
 /// Something that has happened on this host. Actions and attributes have Docker's names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,29 +116,21 @@ impl Event {
     }
 }
 
-impl Engine {
-    /// Appends an event to the journal. If the disk is full the event is lost, and the operation
-    /// that it reports still succeeds.
-    pub fn record_event(&self, event: Event) {
-        let _ = journal::append(&self.layout.events(), &event, journal::MAX_FILE_SIZE);
-    }
+/// Appends an event to the journal. If the disk is full the event is lost, and the operation that
+/// it reports still succeeds.
+pub(crate) fn record(base: &Base, event: Event) {
+    let _ = journal::append(&base.layout.events(), &event, journal::MAX_FILE_SIZE);
+}
 
-    /// Records `mount` or `unmount` for each volume of a container.
-    pub(crate) fn record_mounts(&self, action: &str, record: &Record) {
-        for mount in &record.mounts {
-            if let MountKind::Volume { name, .. } = &mount.kind {
-                let event = Event::volume(action, name)
-                    .with("container", &record.id)
-                    .with("destination", mount.target.display())
-                    .with("read/write", !mount.read_only);
-                self.record_event(event);
-            }
+/// Records `mount` or `unmount` for each volume of a container.
+pub(crate) fn record_mounts(base: &Base, action: &str, container: &Record) {
+    for mount in &container.mounts {
+        if let MountKind::Volume { name, .. } = &mount.kind {
+            let event = Event::volume(action, name)
+                .with("container", &container.id)
+                .with("destination", mount.target.display())
+                .with("read/write", !mount.read_only);
+            record(base, event);
         }
-    }
-
-    /// Opens the journal: at its oldest event with `history`, otherwise at its end.
-    pub fn events(&self, history: bool) -> Result<EventReader> {
-        let directory = self.layout.events();
-        EventReader::open(&directory, history).map_err(Error::io("watch", &directory))
     }
 }

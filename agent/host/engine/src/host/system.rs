@@ -1,10 +1,9 @@
 //! Facts about this host, for `version` and `info`.
 
 use std::env::consts;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{fs, io};
 
 /// A runtime that can't be executed.
 #[derive(Debug, thiserror::Error)]

@@ -9,10 +9,9 @@ use std::path::Path;
 use images::store::BlobStatus;
 use images::{Digest, Image, LoadOptions, Reference};
 
-use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::events::Event;
-use crate::image::parse;
+use crate::events::{self, Event};
+use crate::image::{Images, parse};
 
 /// Whether this is the name under which a node keeps an image of its cluster:
 /// `cluster.local/web:2@ID`.
@@ -20,17 +19,17 @@ pub(crate) fn is_cluster_copy(name: &Reference) -> bool {
     name.is_in_cluster() && name.tag().is_some() && name.digest().is_some()
 }
 
-impl Engine {
+impl Images<'_> {
     /// The chain IDs of the layers that this host does not need to be sent.
     pub fn layers(&self) -> Result<Vec<String>> {
-        let ids = self.store()?.complete_layer_ids()?;
+        let ids = self.base.store()?.complete_layer_ids()?;
         Ok(ids.iter().map(ToString::to_string).collect())
     }
 
     /// The images that this host keeps for its cluster: their names with IDs, and the digests of
     /// their manifests.
-    pub fn cluster_images(&self) -> Result<BTreeMap<String, String>> {
-        let names = self.images()?.into_iter().flat_map(|image| image.digests);
+    pub fn of_cluster(&self) -> Result<BTreeMap<String, String>> {
+        let names = self.list()?.into_iter().flat_map(|image| image.digests);
         Ok(names
             .filter(|(name, _)| is_cluster_copy(name))
             .map(|(name, manifest)| (name.to_string(), manifest.to_string()))
@@ -38,8 +37,8 @@ impl Engine {
     }
 
     /// Writes an archive of an image without a name, for a host that has `known` of its
-    /// [`Engine::layers`].
-    pub fn send_image(&self, image: Image, known: &[String], output: impl Write) -> Result<()> {
+    /// [`Images::layers`].
+    pub fn send(&self, image: Image, known: &[String], output: impl Write) -> Result<()> {
         let image = Image {
             reference: None,
             ..image
@@ -49,40 +48,40 @@ impl Engine {
             .filter_map(|layer| layer.parse().ok())
             .collect();
         Ok(images::save_without(
-            self.store()?,
+            self.base.store()?,
             &[image],
             &known,
             output,
         )?)
     }
 
-    /// Loads what [`Engine::send_image`] has written. Returns the image's ID and the digest of its
+    /// Loads what [`Images::send`] has written. Returns the image's ID and the digest of its
     /// manifest.
-    pub fn receive_image(&self, input: impl Read + Send) -> Result<(Digest, Digest)> {
+    pub fn receive(&self, input: impl Read + Send) -> Result<(Digest, Digest)> {
         let mut received = None;
         // The sender may have a deploy key, which must not replace this host's images.
         let options = LoadOptions {
             without_names: true,
             ..LoadOptions::default()
         };
-        images::load(self.store()?, input, &options, &mut |loaded| {
+        images::load(self.base.store()?, input, &options, &mut |loaded| {
             let id = loaded.id.to_string();
-            self.record_event(Event::image("load", &id, &id));
+            events::record(self.base, Event::image("load", &id, &id));
             received = Some((loaded.id, loaded.manifest));
         })?;
         received.ok_or_else(|| Error::Invalid("the archive contains no image".to_owned()))
     }
 
     /// Adds the blobs in a directory, whose names are the digits of their digests, to the store,
-    /// and then does the same as [`Engine::image_from_blobs`].
-    pub fn image_from_files(
+    /// and then does the same as [`Images::assemble_from_blobs`].
+    pub fn assemble_from_files(
         &self,
         directory: &Path,
         blobs: &[Digest],
         manifest: &Digest,
         name: &str,
     ) -> Result<Image> {
-        let store = self.store()?;
+        let store = self.base.store()?;
         let lease = store.lease(&format!("restore of {name}"))?;
         lease.add(blobs)?;
         for digest in blobs {
@@ -102,11 +101,14 @@ impl Engine {
             }
             ingest.commit()?;
         }
-        self.image_from_blobs(manifest, name)
+        self.assemble_from_blobs(manifest, name)
     }
 
     /// Unpacks an image whose blobs this host has, and gives it a name.
-    pub fn image_from_blobs(&self, manifest: &Digest, name: &str) -> Result<Image> {
-        Ok(self.store()?.image_from_blobs(manifest, &parse(name)?)?)
+    pub fn assemble_from_blobs(&self, manifest: &Digest, name: &str) -> Result<Image> {
+        Ok(self
+            .base
+            .store()?
+            .image_from_blobs(manifest, &parse(name)?)?)
     }
 }

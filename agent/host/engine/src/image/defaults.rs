@@ -8,9 +8,9 @@ use spec::environment;
 use spec::mount::normal;
 use spec::port::ExposedPort;
 
-use crate::container::ProcessConfig;
-use crate::container::request::RunSpec;
 use crate::error::{Error, Result};
+use crate::record::ProcessConfig;
+use crate::record::request::RunSpec;
 
 /// Image and request put together.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use jiff::Timestamp;
 use oci_spec::image::History;
 use serde_json::Value;
 
-use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::image::Images;
 
 /// A step in the history of an image.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,11 +21,11 @@ pub struct HistoryEntry {
     pub size: u64,
 }
 
-impl Engine {
+impl Images<'_> {
     /// The configuration of an image as it is stored. It has fields that OCI does not know, such as
     /// `Healthcheck`.
-    pub fn image_document(&self, id: &Digest) -> Result<Value> {
-        serde_json::from_slice(&self.store()?.read_blob(id)?).map_err(|error| {
+    pub fn document(&self, id: &Digest) -> Result<Value> {
+        serde_json::from_slice(&self.base.store()?.read_blob(id)?).map_err(|error| {
             Error::Invalid(format!(
                 "the configuration of image {id} is invalid: {error}"
             ))
@@ -33,8 +33,8 @@ impl Engine {
     }
 
     /// The history of an image, the last step first.
-    pub fn image_history(&self, image: &Image) -> Result<Vec<HistoryEntry>> {
-        let layers = self.store()?.layers_of(image)?;
+    pub fn history(&self, image: &Image) -> Result<Vec<HistoryEntry>> {
+        let layers = self.base.store()?.layers_of(image)?;
         let sizes: Vec<u64> = layers.iter().map(|layer| layer.size).collect();
         let history = image.config.history().as_deref().unwrap_or_default();
         Ok(entries(history, &sizes).into_iter().rev().collect())

@@ -1,10 +1,9 @@
 //! Images as the engine uses them: found by name or id, pulled, listed, removed.
 
-pub(crate) mod build;
-pub(crate) mod commit;
 pub(crate) mod copy;
 pub(crate) mod defaults;
 pub(crate) mod history;
+pub(crate) mod import;
 pub(crate) mod task_images;
 pub(crate) mod transfer;
 pub(crate) mod upkeep;
@@ -14,19 +13,36 @@ use images::{Image, ImageSummary, Progress, PullOptions, Reference, Removed, Sto
 use oci_spec::image::Config as ImageConfig;
 use spec::mode::PullPolicy;
 
+use crate::base::Base;
 use crate::conflicts;
-use crate::container::id;
-use crate::container::request::RunSpec;
-use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::events::Event;
+use crate::events::{self, Event};
+use crate::record::request::RunSpec;
+use crate::record::{id, records};
+
+/// The images of a host.
+#[derive(Debug, Clone, Copy)]
+pub struct Images<'a> {
+    base: &'a Base,
+}
+
+impl<'a> Images<'a> {
+    pub(crate) fn new(base: &'a Base) -> Self {
+        Self { base }
+    }
+
+    /// Returns the image store, which is opened at the first use.
+    pub fn store(&self) -> Result<&'a images::Store> {
+        self.base.store()
+    }
+}
 
 /// The runtime part of an image's config.
 pub(crate) fn config(image: &Image) -> ImageConfig {
     image.config.config().clone().unwrap_or_default()
 }
 
-impl Engine {
+impl Images<'_> {
     /// Pulls an image.
     pub fn pull(
         &self,
@@ -34,16 +50,19 @@ impl Engine {
         options: &PullOptions,
         progress: &dyn Progress,
     ) -> Result<Image> {
-        let image = images::pull(self.store()?, &parse(reference)?, options, progress)?;
-        self.record_event(Event::image("pull", &image.id.to_string(), reference));
+        let image = images::pull(self.base.store()?, &parse(reference)?, options, progress)?;
+        events::record(
+            self.base,
+            Event::image("pull", &image.id.to_string(), reference),
+        );
         Ok(image)
     }
 
     /// How to pull, with this engine's settings; `platform` is `os/arch[/variant]`.
     pub fn pull_options(&self, platform: Option<&str>) -> Result<PullOptions> {
         let mut options = PullOptions {
-            credentials: self.credentials.clone(),
-            ..self.config.pull_options()?
+            credentials: self.base.credentials.clone(),
+            ..self.base.config.pull_options()?
         };
         if let Some(platform) = platform {
             options.platform = platform.parse().map_err(images::Error::from)?;
@@ -52,23 +71,23 @@ impl Engine {
     }
 
     /// Lists all images.
-    pub fn images(&self) -> Result<Vec<ImageSummary>> {
-        Ok(self.store()?.list()?)
+    pub fn list(&self) -> Result<Vec<ImageSummary>> {
+        Ok(self.base.store()?.list()?)
     }
 
     /// Removes a reference, and the image with its last reference. An id removes the image if it
     /// has one reference; `force` removes all of them, and a reference whose image is in use.
-    pub fn remove_image(&self, name: &str, force: bool) -> Result<Vec<Removed>> {
-        let store = self.store()?;
+    pub fn remove(&self, name: &str, force: bool) -> Result<Vec<Removed>> {
+        let store = self.base.store()?;
         if let Ok(reference) = name.parse::<Reference>()
             && let Some(image) = store.find(&reference)?
         {
             return store
                 .untag(&reference, force)
                 .inspect(|removed| self.record_removal(&image, removed))
-                .map_err(|error| conflicts::of_image(self, error));
+                .map_err(|error| conflicts::of_image(self.base, error));
         }
-        let image = self.find_image(name)?.ok_or_else(|| Error::NotFound {
+        let image = self.find(name)?.ok_or_else(|| Error::NotFound {
             what: "image",
             name: name.to_owned(),
         })?;
@@ -95,29 +114,27 @@ impl Engine {
             Err(StoreError::InUse { .. })
                 if force
                     && !names.is_empty()
-                    && self
-                        .containers(false)?
+                    && records::list(self.base, false)?
                         .iter()
                         .all(|container| container.record.image_id != id) =>
             {
-                let each = names.iter().map(|name| self.remove_image(name, true));
+                let each = names.iter().map(|name| self.remove(name, true));
                 return Ok(each.collect::<Result<Vec<_>>>()?.concat());
             }
             removed => removed,
         };
         removed
             .inspect(|removed| self.record_removal(&image, removed))
-            .map_err(|error| conflicts::of_image(self, error))
+            .map_err(|error| conflicts::of_image(self.base, error))
     }
 
     /// Records an event for each new name of an image.
     pub fn record_tags(&self, image: &Image, names: &[Reference]) {
         for name in names {
-            self.record_event(Event::image(
-                "tag",
-                &image.id.to_string(),
-                &name.to_string(),
-            ));
+            events::record(
+                self.base,
+                Event::image("tag", &image.id.to_string(), &name.to_string()),
+            );
         }
     }
 
@@ -125,33 +142,35 @@ impl Engine {
         let id = image.id.to_string();
         for part in removed {
             match part {
-                Removed::Untagged(name) => self.record_event(Event::image("untag", &id, name)),
-                Removed::Image(_) => self.record_event(Event::image("delete", &id, &id)),
+                Removed::Untagged(name) => {
+                    events::record(self.base, Event::image("untag", &id, name))
+                }
+                Removed::Image(_) => events::record(self.base, Event::image("delete", &id, &id)),
                 Removed::Layer(_) => {}
             }
         }
     }
 
     /// The image of this reference, id, or beginning of an id.
-    pub fn image(&self, name: &str) -> Result<Image> {
-        self.find_image(name)?
+    pub fn get(&self, name: &str) -> Result<Image> {
+        self.find(name)?
             .ok_or_else(|| Error::NoImage(name.to_owned()))
     }
 
     /// The paths at which containers of an image get anonymous volumes.
-    pub fn image_volumes(&self, name: &str) -> Result<Vec<std::path::PathBuf>> {
-        Ok(crate::image::defaults::volumes(&config(&self.image(name)?)))
+    pub fn declared_volumes(&self, name: &str) -> Result<Vec<std::path::PathBuf>> {
+        Ok(crate::image::defaults::volumes(&config(&self.get(name)?)))
     }
 
     /// The image of a request, pulled if its policy requires that.
-    pub(crate) fn image_for(&self, spec: &RunSpec) -> Result<Image> {
+    pub(crate) fn for_request(&self, spec: &RunSpec) -> Result<Image> {
         match spec.pull {
             PullPolicy::Missing => {
-                if let Some(image) = self.find_image(&spec.container.image)? {
+                if let Some(image) = self.find(&spec.container.image)? {
                     return Ok(image);
                 }
             }
-            PullPolicy::Never => return self.image(&spec.container.image),
+            PullPolicy::Never => return self.get(&spec.container.image),
             PullPolicy::Always => {}
         }
         let options = self.pull_options(spec.platform.as_deref())?;
@@ -159,12 +178,12 @@ impl Engine {
     }
 
     /// The ID of the image with this reference or beginning of an ID, if there is one.
-    pub fn image_id(&self, name: &str) -> Result<Option<String>> {
-        Ok(self.find_image(name)?.map(|image| image.id.to_string()))
+    pub fn id_of(&self, name: &str) -> Result<Option<String>> {
+        Ok(self.find(name)?.map(|image| image.id.to_string()))
     }
 
-    fn find_image(&self, name: &str) -> Result<Option<Image>> {
-        let store = self.store()?;
+    fn find(&self, name: &str) -> Result<Option<Image>> {
+        let store = self.base.store()?;
         if let Ok(reference) = name.parse::<Reference>()
             && let Some(image) = store.find(&reference)?
         {

@@ -16,9 +16,9 @@ use serde::{Deserialize, Serialize};
 use spec::disk::CacheLimits;
 use sys::files::Durable;
 
-use crate::container::records;
-use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::image::Images;
+use crate::record::records;
 use crate::state::json;
 use crate::state::lock::Lock;
 use crate::state::private::private_directory;
@@ -51,14 +51,14 @@ struct PullRecord {
     requested: BTreeSet<String>,
 }
 
-impl Engine {
+impl Images<'_> {
     /// Looks for the image of a task, and records its use.
     ///
     /// # Errors
     /// [`Error::NoImage`] if it has to be pulled.
     pub fn find_for_task(&self, name: &str) -> Result<()> {
-        let _lock = Lock::wait(&self.layout.task_images())?;
-        let path = self.pull_record(&self.image(name)?.id);
+        let _lock = Lock::wait(&self.base.layout.task_images())?;
+        let path = self.pull_record(&self.get(name)?.id);
         match json::read::<PullRecord>(&path)? {
             None => Ok(()),
             Some(mut record) => {
@@ -78,9 +78,9 @@ impl Engine {
         options: &PullOptions,
         progress: &dyn Progress,
     ) -> Result<()> {
-        let before = self.images()?;
+        let before = self.list()?;
         let Image { id, reference, .. } = self.pull(name, options, progress)?;
-        let all = self.layout.task_images();
+        let all = self.base.layout.task_images();
         let path = self.pull_record(&id);
         private_directory(&all).map_err(Error::io("make", &all))?;
         let _lock = Lock::wait(&all)?;
@@ -98,17 +98,17 @@ impl Engine {
     /// Notes that an image was built for a project. It may be removed once a newer one has taken
     /// its name.
     pub fn note_built_for_project(&self, name: &str) -> Result<()> {
-        let all = self.layout.task_images();
+        let all = self.base.layout.task_images();
         private_directory(&all).map_err(Error::io("make", &all))?;
         let _lock = Lock::wait(&all)?;
-        let path = self.pull_record(&self.image(name)?.id);
+        let path = self.pull_record(&self.get(name)?.id);
         let record: PullRecord = json::read(&path)?.unwrap_or_default();
         json::write(&path, &record, Durable::Yes)
     }
 
     /// Removes those of the [unused images](Self::unused_task_images) that are too old, and then
     /// more while the disk is short of room. Returns those that it has removed.
-    pub fn remove_old_images<'a>(
+    pub fn remove_old<'a>(
         &self,
         unused: &'a [TaskImage],
         uses: &ImageUses,
@@ -126,21 +126,21 @@ impl Engine {
 
     /// Returns how many bytes have to be freed on the disk of the images.
     pub fn missing_space(&self, limits: CacheLimits) -> Result<u64> {
-        let free = self.store()?.free_space()?;
+        let free = self.base.store()?.free_space()?;
         Ok(limits.min_free_bytes.saturating_sub(free))
     }
 
     /// The images that may be removed. Records the use of those that containers have.
     pub fn unused_task_images(&self) -> Result<Vec<TaskImage>> {
-        let all = self.layout.task_images();
+        let all = self.base.layout.task_images();
         let Some(_lock) = Lock::wait(&all)? else {
             return Ok(Vec::new());
         };
-        let used: BTreeSet<_> = records::all(&self.layout)?
+        let used: BTreeSet<_> = records::all(&self.base.layout)?
             .into_iter()
             .map(|record| record.image_id)
             .collect();
-        let images = self.images()?;
+        let images = self.list()?;
         let mut unused = Vec::new();
         for file in json::names(&all)? {
             let path = all.join(&file);
@@ -156,17 +156,17 @@ impl Engine {
     /// Removes one of the [unused images](Self::unused_task_images). Returns false if it was used
     /// or renamed since they were listed.
     fn remove_task_image(&self, image: &TaskImage) -> Result<bool> {
-        let _lock = Lock::wait(&self.layout.task_images())?;
+        let _lock = Lock::wait(&self.base.layout.task_images())?;
         let found = self
-            .images()?
+            .list()?
             .into_iter()
             .find(|stored| stored.id == image.id);
         let current = found.map(|stored| self.task_image(&stored)).transpose()?;
         if current.flatten().as_ref() != Some(image) {
             return Ok(false);
         }
-        let stored = self.image(&image.id.to_string())?;
-        match self.store()?.remove(&image.id) {
+        let stored = self.get(&image.id.to_string())?;
+        match self.base.store()?.remove(&image.id) {
             Err(StoreError::InUse { .. }) => return Ok(false),
             removed => self.record_removal(&stored, &removed?),
         }
@@ -188,7 +188,7 @@ impl Engine {
         let mut names = Vec::new();
         for name in record.requested {
             if self
-                .image_id(&name)?
+                .id_of(&name)?
                 .is_none_or(|id| id == image.id.to_string())
             {
                 names.push(name);
@@ -203,7 +203,7 @@ impl Engine {
     }
 
     fn pull_record(&self, id: &Digest) -> PathBuf {
-        self.layout.task_images().join(id.hex())
+        self.base.layout.task_images().join(id.hex())
     }
 }
 

@@ -4,32 +4,27 @@ use std::io::{Read, Write};
 
 use images::{Image, LoadOptions, Loaded, ManifestList, PullOptions, PushEvent, Pushed, Reference};
 
-use crate::engine::Engine;
 use crate::error::Result;
-use crate::events::Event;
-use crate::image::parse_tag;
+use crate::events::{self, Event};
+use crate::image::{Images, parse_tag};
 
-impl Engine {
+impl Images<'_> {
     /// Gives the image `source`, a name or an ID, the further name `target`. Another image that had
     /// this name loses it.
-    pub fn tag_image(&self, source: &str, target: &str) -> Result<()> {
+    pub fn tag(&self, source: &str, target: &str) -> Result<()> {
         let reference = parse_tag(target)?;
-        let image = self.image(source)?;
-        self.store()?.tag(&image, &reference)?;
-        self.record_event(Event::image(
-            "tag",
-            &image.id.to_string(),
-            &reference.to_string(),
-        ));
+        let image = self.get(source)?;
+        self.base.store()?.tag(&image, &reference)?;
+        events::record(
+            self.base,
+            Event::image("tag", &image.id.to_string(), &reference.to_string()),
+        );
         Ok(())
     }
 
     /// The tags that this host has in the repository of `reference`, sorted.
     pub fn tags_in(&self, reference: &Reference) -> Result<Vec<Reference>> {
-        let names = self
-            .images()?
-            .into_iter()
-            .flat_map(|image| image.references);
+        let names = self.list()?.into_iter().flat_map(|image| image.references);
         let mut tags: Vec<Reference> = names
             .filter(|name| name.is_in_repository_of(reference) && name.digest().is_none())
             .collect();
@@ -40,7 +35,7 @@ impl Engine {
     /// Pushes the image with this name to its registry.
     pub fn push(&self, reference: &Reference, progress: &dyn Fn(PushEvent)) -> Result<Pushed> {
         let options = self.pull_options(None)?;
-        let pushed = images::push(self.store()?, reference, &options, progress)?;
+        let pushed = images::push(self.base.store()?, reference, &options, progress)?;
         self.record_push(reference);
         Ok(pushed)
     }
@@ -48,7 +43,7 @@ impl Engine {
     /// Records the event of a push.
     pub fn record_push(&self, reference: &Reference) {
         let name = reference.to_string();
-        self.record_event(Event::image("push", &name, &name));
+        events::record(self.base, Event::image("push", &name, &name));
     }
 
     /// Pushes a manifest list to its registry.
@@ -58,23 +53,25 @@ impl Engine {
         options: &PullOptions,
         progress: &dyn Fn(PushEvent),
     ) -> Result<Pushed> {
-        Ok(images::push_list(self.store()?, list, options, progress)?)
+        Ok(images::push_list(
+            self.base.store()?,
+            list,
+            options,
+            progress,
+        )?)
     }
 
     /// The images that `save` writes for an argument: a repository without a tag stands for all its
     /// tags, and an ID for the image without a name.
-    pub fn images_to_save(&self, name: &str) -> Result<Vec<Image>> {
+    pub fn select_to_save(&self, name: &str) -> Result<Vec<Image>> {
         let tags = match Reference::parse_repository(name) {
             Some(repository) => self.tags_in(&repository)?,
             None => Vec::new(),
         };
         if !tags.is_empty() {
-            return tags
-                .iter()
-                .map(|tag| self.image(&tag.canonical()))
-                .collect();
+            return tags.iter().map(|tag| self.get(&tag.canonical())).collect();
         }
-        let mut image = self.image(name)?;
+        let mut image = self.get(name)?;
         image
             .reference
             .take_if(|known| name.parse().as_ref() != Ok(known));
@@ -82,17 +79,20 @@ impl Engine {
     }
 
     /// Writes images to an archive, in the formats of both Docker and OCI.
-    pub fn save_images(&self, images: &[Image], output: impl Write) -> Result<()> {
-        images::save(self.store()?, images, output)?;
+    pub fn save(&self, images: &[Image], output: impl Write) -> Result<()> {
+        images::save(self.base.store()?, images, output)?;
         for image in images {
-            self.record_event(Event::image("save", &image.id.to_string(), &image.name()));
+            events::record(
+                self.base,
+                Event::image("save", &image.id.to_string(), &image.name()),
+            );
         }
         Ok(())
     }
 
     /// Loads the images of an archive, and calls `report` for each name. `platform` is
     /// `os/arch[/variant]`.
-    pub fn load_images(
+    pub fn load(
         &self,
         input: impl Read + Send,
         platform: Option<&str>,
@@ -106,7 +106,7 @@ impl Engine {
             ..LoadOptions::default()
         };
         Ok(images::load(
-            self.store()?,
+            self.base.store()?,
             input,
             &options,
             &mut |loaded| {
@@ -115,7 +115,7 @@ impl Engine {
                     .reference
                     .as_ref()
                     .map_or_else(|| id.clone(), ToString::to_string);
-                self.record_event(Event::image("load", &id, &name));
+                events::record(self.base, Event::image("load", &id, &name));
                 report(loaded);
             },
         )?)

@@ -7,12 +7,12 @@ use images::{
     Damage, Digest, GcKind, GcOptions, GcOutcome, Image, KeepReason, Reference, VerifyOptions,
 };
 
-use crate::container::records;
-use crate::engine::Engine;
 use crate::error::Result;
-use crate::events::{Event, EventKind};
+use crate::events::{self, Event, EventKind};
+use crate::image::Images;
 use crate::image::copy::is_cluster_copy;
-use crate::prune::PruneCondition;
+use crate::prune_condition::PruneCondition;
+use crate::record::records;
 
 /// How long an interrupted download is kept for a later pull to resume it.
 const STALE_DOWNLOAD: Duration = Duration::from_secs(24 * 3600);
@@ -53,12 +53,12 @@ pub struct ImagePruneReport {
     pub space: u64,
 }
 
-impl Engine {
+impl Images<'_> {
     /// Removes unused images, and all content that nothing refers to.
-    pub fn prune_images(&self, prune: &ImagePrune<'_>) -> Result<ImagePruneReport> {
+    pub fn prune(&self, prune: &ImagePrune<'_>) -> Result<ImagePruneReport> {
         let needed = prune
             .min_free_space
-            .map(|bytes| self.images_in_the_way(bytes, prune));
+            .map(|bytes| self.in_the_way(bytes, prune));
         let needed = needed.transpose()?;
         let keep = |image: &Image| {
             let is_spared = needed
@@ -67,16 +67,16 @@ impl Engine {
             let reason = prune.reason_to_keep(image);
             reason.or_else(|| is_spared.then(|| "enough space is free".to_owned()))
         };
-        let before = self.images()?;
-        let collected = self.store()?.gc(&GcOptions {
+        let before = self.list()?;
+        let collected = self.base.store()?.gc(&GcOptions {
             dry_run: prune.dry_run,
             untagged: true,
             unused: prune.all,
             keep: Some(&keep),
             keep_damaged: !prune.conditions.is_empty() || needed.is_some(),
-            names_in_use: self.image_names_in_use(),
+            names_in_use: self.names_in_use(),
             downloads_older_than: Some(STALE_DOWNLOAD),
-            container_exists: Some(&|id| self.layout.container(id).exists()),
+            container_exists: Some(&|id| self.base.layout.container(id).exists()),
         })?;
         let mut report = ImagePruneReport {
             space: collected.freed(),
@@ -102,30 +102,36 @@ impl Engine {
         }
         if !prune.dry_run {
             for name in &report.removed {
-                self.record_event(match ids.get(name) {
-                    Some(id) => Event::image("untag", id, name),
-                    None => Event::image("delete", name, name),
-                });
+                events::record(
+                    self.base,
+                    match ids.get(name) {
+                        Some(id) => Event::image("untag", id, name),
+                        None => Event::image("delete", name, name),
+                    },
+                );
             }
-            self.record_event(Event::prune(EventKind::Image, report.space));
+            events::record(self.base, Event::prune(EventKind::Image, report.space));
         }
         Ok(report)
     }
 
     /// Checks all images against their digests. With `repair`, damaged layers are unpacked again,
     /// unless a running container uses them.
-    pub fn verify_images(&self, repair: bool) -> Result<Vec<Damage>> {
-        let running = self.containers(false)?;
+    pub fn verify(&self, repair: bool) -> Result<Vec<Damage>> {
+        let running = records::list(self.base, false)?;
         let running = running
             .iter()
             .map(|container| container.id().to_owned())
             .collect();
-        Ok(self.store()?.verify(&VerifyOptions { repair, running })?)
+        Ok(self
+            .base
+            .store()?
+            .verify(&VerifyOptions { repair, running })?)
     }
 
     /// The names that containers were created with; `None` if a record can't be read.
-    fn image_names_in_use(&self) -> Option<BTreeSet<String>> {
-        let records = records::all(&self.layout).ok()?;
+    fn names_in_use(&self) -> Option<BTreeSet<String>> {
+        let records = records::all(&self.base.layout).ok()?;
         let names = records
             .iter()
             .filter_map(|record| record.image.parse::<Reference>().ok());
@@ -133,14 +139,14 @@ impl Engine {
     }
 
     /// The images that have to go so that `bytes` are free.
-    fn images_in_the_way(&self, bytes: u64, prune: &ImagePrune<'_>) -> Result<BTreeSet<Digest>> {
-        let store = self.store()?;
+    fn in_the_way(&self, bytes: u64, prune: &ImagePrune<'_>) -> Result<BTreeSet<Digest>> {
+        let store = self.base.store()?;
         let missing = bytes.saturating_sub(store.free_space()?);
-        let mut candidates = self.images()?;
+        let mut candidates = self.list()?;
         candidates.retain(|summary| {
             let is_kept = |image: Image| prune.reason_to_keep(&image).is_some();
             (prune.all || summary.references.is_empty())
-                && !self.image(&summary.id.to_string()).is_ok_and(is_kept)
+                && !self.get(&summary.id.to_string()).is_ok_and(is_kept)
         });
         candidates.sort_by_key(|summary| summary.stored);
         let candidates = candidates.into_iter().map(|summary| summary.id);

@@ -9,8 +9,8 @@ use std::process::{Command, Output, Stdio};
 
 use spec::security::SecurityOption;
 
-use crate::container::request::RunSpec;
 use crate::error::{Error, Result};
+use crate::record::request::RunSpec;
 use crate::state::layout::Layout;
 
 /// The profile of containers that don't ask for another one.

@@ -15,13 +15,12 @@ use spec::mode::{Sharing, UsernsMode};
 use spec::network::NetworkAttach;
 use sys::files::if_there;
 
-use crate::container::records;
-use crate::container::request::RunSpec;
-use crate::container::{IdRange, MountKind, Record};
 use crate::error::{Error, Result};
-use crate::files::users::Identity;
 use crate::host;
 use crate::oci::id_mapping;
+use crate::record::request::RunSpec;
+use crate::record::{IdRange, MountKind, Record, records};
+use crate::rootfs::users::Identity;
 use crate::state::layout::Layout;
 use crate::state::lock::Lock;
 use crate::volume;

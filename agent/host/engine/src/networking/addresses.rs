@@ -6,18 +6,18 @@ use std::net::Ipv4Addr;
 
 use sys::files::Durable;
 
-use crate::container::Record;
-use crate::engine::Engine;
 use crate::error::Result;
+use crate::networking::Networks;
+use crate::record::Record;
 use crate::state::json;
 use crate::state::layout::Layout;
 
-impl Engine {
+impl Networks<'_> {
     /// Lets a container that has not run yet prefer the addresses of the one that it replaces.
     pub fn inherit_addresses(&self, successor: &Record, predecessor: &Record) -> Result<()> {
-        let addresses = former(&self.layout, predecessor);
+        let addresses = former(&self.base.layout, predecessor);
         json::write(
-            &self.layout.addresses(&successor.id),
+            &self.base.layout.addresses(&successor.id),
             &addresses,
             Durable::No,
         )

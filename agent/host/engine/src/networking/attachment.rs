@@ -12,15 +12,13 @@ use spec::network_driver::InterfaceOptions;
 use spec::security::Sysctl;
 use sys::files::Durable;
 
+use crate::base::Base;
 use crate::conflicts;
-use crate::container::records;
-use crate::container::{Record, short};
-use crate::engine::Engine;
 use crate::error::{Error, Result};
-use crate::events::Event;
+use crate::events::{self, Event};
 use crate::networking::addresses;
 use crate::networking::plan::{NetworkPlan, Publish, endpoints_of, plan, published};
-use crate::oci::run;
+use crate::record::{Record, records, running, short};
 use crate::state::json;
 use crate::state::lock::Lock;
 
@@ -45,7 +43,7 @@ pub(crate) struct ContainerNetwork {
 /// host or of another container. `own` is the new network namespace of its user namespace, if it
 /// has one.
 pub(crate) fn set_up(
-    engine: &Engine,
+    base: &Base,
     record: &Record,
     own: Option<OwnedFd>,
     inherited: &mut Vec<OwnedFd>,
@@ -82,14 +80,14 @@ pub(crate) fn set_up(
         }
         NetworkPlan::None => {
             // It may be connected to a network later, which publishes them then.
-            reserve(engine, record, None, inherited)?;
+            reserve(base, record, None, inherited)?;
             let namespace = new_namespace(own)?;
-            network.linger_file = Some(engine.networks.linger_file(&namespace)?);
+            network.linger_file = Some(base.networks.linger_file(&namespace)?);
             network.namespace = Some(hand_over(namespace, inherited));
         }
         NetworkPlan::Container(other) => {
-            let owner = records::find(&engine.layout, &other)?;
-            let namespace = namespace_of(engine, &owner, "net")?;
+            let owner = records::find(&base.layout, &other)?;
+            let namespace = namespace_of(base, &owner, "net")?;
             network.namespace = Some(hand_over(namespace, inherited));
             network.hostname = hostname_of(&owner);
             network.files_of = Some(owner.id);
@@ -97,7 +95,7 @@ pub(crate) fn set_up(
         NetworkPlan::Networks(endpoints) => {
             let joined = endpoints
                 .iter()
-                .map(|endpoint| engine.networks.get(&endpoint.network));
+                .map(|endpoint| base.networks.get(&endpoint.network));
             let joined = joined.collect::<network::Result<Vec<_>>>()?;
             // Ports are published on the first network that can have them. If none can, it warns.
             let publisher = joined
@@ -105,20 +103,20 @@ pub(crate) fn set_up(
                 .position(|network| network.publishes())
                 .unwrap_or(0);
             let host_ip = joined[publisher].settings.host_binding;
-            let ports = reserve(engine, record, host_ip, inherited)?;
+            let ports = reserve(base, record, host_ip, inherited)?;
             let namespace = new_namespace(own)?;
-            network.linger_file = Some(engine.networks.linger_file(&namespace)?);
+            network.linger_file = Some(base.networks.linger_file(&namespace)?);
             let mut ports = Some(ports);
             for (index, endpoint) in endpoints.iter().enumerate() {
                 let ports = ports.take_if(|_| index == publisher).unwrap_or_default();
-                let attachment = join(engine, record, &namespace, endpoint, ports)?;
+                let attachment = join(base, record, &namespace, endpoint, ports)?;
                 network.addresses.extend(attachment.endpoint.addresses());
                 if !attachment.endpoint.is_direct() {
                     network.gateway.get_or_insert(attachment.endpoint.gateway);
                 }
                 network.resolver = network
                     .resolver
-                    .or(engine.networks.resolver_conf(&attachment.endpoint));
+                    .or(base.networks.resolver_conf(&attachment.endpoint));
                 network.warnings.extend(attachment.warnings);
             }
             network.namespace = Some(hand_over(namespace, inherited));
@@ -136,7 +134,7 @@ fn new_namespace(own: Option<OwnedFd>) -> network::Result<OwnedFd> {
 
 /// Connects the network namespace of a container to a network.
 pub(crate) fn join(
-    engine: &Engine,
+    base: &Base,
     record: &Record,
     namespace: &OwnedFd,
     endpoint: &NetworkEndpoint,
@@ -145,13 +143,13 @@ pub(crate) fn join(
 ) -> Result<Attachment> {
     let is_on_standby = record.spec.replaces.is_some();
     let interface = InterfaceOptions::new(&endpoint.options)?;
-    let attachment = engine.networks.connect(&EndpointSpec {
+    let attachment = base.networks.connect(&EndpointSpec {
         id: &record.id,
         netns: namespace,
         network: &endpoint.network,
         ifname: &interface
             .name
-            .map_or_else(|| free_ifname(engine, record), Ok)?,
+            .map_or_else(|| free_ifname(base, record), Ok)?,
         hostname: record.name.clone(),
         aliases: aliases(record, endpoint),
         dns: record
@@ -166,17 +164,17 @@ pub(crate) fn join(
         link_local_ips: &endpoint.link_local_ips,
         links: &endpoint.links,
         sysctls: &interface.sysctls,
-        former_ip: addresses::former(&engine.layout, record).remove(&endpoint.network),
+        former_ip: addresses::former(&base.layout, record).remove(&endpoint.network),
         mac: endpoint.mac.map(|mac| mac.0),
         ports: if is_on_standby { Vec::new() } else { ports },
         port_group: record.spec.port_group.clone(),
         of_cluster: record.spec.of_cluster,
     });
-    let attachment = attachment.map_err(|error| conflicts::of_network(engine, error))?;
-    engine.record_event(Event::endpoint("connect", &attachment.endpoint));
+    let attachment = attachment.map_err(|error| conflicts::of_network(base, error))?;
+    events::record(base, Event::endpoint("connect", &attachment.endpoint));
     if attachment.network.driver != network::Driver::Overlay || record.spec.of_cluster {
         addresses::remember(
-            &engine.layout,
+            &base.layout,
             record,
             &endpoint.network,
             attachment.endpoint.ip,
@@ -186,8 +184,8 @@ pub(crate) fn join(
 }
 
 /// The first `ethN` that the container neither has nor asks for.
-fn free_ifname(engine: &Engine, record: &Record) -> Result<String> {
-    let present = engine.networks.endpoints_of(&record.id)?.into_iter();
+fn free_ifname(base: &Base, record: &Record) -> Result<String> {
+    let present = base.networks.endpoints_of(&record.id)?.into_iter();
     let mut taken: Vec<String> = present.map(|endpoint| endpoint.ifname).collect();
     for endpoint in endpoints_of(record) {
         taken.extend(InterfaceOptions::new(&endpoint.options)?.name);
@@ -213,7 +211,7 @@ pub(crate) fn aliases(record: &Record, endpoint: &NetworkEndpoint) -> Vec<String
 /// container lives. Notes them for networks that it is connected to later. `host_ip` is for those
 /// that name no address.
 fn reserve(
-    engine: &Engine,
+    base: &Base,
     record: &Record,
     host_ip: Option<IpAddr>,
     inherited: &mut Vec<OwnedFd>,
@@ -224,11 +222,11 @@ fn reserve(
     }
     let group = record.spec.port_group.as_deref();
     // Members of a group take turns, so that each finds the ports that the others hold.
-    let turn = group.map(|_| Lock::wait(&engine.layout.run_containers()));
+    let turn = group.map(|_| Lock::wait(&base.layout.run_containers()));
     let _turn = turn.transpose()?;
-    let of_group = group.map_or(Ok(Vec::new()), |group| held_by_group(engine, group))?;
+    let of_group = group.map_or(Ok(Vec::new()), |group| held_by_group(base, group))?;
     let of_predecessor = match &record.spec.replaces {
-        Some(predecessor) => held_by(engine, predecessor)?,
+        Some(predecessor) => held_by(base, predecessor)?,
         None => Vec::new(),
     };
     let mut ports = Vec::new();
@@ -238,12 +236,12 @@ fn reserve(
             mapping.host_ip = mapping.host_ip.or(host_ip);
         }
         let (sockets, mappings) = match publish {
-            Publish::All(mappings) => engine
+            Publish::All(mappings) => base
                 .networks
                 .reserve_ports_beside(&mappings, &of_group)
-                .map_err(|error| conflicts::of_network(engine, error))?,
+                .map_err(|error| conflicts::of_network(base, error))?,
             // Each member takes its own port from a range.
-            Publish::Any(choices) => any_of(engine, &choices, &of_predecessor)?,
+            Publish::Any(choices) => any_of(base, &choices, &of_predecessor)?,
         };
         if group.is_some() {
             network::allow_sharing(&sockets)?;
@@ -252,23 +250,23 @@ fn reserve(
         ports.extend(mappings);
     }
     if !ports.is_empty() {
-        json::write(&engine.layout.ports(&record.id), &ports, Durable::No)?;
+        json::write(&base.layout.ports(&record.id), &ports, Durable::No)?;
     }
     Ok(ports)
 }
 
 /// The ports that a container has reserved; none if it doesn't run.
-fn held_by(engine: &Engine, id: &str) -> Result<Vec<PortMapping>> {
-    Ok(json::read(&engine.layout.ports(id))?.unwrap_or_default())
+fn held_by(base: &Base, id: &str) -> Result<Vec<PortMapping>> {
+    Ok(json::read(&base.layout.ports(id))?.unwrap_or_default())
 }
 
-fn held_by_group(engine: &Engine, group: &str) -> Result<Vec<PortMapping>> {
+fn held_by_group(base: &Base, group: &str) -> Result<Vec<PortMapping>> {
     let mut held = Vec::new();
-    for id in json::names(&engine.layout.run_containers())? {
+    for id in json::names(&base.layout.run_containers())? {
         // Another container's damaged files must not prevent this start.
-        let ports = held_by(engine, &id).unwrap_or_default();
+        let ports = held_by(base, &id).unwrap_or_default();
         if !ports.is_empty()
-            && let Ok(Some(other)) = records::read(&engine.layout, &id)
+            && let Ok(Some(other)) = records::read(&base.layout, &id)
             && other.spec.port_group.as_deref() == Some(group)
         {
             held.extend(ports);
@@ -278,13 +276,13 @@ fn held_by_group(engine: &Engine, group: &str) -> Result<Vec<PortMapping>> {
 }
 
 fn any_of(
-    engine: &Engine,
+    base: &Base,
     choices: &[PortMapping],
     held: &[PortMapping],
 ) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
     let mut last = None;
     for choice in choices {
-        match engine
+        match base
             .networks
             .reserve_ports_beside(std::slice::from_ref(choice), held)
         {
@@ -293,7 +291,7 @@ fn any_of(
         }
     }
     match last {
-        Some(error) => Err(conflicts::of_network(engine, error)),
+        Some(error) => Err(conflicts::of_network(base, error)),
         None => Ok((Vec::new(), Vec::new())),
     }
 }
@@ -306,17 +304,17 @@ pub(crate) fn hand_over(namespace: OwnedFd, inherited: &mut Vec<OwnedFd>) -> Pat
 }
 
 /// A namespace of a running container.
-pub(crate) fn namespace_of(engine: &Engine, owner: &Record, kind: &str) -> Result<OwnedFd> {
+pub(crate) fn namespace_of(base: &Base, owner: &Record, kind: &str) -> Result<OwnedFd> {
     let not_running = || Error::State {
         operation: "join the namespaces of",
         object: format!("container {}", owner.name),
         why: "it is not running; start it first".to_owned(),
     };
-    let status = run::status(&engine.runtime, &owner.id).ok_or_else(not_running)?;
+    let status = running::status(&base.runtime, &owner.id).ok_or_else(not_running)?;
     let path = format!("/proc/{}/ns/{kind}", status.pid);
     let file = File::open(&path).map_err(Error::io("open", &path))?;
     // The same process still: so the path was not that of another one that got its number.
-    match run::status(&engine.runtime, &owner.id) {
+    match running::status(&base.runtime, &owner.id) {
         Some(again) if again.pid == status.pid => Ok(file.into()),
         _ => Err(not_running()),
     }

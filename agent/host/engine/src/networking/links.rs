@@ -5,11 +5,11 @@ use std::net::Ipv4Addr;
 
 use spec::network::{ContainerLink, DEFAULT_NETWORK, ExtraHost};
 
-use crate::container::{Record, records};
-use crate::engine::Engine;
+use crate::base::Base;
 use crate::error::{Error, Result};
 use crate::networking::attachment::hostname_of;
 use crate::networking::plan::endpoints_of;
+use crate::record::{Record, records};
 
 /// The links of a container on the default network.
 pub(crate) fn of(record: &Record) -> impl Iterator<Item = ContainerLink> {
@@ -20,11 +20,11 @@ pub(crate) fn of(record: &Record) -> impl Iterator<Item = ContainerLink> {
 }
 
 /// A copy of the record with the hosts and variables of its links, for one start.
-pub(crate) fn apply(engine: &Engine, record: &Record) -> Result<Record> {
+pub(crate) fn apply(base: &Base, record: &Record) -> Result<Record> {
     let mut linked = record.clone();
     for ContainerLink { container, alias } in of(record) {
-        let other = target(engine, &container)?;
-        let endpoints = engine.networks.endpoints_of(&other.id)?;
+        let other = target(base, &container)?;
+        let endpoints = base.networks.endpoints_of(&other.id)?;
         let Some(endpoint) = endpoints
             .iter()
             .find(|endpoint| endpoint.network == DEFAULT_NETWORK)
@@ -50,8 +50,8 @@ pub(crate) fn apply(engine: &Engine, record: &Record) -> Result<Record> {
 }
 
 /// The container that a link names.
-pub(crate) fn target(engine: &Engine, name: &str) -> Result<Record> {
-    records::find(&engine.layout, name).map_err(|error| match error {
+pub(crate) fn target(base: &Base, name: &str) -> Result<Record> {
+    records::find(&base.layout, name).map_err(|error| match error {
         // Clients take "not found" for a missing image.
         Error::NotFound { .. } => Error::Invalid(format!("can't link: {error}")),
         other => other,

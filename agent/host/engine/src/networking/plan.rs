@@ -6,9 +6,9 @@ use network::PortMapping;
 use spec::network::{NetworkAttach, NetworkEndpoint};
 use spec::port::{ExposedPort, PortSpec, Protocol};
 
-use crate::container::Record;
-use crate::container::request::RunSpec;
 use crate::error::{Error, Result};
+use crate::record::Record;
+use crate::record::request::RunSpec;
 
 /// The network of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use spec::mode::{Sharing, UsernsMode};
 
-use crate::container::request::RunSpec;
 use crate::error::{Error, Result};
+use crate::record::request::RunSpec;
 
 /// The name of our own runtime.
 const OWN: &str = "minirun";

@@ -5,7 +5,6 @@ pub(crate) mod devices;
 pub(crate) mod external_runtime;
 pub(crate) mod mounts;
 pub(crate) mod resources;
-pub(crate) mod run;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -20,11 +19,11 @@ use spec::environment;
 use spec::mode::Sharing;
 use spec::security::SecurityOption;
 
-use crate::container::request::RunSpec;
-use crate::container::{IdRange, ProcessConfig, Record};
 use crate::error::{Error, Result};
-use crate::files::users::Identity;
 use crate::host::Host;
+use crate::record::request::RunSpec;
+use crate::record::{IdRange, ProcessConfig, Record};
+use crate::rootfs::users::Identity;
 use crate::volume::MountedVolumes;
 
 use devices::Device;
@@ -372,7 +371,7 @@ pub(crate) fn test_record() -> Record {
         exposed: Vec::new(),
         mounts: Vec::new(),
         health: None,
-        spec: crate::container::request::RunSpec::new("busybox"),
+        spec: crate::record::request::RunSpec::new("busybox"),
         cgroup_parent: "mini".to_owned(),
         id_range: None,
     }

@@ -6,7 +6,7 @@ use oci_spec::runtime::Mount as OciMount;
 use spec::mode::Sharing;
 
 use super::Input;
-use crate::container::{Mount, MountKind};
+use crate::record::{Mount, MountKind};
 use crate::volume;
 
 const SHM_SIZE: u64 = 64 << 20;

@@ -8,8 +8,8 @@ use spec::resources::Resources;
 use spec::size::{ByteSize, SwapLimit};
 
 use super::devices::{Device, rules};
-use crate::container::request::RunSpec;
 use crate::error::{Error, Result};
+use crate::record::request::RunSpec;
 
 /// Rates with the numbers of their devices.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -1,5 +1,5 @@
 use super::*;
-use crate::container::{Mount, MountKind};
+use crate::record::{Mount, MountKind};
 use crate::volume::MountedVolume;
 
 fn generate_with(record: &Record, namespaces: &Namespaces) -> Spec {
@@ -11,7 +11,7 @@ fn generate_with(record: &Record, namespaces: &Namespaces) -> Spec {
     };
     let host = Host {
         cpus: 2,
-        capabilities: capabilities::of_mask(u64::MAX),
+        capabilities: crate::host::capabilities::of_mask(u64::MAX),
         open_files: 4096,
         read_only_trees: true,
         masked: vec!["/proc/kcore".to_owned()],

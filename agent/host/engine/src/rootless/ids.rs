@@ -1,9 +1,8 @@
 //! The IDs of the user namespace: the user becomes root, and the user's subordinate IDs (subuid(5))
 //! become 1, 2, 3 and so on.
 
-use std::fs;
-use std::io;
 use std::process::Command;
+use std::{fs, io};
 
 use nix::unistd::{Gid, Uid};
 

@@ -18,20 +18,17 @@
 
 mod ids;
 mod namespaces;
-pub(crate) mod session;
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
 
 use nix::unistd::{getegid, geteuid};
-use spec::device::DeviceSpec;
-use spec::mode::{Sharing, UsernsMode};
 use sys::user_namespace;
 
 use crate::config::Config;
-use crate::container::request::RunSpec;
 use crate::error::{Error, Result};
+use crate::session;
 
 pub(crate) use namespaces::private_network;
 
@@ -89,35 +86,6 @@ pub fn problems(config: &Config) -> Vec<String> {
         );
     }
     problems
-}
-
-/// Refuses options that need the host's root.
-pub(crate) fn check(spec: &RunSpec) -> Result<()> {
-    match option_for_root(spec) {
-        Some(option) if is_rootless() => Err(Error::Refused(format!(
-            "{option} needs root; leave it out, or run the command with sudo"
-        ))),
-        _ => Ok(()),
-    }
-}
-
-fn option_for_root(spec: &RunSpec) -> Option<&'static str> {
-    let container = &spec.container;
-    // Devices can't be created, only mounted from the same path of the host.
-    let is_renamed = |device: &DeviceSpec| matches!(device, DeviceSpec::Path { source, target, .. } if source != target);
-    let options = [
-        ("--pid host", container.pid.0 == Sharing::Host),
-        ("--ipc host", container.ipc.0 == Sharing::Host),
-        ("--userns auto", spec.userns != UsernsMode::Host),
-        (
-            "--device with another path in the container",
-            container.devices.iter().any(is_renamed),
-        ),
-        ("--device-cgroup-rule", !spec.device_cgroup_rules.is_empty()),
-    ];
-    options
-        .into_iter()
-        .find_map(|(option, is_used)| is_used.then_some(option))
 }
 
 /// Creates a root directory if it is missing. Refuses one that another user could read or prepare.

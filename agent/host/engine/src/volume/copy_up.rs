@@ -12,7 +12,7 @@ use nix::fcntl::OFlag;
 use sys::files::{if_there, remove_tree};
 
 use crate::error::{Error, Result};
-use crate::files::in_root;
+use crate::rootfs::in_root;
 use crate::state::json;
 
 /// What an image has at `target`, in the tree of `root`; none where it has no directory.

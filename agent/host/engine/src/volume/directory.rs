@@ -9,10 +9,10 @@ use spec::mount::{is_system_path, normal};
 use spec::volume::{DIRECTORY_LABEL, VolumeSpec};
 
 use super::Volume;
-use crate::container::{Mount, MountKind, Record};
-use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::record::{Mount, MountKind, Record};
 use crate::state::json;
+use crate::volume::Volumes;
 
 impl Volume {
     /// Returns the directory of a bind mount that it stands for, if any.
@@ -60,12 +60,12 @@ impl Volume {
     }
 }
 
-impl Engine {
+impl Volumes<'_> {
     /// Creates the volume that stands for a directory, unless it exists.
     ///
     /// # Errors
     /// The path is not that of a directory with data, or the name is taken by another volume.
-    pub fn ensure_directory_volume(&self, name: &str, spec: &VolumeSpec) -> Result<Volume> {
+    pub fn ensure_for_directory(&self, name: &str, spec: &VolumeSpec) -> Result<Volume> {
         let path = Path::new(spec.options.host_directory().unwrap_or_default());
         let refusal = |why: String| Error::State {
             operation: "back up",
@@ -75,11 +75,11 @@ impl Engine {
         if is_system_path(path) || path.metadata().is_ok_and(|found| !found.is_dir()) {
             let why = "it is not a directory with data; mount the directory that has the file";
             return Err(refusal(why.to_owned()));
-        } else if self.layout.volumes().starts_with(path) {
+        } else if self.base.layout.volumes().starts_with(path) {
             let why = "the volumes of this host are in it; mount a directory further down";
             return Err(refusal(why.to_owned()));
         }
-        let volume = self.create_volume(Some(name), spec)?;
+        let volume = self.create(Some(name), spec)?;
         if volume.directory().is_none() {
             let why = format!("another volume is named {name}; set `volume` in its `x-backup`");
             return Err(refusal(why));
@@ -93,7 +93,7 @@ impl Engine {
         if !record.mounts.iter().any(is_bind) {
             return Ok(Vec::new());
         }
-        let volumes = self.layout.volumes();
+        let volumes = self.base.layout.volumes();
         let mut found = Vec::new();
         // A host may have thousands of anonymous volumes.
         let is_random =
@@ -115,11 +115,11 @@ impl Engine {
     }
 
     /// Returns the volumes that a container can write to.
-    pub(crate) fn written_volumes(&self, record: &Record) -> Result<Vec<Volume>> {
+    pub(crate) fn written_by(&self, record: &Record) -> Result<Vec<Volume>> {
         let mut volumes = self.directory_volumes_of(record)?;
         for mount in &record.mounts {
             if let MountKind::Volume { name, .. } = &mount.kind {
-                volumes.extend(super::get(&self.layout.volumes(), name)?);
+                volumes.extend(super::get(&self.base.layout.volumes(), name)?);
             }
         }
         volumes.retain(|volume| volume.is_written_by(record));

@@ -1,6 +1,5 @@
 //! Volumes: directories that outlive containers.
 
-pub mod copies;
 pub(crate) mod copy_up;
 pub(crate) mod directory;
 pub(crate) mod mounted;
@@ -8,10 +7,9 @@ pub(crate) mod operations;
 pub(crate) mod writers;
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -20,10 +18,23 @@ use spec::mount::volume_name;
 use spec::volume::{VolumeOptions, VolumeSpec};
 use sys::files::Durable;
 
-use crate::container::id;
+use crate::base::Base;
 use crate::error::{Error, Result};
+use crate::record::id;
 use crate::state::json;
 use crate::state::lock::Lock;
+
+/// The volumes of a host.
+#[derive(Debug, Clone, Copy)]
+pub struct Volumes<'a> {
+    base: &'a Base,
+}
+
+impl<'a> Volumes<'a> {
+    pub(crate) fn new(base: &'a Base) -> Self {
+        Self { base }
+    }
+}
 
 /// A volume: `volumes/NAME/volume.json` and `_data` beside it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,10 +119,10 @@ pub(crate) struct MountedVolume {
 
 /// The file that marks a volume while it is restored together with others. If it is left over, they
 /// may show different instants.
-const RESTORING: &str = "restoring";
+pub(crate) const RESTORING: &str = "restoring";
 
 /// The file that marks a volume while another program fills it. It contains the reason.
-const INCOMPLETE: &str = "incomplete";
+pub(crate) const INCOMPLETE: &str = "incomplete";
 
 /// The directory with the files of a volume.
 pub(crate) fn data(volumes: &Path, name: &str) -> PathBuf {
@@ -165,7 +176,7 @@ pub(crate) fn create(
 }
 
 /// A new directory under a name that no volume has, and the lock that keeps `sweep` away from it.
-fn begin(volumes: &Path) -> Result<(PathBuf, Option<Lock>)> {
+pub(crate) fn begin(volumes: &Path) -> Result<(PathBuf, Option<Lock>)> {
     // `sweep` takes it too: it finds nothing that is about to be locked.
     let _turn = Lock::wait(volumes)?;
     let path = volumes.join(format!(".{}", id::random_id()?));

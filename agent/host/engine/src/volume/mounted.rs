@@ -8,12 +8,11 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::thread;
+use std::{io, thread};
 
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
@@ -24,14 +23,13 @@ use spec::volume::VolumeSpec;
 use sys::root::{Links, Root};
 
 use super::{MountedVolume, MountedVolumes, Volume};
-use crate::container::records;
-use crate::container::{MountKind, Record};
-use crate::engine::Engine;
+use crate::base::Base;
 use crate::error::{Error, Result};
-use crate::files::private_mounts::{attach, enter_new_namespace, path_of};
-use crate::oci::run;
+use crate::record::{MountKind, Record, records, running};
+use crate::rootfs::private_mounts::{attach, enter_new_namespace, path_of};
 use crate::state::json;
 use crate::state::lock::Lock;
+use crate::volume::Volumes;
 
 /// The volumes of a container that is about to be started.
 #[derive(Debug)]
@@ -48,8 +46,8 @@ pub(crate) struct PreparedVolumes {
 /// Mounts the volumes of `record` that have options. This can take minutes if a server doesn't
 /// respond, so the caller must not hold the container's lock yet. A process that holds the lock of
 /// a startable container must not wait for the lock of such a volume: that would be a deadlock.
-pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolumes> {
-    let volumes = engine.layout.volumes();
+pub(crate) fn mount_all(base: &Base, record: &Record) -> Result<PreparedVolumes> {
+    let volumes = base.layout.volumes();
     // Sorted by name: everybody locks them in the same order, which prevents deadlocks.
     let mut by_name = BTreeMap::new();
     for mount in &record.mounts {
@@ -85,7 +83,7 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         descriptors: Vec::new(),
         locks: Vec::new(),
     };
-    let directories = engine.directory_volumes_of(record)?;
+    let directories = Volumes::new(base).directory_volumes_of(record)?;
     let mut all = by_name.clone();
     all.extend(
         directories
@@ -101,7 +99,7 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
         }
         mounted.locks.extend(Lock::wait(&volumes.join(name))?);
         require_complete(&volumes, name)?;
-        let Some(mount) = mount(engine, volume)? else {
+        let Some(mount) = mount(base, volume)? else {
             continue;
         };
         let source = MountedVolume {
@@ -116,7 +114,7 @@ pub(crate) fn mount_all(engine: &Engine, record: &Record) -> Result<PreparedVolu
             (&requested.kind, &requested.subpath)
         {
             check_shareable(record, name, "is mounted with a subpath")?;
-            let mount = mount_subpath(engine, &by_name[name], subpath)?;
+            let mount = mount_subpath(base, &by_name[name], subpath)?;
             mounted
                 .subpaths
                 .insert(requested.target.clone(), path_of(&mount));
@@ -145,9 +143,9 @@ fn require_complete(volumes: &Path, name: &str) -> Result<()> {
 /// Mounts a file or directory of a volume, detached. Its path is looked up only once, so a
 /// container that replaces it by a link meanwhile gains nothing. The caller holds the volume's
 /// lock.
-pub(crate) fn mount_subpath(engine: &Engine, volume: &Volume, subpath: &Path) -> Result<OwnedFd> {
-    let data = super::data(&engine.layout.volumes(), &volume.name);
-    let whole = mount(engine, volume)?;
+pub(crate) fn mount_subpath(base: &Base, volume: &Volume, subpath: &Path) -> Result<OwnedFd> {
+    let data = super::data(&base.layout.volumes(), &volume.name);
+    let whole = mount(base, volume)?;
     on_own_thread(|| {
         let failed = || Error::io("mount a subpath of volume", &volume.name);
         if let Some(whole) = &whole {
@@ -210,12 +208,12 @@ pub(crate) fn clone_from(namespace: &OwnedFd, path: &str) -> Result<OwnedFd> {
 
 /// Mounts a volume, detached; `None` for a local directory. The caller holds the lock on the
 /// volume.
-pub(crate) fn mount(engine: &Engine, volume: &Volume) -> Result<Option<OwnedFd>> {
+pub(crate) fn mount(base: &Base, volume: &Volume) -> Result<Option<OwnedFd>> {
     if volume.options.is_empty() {
         return Ok(None);
     }
-    for other in records::all(&engine.layout)? {
-        if let Some(mount) = mount_of(engine, &other, &volume.name) {
+    for other in records::all(&base.layout)? {
+        if let Some(mount) = mount_of(base, &other, &volume.name) {
             return Ok(Some(mount));
         }
     }
@@ -244,7 +242,7 @@ pub(crate) fn mount(engine: &Engine, volume: &Volume) -> Result<Option<OwnedFd>>
     made.map(Some)
 }
 
-fn volume_of(mount: &crate::container::Mount) -> Option<&str> {
+fn volume_of(mount: &crate::record::Mount) -> Option<&str> {
     match &mount.kind {
         MountKind::Volume { name, .. } => Some(name),
         _ => None,
@@ -264,13 +262,13 @@ fn address_of(host: &str) -> io::Result<IpAddr> {
 
 /// Clones the mount of a volume from a running container; `None` if it doesn't run or doesn't have
 /// the volume.
-fn mount_of(engine: &Engine, record: &Record, volume: &str) -> Option<OwnedFd> {
+fn mount_of(base: &Base, record: &Record, volume: &str) -> Option<OwnedFd> {
     let mount = record
         .mounts
         .iter()
         .find(|mount| volume_of(mount) == Some(volume) && mount.subpath.is_none())?;
-    let running = run::status(&engine.runtime, &record.id)?;
-    let bundle: Spec = json::read(&engine.layout.file(&record.id, "config.json")).ok()??;
+    let running = running::status(&base.runtime, &record.id)?;
+    let bundle: Spec = json::read(&base.layout.file(&record.id, "config.json")).ok()??;
     let mounts = bundle.mounts().iter().flatten();
     let source = mounts
         .filter(|made| made.destination() == &mount.target)
@@ -286,7 +284,7 @@ fn mount_of(engine: &Engine, record: &Record, volume: &str) -> Option<OwnedFd> {
         .into();
     let namespace = File::open(format!("/proc/{}/ns/mnt", running.pid)).ok()?;
     // The same process still: so none of these paths was that of another one that got its number.
-    if run::status(&engine.runtime, &record.id)?.pid != running.pid {
+    if running::status(&base.runtime, &record.id)?.pid != running.pid {
         return None;
     }
     on_own_thread(|| {

@@ -7,14 +7,13 @@ use std::path::PathBuf;
 use spec::writer::{Owner, Verdict, WriteAccess, Writer, judge};
 use sys::files::Durable;
 
-use crate::container::{MountKind, Record, records};
-use crate::engine::Engine;
+use crate::base::Base;
 use crate::error::{Error, Result};
-use crate::lifecycle::orphan;
-use crate::oci::run;
-use crate::state::json;
-use crate::state::lock::{self, Lock};
-use crate::{COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, TASK_LABEL, volume};
+use crate::record::{MountKind, Record, orphan, records, running};
+use crate::state::lock::Lock;
+use crate::state::{json, lock};
+use crate::volume::{self, Volumes};
+use crate::{COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, TASK_LABEL};
 
 const STACK_LABEL: &str = "com.docker.stack.namespace";
 const SERVICE_NAME_LABEL: &str = "com.docker.swarm.service.name";
@@ -31,9 +30,9 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// Notes for [`Engine::unleased_writers`] whether a container starts under a lease.
-    pub(crate) fn note_lease(&self, engine: &Engine, record: &Record) -> Result<()> {
-        let mark = engine.layout.leased_mark(&record.id);
+    /// Notes for [`Volumes::unleased_writers`] whether a container starts under a lease.
+    pub(crate) fn note_lease(&self, base: &Base, record: &Record) -> Result<()> {
+        let mark = base.layout.leased_mark(&record.id);
         if self.lease_file.is_some() && !record.spec.of_cluster {
             json::write_bytes(&mark, &[], Durable::No)
         } else {
@@ -58,17 +57,17 @@ pub struct ActiveWriter {
 /// # Errors
 /// Another application, or another version of its own, writes to one of them. Or one of them fails
 /// over, and this node has no lease for it.
-pub(crate) fn admit(engine: &Engine, record: &Record) -> Result<Admission> {
+pub(crate) fn admit(base: &Base, record: &Record) -> Result<Admission> {
     let mut admission = Admission {
-        lease_file: lease_file(engine, record)?,
+        lease_file: lease_file(base, record)?,
         ..Admission::default()
     };
-    let own = writers(engine, record)?;
+    let own = writers(base, record)?;
     if own.is_empty() {
         return Ok(admission);
     }
-    admission.turn = Lock::wait(&engine.layout.run_containers())?;
-    for other in engine.active_writers()? {
+    admission.turn = Lock::wait(&base.layout.run_containers())?;
+    for other in Volumes::new(base).active_writers()? {
         let Some((volume, writer)) = own.iter().find(|(volume, _)| *volume == other.volume) else {
             continue;
         };
@@ -92,15 +91,15 @@ pub(crate) fn admit(engine: &Engine, record: &Record) -> Result<Admission> {
     Ok(admission)
 }
 
-impl Engine {
+impl Volumes<'_> {
     /// Lists the containers of projects and of the cluster that can write to named volumes now.
     ///
     /// # Errors
     /// The record of a running container can't be read, so it may be a writer.
     pub fn active_writers(&self) -> Result<Vec<ActiveWriter>> {
         let mut active = Vec::new();
-        for record in running(self)? {
-            for (volume, writer) in writers(self, &record)? {
+        for record in running(self.base)? {
+            for (volume, writer) in writers(self.base, &record)? {
                 active.push(ActiveWriter {
                     volume,
                     record: record.clone(),
@@ -114,17 +113,17 @@ impl Engine {
     /// Finds the containers that are no tasks, and have been writing to a volume since before it
     /// needed a lease. Returns the name of one for each such volume, by the name of that.
     pub fn unleased_writers(&self) -> Result<BTreeMap<String, String>> {
-        let leased = self.leased_volumes()?;
+        let leased = self.leased()?;
         let mut found = BTreeMap::new();
         if leased.is_empty() {
             return Ok(found);
         }
-        for record in running(self)? {
-            if record.spec.of_cluster || json::exists(&self.layout.leased_mark(&record.id))? {
+        for record in running(self.base)? {
+            if record.spec.of_cluster || json::exists(&self.base.layout.leased_mark(&record.id))? {
                 continue;
             }
             for name in written(&record) {
-                if leased.contains(&self.volume(name)?.id()) {
+                if leased.contains(&self.get(name)?.id()) {
                     found.insert(name.clone(), record.name.clone());
                 }
             }
@@ -134,9 +133,9 @@ impl Engine {
 
     /// Makes every container that writes to one of the volumes with these IDs run under the lease
     /// of that volume, until the next call. This lasts through a reboot.
-    pub fn set_leased_volumes(&self, ids: &BTreeSet<String>) -> Result<()> {
-        let path = self.layout.leased_volumes();
-        match self.leased_volumes() {
+    pub fn set_leased(&self, ids: &BTreeSet<String>) -> Result<()> {
+        let path = self.base.layout.leased_volumes();
+        match self.leased() {
             Ok(known) if known == *ids => Ok(()),
             _ if ids.is_empty() => json::remove(&path),
             _ => json::write(&path, ids, Durable::Yes),
@@ -144,50 +143,51 @@ impl Engine {
     }
 
     /// The directory with the leases of volumes. Each is named by the ID of its volume.
-    pub fn volume_leases(&self) -> PathBuf {
-        self.layout.volume_leases()
+    pub fn leases(&self) -> PathBuf {
+        self.base.layout.volume_leases()
     }
 
     /// Returns the IDs of the volumes that need a lease, and that no task writes to without one.
-    pub fn fenced_volumes(&self) -> Result<BTreeSet<String>> {
-        let mut fenced = self.leased_volumes()?;
+    pub fn fenced(&self) -> Result<BTreeSet<String>> {
+        let mut fenced = self.leased()?;
         if fenced.is_empty() {
             return Ok(fenced);
         }
-        for record in running(self)? {
+        for record in running(self.base)? {
             if record.spec.of_cluster && record.spec.lease_file.is_none() {
                 for name in written(&record) {
-                    fenced.remove(&self.volume(name)?.id());
+                    fenced.remove(&self.get(name)?.id());
                 }
             }
         }
         Ok(fenced)
     }
 
-    fn leased_volumes(&self) -> Result<BTreeSet<String>> {
-        Ok(json::read(&self.layout.leased_volumes())?.unwrap_or_default())
+    fn leased(&self) -> Result<BTreeSet<String>> {
+        Ok(json::read(&self.base.layout.leased_volumes())?.unwrap_or_default())
     }
 }
 
 /// The containers that run, or are being started.
-fn running(engine: &Engine) -> Result<Vec<Record>> {
+fn running(base: &Base) -> Result<Vec<Record>> {
     let mut running = Vec::new();
-    for id in records::ids(&engine.layout)? {
-        if may_run(engine, &id)? {
-            running.extend(records::read(&engine.layout, &id)?);
+    for id in records::ids(&base.layout)? {
+        if may_run(base, &id)? {
+            running.extend(records::read(&base.layout, &id)?);
         }
     }
     Ok(running)
 }
 
 /// Whether a container has a process, or a start of it is under way.
-fn may_run(engine: &Engine, id: &str) -> Result<bool> {
-    let layout = &engine.layout;
+fn may_run(base: &Base, id: &str) -> Result<bool> {
+    let layout = &base.layout;
     if !layout.run_container(id).exists() {
         return Ok(orphan::find(layout, id)?.is_some());
     }
     Ok(records::exit(layout, id)?.is_none()
-        && (lock::is_held(&layout.monitor_lock(id))? || run::status(&engine.runtime, id).is_some()))
+        && (lock::is_held(&layout.monitor_lock(id))?
+            || running::status(&base.runtime, id).is_some()))
 }
 
 /// The named volumes that a container can write to.
@@ -200,13 +200,13 @@ fn written(record: &Record) -> impl Iterator<Item = &String> {
 }
 
 /// The volumes that a container writes to for a service, each with that service.
-fn writers(engine: &Engine, record: &Record) -> Result<Vec<(String, Writer)>> {
+fn writers(base: &Base, record: &Record) -> Result<Vec<(String, Writer)>> {
     let mut writers = Vec::new();
     for name in written(record) {
         let writer = match record.spec.write_access.get(name) {
             Some(WriteAccess::Service(writer)) => Some(writer.clone()),
             Some(WriteAccess::ByHand) => None,
-            None => writer_by_labels(engine, record, name)?,
+            None => writer_by_labels(base, record, name)?,
         };
         writers.extend(writer.map(|writer| (name.clone(), writer)));
     }
@@ -215,7 +215,7 @@ fn writers(engine: &Engine, record: &Record) -> Result<Vec<(String, Writer)>> {
 
 /// Finds the service of a container that another tool has created, such as Docker Compose. Its file
 /// is unknown, so a volume that its application has not created counts as external.
-fn writer_by_labels(engine: &Engine, record: &Record, name: &str) -> Result<Option<Writer>> {
+fn writer_by_labels(base: &Base, record: &Record, name: &str) -> Result<Option<Writer>> {
     let labels = &record.spec.container.labels;
     let is_task = labels.contains_key(TASK_LABEL);
     let (owner_label, service_label) = if is_task {
@@ -233,7 +233,7 @@ fn writer_by_labels(engine: &Engine, record: &Record, name: &str) -> Result<Opti
         (None, true) => Owner::Cluster,
         (None, false) => return Ok(None),
     };
-    let volume = volume::get(&engine.layout.volumes(), name)?;
+    let volume = volume::get(&base.layout.volumes(), name)?;
     Ok(Some(Writer {
         owner,
         service: service.clone(),
@@ -245,18 +245,18 @@ fn writer_by_labels(engine: &Engine, record: &Record, name: &str) -> Result<Opti
 /// The lease of a container. The managers give a task its own. Any other container runs under the
 /// lease of a volume that it writes to; one is enough, because all leases of a lost node expire
 /// before any of its volumes fails over.
-fn lease_file(engine: &Engine, record: &Record) -> Result<Option<PathBuf>> {
+fn lease_file(base: &Base, record: &Record) -> Result<Option<PathBuf>> {
     if record.spec.of_cluster || written(record).next().is_none() {
         return Ok(record.spec.lease_file.clone());
     }
-    let leased = engine.leased_volumes()?;
+    let leased = Volumes::new(base).leased()?;
     let mut lease = None;
     for name in written(record).filter(|_| !leased.is_empty()) {
-        let id = engine.volume(name)?.id();
+        let id = Volumes::new(base).get(name)?.id();
         if !leased.contains(&id) {
             continue;
         }
-        let file = engine.volume_leases().join(id);
+        let file = Volumes::new(base).leases().join(id);
         if sys::lease::remaining(&file).is_none() {
             let why = "it fails over, and this node has no lease for it, so another node may have taken it over; mount it read-only, or wait until minid reaches the managers";
             return Err(refusal(name, why.to_owned()));

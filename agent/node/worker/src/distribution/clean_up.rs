@@ -68,8 +68,9 @@ impl Distribution {
             }
             let forwarders = self.blocking(|engine| {
                 engine
-                    .revive_log_forwarders()
-                    .and_then(|()| engine.log_problems())
+                    .logs()
+                    .revive_forwarders()
+                    .and_then(|()| engine.logs().problems())
                     .map(|found| found.iter().map(ToString::to_string).collect())
             });
             problems.extend(
@@ -87,8 +88,9 @@ impl Distribution {
     /// Returns the failures. One part that fails does not keep the others from making room.
     async fn clean_up(&self, limits: DiskRetention, with_cache: bool) -> Vec<String> {
         let local = self.blocking(move |engine| {
-            let logs =
-                engine.trim_archived_logs(Duration::from_secs(limits.log_age_s), limits.log_bytes);
+            let logs = engine
+                .logs()
+                .trim_archive(Duration::from_secs(limits.log_age_s), limits.log_bytes);
             let cache = builder::trim_cache(engine, limits.cache_limits(), with_cache);
             if let Ok(bytes @ 1..) = cache {
                 tracing::info!(bytes, "removed unused build cache");
@@ -109,7 +111,7 @@ impl Distribution {
     async fn remove_images(&self, limits: DiskRetention) -> Result<(), Status> {
         // Listed first: a task that is created after the answer changes its image's last use.
         let unused = self
-            .blocking(Engine::unused_task_images)
+            .blocking(|engine| engine.images().unused_task_images())
             .await
             .map_err(store_failed)?;
         if unused.is_empty() {
@@ -129,7 +131,10 @@ impl Distribution {
             in_history: uses.in_history,
         };
         let remove = move |engine: &Engine| {
-            for image in engine.remove_old_images(&unused, &uses, limits.cache_limits())? {
+            for image in engine
+                .images()
+                .remove_old(&unused, &uses, limits.cache_limits())?
+            {
                 tracing::info!(id = %image.id, names = ?image.names, "removed an unused image");
             }
             Ok(())

@@ -100,7 +100,8 @@ impl Distribution {
     ) -> Result<Option<Turn>, DownloadError> {
         offer.add(digest);
         let wanted = digest.clone();
-        let stored = self.blocking(move |engine| Ok(engine.store()?.blob_size(&wanted)?));
+        let stored =
+            self.blocking(move |engine| Ok(engine.images().store()?.blob_size(&wanted)?));
         if stored.await? == Some(size) {
             return Ok(None);
         }
@@ -167,7 +168,8 @@ impl Distribution {
     async fn ingest(&self, digest: &Digest, size: u64) -> Result<Option<Ingest>, Failure> {
         loop {
             let digest = digest.clone();
-            let status = self.blocking(move |engine| Ok(engine.store()?.ingest(&digest, size)?));
+            let status =
+                self.blocking(move |engine| Ok(engine.images().store()?.ingest(&digest, size)?));
             match status.await? {
                 BlobStatus::Present => return Ok(None),
                 BlobStatus::Writable(ingest) => return Ok(Some(ingest)),

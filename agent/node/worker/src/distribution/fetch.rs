@@ -24,7 +24,7 @@ impl Distribution {
     pub(crate) async fn fetch_for_task(&self, image: &str, name: Reference) -> Result<(), Failure> {
         *self.uses.lock().await += 1;
         let wanted = name.clone();
-        let stored = self.blocking(move |engine| Ok(engine.store()?.find(&wanted)?));
+        let stored = self.blocking(move |engine| Ok(engine.images().store()?.find(&wanted)?));
         // A name without an ID may have been pushed again.
         if stored.await?.is_some() && name.digest().is_some() {
             return Ok(());
@@ -34,8 +34,13 @@ impl Distribution {
         if name.to_string() == found.id {
             return Ok(());
         }
-        self.blocking(move |engine| Ok(engine.store()?.tag(&engine.image(&found.id)?, &name)?))
-            .await
+        self.blocking(move |engine| {
+            Ok(engine
+                .images()
+                .store()?
+                .tag(&engine.images().get(&found.id)?, &name)?)
+        })
+        .await
     }
 
     async fn resolve(&self, image: &str) -> Result<ClusterImage, DownloadError> {
@@ -72,7 +77,7 @@ impl Distribution {
         let purpose = format!("download of {}", image.id);
         let leased = blobs.clone();
         let lease = self.blocking(move |engine| {
-            let lease = engine.store()?.lease(&purpose)?;
+            let lease = engine.images().store()?.lease(&purpose)?;
             lease.add(leased.iter().map(|(digest, _)| digest))?;
             Ok(lease)
         });
@@ -85,8 +90,13 @@ impl Distribution {
         let mut downloads = stream::iter(downloads).buffer_unordered(AT_ONCE);
         while downloads.try_next().await?.is_some() {}
         let name = image.id.clone();
-        self.blocking(move |engine| engine.image_from_blobs(&manifest, &name).map(drop))
-            .await?;
+        self.blocking(move |engine| {
+            engine
+                .images()
+                .assemble_from_blobs(&manifest, &name)
+                .map(drop)
+        })
+        .await?;
         Ok(())
     }
 }

@@ -42,9 +42,9 @@ impl Distribution {
     async fn open_blob(&self, image: String, digest: Digest) -> Result<File, Status> {
         let is_offered = self.is_offered(&image, &digest);
         let opened = self.blocking(move |engine| {
-            let store = engine.store()?;
+            let store = engine.images().store()?;
             if !is_offered {
-                let blobs = store.blobs_of(&engine.image(&image)?.manifest)?;
+                let blobs = store.blobs_of(&engine.images().get(&image)?.manifest)?;
                 if !blobs.iter().any(|(listed, _)| *listed == digest) {
                     return Ok(None);
                 }
@@ -173,7 +173,7 @@ mod tests {
         let engine = Engine::open(config).unwrap();
         let put = |content: String| {
             let digest = Digest::of(content.as_bytes());
-            let store = engine.store().unwrap();
+            let store = engine.images().store().unwrap();
             store.put_blob(&digest, content.as_bytes()).unwrap();
             digest
         };
@@ -183,7 +183,10 @@ mod tests {
         let public = put(config.to_string());
         let private = put("private".to_owned());
         let manifest = put(json!({"config": {"digest": public}, "layers": []}).to_string());
-        engine.image_from_blobs(&manifest, "public:1").unwrap();
+        engine
+            .images()
+            .assemble_from_blobs(&manifest, "public:1")
+            .unwrap();
 
         let distribution = Distribution::new(Arc::new(engine));
         let is_sent = async |image: &str, digest: &Digest| {

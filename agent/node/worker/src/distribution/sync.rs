@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::v1::{SyncImagesReply, SyncImagesRequest};
-use engine::Engine;
 use tokio::time::sleep;
 use tonic::Status;
 
@@ -60,7 +59,7 @@ impl Distribution {
         let mut leader = self.link()?.leader;
         let (uses, manifests) = {
             let uses = self.uses.lock().await;
-            let manifests = self.blocking(Engine::cluster_images).await;
+            let manifests = self.blocking(|engine| engine.images().of_cluster()).await;
             (*uses, manifests.map_err(store_failed)?)
         };
         let request = SyncImagesRequest {
@@ -85,7 +84,7 @@ impl Distribution {
         }
         for image in work.remove {
             let name = image.clone();
-            let removed = self.blocking(move |engine| engine.remove_image(&name, true));
+            let removed = self.blocking(move |engine| engine.images().remove(&name, true));
             if let Err(failure) = removed.await {
                 tracing::warn!(%failure, "can't remove an image of the cluster");
                 failures.insert(image, failure.to_string());

@@ -32,7 +32,7 @@ impl Distribution {
             }
             Ok::<_, Status>(())
         };
-        let loading = self.blocking(move |engine| engine.receive_image(reader));
+        let loading = self.blocking(move |engine| engine.images().receive(reader));
         let (received, loaded) = tokio::join!(receiving, loading);
         received?;
         loaded.map_err(store_failed)
@@ -44,7 +44,7 @@ struct Uploads(Arc<Distribution>);
 #[tonic::async_trait]
 impl ImageUpload for Uploads {
     async fn find_layers(&self, request: Request<Layers>) -> Result<Response<Layers>, Status> {
-        let stored = self.0.blocking(Engine::layers).await;
+        let stored = self.0.blocking(|engine| engine.images().layers()).await;
         let stored = stored.map_err(store_failed)?;
         let mut layers = request.into_inner();
         layers.chain_ids.retain(|layer| stored.contains(layer));
@@ -85,8 +85,8 @@ impl ImageUpload for Uploads {
 
 /// Gives a loaded image the name under which nodes keep it, and describes it.
 fn keep(engine: &Engine, id: String, manifest: &Digest) -> engine::Result<ClusterImage> {
-    let image = engine.image_from_blobs(manifest, &id)?;
-    let blobs = engine.store()?.blobs_of(manifest)?.into_iter();
+    let image = engine.images().assemble_from_blobs(manifest, &id)?;
+    let blobs = engine.images().store()?.blobs_of(manifest)?.into_iter();
     let blobs = blobs.map(|(digest, size)| ImageBlob {
         digest: digest.to_string(),
         size,

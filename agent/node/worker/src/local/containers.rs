@@ -24,7 +24,7 @@ impl Inner {
     }
 
     pub(super) fn look(&self, container: &str) -> Result<Container, Failure> {
-        match absent(self.engine.container(container))? {
+        match absent(self.engine.containers().get(container))? {
             Some(found) => self.settled(observed(&found)),
             None => Ok(Container::missing(container)),
         }
@@ -32,7 +32,7 @@ impl Inner {
 
     /// Removes an exited container's in-memory files; a start writes them again.
     pub(super) fn forget_files(&self, container: &str) -> Result<(), Failure> {
-        let found = absent(self.engine.container(container))?;
+        let found = absent(self.engine.containers().get(container))?;
         let labels = found
             .as_ref()
             .map(|found| &found.record.spec.container.labels);
@@ -46,8 +46,8 @@ impl Inner {
     /// started. After an exit, removes its files.
     pub(super) fn settled(&self, mut container: Container) -> Result<Container, Failure> {
         if container.observed == Observed::Created {
-            absent(self.engine.wait(&container.id))?;
-            match absent(self.engine.container(&container.id))? {
+            absent(self.engine.containers().wait(&container.id))?;
+            match absent(self.engine.containers().get(&container.id))? {
                 Some(found) => container = observed(&found),
                 None => container.observed = Observed::Missing,
             }
@@ -60,7 +60,7 @@ impl Inner {
 
     /// Finds a task's existing container by its unique name.
     pub(super) fn known(&self, assigned: &AssignedTask) -> Result<Option<Container>, Failure> {
-        let found = absent(self.engine.container(&assigned.container_name()))?;
+        let found = absent(self.engine.containers().get(&assigned.container_name()))?;
         let own = found.filter(|found| {
             found.record.spec.container.labels.get(TASK_LABEL) == Some(&assigned.task.id)
         });
@@ -69,7 +69,7 @@ impl Inner {
 
     pub(super) fn find(&self) -> Result<BTreeMap<String, Container>, Failure> {
         let mut result = BTreeMap::new();
-        for found in self.engine.containers(true)? {
+        for found in self.engine.containers().list(true)? {
             let Some(task) = found.record.spec.container.labels.get(TASK_LABEL) else {
                 continue;
             };
@@ -102,15 +102,19 @@ impl Inner {
         let image = &spec.container.image;
         let mounts = &mut spec.container.mounts;
         if data::keeps_anonymous_volumes(assigned) {
-            data::name_anonymous_volumes(mounts, self.engine.image_volumes(image)?, assigned);
+            data::name_anonymous_volumes(
+                mounts,
+                self.engine.images().declared_volumes(image)?,
+                assigned,
+            );
         }
         with_template_values(assigned, &node, |values| {
             data::require_existing(&self.engine, mounts, assigned, values)
         })?;
         let requested = assigned.revision.task.container.mounts.iter();
         for (name, volume) in requested.filter_map(model::MountSpec::volume_for_directory) {
-            self.engine.ensure_directory_volume(name, &volume)?;
+            self.engine.volumes().ensure_for_directory(name, &volume)?;
         }
-        Ok(observed(&self.engine.create(&spec)?))
+        Ok(observed(&self.engine.containers().create(&spec)?))
     }
 }

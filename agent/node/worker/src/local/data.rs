@@ -98,7 +98,7 @@ pub(super) fn require_existing(
             MountSource::Volume {
                 name: Some(name), ..
             } if required.contains_key(name) => {
-                match engine.volume(name) {
+                match engine.volumes().get(name) {
                     Err(error) if error.kind() == ErrorKind::NotFound => {
                         let create = format!("minictl volume create {name}");
                         return Err(missing(format!("volume {name}"), required[name], create));

@@ -329,7 +329,7 @@ async fn networks_are_there_as_long_as_a_task_needs_them() {
     networks
         .ensure(engine, &on("t2", "n1", "10.213.77.0/24"))
         .unwrap();
-    let made = engine.network("blog_front").unwrap();
+    let made = engine.networks().get("blog_front").unwrap();
     assert_eq!(made.subnet.to_string(), "10.213.77.0/24");
     assert_eq!(made.labels["mini.network.id"], "n1");
     assert_eq!(
@@ -339,20 +339,20 @@ async fn networks_are_there_as_long_as_a_task_needs_them() {
     let slices: Vec<String> = made.slices.iter().map(ToString::to_string).collect();
     assert_eq!(slices, ["10.213.77.240/28"]);
     networks.release(engine, "t1").unwrap();
-    assert!(engine.network("blog_front").is_ok(), "t2 needs it");
+    assert!(engine.networks().get("blog_front").is_ok(), "t2 needs it");
     networks.release(engine, "t2").unwrap();
-    assert!(engine.network("blog_front").is_err());
+    assert!(engine.networks().get("blog_front").is_err());
 
     // Leftovers of an earlier daemon, and a foreign network.
     networks.ensure(engine, &first).unwrap();
     super::networks::Networks::default().sweep(engine).unwrap();
-    assert!(engine.network("blog_front").is_err());
+    assert!(engine.networks().get("blog_front").is_err());
     networks.release(engine, "t1").unwrap();
     let own = engine::NetworkSpec {
         name: "blog_front".to_owned(),
         ..Default::default()
     };
-    engine.create_network(&own).unwrap();
+    engine.networks().create(&own).unwrap();
     let assigned = on("t3", "n1", "10.213.77.0/24");
     let refused = networks.ensure(engine, &assigned).unwrap_err();
     assert!(
@@ -362,8 +362,11 @@ async fn networks_are_there_as_long_as_a_task_needs_them() {
     );
     networks.release(engine, "t3").unwrap();
     networks.sweep(engine).unwrap();
-    assert!(engine.network("blog_front").is_ok(), "a person's stays");
-    engine.remove_network("blog_front").unwrap();
+    assert!(
+        engine.networks().get("blog_front").is_ok(),
+        "a person's stays"
+    );
+    engine.networks().remove("blog_front").unwrap();
 
     // A range that this node has in use: the task gets an error.
     let taken = engine::NetworkSpec {
@@ -373,35 +376,35 @@ async fn networks_are_there_as_long_as_a_task_needs_them() {
         )],
         ..Default::default()
     };
-    engine.create_network(&taken).unwrap();
+    engine.networks().create(&taken).unwrap();
     let assigned = on("t4", "n2", "10.213.77.0/24");
     let refused = networks.ensure(engine, &assigned).unwrap_err().to_string();
     assert!(
         refused.contains("overlaps 10.213.77.0/24 of network \"taken\""),
         "{refused}"
     );
-    engine.remove_network("taken").unwrap();
+    engine.networks().remove("taken").unwrap();
     networks.ensure(engine, &assigned).unwrap();
 
     // Standalone containers can join while the network is offered.
     networks.release(engine, "t4").unwrap();
-    assert!(engine.network("blog_front").is_err());
+    assert!(engine.networks().get("blog_front").is_err());
     let mut offered = (*assigned.networks[0]).clone();
     offered.spec.attachable = true;
     let offer = |all: &[Arc<model::Network>]| networks.offer(engine, all, "w");
     let all = [Arc::new(offered)];
     assert_eq!(offer(&all), Vec::<String>::new());
-    assert!(engine.network("blog_front").unwrap().attachable);
+    assert!(engine.networks().get("blog_front").unwrap().attachable);
     networks.ensure(engine, &assigned).unwrap();
     networks.release(engine, "t4").unwrap();
     networks.sweep(engine).unwrap();
-    assert!(engine.network("blog_front").is_ok());
+    assert!(engine.networks().get("blog_front").is_ok());
     offer(&[]);
-    assert!(engine.network("blog_front").is_err());
-    engine.create_network(&taken).unwrap();
+    assert!(engine.networks().get("blog_front").is_err());
+    engine.networks().create(&taken).unwrap();
     let warnings = offer(&all);
     assert!(warnings[0].contains("network \"taken\""), "{warnings:?}");
-    engine.remove_network("taken").unwrap();
+    engine.networks().remove("taken").unwrap();
 
     // Without addresses for this node there is nothing to make.
     let mut assigned = on("t5", "n2", "10.213.77.0/24");

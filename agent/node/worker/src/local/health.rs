@@ -49,7 +49,7 @@ fn output(check: &HealthLog) -> String {
 
 /// Where the engine keeps it while the container runs.
 pub(super) fn path(engine: &Engine, container: &str) -> Option<PathBuf> {
-    engine.health_path(container).ok()
+    engine.containers().health_path(container).ok()
 }
 
 #[cfg(test)]

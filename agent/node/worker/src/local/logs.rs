@@ -26,7 +26,9 @@ pub(super) fn read(
     options: LogOptions,
 ) -> Result<Logs, Failure> {
     spawn(options, move |options, stop, send| {
-        engine.logs_until(&container, options, stop, &mut |entry| send("", entry))
+        engine
+            .logs()
+            .read_until(&container, options, stop, &mut |entry| send("", entry))
     })
 }
 
@@ -38,16 +40,18 @@ pub(super) fn read_archived(
 ) -> Result<Logs, Failure> {
     spawn(options, move |options, _, send| {
         let is_wanted = |task: &str| !which.except_task_ids.iter().any(|id| task.ends_with(id));
-        engine.archived_logs(&which.service_ids, &is_wanted, options, send)
+        engine
+            .logs()
+            .read_archived(&which.service_ids, &is_wanted, options, send)
     })
 }
 
 /// Keeps the log of a container that is about to be removed. A failure only causes a warning,
 /// because a full disk must not prevent the removal.
 pub(super) fn archive(engine: &Engine, container: &str) {
-    let kept = engine.container(container).and_then(|found| {
+    let kept = engine.containers().get(container).and_then(|found| {
         let label = |name| found.record.labels.get(name).map_or("", String::as_str);
-        engine.archive_log(
+        engine.logs().archive(
             &found.record,
             label(SERVICE_ID_LABEL),
             label(TASK_NAME_LABEL),

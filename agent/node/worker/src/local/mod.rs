@@ -91,7 +91,7 @@ struct Inner {
 
 /// The names of containers that run tasks on this host, whatever cluster they are of.
 pub fn running_tasks(config: Config) -> Result<Vec<String>, Failure> {
-    let containers = Engine::open(config)?.containers(false)?.into_iter();
+    let containers = Engine::open(config)?.containers().list(false)?.into_iter();
     let tasks =
         containers.filter(|found| found.record.spec.container.labels.contains_key(TASK_LABEL));
     Ok(tasks.map(|found| found.name().to_owned()).collect())
@@ -210,7 +210,7 @@ impl EngineExecutor {
     ) -> Result<Option<(Process, Option<PathBuf>)>, Failure> {
         let id = container.to_owned();
         let look = move |inner: &Inner| {
-            let process = absent(inner.engine.process(&id))?.flatten();
+            let process = absent(inner.engine.containers().process(&id))?.flatten();
             Ok(process.map(|process| (process, health::path(&inner.engine, &id))))
         };
         let found = self.blocking("watching a container", look).await?;
@@ -223,7 +223,7 @@ impl EngineExecutor {
     async fn end_of(&self, container: &str) -> Result<Container, Failure> {
         let id = container.to_owned();
         let wait = move |inner: &Inner| {
-            absent(inner.engine.wait(&id))?;
+            absent(inner.engine.containers().wait(&id))?;
             inner.forget_files(&id)?;
             inner.look(&id)
         };
@@ -280,7 +280,7 @@ impl Executor for EngineExecutor {
             inner.stopping().remove(&id);
             // They are gone after a reboot.
             inner.files.write(&assigned)?;
-            let started = inner.engine.start(&id, Stdio::Detached)?;
+            let started = inner.engine.containers().start(&id, Stdio::Detached)?;
             for warning in started.warnings {
                 tracing::warn!(task = assigned.task.id, warning, "a task was started");
             }
@@ -326,14 +326,14 @@ impl Executor for EngineExecutor {
         };
         let id = container.to_owned();
         let signal = move |inner: &Inner| {
-            let Some(found) = absent(inner.engine.container(&id))? else {
+            let Some(found) = absent(inner.engine.containers().get(&id))? else {
                 return Ok(Duration::ZERO);
             };
             let signal = &found.record.process.stop_signal;
-            ended_is_fine(inner.engine.kill(&id, Some(signal)))?;
+            ended_is_fine(inner.engine.containers().kill(&id, Some(signal)))?;
             if found.state.status == Status::Paused {
                 // A frozen process can't heed the signal.
-                ended_is_fine(inner.engine.unpause(&id))?;
+                ended_is_fine(inner.engine.containers().unpause(&id))?;
             }
             let own = found.record.spec.container.stop_timeout;
             Ok(Duration::from_secs(
@@ -345,7 +345,8 @@ impl Executor for EngineExecutor {
             Ok(ended) => ended?,
             Err(_) => {
                 let id = container.to_owned();
-                let kill = move |inner: &Inner| ended_is_fine(inner.engine.kill(&id, None));
+                let kill =
+                    move |inner: &Inner| ended_is_fine(inner.engine.containers().kill(&id, None));
                 self.blocking("killing a container", kill).await?;
             }
         }
@@ -358,7 +359,7 @@ impl Executor for EngineExecutor {
         let remove = move |inner: &Inner| {
             if let Some(container) = container {
                 logs::archive(&inner.engine, &container);
-                absent(inner.engine.remove(&container, true, true))?;
+                absent(inner.engine.containers().remove(&container, true, true))?;
                 inner.tasks().remove(&container);
                 inner.stopping().remove(&container);
             }
@@ -373,7 +374,7 @@ impl Executor for EngineExecutor {
         let measure = move |inner: &Inner| {
             // One that has ended meanwhile is left out.
             let measured = containers.into_iter().filter_map(|container| {
-                let stats = inner.engine.stats(&container).ok()?;
+                let stats = inner.engine.containers().stats(&container).ok()?;
                 Some((container, Reading::from(&stats)))
             });
             Ok(measured.collect())
@@ -388,7 +389,7 @@ impl Executor for EngineExecutor {
     }
 
     async fn health_results(&self, container: &str) -> Result<Vec<engine::HealthLog>, Failure> {
-        let health = self.0.engine.container(container)?.state.health;
+        let health = self.0.engine.containers().get(container)?.state.health;
         Ok(health.map(|health| health.log).unwrap_or_default())
     }
 
@@ -414,7 +415,8 @@ impl Executor for EngineExecutor {
         let request = exec::request(spec);
         let id = container.to_owned();
         let takes_input = request.stdin;
-        let command = move |inner: &Inner| Ok(inner.engine.exec_command(&id, &request)?);
+        let command =
+            move |inner: &Inner| Ok(inner.engine.containers().exec_command(&id, &request)?);
         let command = self.blocking("starting a process", command).await?;
         let terminal = spec.tty.then(|| spec.size.unwrap_or_default());
         exec::run(command, terminal, takes_input, input, output).await
@@ -490,9 +492,9 @@ impl Executor for EngineExecutor {
         let inner = self.0.clone();
         let forget = move |programmer: &NetworkProgrammer| {
             programmer.unprogram()?;
-            inner.engine.set_leased_volumes(&BTreeSet::new())?;
+            inner.engine.volumes().set_leased(&BTreeSet::new())?;
             // Only a node of a cluster can show and trim these logs.
-            inner.engine.trim_archived_logs(Duration::ZERO, 0)?;
+            inner.engine.logs().trim_archive(Duration::ZERO, 0)?;
             inner.networks.offer(&inner.engine, &[], &inner.node.0().id);
             inner.networks.sweep(&inner.engine)
         };

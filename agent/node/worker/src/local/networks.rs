@@ -104,7 +104,7 @@ impl Networks {
     /// Removes the networks that were made here and that nobody uses.
     pub(super) fn sweep(&self, engine: &Engine) -> Result<(), Failure> {
         let users = self.users();
-        for network in engine.networks()? {
+        for network in engine.networks().list()? {
             if network.driver == Driver::Overlay && !users.need(&network.name) {
                 remove(engine, &network.name)?;
             }
@@ -127,12 +127,12 @@ fn ensure(engine: &Engine, network: &Network, node_id: &str) -> Result<(), Failu
             )));
         }
         // An earlier network had this name. Removing it fails if it is in use.
-        Some(known) if known.id != network.id => engine.remove_network(name)?,
+        Some(known) if known.id != network.id => engine.networks().remove(name)?,
         // The programmed slices are newer than those of a task that waited for a pull.
         Some(known) => spec.slices = known.slices,
         None => {}
     }
-    engine.put_overlay(&spec)?;
+    engine.networks().put_overlay(&spec)?;
     Ok(())
 }
 
@@ -185,7 +185,8 @@ fn overlay(network: &Network, node_id: &str) -> Result<OverlaySpec, Failure> {
 
 fn find(engine: &Engine, name: &str) -> Result<Option<engine::Network>, Failure> {
     Ok(engine
-        .networks()?
+        .networks()
+        .list()?
         .into_iter()
         .find(|network| network.name == *name))
 }
@@ -195,7 +196,7 @@ fn remove(engine: &Engine, name: &str) -> Result<(), Failure> {
         Some(network) if network.driver == Driver::Overlay => {}
         _ => return Ok(()),
     }
-    match engine.remove_network(name) {
+    match engine.networks().remove(name) {
         // A standalone container uses it, or it is already gone.
         Err(error) if matches!(error.kind(), ErrorKind::Conflict | ErrorKind::NotFound) => Ok(()),
         other => other.map_err(Failure::from),

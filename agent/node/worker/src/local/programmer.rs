@@ -101,7 +101,7 @@ impl NetworkProgrammer {
         if self.state().network_state.is_none() {
             return Ok(BTreeMap::new());
         }
-        let networks = self.engine.node_networks();
+        let networks = self.engine.networks().of_node();
         let holders = if all_served {
             BTreeMap::new()
         } else {
@@ -159,7 +159,7 @@ impl State {
             .flat_map(|service| service.ports.iter().map(reservations::of))
             .collect();
         self.reservations.keep(&wanted);
-        self.reservations.hold(engine.node_networks(), &wanted)
+        self.reservations.hold(engine.networks().of_node(), &wanted)
     }
 
     /// Programs the kernel first, because a name that leads nowhere is worse than a missing one.
@@ -171,7 +171,7 @@ impl State {
         names: &SharedNames,
         taken: PortConflicts,
     ) -> Result<NetworkReport, Failure> {
-        let networks = programmer.engine.node_networks();
+        let networks = programmer.engine.networks().of_node();
         let dataplane = match &mut self.dataplane {
             Some(dataplane) => dataplane,
             none => none.insert(opened(&programmer.engine, &programmer.tunnel)?),
@@ -192,7 +192,7 @@ impl State {
 
     /// Maintains an earlier daemon's state until assignments arrive.
     fn keep_up(&mut self, engine: &Engine, tunnel: &Tunnel) -> Result<NetworkReport, Failure> {
-        let networks = engine.node_networks();
+        let networks = engine.networks().of_node();
         let warnings = match &mut self.dataplane {
             Some(dataplane) => dataplane.resync()?,
             None if Dataplane::is_programmed(networks) => {
@@ -209,7 +209,7 @@ impl State {
     }
 
     fn unprogram(&mut self, engine: &Engine, tunnel: &Tunnel) -> Result<(), Failure> {
-        let networks = engine.node_networks();
+        let networks = engine.networks().of_node();
         networks.remove_names()?;
         let dataplane = match self.dataplane.take() {
             Some(dataplane) => dataplane,
@@ -223,7 +223,7 @@ impl State {
 
 fn opened(engine: &Engine, tunnel: &Tunnel) -> Result<Dataplane, Failure> {
     let key = tunnel.private_key()?;
-    Ok(Dataplane::open(engine.node_networks(), key)?)
+    Ok(Dataplane::open(engine.networks().of_node(), key)?)
 }
 
 fn programmed(taken: PortConflicts, fabric: &Fabric) -> NetworkReport {

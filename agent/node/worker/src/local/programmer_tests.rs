@@ -225,10 +225,10 @@ fn a_network_that_a_task_is_about_to_join_stays_while_nothing_is_programmed() {
             labels: BTreeMap::new(),
         };
         programmer.program(&network_state()).unwrap();
-        engine.put_overlay(&spec).unwrap();
+        engine.networks().put_overlay(&spec).unwrap();
         programmer
             .program(&Arc::new(DesiredNetworkState::default()))
             .unwrap();
-        assert!(engine.network("front").is_ok());
+        assert!(engine.networks().get("front").is_ok());
     });
 }

@@ -93,7 +93,7 @@ impl Pulls {
         if policy != PullPolicy::Always {
             let engine = engine.clone();
             let image = container.image.clone();
-            let found = tokio::task::spawn_blocking(move || engine.find_for_task(&image))
+            let found = tokio::task::spawn_blocking(move || engine.images().find_for_task(&image))
                 .await
                 .map_err(|_| interrupted())?;
             match found {
@@ -112,12 +112,14 @@ impl Pulls {
         let peers = self.distribution.peers(&image);
         let (wanted, _while_awaited) = oneshot::channel();
         let pull = move || {
-            let mut options = engine.pull_options(None)?;
+            let mut options = engine.images().pull_options(None)?;
             options.peers = Some(peers);
             if let Some(credentials) = credentials {
                 options.credentials = CredentialSource::Given(credentials);
             }
-            engine.pull_for_task(&image, &options, &Wanted(wanted))
+            engine
+                .images()
+                .pull_for_task(&image, &options, &Wanted(wanted))
         };
         let begun = Instant::now();
         let pulled = tokio::task::spawn_blocking(pull)

@@ -51,7 +51,10 @@ fn carry_out(
     let first = &volumes[0];
     let outcome = match request.kind() {
         OperationKind::Backup => {
-            let done = engine.back_up(&volumes, request.consent().into(), lent, cancellation);
+            let done =
+                engine
+                    .backups()
+                    .back_up(&volumes, request.consent().into(), lent, cancellation);
             let reports = done.outcomes.iter().flatten();
             let backups: Vec<_> = reports.flat_map(|report| report.backups.clone()).collect();
             return Ok(StepReport {
@@ -64,17 +67,23 @@ fn carry_out(
         OperationKind::Restore => return restore(engine, order, volumes),
         OperationKind::Verify if order.automatic => {
             let now_ms = jiff::Timestamp::now().as_millisecond();
-            engine.read_back(first, first.history.parts_due(now_ms), cancellation)
+            engine
+                .backups()
+                .read_back(first, first.history.parts_due(now_ms), cancellation)
         }
-        OperationKind::Verify => engine.read_back(first, (0..PARTS).collect(), cancellation),
+        OperationKind::Verify => {
+            engine
+                .backups()
+                .read_back(first, (0..PARTS).collect(), cancellation)
+        }
         OperationKind::Drill => {
             let check = &mut volumes[0].plan.drill.check;
             *check = request.check.clone().or(check.take());
-            engine.drill(&volumes, cancellation)
+            engine.backups().drill(&volumes, cancellation)
         }
-        _ if order.automatic => engine.probe_backups(first),
+        _ if order.automatic => engine.backups().probe(first),
         _ => {
-            let outcome = engine.list_backups(first);
+            let outcome = engine.backups().list(first);
             let listed = outcome.as_ref().map_or(&[][..], |report| &report.backups);
             let newest = &listed[listed.len().saturating_sub(MAX_BACKUPS)..];
             return Ok(StepReport {
@@ -125,7 +134,10 @@ fn protected(order: &StepOrder) -> engine::Result<Vec<Protected>> {
 
 /// The managers may not have heard of an anonymous volume yet.
 fn add_local_nested(engine: &Engine, of: &mut Protected) -> engine::Result<()> {
-    for own in engine.nested_volumes(&of.volume, &of.plan.without)? {
+    for own in engine
+        .backups()
+        .nested_volumes(&of.volume, &of.plan.without)?
+    {
         of.nested.retain(|known| known.path != own.path);
         of.nested.push(own);
     }
@@ -147,7 +159,10 @@ fn restore(
         wanted: order.wanted_backup(),
         ignores_mounts: request.ignore_mounts,
     };
-    match engine.stage_volumes(&restore, &Place::Staged(order.operation.clone())) {
+    match engine
+        .copies()
+        .stage(&restore, &Place::Staged(order.operation.clone()))
+    {
         Ok(fetched) => {
             let outcomes = fetched
                 .backups

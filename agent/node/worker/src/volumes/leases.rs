@@ -75,7 +75,7 @@ impl Volumes {
         let mut task_ids = files::names(&self.lease_file(""))?;
         task_ids.retain(is_valid);
         // A container may still run under the lease of a volume that no longer fails over.
-        let directory = self.engine.volume_leases();
+        let directory = self.engine.volumes().leases();
         let mut volume_ids = files::names(&directory)?;
         volume_ids.extend_from_slice(&self.current_orders().leased);
         volume_ids.sort();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::v1::WatchOrdersRequest;
+use engine::Engine;
 use engine::copies::Place;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -71,14 +72,14 @@ impl Volumes {
         while let Some(orders) = stream.message().await? {
             let needed = orders.needed.iter().cloned().collect();
             if let Err(failure) = self
-                .blocking(move |engine| engine.set_needed_volumes(&needed))
+                .blocking(move |engine| engine.volumes().set_needed(&needed))
                 .await
             {
                 tracing::warn!(%failure, "can't protect the volumes of services from being pruned");
             }
             let leased = orders.leased.iter().cloned().collect();
             if let Err(failure) = self
-                .blocking(move |engine| engine.set_leased_volumes(&leased))
+                .blocking(move |engine| engine.volumes().set_leased(&leased))
                 .await
             {
                 tracing::warn!(%failure, "can't note which volumes need a lease");
@@ -129,14 +130,10 @@ impl Volumes {
             );
         }
         for Retirement { volume, former } in orders.retirements.iter().cloned() {
-            let retire = move |engine: &_, volume: &_| {
-                engine::Engine::retire_volume(
-                    engine,
-                    volume,
-                    former.since_ms,
-                    former.group,
-                    former.copied_ms,
-                )
+            let retire = move |engine: &Engine, volume: &_| {
+                engine
+                    .copies()
+                    .retire(volume, former.since_ms, former.group, former.copied_ms)
             };
             jobs.insert(
                 Job::Retire(volume.id.clone()),
@@ -144,9 +141,8 @@ impl Volumes {
             );
         }
         for volume in orders.surplus.iter().cloned() {
-            let remove = |engine: &_, volume: &_| {
-                engine::Engine::remove_volume_copy(engine, volume, &Place::Replica)
-            };
+            let remove =
+                |engine: &Engine, volume: &_| engine.copies().remove(volume, &Place::Replica);
             jobs.insert(
                 Job::RemoveReplica(volume.id.clone()),
                 self.clone().persist(volume, remove).boxed(),
@@ -232,14 +228,14 @@ impl Volumes {
 
     async fn sweep_once(&self) -> Result<(), Failure> {
         let list = |engine: &engine::Engine| {
-            engine.sweep_volumes();
-            engine.remove_abandoned_drill()?;
-            engine.volume_copies()
+            engine.volumes().sweep();
+            engine.backups().remove_abandoned_drill()?;
+            engine.copies().list()
         };
         for copy in self.blocking(list).await? {
             if matches!(&copy.place, Place::Staged(id) if !self.current_orders().operations.contains(id))
             {
-                self.blocking(move |engine| engine.remove_volume_copy(&copy.volume, &copy.place))
+                self.blocking(move |engine| engine.copies().remove(&copy.volume, &copy.place))
                     .await?;
             }
         }

@@ -135,13 +135,14 @@ impl Volumes {
         let known = memory.capture.take();
         let volumes: Vec<_> = order.volumes.iter().map(local).collect();
         let take = move |engine: &Engine| {
-            let mut capture = known.map_or_else(|| Capture::new(engine, volumes.clone()), Ok)?;
-            match capture.take(engine, None) {
+            let mut capture =
+                known.map_or_else(|| Capture::new(engine.copies(), volumes.clone()), Ok)?;
+            match capture.take(engine.copies(), None) {
                 // The disk has failed or is full, so the copies are deleted.
                 Err(error) if error.kind() == ErrorKind::Environment => Err(error),
                 Err(error) => Ok((capture, Err(error))),
                 Ok(taken) => {
-                    engine.note_capture(&volumes, taken.at_ms)?;
+                    engine.copies().note_capture(&volumes, taken.at_ms)?;
                     Ok((capture, Ok(taken)))
                 }
             }
@@ -173,7 +174,7 @@ impl Volumes {
             async move {
                 self.send(&to, move |engine, wire| {
                     sender
-                        .replicate(engine, &capture, taken, wire)
+                        .replicate(engine.copies(), &capture, taken, wire)
                         .map(|()| sender)
                 })
                 .await

@@ -58,7 +58,8 @@ impl Volumes {
             let began = Instant::now();
             let measure = |engine: &Engine| {
                 let live = engine
-                    .volume_copies()?
+                    .copies()
+                    .list()?
                     .into_iter()
                     .filter(|copy| copy.place == Place::Live && is_named(copy));
                 Ok(live
@@ -80,18 +81,18 @@ fn is_named(copy: &StoredCopy) -> bool {
 /// What the host has.
 struct Seen {
     copies: Vec<StoredCopy>,
-    /// The result of [`Engine::fenced_volumes`].
+    /// The result of [`Volumes::fenced`].
     fenced: BTreeSet<String>,
-    /// The result of [`Engine::unleased_writers`].
+    /// The result of [`Volumes::unleased_writers`].
     unleased: BTreeMap<String, String>,
 }
 
 impl Seen {
     fn on(engine: &Engine) -> engine::Result<Seen> {
         Ok(Seen {
-            copies: engine.volume_copies()?,
-            fenced: engine.fenced_volumes()?,
-            unleased: engine.unleased_writers()?,
+            copies: engine.copies().list()?,
+            fenced: engine.volumes().fenced()?,
+            unleased: engine.volumes().unleased_writers()?,
         })
     }
 }

@@ -67,7 +67,9 @@ impl Volumes {
             let (mut sender, volumes) = self.sender(order);
             let sent = self
                 .send(&outgoing(order), move |engine, wire| {
-                    sender.send_ahead(engine, &volumes, wire).map(|()| sender)
+                    sender
+                        .send_ahead(engine.copies(), &volumes, wire)
+                        .map(|()| sender)
                 })
                 .await;
             if matches!(sent, Err(Failure::Unreachable(..))) && attempts < ATTEMPTS {
@@ -87,7 +89,7 @@ impl Volumes {
     async fn finish(self: &Arc<Self>, order: &StepOrder) -> Result<i64, Failure> {
         let (mut sender, volumes) = self.sender(order);
         self.send(&outgoing(order), move |engine, wire| {
-            sender.hand_over(engine, &volumes, wire)
+            sender.hand_over(engine.copies(), &volumes, wire)
         })
         .await
     }
@@ -148,11 +150,11 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
     };
     match request.kind() {
         _ if order.phase() == OperationPhase::Finish => {
-            engine.require_unused(&volumes).map(|()| at(0))
+            engine.copies().require_unused(&volumes).map(|()| at(0))
         }
         Promote if order.reuses_volumes => match order.phase() {
-            OperationPhase::Activate => engine.resume_volumes(&volumes, order.generation),
-            _ => engine.require_unused(&volumes),
+            OperationPhase::Activate => engine.copies().resume(&volumes, order.generation),
+            _ => engine.copies().require_unused(&volumes),
         }
         .map(|()| at(0)),
         kind if order.phase() == OperationPhase::Activate => {
@@ -162,7 +164,8 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
                 staged
             };
             engine
-                .activate_volumes(
+                .copies()
+                .activate(
                     &volumes,
                     &from,
                     order.taken_ms,
@@ -171,8 +174,8 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
                 )
                 .map(|()| at(0))
         }
-        Move => for_each(&|volume| engine.expect_volume(volume, &staged)),
-        Promote => engine.verify_replicas(&volumes).map(at),
+        Move => for_each(&|volume| engine.copies().expect_volume(volume, &staged)),
+        Promote => engine.copies().verify_replicas(&volumes).map(at),
         Restore => {
             let sources = if request.source.is_empty() {
                 volumes.clone()
@@ -192,20 +195,21 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
                     snapshot
                 },
             };
-            Ok(at(engine.stage_volumes(&restore, &staged)?.taken_ms))
+            Ok(at(engine.copies().stage(&restore, &staged)?.taken_ms))
         }
         Snapshot => {
             let limit =
                 Some(Duration::from_millis(request.max_pause_ms)).filter(|pause| !pause.is_zero());
             engine
-                .snapshot_volumes(volumes, &request.snapshot, limit)
+                .copies()
+                .snapshot(volumes, &request.snapshot, limit)
                 .map(frozen)
         }
-        RemoveSnapshot => for_each(&|volume| engine.remove_volume_copy(volume, &snapshot)),
+        RemoveSnapshot => for_each(&|volume| engine.copies().remove(volume, &snapshot)),
         Remove => for_each(&|volume| {
             [Place::Live, Place::Replica]
                 .iter()
-                .try_for_each(|place| engine.remove_volume_copy(volume, place))
+                .try_for_each(|place| engine.copies().remove(volume, place))
         }),
         ListBackups | Backup | Verify | Drill => Err(engine::Error::Invalid(
             "work on backups has only one phase".to_owned(),

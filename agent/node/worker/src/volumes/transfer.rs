@@ -233,7 +233,7 @@ impl VolumeTransfer for Receiver {
                 input: &mut BufReader::new(input),
                 output: &mut BufWriter::with_capacity(CHUNK_BYTES, output),
             };
-            let received = own.engine.receive_volumes(&volumes, &place, wire);
+            let received = own.engine.copies().receive(&volumes, &place, wire);
             own.changed.notify_one();
             received.map_err(|error| Status::failed_precondition(sys::error::chain(&error)))
         });

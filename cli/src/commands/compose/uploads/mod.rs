@@ -287,7 +287,8 @@ impl Uploads {
             })
             .collect();
         for mount in engine
-            .containers(true)?
+            .containers()
+            .list(true)?
             .into_iter()
             .flat_map(|container| container.record.mounts)
         {

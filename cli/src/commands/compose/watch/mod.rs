@@ -208,15 +208,15 @@ impl<'a> Watcher<'a> {
 
     /// Removes those images of former containers that have no name and no container now.
     fn remove_images_of(&self, former: &[Container]) -> Result<(), Failure> {
-        let present = self.engine.containers(true)?;
-        for image in self.engine.images()? {
+        let present = self.engine.containers().list(true)?;
+        for image in self.engine.images().list()? {
             let id = image.id.to_string();
             let has_it = |one: &Container| one.record.image_id == id;
             if image.references.is_empty()
                 && former.iter().any(has_it)
                 && !present.iter().any(has_it)
             {
-                self.engine.remove_image(&id, false)?;
+                self.engine.images().remove(&id, false)?;
             }
         }
         Ok(())
@@ -290,7 +290,7 @@ impl<'a> Watcher<'a> {
             let mounted = Mounted::new(self.project, &container, &rule.path);
             let mut changes: Vec<&Change> = changes.iter().collect();
             changes.retain(|change| !mounted.leads_back(&below(target, change.path())));
-            let files = self.engine.files(container.id())?;
+            let files = self.engine.containers().files(container.id())?;
             for change in &changes {
                 match change {
                     Change::Removed(path) => files.remove(&below(target, path))?,

@@ -31,9 +31,13 @@ const COLUMNS: Columns = Columns {
 /// Prints a row each for images, containers, volumes and the build cache, or a table for each.
 pub(crate) fn df(args: DfArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
-    let containers = engine.containers(true)?;
-    let images = engine.images()?;
-    let store = engine.store()?.disk_usage().map_err(engine::Error::from)?;
+    let containers = engine.containers().list(true)?;
+    let images = engine.images().list()?;
+    let store = engine
+        .images()
+        .store()?
+        .disk_usage()
+        .map_err(engine::Error::from)?;
     let writable_layers = writable_layers(&containers, &store);
     let volumes = volumes(&engine, &containers)?;
     if args.verbose {
@@ -95,7 +99,7 @@ fn volumes(engine: &Engine, containers: &[Container]) -> Result<Vec<Usage>, Fail
         bytes: taken(&volume.path),
         active: used(&volume.name),
     };
-    Ok(engine.volumes()?.iter().map(usage).collect())
+    Ok(engine.volumes().list()?.iter().map(usage).collect())
 }
 
 fn build_cache(engine: &Engine) -> Result<Vec<Usage>, Failure> {

@@ -90,8 +90,8 @@ pub(super) fn list(invocation: &Invocation) -> Result<Vec<PeriodicJob>, Failure>
     let engine = invocation.engine()?;
     let now_ms = Timestamp::now().as_millisecond();
     let mut jobs = Vec::new();
-    for volume in engine.volumes()? {
-        if let Some(known) = engine.scheduled_backups(&volume)? {
+    for volume in engine.volumes().list()? {
+        if let Some(known) = engine.backups().scheduled(&volume)? {
             let of = BackupOf::Volume(volume.name);
             let plan = &known.schedule.plan;
             jobs.extend(PeriodicJob::of_backups(&of, &known.history, plan, now_ms));
@@ -138,15 +138,18 @@ fn back_up(engine: &Engine) -> Outcome {
     let mut note = |result: Outcome| code = code.max(result.unwrap_or_else(Failure::report));
     note(
         engine
+            .backups()
             .remove_abandoned_drill()
             .map(|()| 0)
             .map_err(Failure::from),
     );
-    for volume in engine.volumes()? {
-        let done = engine.carry_out_due_backups(&volume, &mut |volume, duty, outcome| {
-            let of = BackupOf::Volume(volume.name.clone());
-            note(outcome::show(&of, duty, outcome));
-        });
+    for volume in engine.volumes().list()? {
+        let done = engine
+            .backups()
+            .carry_out_due(&volume, &mut |volume, duty, outcome| {
+                let of = BackupOf::Volume(volume.name.clone());
+                note(outcome::show(&of, duty, outcome));
+            });
         note(done.map(|()| 0).map_err(Failure::from));
     }
     Ok(code)
@@ -156,13 +159,16 @@ fn is_clean_up_due(engine: &Engine) -> Result<bool, Failure> {
     let last = HostJob::CleanUp.last_attempt(engine.config())?;
     let now_ms = Timestamp::now().as_millisecond();
     let is_recent = |last: Attempt| (0..CLEAN_UP_INTERVAL_MS).contains(&(now_ms - last.ended_ms));
-    Ok(!last.is_some_and(is_recent) || engine.missing_space(limits())? > 0)
+    Ok(!last.is_some_and(is_recent) || engine.images().missing_space(limits())? > 0)
 }
 
 fn clean_up(engine: &Engine) -> Result<(), Failure> {
     let trimmed = builder::trim_cache(engine, limits(), true);
-    let unused = engine.unused_task_images()?;
-    for image in engine.remove_old_images(&unused, &ImageUses::default(), limits())? {
+    let unused = engine.images().unused_task_images()?;
+    for image in engine
+        .images()
+        .remove_old(&unused, &ImageUses::default(), limits())?
+    {
         print(&format!(
             "Removed the unused image {:.12}\n",
             image.id.hex()

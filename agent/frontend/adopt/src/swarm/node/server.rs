@@ -76,7 +76,7 @@ impl Server<'_> {
                 .not_listening(&ports_by_service)
                 .map(Answer::NotListening),
             Request::Share { ports, is_wanted } => {
-                mesh::share(engine.node_networks(), &ports, is_wanted).map(done)
+                mesh::share(engine.networks().of_node(), &ports, is_wanted).map(done)
             }
             Request::NotForwarded { ports } => {
                 mesh::not_forwarded(&ports).map(Answer::NotForwarded)
@@ -120,7 +120,8 @@ impl Server<'_> {
             listens,
             volumes: volumes::survey(docker, engine)?,
             volumes_in_mini: engine
-                .volumes()?
+                .volumes()
+                .list()?
                 .into_iter()
                 .map(|volume| volume.name)
                 .collect(),
@@ -156,7 +157,7 @@ impl Server<'_> {
         &self,
         ports_by_service: &BTreeMap<String, BTreeSet<u16>>,
     ) -> Result<Option<String>> {
-        let running = self.context.engine.containers(false)?;
+        let running = self.context.engine.containers().list(false)?;
         Ok(running.iter().find_map(|container| {
             let expected = ports_by_service.get(service_of(container)?)?;
             ports::missing(container, expected)
@@ -221,9 +222,9 @@ impl Server<'_> {
 
     fn writer(&self, attempt: &str, stacks: &BTreeSet<String>) -> Result<Option<String>> {
         let engine = &self.context.engine;
-        let mut copies = engine.volumes()?;
+        let mut copies = engine.volumes().list()?;
         copies.retain(|copy| is_from(&copy.labels, attempt));
-        let running = engine.containers(false)?;
+        let running = engine.containers().list(false)?;
         let writer = running.iter().find(|container| {
             written::is_task_of(stacks, container)
                 || copies.iter().any(|copy| writes_to(container, &copy.name))
@@ -240,7 +241,7 @@ impl Server<'_> {
         self.lock()?;
         let engine = &self.context.engine;
         let mut kept = volumes::release(engine, attempt, completed)?;
-        for volume in engine.volumes()? {
+        for volume in engine.volumes().list()? {
             let is_of_stack = stacks
                 .iter()
                 .any(|stack| volume.name.starts_with(&format!("{stack}_")));

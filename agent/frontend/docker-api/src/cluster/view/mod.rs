@@ -118,7 +118,7 @@ async fn locate(managers: &Managers, call: &mut Call, name: &str) -> Result<Opti
     let wanted = name.to_owned();
     // A name that is ambiguous here, or whose record is damaged, must not lead to another node.
     let is_local = call.blocking(move |engine, _| {
-        let found = engine.container(&wanted);
+        let found = engine.containers().get(&wanted);
         Ok(!found.is_err_and(|error| error.kind() == engine::ErrorKind::NotFound))
     });
     if is_local.await? {

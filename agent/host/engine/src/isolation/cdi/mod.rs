@@ -16,7 +16,7 @@ use spec::environment;
 use sys::files::names;
 
 use crate::error::{Error, Result};
-use crate::host;
+use crate::isolation::devices;
 use crate::oci::devices::Device;
 
 /// Directories of CDI files. Files in the first one take precedence.
@@ -282,7 +282,7 @@ impl DeviceNode {
             },
             _ => {
                 let source = self.host_path.as_ref().unwrap_or(&self.path);
-                host::one_device(source, self.path.clone(), access)?
+                devices::one_device(source, self.path.clone(), access)?
             }
         };
         device.mode = self.file_mode.map_or(device.mode, |mode| mode & 0o7777);

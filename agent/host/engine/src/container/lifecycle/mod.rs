@@ -1,0 +1,14 @@
+//! The life of a container: creation, start, changes, stop, restart and removal.
+
+pub(crate) mod boot;
+pub(crate) mod change;
+pub(crate) mod connect;
+pub(crate) mod create;
+pub(crate) mod handover;
+pub(crate) mod launch;
+pub(crate) mod remove;
+pub(crate) mod start;
+pub(crate) mod stop;
+#[cfg(test)]
+mod tests;
+pub(crate) mod update;

@@ -1,0 +1,367 @@
+//! Proves a backup by using it: starts a copy of the service's container on the restored files.
+//!
+//! That container has no network, and nothing of the host that it could write to. It runs under a
+//! lease, so it ends if this process dies, and [`Backups::remove_abandoned_drill`] removes the rest.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Stdio as Stream;
+use std::time::{Duration, Instant};
+
+use spec::ContainerConfig;
+use spec::backup::{Action, Cause, Duty, Failure, Outcome, Restore, Wanted};
+use spec::health::HealthCheck;
+use spec::mode::PullPolicy;
+use spec::mount::{MountSource, MountSpec, is_system_path};
+use spec::network::NetworkAttach;
+use spec::volume::VolumeSpec;
+use sys::files::Durable;
+
+use super::job::{Cancellation, POLL_INTERVAL, Protected, Turn, directory};
+use crate::base::Base;
+use crate::container::{Containers, Logs};
+use crate::copies::handle::{Backups, Copies};
+use crate::copies::store::Place;
+use crate::error::{Error, ErrorKind, Result};
+use crate::record::health::HealthStatus;
+use crate::record::request::{ExecSpec, LogOptions, RunSpec, Stdio};
+use crate::record::{Container, Mount, MountKind, Record};
+use crate::state::json;
+use crate::state::private::private_directory;
+use crate::volume::{Volume, Volumes};
+
+/// The name of the container. A host has one drill at a time.
+const NAME: &str = "mini-drill";
+
+/// The label that tells it from a person's container with that name. Its value names the volume.
+const LABEL: &str = "mini.drill";
+
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// How long a container without a health check must run to pass a drill that has no check.
+const SETTLE_TIME: Duration = Duration::from_secs(5);
+const UNCHECKED_PATIENCE: Duration = Duration::from_secs(60);
+
+const LEASE_TIME: Duration = Duration::from_secs(30);
+
+impl Backups<'_> {
+    /// Tries out the last backup of the first volume. The others are those with backups that its
+    /// service also writes to. The volumes themselves are not touched.
+    pub fn drill(&self, volumes: &[Protected], cancellation: &Cancellation) -> Outcome {
+        let turn = Turn::wait(self.base, &volumes[..1], cancellation)?;
+        let path = self.base.layout.drill_lock();
+        let locked = sys::lock::open(&path).and_then(sys::lock::Lock::wait);
+        let _lock = locked.map_err(Error::io("lock", &path))?;
+        let outcome = self.remove_drill().map_err(Failure::from).and_then(|()| {
+            let outcome = self.try_out(volumes, &turn);
+            let removed = self.remove_drill();
+            outcome.and_then(|report| Ok(removed.map(|()| report)?))
+        });
+        self.record(&volumes[0], Duty::Drill, outcome)
+    }
+
+    /// Removes the container and the files of a drill whose process was killed.
+    pub fn remove_abandoned_drill(&self) -> Result<()> {
+        if !json::exists(&self.base.layout.drill())? && !self.base.layout.name(NAME).is_symlink() {
+            return Ok(());
+        }
+        let path = self.base.layout.drill_lock();
+        let locked = sys::lock::open(&path).and_then(sys::lock::Lock::attempt);
+        let lock = locked.map_err(Error::io("lock", &path))?;
+        lock.map_or(Ok(()), |_lock| self.remove_drill())
+    }
+
+    fn remove_drill(&self) -> Result<()> {
+        match Containers::new(self.base).get(NAME) {
+            Ok(found) if found.record.labels.contains_key(LABEL) => {
+                Containers::new(self.base).remove(found.id(), true, true)?;
+            }
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+        json::remove_tree(&self.base.layout.drill())
+    }
+
+    fn try_out(&self, volumes: &[Protected], turn: &Turn) -> Outcome {
+        let first = &volumes[0];
+        let writers = self.writers_of(&first.volume)?;
+        let original = writers.first().ok_or_else(|| {
+            failure("no container writes to it, so its image is unknown; start its service first")
+        })?;
+        let timeout = first.plan.drill.timeout.unwrap_or(DEFAULT_TIMEOUT);
+        let mut spec = self.isolated_copy(&original.record, volumes, timeout)?;
+        spec.container.labels = BTreeMap::from([(LABEL.to_owned(), first.volume.name.clone())]);
+        let copy = Containers::new(self.base).create(&spec)?;
+
+        let report = self.fill_copy(first, &original.record, &copy.record, turn)?;
+        for other in &volumes[1..] {
+            if scratch_for(&other.volume, &original.record, &copy.record).is_some() {
+                self.fill_copy(other, &original.record, &copy.record, turn)?;
+            }
+        }
+        let trial = Trial {
+            base: self.base,
+            id: copy.id(),
+            turn,
+            began: Instant::now(),
+            timeout,
+        };
+        trial.renew_lease()?;
+        Containers::new(self.base).start(copy.id(), Stdio::Detached)?;
+        trial.pass(first.plan.drill.check.as_deref())?;
+        Ok(report)
+    }
+
+    /// Returns the request for a container that runs the same program, but can't reach anything.
+    fn isolated_copy(
+        &self,
+        original: &Record,
+        restored: &[Protected],
+        timeout: Duration,
+    ) -> Result<RunSpec> {
+        let directory = self.base.layout.drill();
+        private_directory(&directory).map_err(Error::io("make", &directory))?;
+        // The configuration of a container is written beside its secret variables.
+        let secret_env = original.spec.secret_env.as_ref().map(|theirs| {
+            let path = directory.join("variables.json");
+            let variables = json::read_text(theirs)?.ok_or_else(|| {
+                Error::Refused("its task has ended, so its secrets are gone".to_owned())
+            })?;
+            json::write_bytes(&path, variables.as_bytes(), Durable::No).map(|()| path)
+        });
+        let restored_part = |mount: &Mount| {
+            let mut parts = restored.iter().flat_map(Protected::parts);
+            parts.find_map(|(_, volume)| volume.part_in(mount))
+        };
+        let mounts = original.mounts.iter();
+        let mounts =
+            mounts.filter_map(|mount| isolated_mount(original, mount, restored_part(mount)));
+        // Until it is healthy for the first time, no failure counts.
+        let health = original.health.clone().map(|check| HealthCheck {
+            start_period: Some(timeout),
+            start_interval: Some(Duration::from_millis(500)),
+            ..check
+        });
+        let theirs = original.spec.container.clone();
+        Ok(RunSpec {
+            container: ContainerConfig {
+                image: original.image_id.clone(),
+                env: original.process.env.clone(),
+                mounts: mounts.collect(),
+                health: health
+                    .filter(|check| check.command().is_some())
+                    .or(theirs.health.clone()),
+                privileged: false,
+                devices: Vec::new(),
+                sysctls: Vec::new(),
+                pid: Default::default(),
+                ipc: Default::default(),
+                log: Default::default(),
+                discard_logs: false,
+                ..theirs
+            },
+            name: Some(NAME.to_owned()),
+            pull: PullPolicy::Never,
+            networks: vec![NetworkAttach::None],
+            secret_env: secret_env.transpose()?,
+            lease_file: Some(directory.join("lease")),
+            userns: original.spec.userns,
+            runtime: original.spec.runtime.clone(),
+            ..RunSpec::default()
+        })
+    }
+
+    /// Restores the last backup of a volume into the scratch volumes that stand for its parts.
+    fn fill_copy(&self, of: &Protected, original: &Record, copy: &Record, turn: &Turn) -> Outcome {
+        let mut targets = Vec::new();
+        for (path, volume) in of.parts() {
+            if let Some(name) = scratch_for(volume, original, copy) {
+                let parent = Copies::new(self.base)
+                    .directory_of(&Volumes::new(self.base).get(name)?, &Place::Live)?;
+                targets.push(directory(path, parent));
+            }
+        }
+        let request = Restore {
+            wanted: Wanted::Latest,
+            targets,
+            ignores_mounts: false,
+        };
+        self.run_job(of, Action::Restore(request), turn)
+    }
+}
+
+/// Replaces a mount by one through which nothing of the host can be changed; `None` leaves it out.
+/// If it shows a volume that is restored, `restored_part` says which part.
+fn isolated_mount(
+    original: &Record,
+    mount: &Mount,
+    restored_part: Option<PathBuf>,
+) -> Option<MountSpec> {
+    let volume = |name, nocopy| MountSource::Volume {
+        name,
+        nocopy,
+        made: VolumeSpec::default(),
+    };
+    let mut isolated = MountSpec {
+        source: volume(None, false),
+        target: mount.target.clone(),
+        read_only: mount.read_only,
+        propagation: None,
+        subpath: None,
+    };
+    match &mount.kind {
+        MountKind::Tmpfs { .. } => {
+            let mut requested = original.spec.container.mounts.iter();
+            return requested.find(|one| one.target == mount.target).cloned();
+        }
+        MountKind::Volume { name, .. } if mount.read_only => {
+            isolated.source = volume(Some(name.clone()), true);
+            isolated.subpath.clone_from(&mount.subpath);
+        }
+        _ if restored_part.is_some() && !mount.read_only => {
+            isolated.source = volume(None, true);
+            isolated.subpath = restored_part.filter(|part| !part.as_os_str().is_empty());
+        }
+        MountKind::Volume { .. } => {}
+        // A read-only mount would not keep it from using a socket or a device.
+        MountKind::Bind { source, .. } if !source.is_file() && !is_plain_directory(source) => {
+            return None;
+        }
+        MountKind::Bind { source, recursive } if mount.read_only || source.is_file() => {
+            isolated.read_only = true;
+            isolated.source = MountSource::Bind {
+                source: source.clone(),
+                create: false,
+                recursive: *recursive,
+            };
+        }
+        MountKind::Bind { .. } => {}
+    }
+    Some(isolated)
+}
+
+fn is_plain_directory(path: &Path) -> bool {
+    path.is_dir() && !is_system_path(path)
+}
+
+/// Returns the name of the volume that the copy has in place of one that the original writes to.
+fn scratch_for<'a>(volume: &Volume, original: &Record, copy: &'a Record) -> Option<&'a str> {
+    let mut mounts = original.mounts.iter();
+    let theirs = mounts.find(|mount| !mount.read_only && volume.part_in(mount).is_some())?;
+    let ours = copy
+        .mounts
+        .iter()
+        .find(|mount| mount.target == theirs.target)?;
+    match &ours.kind {
+        MountKind::Volume { name, anonymous } if *anonymous => Some(name),
+        _ => None,
+    }
+}
+
+fn failure(message: impl Into<String>) -> Failure {
+    Failure::new(Cause::Other, message)
+}
+
+/// The running container of a drill.
+struct Trial<'a> {
+    base: &'a Base,
+    id: &'a str,
+    turn: &'a Turn,
+    began: Instant,
+    timeout: Duration,
+}
+
+impl Trial<'_> {
+    /// Waits until it is healthy, and then runs the `check`.
+    fn pass(&self, check: Option<&str>) -> Result<(), Failure> {
+        let has_health_check = loop {
+            let container = self.tick("become healthy")?;
+            let health = container.record.health.as_ref();
+            let status = container.state.health.map(|health| health.status);
+            if health.and_then(HealthCheck::command).is_none() {
+                if check.is_some() || self.began.elapsed() > SETTLE_TIME {
+                    break false;
+                }
+            } else if status == Some(HealthStatus::Healthy) {
+                break true;
+            }
+        };
+        let Some(check) = check else {
+            return Ok(());
+        };
+        while let Some(why) = self.run_check(check)? {
+            // Without a health check, nothing says when the program is ready.
+            let patience = UNCHECKED_PATIENCE.min(self.timeout / 2);
+            if has_health_check || self.began.elapsed() > patience {
+                return Err(failure(format!("its check has failed {why}")));
+            }
+            std::thread::sleep(5 * POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Returns why the check has failed; `None` if it has passed.
+    fn run_check(&self, script: &str) -> Result<Option<String>, Failure> {
+        self.tick("pass its check")?;
+        let spec = ExecSpec {
+            command: ["/bin/sh", "-c", script].map(str::to_owned).into(),
+            ..ExecSpec::default()
+        };
+        let mut command = Containers::new(self.base).exec_command(self.id, &spec)?;
+        command
+            .stdin(Stream::null())
+            .stdout(Stream::null())
+            .stderr(Stream::piped());
+        let child = command
+            .spawn()
+            .map_err(Error::io("run the check in", NAME))?;
+        // If we give up, it ends with the container.
+        let waiting = std::thread::spawn(move || sys::program::finish(child));
+        while !waiting.is_finished() {
+            self.tick("pass its check")?;
+        }
+        let output = waiting.join().expect("waiting doesn't panic");
+        let output = output.map_err(Error::io("run the check in", NAME))?;
+        let said = String::from_utf8_lossy(&output.stderr);
+        let said = said.trim().lines().last().unwrap_or_default();
+        let why = format!("({}) {said:.300}", output.status);
+        Ok((!output.status.success()).then(|| why.trim_end().to_owned()))
+    }
+
+    /// Waits a moment. Fails if the container has ended, or is out of time to reach its `goal`.
+    fn tick(&self, goal: &str) -> Result<Container, Failure> {
+        self.turn.check()?;
+        self.renew_lease()?;
+        std::thread::sleep(POLL_INTERVAL);
+        let container = Containers::new(self.base).get(self.id)?;
+        let what = if !container.is_alive() {
+            let code = container.state.exit_code.unwrap_or(-1);
+            format!("has exited with code {code}")
+        } else if self.began.elapsed() > self.timeout {
+            format!("did not {goal} within {:?}", self.timeout)
+        } else {
+            return Ok(container);
+        };
+        let last_words = self.last_words();
+        Err(failure(format!("its container {what}{last_words}")))
+    }
+
+    fn renew_lease(&self) -> Result<()> {
+        let path = self.base.layout.drill().join("lease");
+        sys::lease::write(&path, sys::lease::now() + LEASE_TIME).map_err(Error::io("write", &path))
+    }
+
+    fn last_words(&self) -> String {
+        let options = LogOptions {
+            tail: Some(1),
+            ..LogOptions::default()
+        };
+        let mut text = String::new();
+        // The failure is reported without it if the log can't be read.
+        let _ = Logs::new(self.base).read(self.id, &options, &mut |entry| {
+            text = format!(": {:.300}", String::from_utf8_lossy(entry.bytes).trim());
+            true
+        });
+        text
+    }
+}

@@ -1,0 +1,200 @@
+//! Makes, lists and reads back the backups of volumes.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use spec::backup::{Action, Consent, Duty, Failure, Outcome, Report, Save};
+use sys::error::chain;
+
+use super::job::{Cancellation, POLL_INTERVAL, Protected, Turn, directory};
+use crate::copies::capture::{Capture, Taken};
+use crate::copies::handle::{Backups, Copies};
+use crate::copies::store::{Place, now_ms, refusal};
+use crate::error::{Error, ErrorKind, Result};
+use crate::state::lock::Lock;
+use crate::volume::Volume;
+
+/// The result of backing up some volumes.
+pub struct BackedUp {
+    /// The outcomes, one for each volume.
+    pub outcomes: Vec<Outcome>,
+    /// How long containers were frozen.
+    pub paused: Duration,
+}
+
+/// The files of some volumes, which show one instant and don't change.
+struct Still {
+    taken: Taken,
+    /// The ID of each volume, and the directory that has its `_data`.
+    directories: Vec<(String, PathBuf)>,
+    _capture: Option<Capture>,
+    _locks: Vec<Lock>,
+}
+
+impl Backups<'_> {
+    /// Backs up volumes as they are at one instant. Each has an outcome of its own. A `consent` is
+    /// about the first one.
+    ///
+    /// A `lent` capture that has all the volumes is used in place of a new one, which saves its
+    /// room on the disk. It is dropped if the disk fails.
+    pub fn back_up(
+        &self,
+        volumes: &[Protected],
+        consent: Option<Consent>,
+        lent: &mut Option<Capture>,
+        cancellation: &Cancellation,
+    ) -> BackedUp {
+        let mut paused = Duration::ZERO;
+        let mut upload = || -> Result<Vec<Outcome>, Failure> {
+            let turn = Turn::wait(self.base, volumes, cancellation)?;
+            let consent_of = |index| consent.filter(|_| index == 0);
+            // Containers are not frozen again and again for a destination that is still unusable.
+            let probe = |(index, one): (usize, &Protected)| match one.history.error.as_str() {
+                "" => Ok(Report::default()),
+                _ => self.run_job(one, Action::Probe(consent_of(index)), &turn),
+            };
+            let probed: Vec<Outcome> = volumes.iter().enumerate().map(probe).collect();
+            if probed.iter().all(Result::is_err) {
+                return Ok(probed);
+            }
+            let _copies = self.wait_for_others(&turn)?;
+            turn.check()?;
+            let still = self.hold_still(volumes, lent)?;
+            paused = still.taken.paused;
+            let save = |(index, probed): (usize, Outcome)| {
+                probed.and_then(|_| self.save(&volumes[index], &still, consent_of(index), &turn))
+            };
+            Ok(probed.into_iter().enumerate().map(save).collect())
+        };
+        let outcomes = upload().unwrap_or_else(|failure| vec![Err(failure); volumes.len()]);
+        let record = |(one, outcome)| self.record(one, Duty::BackUp, outcome);
+        BackedUp {
+            outcomes: volumes.iter().zip(outcomes).map(record).collect(),
+            paused,
+        }
+    }
+
+    /// Backups run one at a time, so that the disk holds one set of copies. But a slow store must
+    /// not keep all others from getting theirs, so the wait is limited.
+    fn wait_for_others(&self, turn: &Turn) -> Result<Option<sys::lock::Lock>> {
+        const PATIENCE: Duration = Duration::from_secs(15 * 60);
+        let path = self.base.layout.backup_lock();
+        let began = Instant::now();
+        loop {
+            let lock = sys::lock::open(&path).and_then(sys::lock::Lock::attempt);
+            let lock = lock.map_err(Error::io("lock", &path))?;
+            if lock.is_some() || began.elapsed() > PATIENCE || turn.check().is_err() {
+                return Ok(lock);
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    fn hold_still(&self, protected: &[Protected], lent: &mut Option<Capture>) -> Result<Still> {
+        let parts = protected.iter().flat_map(Protected::parts);
+        let volumes: Vec<Volume> = parts.map(|(_, volume)| volume.clone()).collect();
+        let take = |capture: &mut Capture| -> Result<Still> {
+            Ok(Still {
+                taken: capture.take(Copies::new(self.base), None)?,
+                directories: capture.directories(),
+                _capture: None,
+                _locks: Vec::new(),
+            })
+        };
+        let captured = match lent.as_mut().filter(|capture| capture.has_all(&volumes)) {
+            Some(capture) => take(capture),
+            None => {
+                Capture::new(Copies::new(self.base), volumes.clone()).and_then(|mut capture| {
+                    let mut still = take(&mut capture)?;
+                    still._capture = Some(capture);
+                    Ok(still)
+                })
+            }
+        };
+        match captured {
+            Err(error) if error.kind() == ErrorKind::Environment => {
+                let has_room = Copies::new(self.base).has_room_for_copies();
+                lent.take();
+                // The files of a directory are not where a backup looks for those of a volume.
+                if has_room || volumes.iter().any(|volume| volume.directory().is_some()) {
+                    return Err(error);
+                }
+                self.keep_stopped(&volumes, &error)
+            }
+            captured => captured,
+        }
+    }
+
+    /// Keeps the containers of volumes stopped, and fails if one runs. Without a copy, the files
+    /// only show one instant if nothing writes to them.
+    fn keep_stopped(&self, volumes: &[Volume], cause: &Error) -> Result<Still> {
+        let (locks, running) = Copies::new(self.base).block_starts(volumes)?;
+        let names: Vec<String> = running.into_iter().map(|record| record.name).collect();
+        if !names.is_empty() {
+            let why = format!(
+                "its disk takes no copy of it ({}); make room, or run `minictl stop {}` to back it up without one",
+                chain(cause),
+                names.join(" ")
+            );
+            return Err(refusal("back up", &volumes[0], why));
+        }
+        let live = |volume: &Volume| {
+            Ok((
+                volume.id(),
+                Copies::new(self.base).directory_of(volume, &Place::Live)?,
+            ))
+        };
+        Ok(Still {
+            taken: Taken {
+                at_ms: now_ms(),
+                ..Taken::default()
+            },
+            directories: volumes.iter().map(live).collect::<Result<_>>()?,
+            _capture: None,
+            _locks: locks,
+        })
+    }
+
+    fn save(
+        &self,
+        of: &Protected,
+        still: &Still,
+        consent: Option<Consent>,
+        turn: &Turn,
+    ) -> Outcome {
+        let source = |(path, volume): (_, &Volume)| {
+            let found = still.directories.iter().find(|(id, _)| *id == volume.id());
+            directory(path, found.expect("every part is held still").1.clone())
+        };
+        let request = Save {
+            sources: of.parts().map(source).collect(),
+            taken_ms: still.taken.at_ms,
+            consent,
+        };
+        self.run_job(of, Action::Save(request), turn)
+    }
+
+    /// Lists the backups of all volumes that have had the name of this one.
+    pub fn list(&self, of: &Protected) -> Outcome {
+        self.run_job(of, Action::List, &Turn::default())
+    }
+
+    /// Finds out whether a backup could be made, without making one.
+    pub fn probe(&self, of: &Protected) -> Outcome {
+        let outcome = self.run_job(of, Action::Probe(None), &Turn::default());
+        self.record(of, Duty::Probe, outcome)
+    }
+
+    /// Checks that all backups of a volume are complete, and reads some
+    /// [parts](spec::backup::PARTS) of their data.
+    pub fn read_back(
+        &self,
+        of: &Protected,
+        parts: Vec<u32>,
+        cancellation: &Cancellation,
+    ) -> Outcome {
+        let turn = Turn::wait(self.base, std::slice::from_ref(of), cancellation)?;
+        let outcome = self.run_job(of, Action::ReadBack(parts), &turn);
+        self.record(of, Duty::ReadBack, outcome)
+    }
+}

@@ -1,0 +1,36 @@
+//! Copies of volumes: snapshots, replicas of other hosts' volumes, and backups.
+//!
+//! A copy has the layout of a volume, and lies beside the volumes under a name that none can have.
+//! So one rename makes a copy the volume, or the volume a copy, and a crash leaves one or the
+//! other. Data that a container may have written is never deleted: it becomes a snapshot.
+//!
+//! ```text
+//! volumes/NAME/                  volume.json, _data; backup.json if this host schedules backups;
+//!                                `captured` if it is replicated
+//! volumes/_snapshot-ID-NAME/     the same, and copy.json: the instant that it shows, its checksum
+//! volumes/_replica-ID/           the same; `changes` and next.json while it is being updated
+//! volumes/_staged-ID-OPERATION/  what a move or a restore in a cluster is about to use
+//! volumes/.RANDOM/               a draft, which is removed if its process dies
+//! ```
+
+mod backup;
+mod capture;
+mod freeze;
+pub(crate) mod handle;
+mod replace;
+mod replica;
+mod restore;
+mod snapshot;
+mod store;
+#[cfg(test)]
+mod tests;
+mod transfer;
+
+pub use backup::{
+    BackedUp, BackupSchedule, CancelOnDrop, Cancellation, NestedVolume, Protected, ScheduledBackups,
+};
+pub use capture::{Capture, Taken};
+pub use restore::{Download, Fetched, Restore};
+pub use snapshot::snapshot_name;
+pub use store::{CopyInfo, Origin, Place, StoredCopy};
+pub use transfer::{Sender, Wire};

@@ -1,0 +1,354 @@
+//! Makes a copy the volume, and the volume a copy.
+
+use std::path::Path;
+
+use mirror::{Mirror, Pass};
+use rustix::fs::RenameFlags;
+use sys::files::Durable;
+
+use super::backup::SCHEDULE;
+use super::restore::{Fetched, Restore};
+use super::snapshot::snapshot_name;
+use super::store::{
+    CopyInfo, DATA, Draft, Origin, Place, now_ms, read_info, refusal, sync_file_system, write_info,
+};
+use crate::copies::handle::Copies;
+use crate::error::{Error, Result};
+use crate::events::{self, Event};
+use crate::state::json;
+use crate::state::lock::Lock;
+use crate::volume::{self, INCOMPLETE, RESTORING, Volume, Volumes};
+
+const BEFORE_RESTORE: &str = "before-restore-";
+
+/// The file in the directory of a live volume that has the instant of the last capture for its
+/// replicas.
+const CAPTURED: &str = "captured";
+
+impl Copies<'_> {
+    /// Replaces the files of volumes, or creates the volumes. What they had is kept as a snapshot.
+    /// Returns the instant that they show now.
+    ///
+    /// # Errors
+    /// A container runs with one of them, or a source is missing or damaged. Nothing has changed.
+    pub fn restore(&self, restore: &Restore) -> Result<i64> {
+        let volumes = restore.volumes();
+        drop(self.require_stopped("restore", &volumes)?);
+        let (drafts, fetched) = self.fetch(restore)?;
+        let _locks = self.require_stopped("restore", &volumes)?;
+        let replaced = replaced(&volumes);
+        for (volume, draft) in volumes.iter().zip(&drafts) {
+            if self.is_replacement(volume)? {
+                refuse_mounts(volume, &self.directory_of(volume, &Place::Live)?)?;
+            }
+            // If `install` is interrupted, the draft must not pass for the old files.
+            let info = CopyInfo {
+                live_generation: self.generation(volume)?,
+                ..CopyInfo::default()
+            };
+            write_info(&draft.directory, &info)?;
+            json::write_bytes(&draft.directory.join(RESTORING), &[], Durable::Yes)?;
+        }
+        for (volume, draft) in volumes.iter().zip(&drafts) {
+            self.install(volume, &draft.directory, &replaced)?;
+        }
+        for volume in &volumes {
+            let mark = self.directory_of(volume, &Place::Live)?.join(RESTORING);
+            json::remove(&mark)?;
+            json::sync_parent(&mark)?;
+        }
+        Ok(fetched.taken_ms)
+    }
+
+    /// Keeps containers from starting with a volume that the caller is filling, even after a
+    /// reboot. They fail with the reason `why`. `None` lets them start again.
+    pub fn set_volume_incomplete(&self, name: &str, why: Option<&str>) -> Result<()> {
+        let mark = self
+            .directory_of(&Volumes::new(self.base).get(name)?, &Place::Live)?
+            .join(INCOMPLETE);
+        match why {
+            Some(why) => json::write_bytes(&mark, why.as_bytes(), Durable::Yes),
+            None => json::remove(&mark).and_then(|()| json::sync_parent(&mark)),
+        }
+    }
+
+    /// The first half of a restore, for [`Copies::activate`]. Containers may run.
+    pub fn stage(&self, restore: &Restore, place: &Place) -> Result<Fetched> {
+        let (drafts, fetched) = self.fetch(restore)?;
+        for (volume, draft) in restore.volumes().iter().zip(drafts) {
+            self.remove(volume, place)?;
+            self.rename_copy(
+                &draft.directory,
+                &self.directory_of(volume, place)?,
+                RenameFlags::NOREPLACE,
+            )?;
+        }
+        Ok(fetched)
+    }
+
+    /// Makes copies that show the instant `taken_ms` the volumes, in a new `generation`. What these
+    /// had is kept as a snapshot.
+    /// Calling it again for the same operation completes it, or does nothing.
+    pub fn activate(
+        &self,
+        volumes: &[Volume],
+        from: &Place,
+        taken_ms: i64,
+        operation: &str,
+        generation: u64,
+    ) -> Result<()> {
+        let stored = self.list()?;
+        let mut pending = Vec::new();
+        for volume in volumes {
+            let copy = self.directory_of(volume, from)?;
+            let mut own = stored
+                .iter()
+                .filter(|copy| copy.volume.id() == volume.id() && copy.info.operation == operation);
+            if let Some(found) = own.find(|copy| matches!(copy.place, Place::Snapshot(_))) {
+                // `install` was interrupted between its renames.
+                self.rename_copy(
+                    &self.directory_of(volume, &found.place)?,
+                    &copy,
+                    RenameFlags::NOREPLACE,
+                )?;
+            }
+            let is_done =
+                read_info(&self.directory_of(volume, &Place::Live)?)?.operation == operation;
+            pending.extend((!is_done).then(|| volume.clone()));
+        }
+        let _locks = self.require_stopped("replace", &pending)?;
+        let copies = self.open_copies(&pending, from)?;
+        for (volume, copy) in pending.iter().zip(&copies) {
+            if copy.info.taken_ms != taken_ms || taken_ms == 0 {
+                return Err(refusal(
+                    "replace",
+                    volume,
+                    "its copy has changed since it was checked",
+                ));
+            }
+            self.is_replacement(volume)?;
+            write_info(
+                &copy.directory,
+                &CopyInfo {
+                    operation: operation.to_owned(),
+                    live_generation: generation,
+                    ..copy.info.clone()
+                },
+            )?;
+        }
+        let replaced = replaced(volumes);
+        pending
+            .iter()
+            .zip(&copies)
+            .try_for_each(|(volume, copy)| self.install(volume, &copy.directory, &replaced))
+    }
+
+    /// Lets volumes that this host was about to give up begin a new `generation`.
+    ///
+    /// # Errors
+    /// A container runs with one of them, or the host no longer has it.
+    pub fn resume(&self, volumes: &[Volume], generation: u64) -> Result<()> {
+        let _locks = self.require_stopped("use", volumes)?;
+        for volume in volumes {
+            self.live(volume)?
+                .ok_or_else(|| refusal("use", volume, "it is no longer on this host"))?;
+        }
+        for volume in volumes {
+            let live = self.directory_of(volume, &Place::Live)?;
+            let info = CopyInfo {
+                live_generation: generation,
+                ..read_info(&live)?
+            };
+            write_info(&live, &info)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a container runs with one of the volumes that another host is about to take over.
+    pub fn require_unused(&self, volumes: &[Volume]) -> Result<()> {
+        self.require_stopped("give up", volumes).map(drop)
+    }
+
+    /// The generation of a live volume; 0 if this host doesn't have it.
+    pub(super) fn generation(&self, volume: &Volume) -> Result<u64> {
+        Ok(read_info(&self.directory_of(volume, &Place::Live)?)?.live_generation)
+    }
+
+    /// Notes the instant of a capture for replicas. If the clock has gone back since the last one,
+    /// the volumes begin a new generation, so that their older replicas don't pass for newer ones.
+    pub fn note_capture(&self, volumes: &[Volume], at_ms: i64) -> Result<()> {
+        for volume in volumes {
+            let live = self.directory_of(volume, &Place::Live)?;
+            let note = live.join(CAPTURED);
+            // If a power cut has left it empty, the last capture may have been at any time.
+            let last_ms = json::read_text(&note)?.map(|text| text.parse().unwrap_or(i64::MAX));
+            if last_ms.is_some_and(|last_ms| last_ms > at_ms) {
+                let mut info = read_info(&live)?;
+                info.live_generation += 1;
+                write_info(&live, &info)?;
+            }
+            json::write(&note, &at_ms, Durable::No)?;
+        }
+        Ok(())
+    }
+
+    /// Whether this host has the volume. Fails if another one has its name.
+    fn is_replacement(&self, volume: &Volume) -> Result<bool> {
+        match volume::get(&self.base.layout.volumes(), &volume.name)? {
+            Some(other) if other.id() != volume.id() => Err(refusal(
+                "replace",
+                volume,
+                "this host has another volume with that name",
+            )),
+            found => Ok(found.is_some()),
+        }
+    }
+
+    fn install(&self, volume: &Volume, copy: &Path, replaced: &CopyInfo) -> Result<()> {
+        if let Some(directory) = volume.directory() {
+            return self.install_in(directory, volume, copy, replaced);
+        }
+        let live = self.directory_of(volume, &Place::Live)?;
+        if !self.is_replacement(volume)? {
+            self.rename_copy(copy, &live, RenameFlags::NOREPLACE)?;
+            events::record(self.base, Event::volume("create", &volume.name));
+            return Ok(());
+        }
+        refuse_mounts(volume, &live)?;
+        json::remove(&copy.join(SCHEDULE))?;
+        sys::files::if_there(std::fs::hard_link(live.join(SCHEDULE), copy.join(SCHEDULE)))
+            .map_err(Error::io("copy", live.join(SCHEDULE)))?;
+        // The old files go straight from the name of the volume to that of a snapshot.
+        let kept = self.directory_of(
+            volume,
+            &Place::Snapshot(snapshot_name(BEFORE_RESTORE, replaced.taken_ms)),
+        )?;
+        write_info(&live, replaced)?;
+        self.rename_copy(copy, &kept, RenameFlags::NOREPLACE)?;
+        self.rename_copy(&kept, &live, RenameFlags::EXCHANGE)
+    }
+
+    /// Fills the directory that a volume stands for. That may be on another disk than the copy, so
+    /// no rename can do it, and a mark keeps containers away until it is complete.
+    fn install_in(
+        &self,
+        directory: &Path,
+        volume: &Volume,
+        copy: &Path,
+        replaced: &CopyInfo,
+    ) -> Result<()> {
+        let failed = |error| Error::io("restore", directory)(error);
+        std::fs::create_dir_all(directory).map_err(failed)?;
+        if let Some(target) = runtime::mount_inside(directory).map_err(failed)? {
+            return Err(mounted(volume, &target));
+        }
+        let live = self.directory_of(volume, &Place::Live)?;
+        let mut _lock = None;
+        if !self.is_replacement(volume)? {
+            let draft = Draft::new(self.base, volume)?;
+            draft.publish(self.base, &CopyInfo::default(), &live)?;
+            events::record(self.base, Event::volume("create", &volume.name));
+            _lock = self
+                .require_stopped("restore", std::slice::from_ref(volume))?
+                .pop();
+        }
+        if directory.read_dir().map_err(failed)?.next().is_some() {
+            let kept = Place::Snapshot(snapshot_name(BEFORE_RESTORE, replaced.taken_ms));
+            let draft = Draft::new(self.base, volume)?;
+            let copied = Mirror::new(draft.data()).update(directory, Pass::Last);
+            copied.map_err(Error::io("keep a copy of", directory))?;
+            sync_file_system(&draft.directory)?;
+            draft.publish(self.base, replaced, &self.directory_of(volume, &kept)?)?;
+        }
+        let mark = live.join(RESTORING);
+        json::write_bytes(&mark, &[], Durable::Yes)?;
+        let filled = Mirror::new(directory.to_owned()).update(&copy.join(DATA), Pass::Last);
+        filled.map_err(failed)?;
+        sync_file_system(directory)?;
+        // A caller that has marked the copy removes the mark when all its volumes are restored.
+        if !json::exists(&copy.join(RESTORING))? {
+            json::remove(&mark)?;
+        }
+        write_info(&live, &read_info(copy)?)?;
+        self.discard(copy)
+    }
+
+    /// Gives up a volume that another host has taken over at `since_ms`, together with a `group`.
+    /// It becomes a replica if it is known to have nothing from after `copied_ms`, the instant that
+    /// the other host has got, which is 0 for a restore. Otherwise it becomes a snapshot.
+    ///
+    /// # Errors
+    /// A container runs with it, or the disk fails.
+    pub fn retire(
+        &self,
+        volume: &Volume,
+        since_ms: i64,
+        group: Vec<String>,
+        copied_ms: i64,
+    ) -> Result<()> {
+        let _locks = self.require_stopped("give up", std::slice::from_ref(volume))?;
+        if self.live(volume)?.is_none() {
+            return Ok(());
+        }
+        let live = self.directory_of(volume, &Place::Live)?;
+        if volume.directory().is_some() {
+            // The files are not ours to put away.
+            self.discard(&live)?;
+            events::record(self.base, Event::volume("destroy", &volume.name));
+            return Ok(());
+        }
+        refuse_mounts(volume, &live)?;
+        let known = read_info(&live)?;
+        let (place, info) = match known.checksum.is_some()
+            && (1..=copied_ms).contains(&known.taken_ms)
+            && known.checksum.as_deref() == self.scan(&live)?.checksum()
+        {
+            true => (
+                Place::Replica,
+                CopyInfo {
+                    verified_ms: now_ms(),
+                    operation: String::new(),
+                    ..known
+                },
+            ),
+            false if copied_ms == 0 => (
+                Place::Snapshot(snapshot_name(BEFORE_RESTORE, since_ms)),
+                CopyInfo::of(since_ms, Origin::Replaced, group),
+            ),
+            false => (
+                Place::Snapshot(snapshot_name("diverged-", since_ms)),
+                CopyInfo::of(since_ms, Origin::Diverged, group),
+            ),
+        };
+        let target = self.directory_of(volume, &place)?;
+        if place == Place::Replica
+            && let Some(_older) = Lock::wait(&target)?
+        {
+            self.discard(&target)?;
+        }
+        write_info(&live, &info)?;
+        self.rename_copy(&live, &target, RenameFlags::NOREPLACE)?;
+        events::record(self.base, Event::volume("destroy", &volume.name));
+        Ok(())
+    }
+}
+
+fn replaced(volumes: &[Volume]) -> CopyInfo {
+    CopyInfo::of(
+        now_ms(),
+        Origin::Replaced,
+        volumes.iter().map(Volume::id).collect(),
+    )
+}
+
+/// A disk that is mounted in a volume would go with the old files, and return after a reboot.
+fn refuse_mounts(volume: &Volume, directory: &Path) -> Result<()> {
+    let found = runtime::mount_below(directory).map_err(Error::io("look for mounts in", directory));
+    found?.map_or(Ok(()), |target| Err(mounted(volume, &target)))
+}
+
+fn mounted(volume: &Volume, target: &Path) -> Error {
+    let target = target.display();
+    let why = format!("a file system is mounted at {target}; unmount it first");
+    refusal("replace", volume, why)
+}

@@ -1,0 +1,204 @@
+//! Fetches the files that a restore puts in place of those of some volumes.
+
+use mirror::{Mirror, Pass};
+use spec::backup::{Action, Backup, Wanted};
+use sys::files::Durable;
+
+use super::backup::{NestedVolume, Protected, Turn, directory};
+use super::capture::Capture;
+use super::store::{
+    CopyInfo, DATA, Draft, Place, RECORD, now_ms, refusal, sync_file_system, write_info,
+};
+use crate::copies::handle::{Backups, Copies};
+use crate::error::{Error, Result};
+use crate::state::json;
+use crate::volume::Volume;
+
+/// The volumes that are restored, and where their files come from.
+pub enum Restore {
+    /// The files come from this host.
+    Copies {
+        /// The volumes that get the files.
+        targets: Vec<Volume>,
+        /// The volume that has the files for each target. It may be the target itself.
+        sources: Vec<Volume>,
+        /// A snapshot, the replica, or the live volumes as they are now.
+        place: Place,
+    },
+    /// The files come from backups of the same instant.
+    Backups {
+        /// One download for each volume, without the nested ones.
+        downloads: Vec<Download>,
+        /// The backup of the first one. With [`Wanted::OfWriter`], each gets its own last one,
+        /// because their schedules may differ.
+        wanted: Wanted,
+        /// Whether a backup may have been made with other nested volumes.
+        ignores_mounts: bool,
+    },
+}
+
+/// The restore of one backup.
+pub struct Download {
+    /// The volume whose backups are used.
+    pub source: Protected,
+    /// The volume that gets the files. It may be the same one.
+    pub target: Volume,
+    /// Its nested volumes, which get those that belong there.
+    pub nested: Vec<NestedVolume>,
+}
+
+/// What the files of a restore show.
+pub struct Fetched {
+    /// The instant; of several, the earliest.
+    pub taken_ms: i64,
+    /// The backup of each [`Download`].
+    pub backups: Vec<Backup>,
+}
+
+impl Download {
+    /// Restores a volume from its own backups.
+    pub fn in_place(source: Protected) -> Download {
+        Download {
+            target: source.volume.clone(),
+            nested: source.nested.clone(),
+            source,
+        }
+    }
+}
+
+impl Restore {
+    /// Returns all volumes that get other files.
+    pub fn volumes(&self) -> Vec<Volume> {
+        match self {
+            Restore::Copies { targets, .. } => targets.clone(),
+            Restore::Backups { downloads, .. } => {
+                let mut volumes = Vec::new();
+                for download in downloads {
+                    volumes.push(download.target.clone());
+                    volumes.extend(download.nested.iter().map(|nested| nested.volume.clone()));
+                }
+                volumes
+            }
+        }
+    }
+}
+
+impl Copies<'_> {
+    /// Returns a draft for each of [`Restore::volumes`].
+    pub(super) fn fetch(&self, restore: &Restore) -> Result<(Vec<Draft>, Fetched)> {
+        let mut backups = Vec::new();
+        let (drafts, taken_ms) = match restore {
+            Restore::Copies {
+                targets,
+                sources,
+                place: Place::Live,
+            } => self.copy_live(targets, sources)?,
+            Restore::Copies {
+                targets,
+                sources,
+                place,
+            } => self.copy_snapshots(targets, sources, place)?,
+            Restore::Backups {
+                downloads,
+                wanted,
+                ignores_mounts,
+            } => {
+                let drafts;
+                (drafts, backups) = self.download(downloads, wanted, *ignores_mounts)?;
+                let instants = backups.iter().map(|backup| backup.taken_ms);
+                (drafts, instants.min().unwrap_or_default())
+            }
+        };
+        let info = CopyInfo {
+            taken_ms,
+            ..CopyInfo::default()
+        };
+        for draft in &drafts {
+            write_info(&draft.directory, &info)?;
+        }
+        Ok((drafts, Fetched { taken_ms, backups }))
+    }
+
+    fn copy_live(&self, targets: &[Volume], sources: &[Volume]) -> Result<(Vec<Draft>, i64)> {
+        let mut capture = Capture::new(*self, sources.to_vec())?;
+        let taken = capture.take(*self, None)?;
+        let drafts: Vec<Draft> = capture.copies.into_iter().map(|(draft, _)| draft).collect();
+        for (target, draft) in targets.iter().zip(&drafts) {
+            if target.is_stored_elsewhere() {
+                let why = "it has driver options, so its files are stored elsewhere";
+                return Err(refusal("restore", target, why));
+            }
+            json::write(&draft.directory.join(RECORD), target, Durable::No)?;
+        }
+        sync_file_system(&self.base.layout.volumes())?;
+        Ok((drafts, taken.at_ms))
+    }
+
+    fn copy_snapshots(
+        &self,
+        targets: &[Volume],
+        sources: &[Volume],
+        place: &Place,
+    ) -> Result<(Vec<Draft>, i64)> {
+        let mut drafts = Vec::new();
+        let mut instant = None;
+        for (target, source) in targets.iter().zip(sources) {
+            let draft = Draft::new(self.base, target)?;
+            let mut copy = self
+                .open_copies(std::slice::from_ref(source), place)?
+                .remove(0);
+            copy.require_intact(self.base, source)?;
+            if *instant.get_or_insert(copy.info.taken_ms) != copy.info.taken_ms {
+                let why = "it has no copy from the same instant as the other volumes of its service; restore each with --only";
+                return Err(refusal("restore", source, why));
+            }
+            let copied = Mirror::new(draft.data()).update(&copy.directory.join(DATA), Pass::Last);
+            copied.map_err(Error::io("restore volume", &target.name))?;
+            sync_file_system(&draft.directory)?;
+            drafts.push(draft);
+        }
+        Ok((drafts, instant.unwrap_or_default()))
+    }
+
+    fn download(
+        &self,
+        downloads: &[Download],
+        wanted: &Wanted,
+        ignores_mounts: bool,
+    ) -> Result<(Vec<Draft>, Vec<Backup>)> {
+        let mut drafts = Vec::new();
+        let mut backups: Vec<Backup> = Vec::new();
+        for download in downloads {
+            let nested = download.nested.iter();
+            let nested = nested.map(|nested| (nested.path.as_path(), &nested.volume));
+            let mut targets = Vec::new();
+            for (path, volume) in std::iter::once(("".as_ref(), &download.target)).chain(nested) {
+                let draft = Draft::new(self.base, volume)?;
+                targets.push(directory(path, draft.directory.clone()));
+                drafts.push(draft);
+            }
+            let request = spec::backup::Restore {
+                wanted: match backups.first() {
+                    Some(first) if *wanted != Wanted::OfWriter => Wanted::Instant(first.taken_ms),
+                    _ => wanted.clone(),
+                },
+                targets,
+                ignores_mounts,
+            };
+            let source = &download.source;
+            let report = Backups::new(self.base)
+                .run_job(source, Action::Restore(request), &Turn::default())
+                .map_err(|failure| {
+                    // The failure matters more than its note.
+                    let _ = Backups::new(self.base)
+                        .update_history(source, |history| history.note_damage(&failure, now_ms()));
+                    Error::Backup {
+                        volume_id: source.volume.id(),
+                        failure,
+                    }
+                })?;
+            backups.extend(report.backups);
+        }
+        Ok((drafts, backups))
+    }
+}

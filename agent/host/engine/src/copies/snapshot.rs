@@ -1,0 +1,87 @@
+//! Snapshots that people take, and that stay until people remove them.
+
+use std::time::Duration;
+
+use super::capture::{Capture, Taken};
+use super::store::{CopyInfo, Origin, Place, refusal, sync_file_system};
+use crate::copies::handle::Copies;
+use crate::error::Result;
+use crate::record::records;
+use crate::volume::{Volume, Volumes};
+
+/// A name for a snapshot, such as `before-restore-20260102-030405.678`. The time is in UTC.
+pub fn snapshot_name(prefix: &str, at_ms: i64) -> String {
+    let time = jiff::Timestamp::from_millisecond(at_ms).unwrap_or_default();
+    format!("{prefix}{}", time.strftime("%Y%m%d-%H%M%S.%3f"))
+}
+
+impl Copies<'_> {
+    /// A volume, and after it the others that its containers write to. They only make sense if
+    /// they show the same instant, like the tables and the log of a database.
+    pub fn volume_group(&self, name: &str) -> Result<Vec<Volume>> {
+        let mut group = vec![Volumes::new(self.base).get(name)?];
+        let mut records = records::all(&self.base.layout)?;
+        while let Some(at) = records
+            .iter()
+            .position(|record| group.iter().any(|volume| volume.is_written_by(record)))
+        {
+            for other in Volumes::new(self.base).written_by(&records.swap_remove(at))? {
+                let is_new = group.iter().all(|known| known.name != other.name);
+                if is_new && !other.is_stored_elsewhere() {
+                    group.push(other);
+                }
+            }
+        }
+        Ok(group)
+    }
+
+    /// Takes a snapshot of each volume, all at one instant.
+    ///
+    /// # Errors
+    /// The name is invalid or taken, and as [`Capture::take`].
+    pub fn snapshot(
+        &self,
+        volumes: Vec<Volume>,
+        name: &str,
+        max_pause: Option<Duration>,
+    ) -> Result<Taken> {
+        let stored = self.list()?;
+        let place = Place::Snapshot(name.to_owned());
+        let mut targets = Vec::new();
+        for volume in &volumes {
+            let target = self.directory_of(volume, &place)?;
+            if stored
+                .iter()
+                .any(|copy| copy.volume.name == volume.name && copy.place == place)
+                || name == spec::volume::REPLICA
+            {
+                return Err(refusal(
+                    "take a snapshot of",
+                    volume,
+                    format!("the name {name} is taken; choose another one"),
+                ));
+            }
+            targets.push(target);
+        }
+        let mut capture = Capture::new(*self, volumes)?;
+        let taken = capture.take(*self, max_pause)?;
+        sync_file_system(&self.base.layout.volumes())?;
+        let info = CopyInfo::of(
+            taken.at_ms,
+            Origin::Requested,
+            capture.volumes.iter().map(Volume::id).collect(),
+        );
+        for ((draft, mirror), target) in capture.copies.into_iter().zip(targets) {
+            let checksum = mirror.checksum().map(str::to_owned);
+            draft.publish(
+                self.base,
+                &CopyInfo {
+                    checksum,
+                    ..info.clone()
+                },
+                &target,
+            )?;
+        }
+        Ok(taken)
+    }
+}

@@ -1,0 +1,214 @@
+use std::fs;
+use std::io::{self, BufReader, Read};
+
+use spec::volume::VolumeSpec;
+use tempfile::TempDir;
+
+use super::*;
+use crate::{Config, Engine, Volume};
+
+/// Two hosts. The first has two volumes.
+struct Hosts {
+    from: Engine,
+    to: Engine,
+    volumes: Vec<Volume>,
+    _directory: TempDir,
+}
+
+impl Hosts {
+    fn new() -> Option<Hosts> {
+        let directory = testkit::is_root().then(|| TempDir::new().unwrap())?;
+        let [from, to] = ["from", "to"].map(|name| {
+            let root = directory.path().join(name);
+            Engine::open(Config {
+                data_root: root.join("data"),
+                run_root: root.join("run"),
+                ..Config::defaults().unwrap()
+            })
+            .unwrap()
+        });
+        let volumes = ["a", "b"]
+            .map(|name| {
+                from.volumes()
+                    .create(Some(name), &VolumeSpec::default())
+                    .unwrap()
+            })
+            .into();
+        Some(Hosts {
+            from,
+            to,
+            volumes,
+            _directory: directory,
+        })
+    }
+
+    fn write(&self, text: &str) {
+        self.volumes
+            .iter()
+            .for_each(|volume| fs::write(volume.path.join("file"), text).unwrap());
+    }
+
+    /// The connection breaks after `limit` bytes.
+    fn transfer<T>(&self, place: &Place, limit: u64, send: impl FnOnce(Wire<'_>) -> T) -> T {
+        let (from_sender, mut to_receiver) = io::pipe().unwrap();
+        let (from_receiver, mut to_sender) = io::pipe().unwrap();
+        std::thread::scope(move |scope| {
+            scope.spawn(move || {
+                let wire = Wire {
+                    input: &mut BufReader::new(from_sender.take(limit)),
+                    output: &mut to_sender,
+                };
+                self.to.copies().receive(&self.volumes, place, wire)
+            });
+            send(Wire {
+                input: &mut BufReader::new(from_receiver),
+                output: &mut to_receiver,
+            })
+        })
+    }
+}
+
+fn contents(engine: &Engine) -> Vec<(Place, String)> {
+    let copies = engine.copies().list().unwrap().into_iter();
+    copies
+        .map(|copy| {
+            (
+                copy.place,
+                fs::read_to_string(copy.volume.path.join("file")).unwrap(),
+            )
+        })
+        .collect()
+}
+
+#[test]
+fn replicas_show_one_instant_wherever_a_transfer_breaks() {
+    let Some(hosts) = Hosts::new() else { return };
+    let mut sender = Sender::default();
+    let mut capture = Capture::new(hosts.from.copies(), hosts.volumes.clone()).unwrap();
+    let mut replicate = |text: &str, limit| {
+        hosts.write(text);
+        let taken = capture.take(hosts.from.copies(), None).unwrap();
+        let sent = hosts.transfer(&Place::Replica, limit, |wire| {
+            sender.replicate(hosts.from.copies(), &capture, taken, wire)
+        });
+        sent.map(|()| taken.at_ms)
+    };
+    let first = replicate("old", u64::MAX).unwrap();
+    let mut limit = 0;
+    while replicate("new", limit).is_err() {
+        assert_eq!(
+            hosts.to.copies().verify_replicas(&hosts.volumes).unwrap(),
+            first,
+            "{limit}"
+        );
+        assert_eq!(
+            contents(&hosts.to),
+            vec![(Place::Replica, "old".to_owned()); 2]
+        );
+        limit += 13;
+    }
+    assert!(limit > 300);
+    assert_eq!(
+        contents(&hosts.to),
+        vec![(Place::Replica, "new".to_owned()); 2]
+    );
+
+    fs::write(
+        hosts.to.copies().list().unwrap()[0]
+            .volume
+            .path
+            .join("file"),
+        "bad",
+    )
+    .unwrap();
+    assert!(
+        hosts
+            .to
+            .copies()
+            .verify_replicas(&hosts.volumes)
+            .unwrap_err()
+            .to_string()
+            .contains("damaged")
+    );
+    assert_eq!(
+        replicate("new", u64::MAX).unwrap(),
+        hosts.to.copies().verify_replicas(&hosts.volumes).unwrap()
+    );
+}
+
+#[test]
+fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
+    let Some(hosts) = Hosts::new() else { return };
+    let staged = Place::Staged("move".to_owned());
+    let volumes = &hosts.volumes;
+    hosts.write("sent");
+    let taken_ms = hosts
+        .transfer(&staged, u64::MAX, |wire| {
+            Sender::default().hand_over(hosts.from.copies(), volumes, wire)
+        })
+        .unwrap();
+    let activate = |taken_ms| {
+        hosts
+            .to
+            .copies()
+            .activate(volumes, &staged, taken_ms, "move", 1)
+    };
+    assert!(activate(taken_ms - 1).is_err());
+    activate(taken_ms).unwrap();
+    fs::write(
+        hosts.to.volumes().get("a").unwrap().path.join("file"),
+        "new",
+    )
+    .unwrap();
+    activate(taken_ms).unwrap();
+    assert_eq!(
+        contents(&hosts.to),
+        [(Place::Live, "new".into()), (Place::Live, "sent".into())]
+    );
+
+    fs::write(volumes[1].path.join("file"), "late").unwrap();
+    for volume in volumes {
+        hosts
+            .from
+            .copies()
+            .retire(volume, 0, Vec::new(), taken_ms)
+            .unwrap()
+    }
+    let diverged = Place::Snapshot("diverged-19700101-000000.000".into());
+    assert_eq!(
+        contents(&hosts.from),
+        [(Place::Replica, "sent".into()), (diverged, "late".into())]
+    );
+}
+
+#[test]
+fn files_that_a_restore_on_another_host_replaces_are_kept_even_if_unchanged() {
+    let Some(hosts) = Hosts::new() else { return };
+    hosts.write("old");
+    let send =
+        |wire: Wire<'_>| Sender::default().hand_over(hosts.from.copies(), &hosts.volumes, wire);
+    hosts
+        .transfer(&Place::Staged("move".to_owned()), u64::MAX, send)
+        .unwrap();
+    hosts
+        .from
+        .copies()
+        .retire(&hosts.volumes[0], 0, Vec::new(), 0)
+        .unwrap();
+    let kept = Place::Snapshot("before-restore-19700101-000000.000".into());
+    assert!(contents(&hosts.from).contains(&(kept, "old".into())));
+}
+
+#[test]
+fn a_clock_that_goes_back_begins_a_new_generation() {
+    let Some(hosts) = Hosts::new() else { return };
+    let generation_after = |at_ms| {
+        hosts
+            .from
+            .copies()
+            .note_capture(&hosts.volumes, at_ms)
+            .unwrap();
+        hosts.from.copies().generation(&hosts.volumes[0]).unwrap()
+    };
+    assert_eq!([5000, 6000, 1000, 2000].map(generation_after), [0, 0, 1, 1]);
+}

@@ -1,0 +1,117 @@
+//! Networks as a person handles them, and the helper processes that serve them.
+
+use network::{Network, NetworkSpec, OverlaySpec};
+
+use crate::conflicts;
+use crate::error::{Error, Result};
+use crate::events;
+use crate::events::Event;
+use crate::networking::Networks;
+
+impl<'a> Networks<'a> {
+    /// Removes the rest of the network of an exited container. The monitor runs it when the last
+    /// connection has closed. Idempotent.
+    pub fn tidy(&self) -> Result<()> {
+        let tidied = self
+            .base
+            .networks
+            .tidy()
+            // Remove what was only kept for the last endpoint.
+            .and_then(|()| self.base.networks.sweep());
+        // This process was a fork of the monitor, and is in the cgroup of the monitors.
+        runtime::detach::end(&self.base.config.cgroup_parent);
+        Ok(tidied?)
+    }
+
+    /// Lists all networks with a readable definition, the default network first.
+    pub fn list(&self) -> Result<Vec<Network>> {
+        Ok(self.base.networks.list()?)
+    }
+
+    /// Returns one error for each damaged network definition.
+    pub fn damaged(&self) -> Result<Vec<Error>> {
+        Ok(self
+            .base
+            .networks
+            .damaged()?
+            .into_iter()
+            .map(Error::from)
+            .collect())
+    }
+
+    /// The network of this name or beginning of an id.
+    pub fn get(&self, name: &str) -> Result<Network> {
+        Ok(self.base.networks.get(name)?)
+    }
+
+    /// Makes a network.
+    pub fn create(&self, spec: &NetworkSpec) -> Result<Network> {
+        let network = self.base.networks.create(spec)?;
+        events::record(self.base, Event::network("create", &network));
+        Ok(network)
+    }
+
+    /// Creates or updates a network of the cluster on this host.
+    pub fn put_overlay(&self, spec: &OverlaySpec) -> Result<Network> {
+        self.base
+            .networks
+            .put_overlay(spec)
+            .map_err(|error| conflicts::of_network(self.base, error))
+    }
+
+    /// Removes a network that no container uses.
+    pub fn remove(&self, name: &str) -> Result<()> {
+        // A network whose definition is damaged can be removed, but has no event.
+        let found = self.base.networks.get(name);
+        self.base
+            .networks
+            .remove(name)
+            .map_err(|error| conflicts::of_network(self.base, error))?;
+        if let Ok(network) = found {
+            events::record(self.base, Event::network("destroy", &network));
+        }
+        Ok(())
+    }
+
+    /// The networks, for the code that connects this host to other nodes.
+    pub fn of_node(&self) -> &'a network::Networks {
+        &self.base.networks
+    }
+
+    /// Runs the resolver for user-defined networks until the last endpoint is removed.
+    pub fn serve_names(&self) -> Result<()> {
+        let served =
+            network::resolver::serve(&self.base.config.run_root, crate::rootless::is_rootless());
+        // This process is in the control group of the monitors.
+        runtime::detach::end(&self.base.config.cgroup_parent);
+        Ok(served?)
+    }
+
+    /// Connects the networks of an ordinary user to the host until the last endpoint is removed.
+    pub fn serve_uplink(&self) -> Result<()> {
+        let served = self.base.networks.serve_uplink();
+        runtime::detach::end(&self.base.config.cgroup_parent);
+        Ok(served?)
+    }
+
+    /// Restores the packet filter rules that containers need after another program changed them,
+    /// and starts the resolver if it was killed. Monitors run this when the rules change or the
+    /// resolver ends.
+    pub fn mend(&self) -> Result<()> {
+        self.base.networks.mend()?;
+        Ok(())
+    }
+
+    /// Problems of this host's networks, such as firewalls that drop their packets: one sentence
+    /// each, with what to do.
+    pub fn problems(&self) -> Vec<String> {
+        let found = self.base.networks.problems();
+        found.unwrap_or_else(|error| vec![format!("network: {}", sys::error::chain(&error))])
+    }
+
+    /// The chains of other firewalls that drop forwarded packets, such as
+    /// `chain FORWARD of nftables table filter`. One that can't be read is left out.
+    pub fn dropping_firewalls(&self) -> Vec<String> {
+        self.base.networks.dropping_chains().unwrap_or_default()
+    }
+}

@@ -1,0 +1,29 @@
+//! What the engine knows of compose projects: enough to recognize an update that was interrupted.
+
+use super::Container;
+
+/// The label with which Compose names the container that a new one replaces.
+pub const REPLACES_LABEL: &str = "com.docker.compose.replace";
+
+impl Container {
+    /// Returns a label that the container was given. Labels of its image don't count: an image
+    /// that was committed from a container of a project has all of that project's.
+    pub fn own_label(&self, label: &str) -> Option<&str> {
+        let labels = &self.record.spec.container.labels;
+        labels.get(label).map(String::as_str)
+    }
+
+    /// Returns the name that it has when its update is finished. Until then, the short ID of its
+    /// predecessor comes before that name.
+    pub fn final_name(&self) -> &str {
+        let predecessor = self.own_label(REPLACES_LABEL).unwrap_or_default();
+        match self.name().split_once('_') {
+            Some((id, name))
+                if id.len() == self.short_id().len() && predecessor.starts_with(id) =>
+            {
+                name
+            }
+            _ => self.name(),
+        }
+    }
+}
