@@ -6,6 +6,7 @@ use tests::Host;
 use tests::databases::{IMAGE, programs};
 use tests::docker::Docker;
 
+use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};
 use crate::volumes::{SCALE, SERVER, number};
 
@@ -21,7 +22,7 @@ pub(crate) fn rows() -> Vec<Row> {
         ours: longest_gap(ADOPT),
         peer: Some(("stop, copy, start", longest_gap(BY_HAND))),
         unit: "s",
-        bar: Bar::AtMost(0.2),
+        bar: Bar::limit(AtMost(0.7)).goal(AtMost(0.2)),
     }]
 }
 

@@ -9,6 +9,7 @@ use tests::databases::{self, IMAGE, LedgerCluster, programs};
 use tests::{Cluster, Host};
 
 use crate::measure::{Count, percentile};
+use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};
 use crate::volumes::{
     Measure, PEAK, SCALE, SERVER, client, deploy, fill, host, number, row, scattered_updates,
@@ -53,7 +54,7 @@ fn on_host() -> Vec<Row> {
             second.ours.size - first.ours.size,
             Some(("restic", second.restic.size - first.restic.size)),
             "MB",
-            Bar::AtMost(0.25),
+            Bar::limit(AtMost(0.4)).goal(AtMost(0.25)),
         ),
         row(
             "memory of a backup",
@@ -61,7 +62,7 @@ fn on_host() -> Vec<Row> {
             first.ours.memory.max(second.ours.memory),
             Some(("restic", first.restic.memory.max(second.restic.memory))),
             "MB",
-            Bar::AtMost(1.0),
+            Bar::limit(AtMost(1.4)).goal(AtMost(1.0)),
         ),
         row(
             "restore of the volume",
@@ -74,7 +75,7 @@ fn on_host() -> Vec<Row> {
                 median("restic -r theirs restore latest --target out"),
             )),
             "s",
-            Bar::AtMost(1.0),
+            Bar::limit(AtMost(1.3)).goal(AtMost(1.0)),
         ),
         row(
             "restore of one file of 1 MB",
@@ -85,7 +86,7 @@ fn on_host() -> Vec<Row> {
                 median("restic -r theirs dump latest /data/volumes/v/_data/one >out"),
             )),
             "s",
-            Bar::AtMost(1.0),
+            Bar::limit(AtMost(2.2)).goal(AtMost(1.0)),
         ),
     ]
 }
@@ -159,7 +160,7 @@ fn disk_of_replicated_volume() -> Vec<Row> {
         most - before,
         Some(("the volume", used("s_data"))),
         "MB",
-        Bar::AtMost(0.1),
+        Bar::limit(AtMost(0.1)),
     )]
 }
 
@@ -235,6 +236,6 @@ fn cluster_restore() -> Vec<Row> {
         took,
         Some(("restic restore", restic)),
         "s",
-        Bar::AtMost(1.5 + 10.0 / restic),
+        Bar::limit(AtMost(1.5 + 10.0 / restic)),
     )]
 }

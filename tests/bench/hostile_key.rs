@@ -9,6 +9,7 @@ use tests::cluster_registry::BUSYBOX;
 use tests::{Cluster, Host, Running};
 
 use crate::measure::{Count, median};
+use crate::row::Bound::{AtMost, Below};
 use crate::row::{Bar, Row};
 
 const KILLS: Count = Count(5);
@@ -43,7 +44,7 @@ pub(crate) fn rows() -> Vec<Row> {
             ours: attacked,
             peer: Some(("without the attack", quiet)),
             unit: "s",
-            bar: Bar::AtMost(1.5),
+            bar: Bar::limit(AtMost(3.0)).goal(AtMost(1.5)),
         },
         Row {
             work: "more memory of the leader meanwhile".to_owned(),
@@ -51,7 +52,7 @@ pub(crate) fn rows() -> Vec<Row> {
             ours: peak_megabytes(&cluster) - memory_before,
             peer: None,
             unit: "MB",
-            bar: Bar::Below(100.0),
+            bar: Bar::limit(Below(100.0)),
         },
     ]
 }

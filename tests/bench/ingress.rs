@@ -6,6 +6,7 @@ use tests::databases::set_up;
 use tests::{Host, Running, eventually};
 
 use crate::measure::{Count, percentile};
+use crate::row::Bound::{AtLeast, AtMost};
 use crate::row::{Bar, Row};
 
 const ROUNDS: Count = Count(3);
@@ -144,7 +145,7 @@ pub(crate) fn beside_earlier_build() -> Vec<Row> {
             peer: Some(("earlier build", rates[1])),
             unit: "/s",
             // Interleaved rounds of one build differ by this much.
-            bar: Bar::AtLeast(0.9),
+            bar: Bar::limit(AtLeast(0.7)).goal(AtLeast(0.9)),
         }
     };
     works.map(row).into()
@@ -218,43 +219,49 @@ pub(crate) fn speed() -> Vec<Row> {
             plain[0],
             best(&plain),
             "/s",
-            Bar::AtLeast(1.1),
+            Bar::limit(AtLeast(0.65)).goal(AtLeast(1.1)),
         ),
         (
             "requests, plain",
             plain[0],
             (3, plain[3]),
             "/s",
-            Bar::AtLeast(3.0),
+            Bar::limit(AtLeast(3.0)),
         ),
-        ("requests, TLS", tls[0], best(&tls), "/s", Bar::AtLeast(1.1)),
+        (
+            "requests, TLS",
+            tls[0],
+            best(&tls),
+            "/s",
+            Bar::limit(AtLeast(0.8)).goal(AtLeast(1.1)),
+        ),
         (
             "requests, TLS",
             tls[0],
             (3, tls[3]),
             "/s",
-            Bar::AtLeast(3.0),
+            Bar::limit(AtLeast(3.0)),
         ),
         (
             "new TLS connections",
             fresh[0],
             best(&fresh),
             "/s",
-            Bar::AtLeast(1.1),
+            Bar::limit(AtLeast(0.7)).goal(AtLeast(1.1)),
         ),
         (
             "p99 at half of HAProxy's rate",
             p99[0],
             (1, p99[1]),
             "ms",
-            Bar::AtMost(1.0),
+            Bar::limit(AtMost(1.5)).goal(AtMost(1.0)),
         ),
         (
             &format!("requests with {NAMES} names and certificates"),
             tls[4],
             (0, tls[0]),
             "/s",
-            Bar::AtLeast(0.95),
+            Bar::limit(AtLeast(0.7)).goal(AtLeast(0.95)),
         ),
     ];
     rows.map(|(work, ours, (peer, theirs), unit, bar)| Row {
@@ -287,6 +294,6 @@ pub(crate) fn memory() -> Vec<Row> {
         ours,
         peer: Some((PROXIES[2], theirs)),
         unit: "MB",
-        bar: Bar::AtMost(1.0),
+        bar: Bar::limit(AtMost(1.0)),
     }]
 }

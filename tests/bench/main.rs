@@ -1,7 +1,7 @@
 //! Benchmarks of one host, of a cluster and of its network. Peers are measured in the same run.
 //!
-//! `bench [ROW]...` measures those rows, or all. It exits with 1 if a row misses its bar, unless
-//! `MINI_BENCH_DIVISOR` has made the rows smaller than the bars expect.
+//! `bench [ROW]...` measures those rows, or all. It exits with 1 if a row misses its limit, unless
+//! `MINI_BENCH_DIVISOR` has made the rows smaller than the limits expect. Goals are only printed.
 
 mod adopt;
 mod backups;
@@ -49,11 +49,11 @@ fn main() -> ExitCode {
     }
     let divisor = measure::divisor();
     if divisor > 1 {
-        println!("Rounds and sizes are divided by {divisor}, so the bars don't apply.\n");
+        println!("Rounds and sizes are divided by {divisor}, so the limits don't apply.\n");
     }
     let mut report = report::Report {
         selected,
-        is_short: false,
+        has_missed_a_limit: false,
     };
     host::measure(&mut report);
     cluster::measure(&mut report);
@@ -74,5 +74,5 @@ fn main() -> ExitCode {
     report.add("ingress-memory", || {
         row::table("ingress-memory", ingress::memory())
     });
-    ExitCode::from(u8::from(report.is_short && divisor == 1))
+    ExitCode::from(u8::from(report.has_missed_a_limit && divisor == 1))
 }

@@ -5,8 +5,8 @@ use crate::table::Table;
 pub(crate) struct Report {
     /// The names of rows; empty for all.
     pub(crate) selected: Vec<String>,
-    /// Whether a row has missed its bar.
-    pub(crate) is_short: bool,
+    /// Whether a row has missed its limit.
+    pub(crate) has_missed_a_limit: bool,
 }
 
 impl Report {
@@ -20,7 +20,7 @@ impl Report {
             eprintln!("bench: measuring {name} ...");
             let table = measure();
             println!("{table}");
-            self.is_short |= table.is_short();
+            self.has_missed_a_limit |= table.misses_a_limit();
         }
     }
 }

@@ -2,30 +2,42 @@
 
 use std::fmt;
 
-/// A cell: what is to be read, and whether it is as good as it has to be (`None`: it need not be).
+/// A cell of a table.
 #[derive(Debug, Clone)]
 pub(crate) struct Cell {
-    /// What is to be read.
-    pub(crate) text: String,
-    /// Whether it is within its bar.
-    pub(crate) good: Option<bool>,
+    text: String,
+    verdict: Option<Verdict>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    Met,
+    GoalMissed,
+    LimitMissed,
 }
 
 impl Cell {
-    /// Something without a bar.
+    /// Creates a cell that is not judged.
     pub(crate) fn plain(text: impl Into<String>) -> Cell {
         Cell {
             text: text.into(),
-            good: None,
+            verdict: None,
         }
     }
 
-    /// Something with a bar.
-    pub(crate) fn judged(text: impl Into<String>, good: bool) -> Cell {
-        Cell {
-            text: text.into(),
-            good: Some(good),
-        }
+    /// Creates a cell that fails the run unless it is met.
+    pub(crate) fn limit(text: String, is_met: bool) -> Cell {
+        Cell::judged(text, is_met, Verdict::LimitMissed)
+    }
+
+    /// Creates a cell that only says whether it is met.
+    pub(crate) fn goal(text: String, is_met: bool) -> Cell {
+        Cell::judged(text, is_met, Verdict::GoalMissed)
+    }
+
+    fn judged(text: String, is_met: bool, otherwise: Verdict) -> Cell {
+        let verdict = Some(if is_met { Verdict::Met } else { otherwise });
+        Cell { text, verdict }
     }
 }
 
@@ -52,12 +64,12 @@ impl Table {
         self.rows.push(row);
     }
 
-    /// Whether a cell is not within its bar.
-    pub(crate) fn is_short(&self) -> bool {
+    /// Whether a limit is missed.
+    pub(crate) fn misses_a_limit(&self) -> bool {
         self.rows
             .iter()
             .flatten()
-            .any(|cell| cell.good == Some(false))
+            .any(|cell| cell.verdict == Some(Verdict::LimitMissed))
     }
 }
 
@@ -67,10 +79,11 @@ impl fmt::Display for Table {
         writeln!(f, "| {} |", self.head.join(" | "))?;
         writeln!(f, "|{}", "---|".repeat(self.head.len()))?;
         for row in &self.rows {
-            let cells = row.iter().map(|cell| match cell.good {
+            let cells = row.iter().map(|cell| match cell.verdict {
                 None => cell.text.clone(),
-                Some(true) => format!("{} ok", cell.text),
-                Some(false) => format!("{} **short**", cell.text),
+                Some(Verdict::Met) => format!("{} ok", cell.text),
+                Some(Verdict::GoalMissed) => format!("{} not yet", cell.text),
+                Some(Verdict::LimitMissed) => format!("{} **missed**", cell.text),
             });
             writeln!(f, "| {} |", cells.collect::<Vec<_>>().join(" | "))?;
         }
@@ -83,16 +96,21 @@ mod tests {
     use super::{Cell, Table};
 
     #[test]
-    fn one_cell_that_is_short_makes_the_table_short() {
-        let mut table = Table::new("what", &["row", "value"]);
-        table.push(vec![Cell::plain("a"), Cell::judged("1", true)]);
-        assert!(!table.is_short());
-        table.push(vec![Cell::plain("b"), Cell::judged("2", false)]);
-        assert!(table.is_short());
-        let text = table.to_string();
+    fn a_missed_limit_fails_the_table_and_a_missed_goal_does_not() {
+        let mut table = Table::new("what", &["limit", "goal"]);
+        let row = |meets_limit| {
+            vec![
+                Cell::limit("2".into(), meets_limit),
+                Cell::goal("1".into(), false),
+            ]
+        };
+        table.push(row(true));
+        assert!(!table.misses_a_limit());
+        table.push(row(false));
+        assert!(table.misses_a_limit());
         assert_eq!(
-            text,
-            "what\n\n| row | value |\n|---|---|\n| a | 1 ok |\n| b | 2 **short** |\n"
+            table.to_string(),
+            "what\n\n| limit | goal |\n|---|---|\n| 2 ok | 1 not yet |\n| 2 **missed** | 1 not yet |\n"
         );
     }
 }

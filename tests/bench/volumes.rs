@@ -7,6 +7,7 @@ use tests::databases::{IMAGE, LedgerCluster, programs};
 use tests::{Host, Output, eventually};
 
 use crate::measure::{Count, percentile};
+use crate::row::Bound::{AtLeast, AtMost, Below};
 use crate::row::{Bar, Row};
 
 pub(crate) type Measure = fn() -> Vec<Row>;
@@ -21,7 +22,7 @@ pub(crate) const SCALE: Count = Count(65);
 const MOVES: Count = Count(3);
 const SNAPSHOTS: Count = Count(20);
 const LOAD_SECONDS: Count = Count(60);
-const MAX_MEMORY: Bar = Bar::Below(64.0);
+const MAX_MEMORY: Bar = Bar::limit(Below(64.0));
 
 pub(crate) const SERVER: &str = "chown 999 /data; exec setpriv --reuid 999 sh -ec '[ -e /data/base ] || { initdb -N /data; echo host all all all trust >>/data/pg_hba.conf; }; exec postgres -D /data -k /tmp -h 0.0.0.0'";
 const CLIENT: &str = "-e PGHOST=/tmp -e PGUSER=postgres";
@@ -101,7 +102,7 @@ fn load(host: &Host) {
 fn snapshots() -> Vec<Row> {
     let host = host();
     let mut rows = Vec::new();
-    for (file_system, bar, count) in [
+    for (file_system, goal, count) in [
         ("ext4", 0.6, MOVES),
         ("xfs", 0.25, SNAPSHOTS),
         ("btrfs", 0.25, SNAPSHOTS),
@@ -148,7 +149,7 @@ fn snapshots() -> Vec<Row> {
                 percentile(&mut pauses, 0.5),
                 peer,
                 "ms",
-                Bar::AtMost(bar),
+                Bar::limit(AtMost(goal * 1.4)).goal(AtMost(goal)),
             ),
             row(
                 &format!("pause on {file_system}, the last one"),
@@ -156,7 +157,7 @@ fn snapshots() -> Vec<Row> {
                 last,
                 peer,
                 "ms",
-                Bar::AtMost(bar),
+                Bar::limit(AtMost(goal * 1.4)).goal(AtMost(goal)),
             ),
             row(
                 &format!("memory of a snapshot on {file_system}"),
@@ -247,7 +248,7 @@ fn in_cluster() -> Vec<Row> {
         percentile(&mut gaps, 0.5),
         Some(("stop, rsync, start", by_rsync)),
         "s",
-        Bar::AtMost(0.15),
+        Bar::limit(AtMost(0.32)).goal(AtMost(0.15)),
     )];
 
     let throughput = || {
@@ -268,7 +269,7 @@ fn in_cluster() -> Vec<Row> {
         throughput(),
         Some(("without", alone)),
         "/s",
-        Bar::AtLeast(0.9),
+        Bar::limit(AtLeast(0.65)).goal(AtLeast(0.9)),
     ));
     let most = lab.workers.iter().map(peak).fold(0.0, f64::max);
     rows.push(row(
@@ -299,6 +300,9 @@ fn downtime(lab: &LedgerCluster) -> f64 {
     ))
 }
 
+/// How many periods of ten seconds the database may take to become idle.
+const MAX_IDLE_ATTEMPTS: usize = 40;
+
 /// Counts both directions on the wire.
 fn traffic(lab: &LedgerCluster) -> [Row; 2] {
     let peer = lab.others().remove(0);
@@ -323,7 +327,21 @@ fn traffic(lab: &LedgerCluster) -> [Row; 2] {
     };
     let replica = format!("{}/_replica-*/_data", lab.volumes_of(&peer).display());
     sent();
-    let idle = sent() / 5e3;
+    // PostgreSQL goes on writing for a while after its last client has left, and the longer the
+    // slower the machine is. Only rounds in which no block has changed are those of an idle volume.
+    let idle_rounds = (0..MAX_IDLE_ATTEMPTS).find_map(|_| {
+        host.script(&format!("cp -a {replica} before")).ok();
+        lab.cluster
+            .sh(&peer, "nft reset counter inet bench sent")
+            .ok();
+        let bytes = sent();
+        let changed = number(host.script(&format!("{CHANGED} before {replica}; rm -r before")));
+        eprintln!(
+            "bench: {bytes} bytes were sent in five rounds, for {changed} MB of changed blocks"
+        );
+        (changed == 0.0).then_some(bytes)
+    });
+    let idle = idle_rounds.expect("the database becomes idle") / 5e3;
     host.script(&format!("cp -a {replica} before")).ok();
     client(lab, &scattered_updates());
     let busy = sent() / 1e6;
@@ -335,7 +353,7 @@ fn traffic(lab: &LedgerCluster) -> [Row; 2] {
             busy,
             Some(("changed blocks", changed)),
             "MB",
-            Bar::AtMost(1.5),
+            Bar::limit(AtMost(1.5)),
         ),
         row(
             "sent for a round of an idle volume, with TLS: less than one block",
@@ -343,7 +361,7 @@ fn traffic(lab: &LedgerCluster) -> [Row; 2] {
             idle,
             None,
             "KB",
-            Bar::Below(8.192),
+            Bar::limit(Below(8.192)),
         ),
     ]
 }

@@ -9,6 +9,7 @@ use model::TaskState;
 use crate::cluster::lab::Lab;
 use crate::cluster::services::{Watching, create, sleeper};
 use crate::measure::{Count, percentile};
+use crate::row::Bound::Below;
 use crate::row::{Bar, Row};
 
 const SERVICES: Count = Count(100);
@@ -45,7 +46,7 @@ pub(crate) async fn rows() -> Vec<Row> {
         bar,
     };
     vec![
-        row("p50", 0.5, Bar::None),
-        row("p99", 0.99, Bar::Below(300.0)),
+        row("p50", 0.5, Bar::NONE),
+        row("p99", 0.99, Bar::limit(Below(300.0))),
     ]
 }

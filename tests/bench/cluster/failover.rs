@@ -7,6 +7,7 @@ use crate::cluster::etcd::Etcd;
 use crate::cluster::group::{Client, Group};
 use crate::cluster::ours::Ours;
 use crate::measure::{Count, median};
+use crate::row::Bound::Below;
 use crate::row::{Bar, Row};
 
 const OURS: Count = Count(20);
@@ -40,7 +41,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             ours: median(our),
             peer: Some(("etcd", median(their))),
             unit: "ms",
-            bar: Bar::Below(700.0),
+            bar: Bar::limit(Below(700.0)),
         },
         Row {
             work: "kill -9 of the leader to the next write, worst".to_owned(),
@@ -48,7 +49,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             ours: our_worst,
             peer: Some(("etcd", their_worst)),
             unit: "ms",
-            bar: Bar::Below(1500.0),
+            bar: Bar::limit(Below(1500.0)),
         },
     ]
 }

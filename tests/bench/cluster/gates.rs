@@ -7,6 +7,7 @@ use model::{Dependency, DependencyCondition, Health, HealthCheck, StackSpec, Tas
 use crate::cluster::lab::Lab;
 use crate::cluster::services::{Watching, sleeper};
 use crate::measure::{Count, percentile};
+use crate::row::Bound::Below;
 use crate::row::{Bar, Row};
 
 const STACKS: Count = Count(100);
@@ -78,8 +79,8 @@ pub(crate) async fn rows() -> Vec<Row> {
         bar,
     };
     vec![
-        row("p50", 0.5, Bar::None),
-        row("p99", 0.99, Bar::Below(100.0)),
+        row("p50", 0.5, Bar::NONE),
+        row("p99", 0.99, Bar::limit(Below(100.0))),
     ]
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use crate::cluster::lab::{IMAGE, Lab};
 use crate::cluster::services::ENDS_WHEN_TOLD;
 use crate::measure::scaled;
+use crate::row::Bound::Below;
 use crate::row::{Bar, Row};
 
 /// The size of the new layer. Its content is random, so compression doesn't make it smaller.
@@ -43,7 +44,7 @@ pub(crate) fn rows(directory: &Path) -> Vec<Row> {
         ours: sent as f64 / 1e6,
         peer: None,
         unit: "MB",
-        bar: Bar::Below(110.0),
+        bar: Bar::limit(Below(110.0)),
     }]
 }
 

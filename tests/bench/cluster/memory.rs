@@ -8,6 +8,7 @@ use crate::cluster::group::{Group, eventually};
 use crate::cluster::ours::Ours;
 use crate::cluster::{ours, restart};
 use crate::measure::{median, memory};
+use crate::row::Bound::Below;
 use crate::row::{Bar, Row};
 
 /// How long the members are left alone before it is read.
@@ -31,7 +32,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             ours: our,
             peer: Some(("etcd", their)),
             unit: "MB",
-            bar: Bar::Below(25.0),
+            bar: Bar::limit(Below(25.0)),
         },
         Row {
             work: "memory of a manager with 100,000 tasks (PSS)".to_owned(),
@@ -39,7 +40,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             ours: with_tasks(&directory.join("tasks")).await,
             peer: None,
             unit: "MB",
-            bar: Bar::Below(250.0),
+            bar: Bar::limit(Below(250.0)),
         },
     ]
 }

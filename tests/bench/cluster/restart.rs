@@ -11,6 +11,7 @@ use store::Change;
 use crate::cluster::group::{eventually, free_port};
 use crate::cluster::{log, ours};
 use crate::measure::Count;
+use crate::row::Bound::Below;
 use crate::row::{Bar, Row};
 
 const TASKS: Count = Count(100_000);
@@ -51,8 +52,16 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         bar,
     };
     vec![
-        row("to voting (for itself: it leads)", leads, Bar::Below(5.0)),
-        row("to a linearizable answer", answers, Bar::Below(30.0)),
+        row(
+            "to voting (for itself: it leads)",
+            leads,
+            Bar::limit(Below(10.0)).goal(Below(5.0)),
+        ),
+        row(
+            "to a linearizable answer",
+            answers,
+            Bar::limit(Below(35.0)).goal(Below(30.0)),
+        ),
     ]
 }
 

@@ -10,6 +10,7 @@ use orchestrator::scheduler::Scheduler;
 use store::{Change, Event, State, Transaction};
 
 use crate::measure::Count;
+use crate::row::Bound::Above;
 use crate::row::{Bar, Row};
 
 const NODES: usize = 1000;
@@ -40,7 +41,7 @@ pub(crate) fn rows() -> Vec<Row> {
         ours,
         peer: None,
         unit: "/s",
-        bar: Bar::Above(least),
+        bar: Bar::limit(Above(least)),
     };
     vec![
         row("without", plain, 50_000.0),

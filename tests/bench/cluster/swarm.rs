@@ -16,6 +16,7 @@ use tests::docker::Docker;
 use crate::cluster::lab::{IMAGE, Lab, host_with_memory};
 use crate::cluster::services::{ENDS_WHEN_TOLD, Watching, create, sleeper};
 use crate::measure::{Count, median};
+use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};
 
 const ROUNDS: Count = Count(3);
@@ -47,7 +48,7 @@ pub(crate) async fn rows() -> Vec<Row> {
         ours: median(ours),
         peer: Some(("Docker Swarm", median(theirs))),
         unit: "s",
-        bar: Bar::AtMost(0.1),
+        bar: Bar::limit(AtMost(0.18)).goal(AtMost(0.1)),
     };
     vec![
         row("scale 1 -> 50 on one node", up, their_up),

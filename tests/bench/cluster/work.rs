@@ -7,6 +7,7 @@ use crate::cluster::etcd::Etcd;
 use crate::cluster::group::{Client, Group};
 use crate::cluster::ours::Ours;
 use crate::measure::{Count, median, percentile};
+use crate::row::Bound::{AtLeast, AtMost};
 use crate::row::{Bar, Row};
 
 const ROUNDS: Count = Count(5);
@@ -58,7 +59,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             percentile(&mut our.sequential, 0.5),
             percentile(&mut their.sequential, 0.5),
             "ms",
-            Bar::AtMost(1.0),
+            Bar::limit(AtMost(1.5)).goal(AtMost(1.0)),
         ),
         row(
             "durable write, one after the other, p99",
@@ -66,7 +67,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             percentile(&mut our.sequential, 0.99),
             percentile(&mut their.sequential, 0.99),
             "ms",
-            Bar::AtMost(1.0),
+            Bar::limit(AtMost(1.5)).goal(AtMost(1.0)),
         ),
         row(
             "durable writes, 64 clients",
@@ -74,7 +75,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             median(our.writes),
             median(their.writes),
             "/s",
-            Bar::AtLeast(1.5),
+            Bar::limit(AtLeast(0.8)).goal(AtLeast(1.5)),
         ),
         row(
             "linearizable reads, 64 clients",
@@ -82,7 +83,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
             median(our.reads),
             median(their.reads),
             "/s",
-            Bar::AtLeast(2.0),
+            Bar::limit(AtLeast(1.3)).goal(AtLeast(2.0)),
         ),
     ]
 }

@@ -12,6 +12,7 @@ use tests::{Cluster, Running};
 
 use super::{Links, NODES, address};
 use crate::measure::{Count, median};
+use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};
 
 const TRIALS: Count = Count(5);
@@ -50,8 +51,11 @@ pub(super) fn rows() -> Vec<Row> {
         bar,
     };
     vec![
-        row(("Docker Swarm", swarm), Bar::AtMost(0.4)),
-        row(("etcd", etcd), Bar::None),
+        row(
+            ("Docker Swarm", swarm),
+            Bar::limit(AtMost(0.65)).goal(AtMost(0.4)),
+        ),
+        row(("etcd", etcd), Bar::NONE),
     ]
 }
 

@@ -6,6 +6,7 @@ use tests::cluster_registry::BUSYBOX;
 
 use super::{Links, NODES, address};
 use crate::measure::{Count, percentile};
+use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};
 
 /// The requests at each node in one round. They share a connection.
@@ -37,7 +38,7 @@ pub(super) fn rows() -> Vec<Row> {
                 ours: percentile(&mut in_cities, part),
                 peer: Some(("on a LAN", peer)),
                 unit: "ms",
-                bar: Bar::AtMost((peer + TOLERANCE) / peer),
+                bar: Bar::limit(AtMost((peer + TOLERANCE) / peer)),
             });
         }
     }

@@ -8,6 +8,7 @@ use tests::{Cluster, Running};
 use super::latency::with_shop;
 use super::{Links, NODES};
 use crate::measure::Count;
+use crate::row::Bound::Below;
 use crate::row::{Bar, Row};
 
 const SECONDS: Count = Count(3600);
@@ -49,7 +50,7 @@ pub(super) fn rows() -> Vec<Row> {
         ours: count as f64,
         peer: None,
         unit: "times",
-        bar: Bar::Below(1.0),
+        bar: Bar::limit(Below(1.0)),
     };
     counts.map(row).into()
 }

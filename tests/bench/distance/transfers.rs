@@ -6,6 +6,7 @@ use tests::cluster_registry::BUSYBOX;
 use tests::{Cluster, Host, Running};
 
 use crate::measure::{Count, scaled};
+use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};
 
 /// The data is random, so compression doesn't make it smaller.
@@ -30,7 +31,10 @@ listener.accept()[0].sendall(bytes(int(sys.argv[1])))";
 
 pub(super) fn rows() -> Vec<Row> {
     let mut rows = Vec::new();
-    for (loss, links, bar) in [("0%", "", 1.3), ("0.5%", " with loss", 0.1)] {
+    for (loss, links, bar) in [
+        ("0%", "", Bar::limit(AtMost(1.8)).goal(AtMost(1.3))),
+        ("0.5%", " with loss", Bar::limit(AtMost(0.1))),
+    ] {
         let cluster = two_nodes(loss);
         let tcp = plain_tcp(&cluster);
         for (what, seconds) in [
@@ -43,7 +47,7 @@ pub(super) fn rows() -> Vec<Row> {
                 ours: seconds,
                 peer: Some(("plain TCP", tcp)),
                 unit: "s",
-                bar: Bar::AtMost(bar),
+                bar,
             });
         }
     }

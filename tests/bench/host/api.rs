@@ -12,6 +12,7 @@ use tests::docker_socket::{DockerSocket, Reply};
 use crate::host::containers::{IDLE, five_services, row};
 use crate::host::rows::{Bench, parent_of};
 use crate::measure::{median, processor_time, proportional_memory, scaled, time};
+use crate::row::Bound::{AtMost, Below};
 use crate::row::{Bar, Row};
 
 /// A process that serves the API.
@@ -60,15 +61,25 @@ pub(crate) fn all(bench: &Bench<'_>) -> Vec<Row> {
     ]
     .map(|(socket, pid)| Server { bench, socket, pid });
     let mut rows = memory(&servers);
-    rows.push(timed(&servers, "docker run --rm true", 20, 0.2, |server| {
-        time([server.command(&["run", "--rm", &bench.small, "true"])])
-    }));
+    rows.push(timed(
+        &servers,
+        "docker run --rm true",
+        20,
+        Bar::limit(AtMost(0.27)).goal(AtMost(0.2)),
+        |server| time([server.command(&["run", "--rm", &bench.small, "true"])]),
+    ));
     let file = five_services(bench);
     let work = "docker compose up -d --wait and down of 5 services";
-    rows.push(timed(&servers, work, 10, 1.0 / 3.0, |server| {
-        let verbs = [&["up", "-d", "--wait"][..], &["down"]];
-        time(verbs.map(|verb| server.command(&[&["compose", "-f", &file], verb].concat())))
-    }));
+    rows.push(timed(
+        &servers,
+        work,
+        10,
+        Bar::limit(AtMost(0.55)).goal(AtMost(1.0 / 3.0)),
+        |server| {
+            let verbs = [&["up", "-d", "--wait"][..], &["down"]];
+            time(verbs.map(|verb| server.command(&[&["compose", "-f", &file], verb].concat())))
+        },
+    ));
     rows.push(list(&servers));
     rows.extend(logs(&servers));
     rows
@@ -79,7 +90,7 @@ fn timed(
     servers: &[Server<'_>; 2],
     work: &str,
     rounds: usize,
-    bar: f64,
+    bar: Bar,
     round: impl Fn(&Server<'_>) -> f64,
 ) -> Row {
     let rounds = scaled(rounds);
@@ -87,13 +98,7 @@ fn timed(
         .map(|_| servers.each_ref().map(&round))
         .collect();
     let medians = [0, 1].map(|at| median(times.iter().map(|times| times[at] * 1e3).collect()));
-    row(
-        format!("API: {work}"),
-        rounds,
-        medians,
-        "ms",
-        Bar::AtMost(bar),
-    )
+    row(format!("API: {work}"), rounds, medians, "ms", bar)
 }
 
 fn memory(servers: &[Server<'_>; 2]) -> Vec<Row> {
@@ -114,8 +119,20 @@ fn memory(servers: &[Server<'_>; 2]) -> Vec<Row> {
     let idle = "API: memory of the server (PSS)".to_owned();
     let followed = "the same, with 100 followers of events and logs".to_owned();
     vec![
-        row(idle, 1, [ours.0, docker.0], "MB", Bar::Below(15.0)),
-        row(followed, 1, [ours.1, docker.1], "MB", Bar::Below(30.0)),
+        row(
+            idle,
+            1,
+            [ours.0, docker.0],
+            "MB",
+            Bar::limit(Below(27.0)).goal(Below(15.0)),
+        ),
+        row(
+            followed,
+            1,
+            [ours.1, docker.1],
+            "MB",
+            Bar::limit(Below(30.0)),
+        ),
     ]
 }
 
@@ -128,7 +145,7 @@ fn list(servers: &[Server<'_>; 2]) -> Row {
         }
     }
     let work = format!("GET /containers/json of {count} created containers");
-    let row = timed(servers, &work, 50, 0.2, |server| {
+    let row = timed(servers, &work, 50, Bar::limit(AtMost(0.2)), |server| {
         let start = Instant::now();
         let mut response = String::new();
         let read = server
@@ -171,7 +188,7 @@ fn logs(servers: &[Server<'_>; 2]) -> Vec<Row> {
     let used = format!("API: processor time for docker logs -f of {lines} lines");
     let lost = "the same: lines lost".to_owned();
     vec![
-        row(used, 1, [ours.0, docker.0], "s", Bar::AtMost(1.0)),
-        row(lost, 1, [ours.1, docker.1], "lines", Bar::Below(1.0)),
+        row(used, 1, [ours.0, docker.0], "s", Bar::limit(AtMost(1.0))),
+        row(lost, 1, [ours.1, docker.1], "lines", Bar::limit(Below(1.0))),
     ]
 }

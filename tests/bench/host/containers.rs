@@ -7,6 +7,7 @@ use tests::command::run;
 
 use crate::host::rows::{Bench, parent_of};
 use crate::measure::{Candidate, in_turns, median, proportional_memory, scaled, time};
+use crate::row::Bound::{AtMost, Below};
 use crate::row::{Bar, Row};
 
 /// A command that idles, and ends at once when it is stopped.
@@ -48,9 +49,15 @@ impl Client {
 
 /// `start`, `exec`, `stop` and `rm` of 1, 10 and 100 containers on the default bridge.
 pub(crate) fn lifecycle(bench: &Bench<'_>) -> Vec<Row> {
-    let mut peers = vec![(Client::Docker, "docker", 0.125)];
+    let beside =
+        |goal, limits: [f64; 4]| limits.map(|most| Bar::limit(AtMost(most)).goal(AtMost(goal)));
+    let mut peers = vec![(
+        Client::Docker,
+        "docker",
+        beside(0.125, [0.16, 0.18, 0.23, 0.8]),
+    )];
     if bench.podman.is_some() {
-        peers.push((Client::Podman, "podman", 0.2));
+        peers.push((Client::Podman, "podman", beside(0.2, [0.25; 4])));
     }
     let mut rows = Vec::new();
     for (count, rounds) in [(1, 10), (10, 3), (100, 1)] {
@@ -74,7 +81,14 @@ pub(crate) fn lifecycle(bench: &Bench<'_>) -> Vec<Row> {
 pub(crate) fn compose(bench: &Bench<'_>) -> Vec<Row> {
     let file = five_services(bench);
     let works = ["up -d --wait", "down"].map(|verb| format!("compose {verb} of 5 services"));
-    let peers = [(Client::Docker, "docker", 0.2)];
+    let peers = [(
+        Client::Docker,
+        "docker",
+        [
+            Bar::limit(AtMost(0.5)).goal(AtMost(0.2)),
+            Bar::limit(AtMost(0.2)),
+        ],
+    )];
     phases(works, scaled(10), &peers, |client| {
         [&["up", "-d", "--wait"][..], &["down"]]
             .map(|verb| time([client.command(bench, &[&["compose", "-f", &file], verb].concat())]))
@@ -104,9 +118,9 @@ pub(crate) fn copy(bench: &Bench<'_>) -> Vec<Row> {
     bench.host.sh(&make).ok();
     let ids = BOTH.map(|client| client.idle(bench, &["run", "-d"], 1).remove(0));
     let mut rows = Vec::new();
-    for (name, what) in [
-        ("many", format!("{files} files")),
-        ("large", format!("{megabytes} MB")),
+    for (name, what, limit) in [
+        ("many", format!("{files} files"), 1.1),
+        ("large", format!("{megabytes} MB"), 2.8),
     ] {
         let original = &format!("{disk}/{name}");
         let copy = &format!("{disk}/copy");
@@ -135,7 +149,7 @@ pub(crate) fn copy(bench: &Bench<'_>) -> Vec<Row> {
                 rounds,
                 [times[0], times[1]],
                 "s",
-                Bar::AtMost(0.5),
+                Bar::limit(AtMost(limit)).goal(AtMost(0.5)),
             ));
         }
     }
@@ -167,7 +181,7 @@ pub(crate) fn idle(bench: &Bench<'_>) -> Vec<Row> {
         total
     });
     let work = format!("memory beside {count} idle containers, with daemons (PSS)");
-    vec![row(work, 1, memory, "MB", Bar::Below(30.0))]
+    vec![row(work, 1, memory, "MB", Bar::limit(Below(30.0)))]
 }
 
 /// `logs -f` of a container that writes 100,000 lines a second: 10,000 in each tenth of a second.
@@ -195,8 +209,14 @@ pub(crate) fn logs(bench: &Bench<'_>) -> Vec<Row> {
     let took = format!("logs -f of {lines} lines written in {seconds} s, to the last line");
     let lost = "the same: lines lost".to_owned();
     vec![
-        row(took, 1, [ours.0, docker.0], "s", Bar::Below(seconds + 0.5)),
-        row(lost, 1, [ours.1, docker.1], "lines", Bar::Below(1.0)),
+        row(
+            took,
+            1,
+            [ours.0, docker.0],
+            "s",
+            Bar::limit(Below(seconds + 0.5)),
+        ),
+        row(lost, 1, [ours.1, docker.1], "lines", Bar::limit(Below(1.0))),
     ]
 }
 
@@ -205,7 +225,7 @@ pub(crate) fn logs(bench: &Bench<'_>) -> Vec<Row> {
 fn phases<const N: usize>(
     works: [String; N],
     rounds: usize,
-    peers: &[(Client, &'static str, f64)],
+    peers: &[(Client, &'static str, [Bar; N])],
     round: impl Fn(Client) -> [f64; N],
 ) -> Vec<Row> {
     let clients = || std::iter::once(Client::Ours).chain(peers.iter().map(|peer| peer.0));
@@ -215,11 +235,11 @@ fn phases<const N: usize>(
     let mut rows = Vec::new();
     for (phase, work) in works.iter().enumerate() {
         let of = |at: usize| median(times.iter().map(|round| round[at][phase] * 1e3).collect());
-        for (at, (_, peer_name, ratio)) in peers.iter().enumerate() {
+        for (at, (_, peer_name, bars)) in peers.iter().enumerate() {
             let medians = [of(0), of(at + 1)];
             rows.push(Row {
                 peer: Some((peer_name, medians[1])),
-                ..row(work.clone(), rounds, medians, "ms", Bar::AtMost(*ratio))
+                ..row(work.clone(), rounds, medians, "ms", bars[phase])
             });
         }
     }

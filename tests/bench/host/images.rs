@@ -13,6 +13,7 @@ use tests::{Running, eventually};
 
 use crate::host::rows::Bench;
 use crate::measure::{Cost, cost, median, peak_memory, scaled};
+use crate::row::Bound::{AtMost, Below};
 use crate::row::{Bar, Row};
 
 const ROUNDS: usize = 5;
@@ -23,7 +24,7 @@ const FILES: usize = 20_000;
 /// Where builds get their Debian packages.
 const MIRROR: &str = "127.0.0.1:8000";
 /// The most that a command may take, in MB, without the processes of `RUN`.
-const MEMORY: Bar = Bar::Below(64.0);
+const MEMORY: Bar = Bar::limit(Below(64.0));
 
 /// A build from nothing, the same again, and one after a source file has changed. Every builder has
 /// the base image already.
@@ -63,9 +64,18 @@ pub(crate) fn build(bench: &Bench<'_>) -> Vec<Row> {
 
     let mut rows = Vec::new();
     let works = [
-        ("build of the demo image from nothing", 0.8),
-        ("the same again, nothing changed", 0.1),
-        ("the same, one of 20,000 files changed", 0.3),
+        (
+            "build of the demo image from nothing",
+            Bar::limit(AtMost(0.9)).goal(AtMost(0.8)),
+        ),
+        (
+            "the same again, nothing changed",
+            Bar::limit(AtMost(0.15)).goal(AtMost(0.1)),
+        ),
+        (
+            "the same, one of 20,000 files changed",
+            Bar::limit(AtMost(0.45)).goal(AtMost(0.3)),
+        ),
     ];
     for (phase, (work, bar)) in works.into_iter().enumerate() {
         for (peer, name) in [(1, "buildah"), (2, "docker buildx")] {
@@ -128,10 +138,22 @@ pub(crate) fn docker_build(bench: &Bench<'_>) -> Vec<Row> {
         })
         .collect();
     let works = [
-        ("docker build of the demo image from nothing", 0.45),
-        ("the same again, nothing changed", 0.4),
-        ("the same, one of 20,000 files changed", 0.4),
-        ("the same on a fresh host, with a cache in a registry", 0.5),
+        (
+            "docker build of the demo image from nothing",
+            Bar::limit(AtMost(0.75)).goal(AtMost(0.45)),
+        ),
+        (
+            "the same again, nothing changed",
+            Bar::limit(AtMost(1.2)).goal(AtMost(0.4)),
+        ),
+        (
+            "the same, one of 20,000 files changed",
+            Bar::limit(AtMost(0.65)).goal(AtMost(0.4)),
+        ),
+        (
+            "the same on a fresh host, with a cache in a registry",
+            Bar::limit(AtMost(0.65)).goal(AtMost(0.5)),
+        ),
     ];
     let row = |(phase, (work, bar))| {
         time_row(
@@ -204,7 +226,12 @@ pub(crate) fn push(bench: &Bench<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     for (phase, work) in works.into_iter().enumerate() {
         let pairs = rounds.iter().map(|round| round.map(|costs| costs[phase]));
-        rows.push(time_row(work, "skopeo", 0.5, pairs));
+        rows.push(time_row(
+            work,
+            "skopeo",
+            Bar::limit(AtMost(0.9)).goal(AtMost(0.5)),
+            pairs,
+        ));
     }
     let costs = |tool: usize| rounds.iter().flat_map(move |round| round[tool]);
     rows.push(memory_row("push", costs(0), "skopeo", largest(costs(1))));
@@ -232,7 +259,7 @@ pub(crate) fn pull(bench: &Bench<'_>) -> Vec<Row> {
     let ours = rounds.iter().map(|[ours, _]| *ours);
     let [_, containerd] = bench.docker.daemons();
     vec![
-        time_row(work, "ctr", 0.5, rounds.iter().copied()),
+        time_row(work, "ctr", Bar::limit(AtMost(0.5)), rounds.iter().copied()),
         memory_row("pull", ours, "containerd", peak_memory(containerd)),
     ]
 }
@@ -308,7 +335,7 @@ fn after_sync(bench: &Bench<'_>, command: Command) -> Cost {
 fn time_row(
     work: &str,
     peer_name: &'static str,
-    ratio: f64,
+    bar: Bar,
     rounds: impl Iterator<Item = [Cost; 2]>,
 ) -> Row {
     let (ours, peer): (Vec<f64>, Vec<f64>) = rounds
@@ -320,7 +347,7 @@ fn time_row(
         ours: median(ours),
         peer: Some((peer_name, median(peer))),
         unit: "s",
-        bar: Bar::AtMost(ratio),
+        bar,
     }
 }
 

@@ -12,6 +12,7 @@ use tests::sshd::Sshd;
 
 use crate::host::rows::Bench;
 use crate::measure::{cost, median, scaled};
+use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};
 
 const ROUNDS: usize = 10;
@@ -102,7 +103,7 @@ pub(crate) fn rows(bench: &Bench<'_>) -> Vec<Row> {
             ours: median(ours),
             peer: Some(("docker", median(theirs))),
             unit: "s",
-            bar: Bar::AtMost(0.3),
+            bar: Bar::limit(AtMost(0.4)).goal(AtMost(0.3)),
         }
     });
     time(

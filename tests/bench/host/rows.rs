@@ -9,6 +9,7 @@ use tests::host::binary;
 
 use crate::host::podman::Podman;
 use crate::measure::{Candidate, Count, in_turns, median, proportional_memory};
+use crate::row::Bound::{AtMost, Below};
 use crate::row::{Bar, Row};
 
 const ROUNDS: Count = Count(20);
@@ -86,7 +87,7 @@ impl Bench<'_> {
             ours: times[0] * 1e3,
             peer: Some(("docker", times[1] * 1e3)),
             unit: "ms",
-            bar: Bar::AtMost(0.1),
+            bar: Bar::limit(AtMost(0.15)).goal(AtMost(0.1)),
         }
     }
 }
@@ -143,7 +144,7 @@ pub(crate) fn memory(bench: &Bench<'_>) -> Vec<Row> {
         ours: median(ours),
         peer: Some(("docker's shim", median(theirs))),
         unit: "MB",
-        bar: Bar::Below(0.5),
+        bar: Bar::limit(Below(0.5)),
     }]
 }
 

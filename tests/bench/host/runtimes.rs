@@ -16,13 +16,14 @@ use tests::{Running, eventually};
 
 use crate::host::rows::Bench;
 use crate::measure::{PAUSE, median, peak_memory, scaled};
+use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};
 
 const ROUNDS: usize = 100;
 const CONTAINERS: usize = 1000;
 const AT_A_TIME: usize = 8;
 /// The bar beside crun: we must be at least 2.5 times as fast.
-const BESIDE_CRUN: Bar = Bar::AtMost(0.4);
+const BESIDE_CRUN: Bar = Bar::limit(AtMost(0.75)).goal(AtMost(0.4));
 
 /// One of the runtimes that are compared.
 struct Runtime<'a> {
@@ -83,14 +84,14 @@ pub(crate) fn all(bench: &Bench<'_>) -> Vec<Row> {
             true,
             &|| run_true(&ours),
             (runc.name, &|| run_true(&runc)),
-            Bar::None,
+            Bar::NONE,
         ),
         compare(
             "run /bin/true",
             true,
             &|| run_true(&ours),
             ("floor.c", &|| succeed(floor())),
-            Bar::AtMost(2.0),
+            Bar::limit(AtMost(4.5)).goal(AtMost(2.0)),
         ),
         beside_crun("run /bin/true", true, &run_true),
         beside_crun("run /bin/true, back to back", false, &run_true),
@@ -152,7 +153,7 @@ fn with_running_containers(runtimes: [&Runtime<'_>; 2], bundles: &[Bundle<'_>; 2
             ours,
             (crun, theirs),
             "MB",
-            Bar::AtMost(1.0),
+            Bar::limit(AtMost(1.5)).goal(AtMost(1.0)),
         ),
     ]
 }

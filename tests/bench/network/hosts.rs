@@ -74,12 +74,12 @@ pub(crate) fn measure() -> Table {
                 Column::Port => "port",
                 Column::Http => "HTTP ingress",
             }),
-            Cell::judged(format!("{out:.2} s (bar {OUT} s)"), out <= OUT),
-            Cell::judged(
-                format!("{replaced:.2} s (bar {REPLACED} s)"),
+            Cell::limit(format!("{out:.2} s (limit {OUT} s)"), out <= OUT),
+            Cell::limit(
+                format!("{replaced:.2} s (limit {REPLACED} s)"),
                 replaced <= REPLACED,
             ),
-            Cell::judged(format!("{failed} of {requests}{told}"), failed <= excused),
+            Cell::limit(format!("{failed} of {requests}{told}"), failed <= excused),
         ]);
     }
     table

@@ -135,7 +135,7 @@ fn judge(outcome: &Outcome, told: &str, excused: u64) -> Cell {
         format!(" ({reasons})")
     };
     let refused = excused > 0 && reasons.contains("refused");
-    Cell::judged(
+    Cell::limit(
         format!("{failed} of {requests}{why}; {told}; p99 {p99_ms:.0} ms"),
         *failed <= excused && !refused && *requests > 0,
     )

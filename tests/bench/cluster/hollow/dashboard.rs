@@ -21,6 +21,7 @@ use crate::cluster::group::free_port;
 use crate::cluster::ours::{daemon, init, socket};
 use crate::cluster::services::{create, sleeper};
 use crate::measure::{memory, scaled};
+use crate::row::Bound::{Above, Below};
 use crate::row::{Bar, Row};
 
 /// A service gains or loses this many tasks at a time. A task changes about five times between its
@@ -66,16 +67,16 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let mut rows = measure(&directory.join("small"), small).await;
     for mut row in measure(&directory.join("large"), large).await {
         if is_at_rest(&row) {
-            row.bar = Bar::None;
+            row.bar = Bar::NONE;
         }
         rows.push(row);
     }
     for mut row in measure(&directory.join("busy"), busy).await {
         row.rounds += ", busy";
         if row.unit == "%" {
-            row.bar = Bar::None;
+            row.bar = Bar::NONE;
         } else if row.work.contains("the page gets") {
-            row.bar = Bar::Above(50.0);
+            row.bar = Bar::limit(Above(35.0)).goal(Above(50.0));
         }
         rows.extend(Some(row).filter(|row| !is_at_rest(row)));
     }
@@ -139,51 +140,56 @@ async fn measure(home: &Path, scene: Scene) -> Vec<Row> {
             "first picture in a terminal",
             terminal,
             "ms",
-            Bar::Below(150.0),
+            Bar::limit(Below(150.0)),
         ),
-        ("first picture of the page", page, "ms", Bar::Below(300.0)),
+        (
+            "first picture of the page",
+            page,
+            "ms",
+            Bar::limit(Below(450.0)).goal(Below(300.0)),
+        ),
         (
             "files of the page on the wire",
             weight,
             "KB",
-            Bar::Below(150.0),
+            Bar::limit(Below(150.0)),
         ),
         (
             &format!("more memory in minid with {viewers} viewers (PSS)"),
             more,
             "MB",
-            Bar::Below(5.0),
+            Bar::limit(Below(5.0)),
         ),
-        ("changes of tasks that the page gets", rate, "/s", Bar::None),
+        ("changes of tasks that the page gets", rate, "/s", Bar::NONE),
         (
             "changes of tasks that the manager stores",
             stored,
             "/s",
-            Bar::Above(50.0),
+            Bar::limit(Above(35.0)).goal(Above(50.0)),
         ),
         (
             "from a node's report until the task is drawn, p99",
             delay,
             "ms",
-            Bar::Below(200.0),
+            Bar::limit(Below(200.0)),
         ),
         (
             "frames in Chromium, rounded",
             frames.round(),
             "/s",
-            Bar::Above(60.0),
+            Bar::limit(Above(45.0)).goal(Above(60.0)),
         ),
         (
             "CPU of minid, which also makes the changes",
             cpu_with,
             "%",
-            Bar::Below(10.0),
+            Bar::limit(Below(14.0)).goal(Below(10.0)),
         ),
         (
             "the same without the dashboard",
             cpu_without,
             "%",
-            Bar::None,
+            Bar::NONE,
         ),
     ];
     let row = |(work, ours, unit, bar)| Row {

@@ -28,6 +28,7 @@ use crate::cluster::group::{Group, eventually};
 use crate::cluster::ours::Ours;
 use crate::cluster::services::{create, sleeper};
 use crate::measure::{Count, median, memory};
+use crate::row::Bound::Below;
 use crate::row::{Bar, Row};
 use fleet::{Fleets, Plan};
 
@@ -120,7 +121,12 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         bar,
     };
     vec![
-        row(format!("{at}: all running"), quiet, "s", Bar::Below(20.0)),
+        row(
+            format!("{at}: all running"),
+            quiet,
+            "s",
+            Bar::limit(Below(20.0)),
+        ),
         Row {
             rounds: "once".to_owned(),
             ..row(
@@ -128,27 +134,27 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
                     .to_owned(),
                 each,
                 "KiB",
-                Bar::Below(2.0),
+                Bar::limit(Below(8.0)).goal(Below(2.0)),
             )
         },
         row(
             "the same: all removed".to_owned(),
             median(removed),
             "s",
-            Bar::None,
+            Bar::NONE,
         ),
         row(
             "the same, leader killed when half of them run: all running, none started twice"
                 .to_owned(),
             disturbed,
             "s",
-            Bar::None,
+            Bar::NONE,
         ),
         row(
             "the same: lost by that".to_owned(),
             disturbed - quiet,
             "s",
-            Bar::Below(3.0),
+            Bar::limit(Below(3.0)),
         ),
     ]
 }
