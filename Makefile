@@ -35,7 +35,7 @@ SUDO := $(if $(ROOT),,sudo)
 # The profile that `make deb` packages: dist, or debug, which builds much faster.
 PROFILE        ?= dist
 
-.PHONY: help build optimised dist test-arm test-optimised dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes chaos-https scenarios scenarios-simulated scenarios-lab differential soak soak-dashboard fuzz lint images install uninstall clean build-packages test-packages
+.PHONY: help build optimised dist test-arm test-optimised dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes chaos-https scenarios scenarios-simulated scenarios-lab differential soak soak-dashboard fuzz lint lint-text images install uninstall clean build-packages test-packages
 
 help:
 	@echo 'make build      the programs, lightly optimised: $(QUICK_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
@@ -46,7 +46,7 @@ help:
 	@echo 'make test       runs what CI checks: lint, unit tests, simulations, and the main end-to-end tests (these need root)'
 	@echo 'make test-all   the same with all end-to-end tests, and three virtual machines in place of one'
 	@echo 'make test-tools runs benchmarks, chaos, scenarios, soak, differential and fuzzers once, at a tiny size (part of make test-all)'
-	@echo 'make test-one   builds the programs, and runs some end-to-end tests (TESTS=NAME; SUITE=stacks if they are not in tests/e2e/host)'
+	@echo 'make test-one   builds the programs, and runs some end-to-end tests (TESTS=NAME, or a folder of tests/e2e: TESTS=stacks::)'
 	@echo 'make stress     repeats tests on a busy machine (TESTS=NAME TIMES=20)'
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test-all)"
 	@echo 'make lab-test   the same, with power cuts, reboots, pulled cables, and the tests of single hosts on that kernel'
@@ -92,10 +92,11 @@ dist: optimised
 	@tests/setup/packages 'the release' binutils python3-pip rpm xz-utils
 	@CARGO='$(CARGO)' packaging/release $(PLATFORMS)
 
-# The same for tests: quick to build. `probe` is the program that tests run inside containers. All programs of the workspace are built at
-# once: tests are built with the same features of the same crates, which are then compiled once, not twice.
+# The same for tests: quick to build. `probe` is the program that tests run inside containers. `make test` builds the test programs in
+# the same run of cargo, which keeps all processors busy to its end, and compiles each dependency with one set of features.
+DEV_TARGETS ?= --bins
 dev: build-packages
-	$(CARGO) build --workspace --bins
+	$(CARGO) build --workspace $(DEV_TARGETS)
 	$(call collect,debug,$(DEV_BIN),minictl-client probe load isolate)
 
 deb: $(if $(filter debug,$(PROFILE)),dev,optimised)
@@ -122,9 +123,12 @@ pictures soak-dashboard: dev
 	@echo 'node tests/e2e/dashboard/$(SCRIPT) </dev/null || kill -TERM $$PPID' | $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    MINUTES=$(or $(MINUTES),1440) PATH="$$PATH" NODE_PATH="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/browser)" tests/demo/run shell
 
-lint: build-packages
-	$(CARGO) fmt --all --check
+lint: lint-text
 	$(CARGO) clippy --workspace --all-targets --quiet -- -D warnings
+
+# The checks that need no compiler.
+lint-text: build-packages
+	$(CARGO) fmt --all --check
 	@tests/setup/typos
 	tests/setup/linter actionlint .github/workflows/*.yml examples/*/.github/workflows/*.yml
 	tests/setup/linter cargo-deny --locked check licenses bans sources
@@ -146,23 +150,25 @@ test: TIER := gate
 test: VM_EXTENT := one
 test-all: TIER := all
 test-all: VM_EXTENT := short
+test test-all: export DEV_TARGETS := --bins --tests
+test test-all: export RUSTC_WORKSPACE_WRAPPER := $(abspath .cargo/clippy)
 test test-all: build-packages
 ifeq ($(ROOT),)
 	@echo 'not root: the tests that need it are skipped (to run them too: sudo -E make $@)'
-	@$(MAKE) --no-print-directory lint dev
+	@$(MAKE) --no-print-directory lint-text dev
 else
 	@$(MAKE) --no-print-directory test-packages
 	@{ tests/images/build && tests/setup/browser && tests/setup/databases && vagrant/image/build; } >/dev/null & images=$$!; \
-	    $(MAKE) --no-print-directory lint dev; status=$$?; wait $$images && exit $$status
+	    $(MAKE) --no-print-directory lint-text dev; status=$$?; wait $$images && exit $$status
 endif
 	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run $(TIER)
 ifneq ($(ROOT),)
 	@$(MAKE) --no-print-directory test-vm $(if $(filter all,$(TIER)),test-tools) VM_EXTENT=$(VM_EXTENT)
 endif
 
-# Builds only what one suite of tests/e2e needs, which is quicker than all test programs.
+# Builds only the end-to-end tests, which is quicker than all test programs.
 test-one: dev test-packages
-	@MINI_BIN_DIR=$(DEV_BIN) $(CARGO) nextest run --workspace --test $(or $(SUITE),host) $(TESTS)
+	@MINI_BIN_DIR=$(DEV_BIN) $(CARGO) nextest run --workspace --test e2e $(TESTS)
 
 stress: dev test-packages
 	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run stress '$(TESTS)'
@@ -177,8 +183,8 @@ lab-test: VM_BIN := $(DIST_BIN)
 lab-test: lab-tools
 test-vm lab-test:
 	@tests/setup/packages 'the tests in virtual machines' $(TEST_PACKAGES)
-	@programs=$$($(CARGO) test --workspace --test host --test runtime --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
-	    $(SUDO) env MINI_BIN_DIR=$(VM_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_TEST_PROGRAMS="$$programs" tests/vm/run $(VM_EXTENT)
+	@program=$$($(CARGO) test --workspace --test e2e --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
+	    $(SUDO) env MINI_BIN_DIR=$(VM_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_TEST_PROGRAM="$$program" tests/vm/run $(VM_EXTENT)
 
 # Static linking and link-time optimisation can break programs that work unoptimised.
 test-optimised: dev lab-tools test-packages
@@ -270,7 +276,7 @@ scenarios-lab: dev test-packages
 # Each seed in SCRIPTS gives one script. SHRINK=no prints failing scripts whole, which saves minutes.
 ifdef PROXIES
 differential: build-packages
-	@program=$$($(CARGO) test --workspace --test ingress --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
+	@program=$$($(CARGO) test --workspace --test processes --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
 	    $(SUDO) env MINI_CACHE='$(MINI_CACHE)' MINI_PROXY_CASES=$(or $(SCRIPTS),0..2000) $$program --ignored --nocapture differential
 else
 differential: dev

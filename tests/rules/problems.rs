@@ -5,7 +5,7 @@ use std::fs;
 use diagnosis::Kind;
 use tests::images::repository;
 
-use crate::walk;
+use crate::rules::walk;
 
 /// The code that shows problems.
 const VIEWS: &[&str] = &[

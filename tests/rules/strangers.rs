@@ -2,7 +2,7 @@
 
 use tests::images::repository;
 
-use crate::{packages, sources};
+use crate::rules::{packages, sources};
 
 /// Asserts that only these files or directories of the product contain one of the texts.
 fn only_in(texts: &[&str], allowed: &[&str], instead: &str) {

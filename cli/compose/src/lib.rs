@@ -28,6 +28,8 @@ mod render;
 mod request;
 mod resolve;
 mod template;
+#[cfg(test)]
+mod tests;
 mod tree;
 mod values;
 mod view;

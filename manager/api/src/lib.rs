@@ -11,6 +11,8 @@ pub mod paths;
 pub mod problems;
 pub mod refusal;
 pub mod retry;
+#[cfg(test)]
+mod tests;
 mod timings;
 
 /// Messages and services, generated from `proto/`.

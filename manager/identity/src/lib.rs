@@ -16,6 +16,8 @@ mod error;
 mod peer;
 mod seal;
 pub mod site;
+#[cfg(test)]
+mod tests;
 mod tls;
 mod token;
 mod vault;

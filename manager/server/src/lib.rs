@@ -129,6 +129,8 @@ mod raft_runtime;
 mod replica;
 mod sessions;
 mod start;
+#[cfg(test)]
+mod tests;
 mod tls;
 mod transport;
 mod unauthenticated;

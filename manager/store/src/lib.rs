@@ -13,6 +13,8 @@ mod object;
 mod snapshot;
 mod state;
 mod table;
+#[cfg(test)]
+mod tests;
 pub mod transaction;
 
 pub use change::{Change, Kind, Object};

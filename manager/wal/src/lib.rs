@@ -33,6 +33,8 @@ mod log;
 mod memdisk;
 mod memory;
 mod segments;
+#[cfg(test)]
+mod tests;
 mod writer;
 
 pub use disk::{Disk, DiskFile, RealDisk, RealFile};

@@ -6,7 +6,7 @@ use std::process::{Child, Stdio};
 use tests::Cluster;
 use tests::cluster::program;
 
-use crate::identity::{join, token};
+use crate::cluster::identity::{join, token};
 
 /// The peak memory of a daemon in MiB (VmHWM in proc(5)).
 fn peak(cluster: &Cluster, node: &str) -> u64 {

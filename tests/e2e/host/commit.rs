@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::copy::script;
+use crate::host::copy::script;
 
 const CHANGE: &str = "rm /bin/notexec; rm -r /srv/data; mkdir /srv/data; echo new >/srv/data/new; \
     ln /srv/data/new /tmp/same; echo volume >/v/file; echo ready; exec sleep 1000";

@@ -6,7 +6,7 @@ use tests::Host;
 use tests::host::binary;
 use tests::image::Compression;
 
-use crate::push::{pulled, versioned};
+use crate::host::push::{pulled, versioned};
 
 /// Runs a script in the test's directory, with `minictl` in its path.
 fn script(host: &Host, script: &str) -> tests::Output {

@@ -3,7 +3,7 @@
 use serde_json::json;
 use tests::image::{Compression, Image, Layer};
 
-use crate::push::{pulled, versioned};
+use crate::host::push::{pulled, versioned};
 
 #[test]
 fn damage_is_found_and_repaired() {

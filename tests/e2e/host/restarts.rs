@@ -153,7 +153,7 @@ fn a_restarted_container_has_its_port_and_name_again() {
         .inspect("web", "/State/Pid")
         .as_i64()
         .expect("a process id");
-    crate::kills::kill_parent(pid);
+    crate::host::kills::kill_parent(pid);
     eventually("the container dies with its monitor", || {
         (!Path::new(&format!("/proc/{pid}")).exists()).then_some(())
     });

@@ -11,7 +11,7 @@ use tests::image::{Compression, Image, Layer};
 use tests::peer::Peer;
 use tests::{Host, Running, eventually, http};
 
-use crate::names::name_server;
+use crate::host::names::name_server;
 
 /// Starts a container that serves its own name on port 80.
 fn web(user: &User<'_>, name: &str, image: &str, options: &str) {

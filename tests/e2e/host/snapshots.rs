@@ -338,7 +338,7 @@ fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
     host.script("mkdir backups; minictl system jobs --run backups; rmdir backups")
         .ok()
         .prints("");
-    host.script(r#"sed -i 's/"tried_ms":[0-9]*/"tried_ms":1/' data/volumes/p_v/backup.json"#)
+    host.script(r#"sed -i 's/"tried_ms":[0-9a-z]*/"tried_ms":1/' data/volumes/p_v/backup.json"#)
         .ok();
     host.minictl("doctor")
         .code(1)

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::package::{Packages, VERSION, sh};
+use crate::packaging::package::{Packages, VERSION, sh};
 
 #[test]
 fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package() {

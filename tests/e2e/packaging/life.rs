@@ -4,7 +4,7 @@ use std::fs;
 
 use tests::image::Image;
 
-use crate::package::{Debian, Packages, VERSION};
+use crate::packaging::package::{Debian, Packages, VERSION};
 
 #[test]
 fn a_package_is_installed_upgraded_under_running_containers_removed_purged_and_not_downgraded() {

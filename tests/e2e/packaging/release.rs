@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::package::{Debian, Packages, VERSION};
+use crate::packaging::package::{Debian, Packages, VERSION};
 
 #[test]
 fn each_format_is_installed_but_no_damaged_file_and_no_version_that_is_too_old() {

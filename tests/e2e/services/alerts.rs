@@ -6,7 +6,7 @@ use tests::image::Image;
 use tests::registry::{PASSWORD, USER};
 use tests::{Cluster, Output};
 
-use crate::kit::create;
+use crate::services::kit::create;
 
 fn manager() -> Option<Cluster> {
     let mut cluster =

@@ -3,7 +3,7 @@
 use tests::Cluster;
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::{cluster, wait_for_copy, wait_for_volume};
+use crate::services::kit::{cluster, wait_for_copy, wait_for_volume};
 
 /// Deploys a stack whose service keeps its rows in an anonymous volume below `data`. `volume` has
 /// further keys of that, and `mounts` further mounts.

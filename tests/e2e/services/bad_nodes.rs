@@ -4,7 +4,7 @@
 use tests::cluster_registry::BUSYBOX;
 use tests::{Cluster, Running};
 
-use crate::kit::{SLEEP, cluster, create, spread};
+use crate::services::kit::{SLEEP, cluster, create, spread};
 
 #[track_caller]
 fn wait_for_doctor(cluster: &Cluster, words: &str) {
@@ -90,7 +90,7 @@ fn two_nodes_that_cannot_reach_each_other_are_named_and_use_other_tasks() {
     wait_for_doctor(&cluster, "node2: can't reach node3");
     for _ in 0..20 {
         cluster
-            .get(&format!("{}:3001", crate::kit::address("node2")))
+            .get(&format!("{}:3001", crate::services::kit::address("node2")))
             .ok();
     }
     cluster.lab("heal", "").ok();

@@ -2,7 +2,7 @@
 
 use tests::cluster::program;
 
-use crate::kit::cluster;
+use crate::services::kit::cluster;
 
 #[test]
 fn commands_for_another_host_see_its_cluster_and_nothing_of_this_host() {

@@ -6,7 +6,7 @@ use tests::cluster_registry::BUSYBOX;
 use tests::image::Image;
 use tests::{Cluster, Output};
 
-use crate::kit::{SLEEP, containers, create, processes, spread, wait_for_spread};
+use crate::services::kit::{SLEEP, containers, create, processes, spread, wait_for_spread};
 
 /// An image that declares the volume `/d`.
 const DECLARES: &str = "127.0.0.1:5000/declares:latest";

@@ -3,7 +3,7 @@
 use tests::Cluster;
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::create;
+use crate::services::kit::create;
 
 #[test]
 fn events_outlive_their_service_a_restart_and_the_manager_that_saw_them() {

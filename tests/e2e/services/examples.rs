@@ -10,7 +10,7 @@ use tests::databases::set_up;
 use tests::host::binary;
 use tests::{Cluster, Host, Output, Running, eventually, images, wait};
 
-use crate::kit::create;
+use crate::services::kit::create;
 
 /// A copy of an example on a host.
 struct Example<'a> {

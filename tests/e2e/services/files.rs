@@ -2,7 +2,7 @@
 
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::{SLEEP, cluster, create, running, tasks};
+use crate::services::kit::{SLEEP, cluster, create, running, tasks};
 
 #[test]
 fn tasks_get_their_secrets_configs_and_variables() {

@@ -2,7 +2,7 @@
 
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::{cluster, create, inspect, tasks};
+use crate::services::kit::{cluster, create, inspect, tasks};
 
 #[test]
 fn jobs_run_until_they_complete_or_fail() {
@@ -41,7 +41,8 @@ fn jobs_run_until_they_complete_or_fail() {
     // An update runs it again.
     let before = tasks(&cluster, "five");
     on("service update -q --force five").ok();
-    let is_new = |row: &&crate::kit::TaskRow| !before.iter().any(|known| known.id == row.id);
+    let is_new =
+        |row: &&crate::services::kit::TaskRow| !before.iter().any(|known| known.id == row.id);
     let after = tasks(&cluster, "five");
     let again = after.iter().filter(is_new);
     let well = again.filter(|row| row.state.starts_with("Complete"));

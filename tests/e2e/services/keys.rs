@@ -5,7 +5,7 @@ use std::fs;
 use tests::cluster::program;
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::{SLEEP, address, cluster, create};
+use crate::services::kit::{SLEEP, address, cluster, create};
 
 const SHOP: &str = "
 services:

@@ -2,7 +2,7 @@
 
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::{SLEEP, cluster, containers, create, inspect, running, spread, tasks};
+use crate::services::kit::{SLEEP, cluster, containers, create, inspect, running, spread, tasks};
 
 #[test]
 fn a_service_is_created_updated_rolled_back_and_removed() {
@@ -34,7 +34,7 @@ fn a_service_is_created_updated_rolled_back_and_removed() {
     on("service scale -q web=5").ok();
     assert_eq!(running(&cluster, "web").len(), 5);
     on("service scale -q web=3").ok();
-    let kept = |row: &crate::kit::TaskRow| first.iter().any(|known| known.id == row.id);
+    let kept = |row: &crate::services::kit::TaskRow| first.iter().any(|known| known.id == row.id);
     assert!(
         running(&cluster, "web").iter().all(kept),
         "none was replaced"

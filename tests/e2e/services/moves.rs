@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tests::Cluster;
 
-use crate::kit::{
+use crate::services::kit::{
     SLEEP, cluster, containers, create, processes, running, spread, tasks, wait_for_spread,
 };
 
@@ -265,10 +265,10 @@ fn scaling_continues_when_the_leader_dies() {
     });
     cluster.lab("kill", leader.as_str()).ok();
     scale.wait().ok();
-    let rows = || crate::kit::tasks_by(&cluster, other, "web");
+    let rows = || crate::services::kit::tasks_by(&cluster, other, "web");
     let mut slots: Vec<String> = rows()
         .into_iter()
-        .filter(crate::kit::TaskRow::runs)
+        .filter(crate::services::kit::TaskRow::runs)
         .map(|row| row.name)
         .collect();
     slots.sort();

@@ -3,7 +3,7 @@
 use tests::Cluster;
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::{SLEEP, cluster, create, spread};
+use crate::services::kit::{SLEEP, cluster, create, spread};
 
 #[test]
 fn networks_avoid_subnets_that_hosts_use() {
@@ -61,8 +61,14 @@ fn tasks_reach_each_other_by_service_name() {
         &["--init", BUSYBOX, "sh", "-c", serve],
     )
     .ok();
-    create(&cluster, "web", "--network shop", &crate::kit::SLEEP).ok();
-    create(&cluster, "alone", "", &crate::kit::SLEEP).ok();
+    create(
+        &cluster,
+        "web",
+        "--network shop",
+        &crate::services::kit::SLEEP,
+    )
+    .ok();
+    create(&cluster, "alone", "", &crate::services::kit::SLEEP).ok();
     for name in ["db", "store", "tasks.db"] {
         cluster.eventually(&format!("{name} is found"), || {
             let page = cluster.on(
@@ -106,7 +112,7 @@ fn a_published_port_that_a_process_uses_is_reported(cluster: &Cluster) {
         listening.text().contains("8090").then_some(())
     });
     let taken = ["node1: port 8090/tcp is taken by process", "python3"];
-    create(cluster, "web", "-p 8090:80", &crate::kit::SLEEP).refused(1, &taken);
+    create(cluster, "web", "-p 8090:80", &crate::services::kit::SLEEP).refused(1, &taken);
     let listed = on("service ps web").ok();
     assert!(
         taken.iter().all(|words| listed.stderr.contains(words)),

@@ -3,7 +3,7 @@
 
 use tests::Cluster;
 
-use crate::kit::{cluster, database_file, running, wait_for_copy, wait_for_volume};
+use crate::services::kit::{cluster, database_file, running, wait_for_copy, wait_for_volume};
 
 /// The first copy is made at once, and no other during a test.
 const RARE_COPIES: &str = "x-replicate: {every: 30m, failover: {max-age: 1h}}";

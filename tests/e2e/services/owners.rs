@@ -3,7 +3,7 @@
 use tests::cluster_registry::BUSYBOX;
 use tests::{Cluster, Output};
 
-use crate::kit::{
+use crate::services::kit::{
     SLEEP, cluster, create, database_file, processes, wait_for_copy, wait_for_volume,
 };
 

@@ -2,7 +2,7 @@
 
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::{SLEEP, cluster, create, running, spread, tasks, wait_for_spread};
+use crate::services::kit::{SLEEP, cluster, create, running, spread, tasks, wait_for_spread};
 
 #[test]
 fn tasks_are_placed_by_constraints_limits_and_ports() {
@@ -68,7 +68,7 @@ fn tasks_are_placed_by_constraints_limits_and_ports() {
     .ok();
     assert_eq!(spread(&cluster, "web"), "node1=1 node2=1 node3=1");
     for node in ["node1", "node2", "node3"] {
-        for address in ["127.0.0.1", crate::kit::address(node).as_str()] {
+        for address in ["127.0.0.1", crate::services::kit::address(node).as_str()] {
             let page = cluster.sh(node, &format!("curl -sm 5 http://{address}:8080/"));
             page.ok().prints(node);
         }

@@ -5,7 +5,7 @@ use tests::cluster_registry::BUSYBOX;
 use tests::databases::{self, IMAGE, entries, programs, set_up};
 use tests::{Cluster, Output, Running};
 
-use crate::kit::{address, wait_for_spread, wait_for_volume};
+use crate::services::kit::{address, wait_for_spread, wait_for_volume};
 
 /// The old cluster begins with `node1`, and the new one with `node3`. `node5` is the Internet.
 const NODES: [&str; 4] = ["node1", "node2", "node3", "node4"];

@@ -4,7 +4,7 @@ use tests::Cluster;
 use tests::image::{Compression, Image, Layer, busybox_layer};
 use tests::registry::{PASSWORD, USER};
 
-use crate::kit::{cluster, create, spread, tasks};
+use crate::services::kit::{cluster, create, spread, tasks};
 
 #[test]
 fn registry_credentials_are_sent_only_if_asked() {
@@ -34,7 +34,7 @@ fn registry_credentials_are_sent_only_if_asked() {
     };
     make("without", "").refused(1, &["127.0.0.1:5001", "--with-registry-auth"]);
     let refused = tasks(&cluster, "without");
-    let rejected = |row: &crate::kit::TaskRow| row.state.starts_with("Rejected");
+    let rejected = |row: &crate::services::kit::TaskRow| row.state.starts_with("Rejected");
     assert!(refused.iter().all(rejected), "{refused:#?}");
     make("with", "--with-registry-auth").ok();
     assert_eq!(spread(&cluster, "with"), "node1=1 node2=1");

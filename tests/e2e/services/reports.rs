@@ -2,7 +2,7 @@
 
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::{SLEEP, cluster, create, inspect, running};
+use crate::services::kit::{SLEEP, cluster, create, inspect, running};
 
 #[test]
 fn failing_services_are_reported_and_keep_their_working_tasks() {

@@ -2,7 +2,7 @@
 
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::{SLEEP, cluster, create, running, tasks};
+use crate::services::kit::{SLEEP, cluster, create, running, tasks};
 
 #[test]
 fn tasks_are_restarted_by_their_restart_policy() {

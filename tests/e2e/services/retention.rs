@@ -8,7 +8,7 @@ use tests::cluster_registry::BUSYBOX;
 use tests::docker_socket::DockerSocket;
 use tests::image::Image;
 
-use crate::kit::{SLEEP, cluster, create};
+use crate::services::kit::{SLEEP, cluster, create};
 
 /// Waits until the containers of old tasks are gone.
 fn wait_for_containers(cluster: &Cluster, node: &str, count: usize) {

@@ -2,7 +2,7 @@
 
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::{cluster, create, running, tasks};
+use crate::services::kit::{cluster, create, running, tasks};
 
 #[test]
 fn service_logs_combine_the_logs_of_all_nodes() {
@@ -151,7 +151,7 @@ fn service_exec_runs_commands_on_other_nodes() {
         return;
     };
     let flags = "--constraint node.hostname==node2 --replicas 2 -e SEEN=1";
-    create(&cluster, "web", flags, &crate::kit::SLEEP).ok();
+    create(&cluster, "web", flags, &crate::services::kit::SLEEP).ok();
     let on = |words: &str| cluster.on("node1", words);
     on("service exec web cat /etc/hostname").ok();
     cluster
@@ -203,7 +203,7 @@ fn container_commands_refer_to_service_commands() {
     let on = |words: &str| cluster.on("node1", words);
     on("cluster update --dispatcher-heartbeat 600ms").ok();
     let flags = "--constraint node.hostname==node2 --limit-memory 64m";
-    create(&cluster, "web", flags, &crate::kit::SLEEP).ok();
+    create(&cluster, "web", flags, &crate::services::kit::SLEEP).ok();
     on("logs web").refused(1, &["no such container: web", "minictl service logs web"]);
     on("exec web.1 true").refused(1, &["a task of service web", "minictl service exec web.1"]);
     on("restart web").refused(1, &["minictl service update --force web"]);

@@ -3,7 +3,7 @@
 use tests::Cluster;
 use tests::cluster_registry::BUSYBOX;
 
-use crate::kit::{SLEEP, cluster, create, inspect, running, tasks};
+use crate::services::kit::{SLEEP, cluster, create, inspect, running, tasks};
 
 #[test]
 fn updates_start_or_stop_first_as_configured() {

@@ -7,7 +7,7 @@ use tests::cluster_registry::BUSYBOX;
 use tests::wait::eventually;
 use tests::{Cluster, Host, Running};
 
-use crate::kit::create;
+use crate::services::kit::create;
 
 pub(crate) const SET: &str = "alert set --webhook http://u:hunter2@127.0.0.1:9000/hunter2 --heartbeat http://127.0.0.1:9000/hunter2";
 

@@ -1,6 +1,6 @@
 //! Conditions of dependencies, and dependencies that are refused.
 
-use crate::stack::{STACK, TestStack, stack};
+use crate::stacks::stack::{STACK, TestStack, stack};
 
 #[test]
 fn gate_point_02_each_condition_is_checked() {

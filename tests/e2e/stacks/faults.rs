@@ -2,7 +2,7 @@
 
 use tests::image::Image;
 
-use crate::stack::{stack, text};
+use crate::stacks::stack::{stack, text};
 
 #[test]
 fn latches_and_deadlines_survive_the_leader() {

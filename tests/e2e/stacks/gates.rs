@@ -1,7 +1,7 @@
 //! Services that wait for their dependencies: what delays a start, what allows it, deadlines, and
 //! messages.
 
-use crate::stack::{stack, text};
+use crate::stacks::stack::{stack, text};
 
 /// `web` waits until `db` is healthy. The flag `db` makes it healthy.
 const WEB_ON_DB: &str = r#"

@@ -1,6 +1,6 @@
 //! Plans, deployments, changes, rollbacks and pruning of a stack.
 
-use crate::stack::{STACK, stack};
+use crate::stacks::stack::{STACK, stack};
 
 /// A stack with a version of `web`, whose config contains `word`, and optionally another service.
 fn version(number: u32, word: &str, beside: bool) -> String {

@@ -1,6 +1,6 @@
 //! A command reports the result of its own deployment, when that is known.
 
-use crate::stack::{TestStack, stack};
+use crate::stacks::stack::{TestStack, stack};
 
 /// A stack whose `web` logs as `name`. It needs `stop_seconds` to stop, and is healthy if `probe`
 /// succeeds.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::stack::{TestStack, stack};
+use crate::stacks::stack::{TestStack, stack};
 
 const FIRST: &str = "velvet-harbour-4711";
 const SECOND: &str = "copper-lantern-0815";

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::stack::{STACK, stack};
+use crate::stacks::stack::{STACK, stack};
 
 /// The number of services.
 const MANY: usize = 200;

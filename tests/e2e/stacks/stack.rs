@@ -282,7 +282,7 @@ pub(crate) fn text(value: &Value) -> &str {
 /// Starts a [`TestStack`]. Without root, it returns from the test.
 macro_rules! stack {
     ($managers:expr, $workers:expr) => {
-        match $crate::stack::TestStack::start($managers, $workers) {
+        match $crate::stacks::stack::TestStack::start($managers, $workers) {
             Some(stack) => stack,
             None => return,
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::stack::stack;
+use crate::stacks::stack::stack;
 
 /// `proxy` depends on `web`, which waits until `db` is healthy. The flag `dbN` makes `db` healthy.
 fn version(number: u32, more: &str) -> String {

@@ -173,7 +173,8 @@ impl Builds {
         let url = llb::download(&lock(&self.get(id).graph), name);
         let url = url.ok_or_else(|| {
             if name.ends_with(".rego") {
-                // buildx looks for a policy, and goes on after these words. The builder looks again.
+                // buildx looks for a policy, and goes on after these words.
+                // The builder looks again.
                 Status::not_found(format!("{name}: no such file"))
             } else {
                 status(no_graphs())

@@ -1,7 +1,7 @@
 //! Builds that run out of memory or disk space, and contexts with unusual files.
 
 use super::{context, inside};
-use crate::faults::{large_disk, small_disk};
+use crate::host::faults::{large_disk, small_disk};
 
 #[test]
 fn a_step_that_runs_out_of_memory_says_so() {

@@ -2,7 +2,7 @@
 //! Also services that don't work.
 
 use super::Shop;
-use crate::faults::{large_disk, small_disk};
+use crate::host::faults::{large_disk, small_disk};
 
 #[test]
 fn a_disk_that_fills_up_during_a_swap_loses_nothing() {

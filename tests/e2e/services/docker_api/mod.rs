@@ -10,7 +10,7 @@ use tests::Cluster;
 use tests::args::Args;
 use tests::docker_socket::DockerSocket;
 
-use crate::kit::cluster;
+use crate::services::kit::cluster;
 
 /// A manager and a worker, with their Docker sockets.
 struct Swarm<'a> {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tests::cluster_registry::BUSYBOX;
 use tests::docker_socket::DockerSocket;
 
-use crate::kit::cluster;
+use crate::services::kit::cluster;
 
 /// The type of an object, the command that lists it, columns, and filters. The test adds `id`.
 const LISTS: &[[&str; 4]] = &[

@@ -6,7 +6,7 @@ use tests::cluster_registry::BUSYBOX;
 use tests::{Cluster, Output, Running};
 
 use super::Case;
-use crate::webhooks::{SET, webhook};
+use crate::services::webhooks::{SET, webhook};
 
 /// The web server of the cases. `/cgi-bin/page` answers 500 until the file `cured` is beside it.
 const PAGE: &str = "#!/bin/sh

@@ -37,4 +37,5 @@ pub use checker::{Failure, Oracle};
 pub use plan::{Plan, Report};
 pub use planted::Planted;
 pub use registers::{Action, Reply};
+pub use rng::Rng;
 pub use world::run;

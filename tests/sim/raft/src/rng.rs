@@ -3,18 +3,18 @@
 
 /// A source of numbers (splitmix64).
 #[derive(Clone, Debug)]
-pub(crate) struct Rng(u64);
+pub struct Rng(u64);
 
 impl Rng {
     /// The generator for a seed. Similar seeds give unrelated numbers.
-    pub(crate) fn new(seed: u64) -> Self {
+    pub fn new(seed: u64) -> Self {
         let mut rng = Rng(seed ^ 0x5851_f42d_4c95_7f2d);
         rng.roll();
         Rng(rng.roll())
     }
 
     /// The next number.
-    pub(crate) fn roll(&mut self) -> u64 {
+    pub fn roll(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -22,28 +22,28 @@ impl Rng {
     }
 
     /// A number below `end`, which is above 0.
-    pub(crate) fn below(&mut self, end: u64) -> u64 {
+    pub fn below(&mut self, end: u64) -> u64 {
         self.roll() % end.max(1)
     }
 
     /// A number from `least` to `most`.
-    pub(crate) fn between(&mut self, least: u64, most: u64) -> u64 {
+    pub fn between(&mut self, least: u64, most: u64) -> u64 {
         least + self.below(most.saturating_sub(least) + 1)
     }
 
     /// True so many times out of a thousand.
-    pub(crate) fn permille(&mut self, times: u64) -> bool {
+    pub fn permille(&mut self, times: u64) -> bool {
         self.below(1000) < times
     }
 
     /// Picks one of the items at random. There must be at least one.
-    pub(crate) fn pick<T: Clone>(&mut self, from: &[T]) -> T {
+    pub fn pick<T: Clone>(&mut self, from: &[T]) -> T {
         let at = self.below(from.len() as u64);
         from[usize::try_from(at).unwrap_or(0)].clone()
     }
 
     /// Puts them in some order.
-    pub(crate) fn shuffle<T>(&mut self, all: &mut [T]) {
+    pub fn shuffle<T>(&mut self, all: &mut [T]) {
         for end in (1..all.len()).rev() {
             let other = usize::try_from(self.below(end as u64 + 1)).unwrap_or(0);
             all.swap(end, other);
@@ -52,7 +52,7 @@ impl Rng {
 
     /// An independent generator for a part of the simulation, so that parts don't influence each
     /// other's numbers.
-    pub(crate) fn split(&mut self) -> Rng {
+    pub fn split(&mut self) -> Rng {
         Rng::new(self.roll())
     }
 }
@@ -91,25 +91,5 @@ impl Digest {
     /// A hash that goes on from `value`.
     pub(crate) fn from_value(value: u64) -> Self {
         Digest(value)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Rng;
-
-    #[test]
-    fn the_same_seed_rolls_the_same_and_stays_in_bounds() {
-        let mut one = Rng::new(7);
-        let mut two = Rng::new(7);
-        let mut other = Rng::new(8);
-        let rolls: Vec<u64> = (0..100).map(|_| one.roll()).collect();
-        assert!(rolls.iter().all(|roll| *roll == two.roll()));
-        assert!(rolls.iter().any(|roll| *roll != other.roll()));
-        assert!((0..1000).all(|_| (3..=5).contains(&one.between(3, 5))));
-        let mut order: Vec<u32> = (0..20).collect();
-        one.shuffle(&mut order);
-        order.sort_unstable();
-        assert_eq!(order, (0..20).collect::<Vec<u32>>());
     }
 }

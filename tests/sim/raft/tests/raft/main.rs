@@ -1,4 +1,6 @@
 //! Runs simulated groups of managers.
 
+mod linear;
 mod planted;
+mod rng;
 mod seeds;

@@ -1,0 +1,15 @@
+//! The ingress as its process: clients on one side, tasks on the other, all on loopback.
+
+mod applications;
+mod attacks;
+mod configs;
+mod confinement;
+mod differential;
+mod floods;
+mod patience;
+mod protocols;
+mod rig;
+mod servers;
+mod sites;
+mod takeover;
+mod updates;

@@ -1,0 +1,13 @@
+//! All end-to-end tests, and the rules for the code. They are one program, so that what they share
+//! is compiled and linked once. The name of a test begins with its folder: `host::`, `stacks::`.
+
+mod cluster;
+mod dashboard;
+mod host;
+mod networks;
+mod packaging;
+#[path = "../rules/mod.rs"]
+mod rules;
+mod runtime;
+mod services;
+mod stacks;
