@@ -2,6 +2,7 @@
 //! once.
 
 use std::error::Error;
+use std::fmt;
 use std::io::{self, IsTerminal};
 
 use console::{print_error, warn};
@@ -9,7 +10,7 @@ use sys::error::chain;
 use times::moment::InvalidTime;
 
 /// Why a verb failed.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Failure {
     message: Option<String>,
     code: i32,
@@ -91,6 +92,40 @@ impl Failure {
     }
 }
 
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.message())
+    }
+}
+
+impl Error for Failure {}
+
+/// Lets `?` pass on errors that need no exit code of their own.
+macro_rules! ordinary_failures {
+    ($($error:ty),+ $(,)?) => {$(
+        impl From<$error> for Failure {
+            fn from(error: $error) -> Self {
+                Failure::of(&error)
+            }
+        }
+    )+};
+}
+
+ordinary_failures!(
+    InvalidTime,
+    model::ContainerError,
+    model::HostIpError,
+    provision::Error,
+    registries::config_file::Error,
+    spec::ParseError,
+    spec::fields::FieldError,
+    spec::filter::FilterError,
+    spec::port::PortError,
+    spec::schedule::ScheduleError,
+    spec::shell_words::SplitError,
+    waiting::Error,
+);
+
 #[cfg(target_os = "linux")]
 impl From<engine::Error> for Failure {
     fn from(error: engine::Error) -> Self {
@@ -127,36 +162,6 @@ impl From<remote::Error> for Failure {
                 Failure::new(message).with_code(client::ssh::CONNECTION_FAILED)
             }
         }
-    }
-}
-
-impl From<provision::Error> for Failure {
-    fn from(error: provision::Error) -> Self {
-        Failure::of(&error)
-    }
-}
-
-impl From<waiting::Error> for Failure {
-    fn from(error: waiting::Error) -> Self {
-        Failure::of(&error)
-    }
-}
-
-impl From<spec::filter::FilterError> for Failure {
-    fn from(error: spec::filter::FilterError) -> Self {
-        Failure::of(&error)
-    }
-}
-
-impl From<registries::config_file::Error> for Failure {
-    fn from(error: registries::config_file::Error) -> Self {
-        Failure::of(&error)
-    }
-}
-
-impl From<InvalidTime> for Failure {
-    fn from(error: InvalidTime) -> Self {
-        Failure::of(&error)
     }
 }
 

@@ -35,12 +35,12 @@ pub(crate) enum Resolve {
 }
 
 /// Reads the word after `--resolve-image`.
-pub(crate) fn resolve(word: &str) -> Result<Resolve, String> {
+pub(crate) fn resolve(word: &str) -> Result<Resolve, Failure> {
     match word {
         "always" => Ok(Resolve::Always),
         "changed" => Ok(Resolve::Changed),
         "never" => Ok(Resolve::Never),
-        _ => Err("use always, changed or never".to_owned()),
+        _ => Err(Failure::new("use always, changed or never")),
     }
 }
 

@@ -7,6 +7,7 @@ use clap::builder::NonEmptyStringValueParser;
 use jiff::Timestamp;
 use spec::backup::{Consent, LATEST, Wanted};
 
+use crate::failure::Failure;
 use crate::output::age::parse_moment;
 
 /// What a backup only does if a person asks for it.
@@ -52,7 +53,7 @@ impl ChoiceArgs {
 }
 
 /// Includes all of that second, because lists show no fractions.
-fn instant(text: &str) -> Result<i64, String> {
+fn instant(text: &str) -> Result<i64, Failure> {
     match text {
         "latest" => Ok(LATEST),
         _ => Ok(parse_moment(text, Timestamp::now())?.as_second() * 1000 + 999),

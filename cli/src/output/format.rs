@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::table::Table;
 use super::template::Template;
+use crate::failure::Failure;
 
 /// The columns of a table: all fields with their headings, and those that are shown by default.
 #[derive(Debug)]
@@ -31,7 +32,7 @@ pub(crate) fn listing(
     rows: &[Value],
     columns: &Columns,
     format: Option<&str>,
-) -> Result<String, String> {
+) -> Result<String, Failure> {
     match format {
         None | Some("table" | "") => Ok(table(rows, columns)),
         Some("json") => Ok(rows.iter().map(|row| format!("{row}\n")).collect()),
@@ -58,7 +59,7 @@ fn cell(value: Option<&Value>) -> String {
     }
 }
 
-fn template_table(rows: &[Value], columns: &Columns, template: &str) -> Result<String, String> {
+fn template_table(rows: &[Value], columns: &Columns, template: &str) -> Result<String, Failure> {
     let headings: Value = columns.all.iter().copied().collect();
     let headings = Template::of_headings(template)?.render(&headings)?;
     let template = Template::parse(template)?;
@@ -69,14 +70,14 @@ fn template_table(rows: &[Value], columns: &Columns, template: &str) -> Result<S
     Ok(table.to_string())
 }
 
-fn lines(rows: &[Value], template: &Template) -> Result<String, String> {
+fn lines(rows: &[Value], template: &Template) -> Result<String, Failure> {
     rows.iter()
         .map(|row| template.render(row).map(|line| format!("{line}\n")))
         .collect()
 }
 
 /// What `inspect` prints: an indented JSON array, or the template once an object.
-pub(crate) fn inspection(objects: &[Value], format: Option<&str>) -> Result<String, String> {
+pub(crate) fn inspection(objects: &[Value], format: Option<&str>) -> Result<String, Failure> {
     match format {
         None | Some("") => Ok(format!("{}\n", pretty(&Value::Array(objects.to_vec())))),
         Some("json") => Ok(format!("{}\n", Value::Array(objects.to_vec()))),

@@ -23,7 +23,7 @@ pub(crate) fn several(
     match inspection(&objects, format) {
         Ok(text) => print(&text)?,
         Err(error) => {
-            print_error(&error);
+            print_error(error.message());
             code = 1;
         }
     }

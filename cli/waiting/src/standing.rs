@@ -90,7 +90,7 @@ mod tests {
             deployments: vec![Deployment {
                 number: 2,
                 outcome: outcome.into(),
-                trouble: "ended: why".to_owned(),
+                trouble: format!("{}: why", outcome.failure_word().unwrap_or_default()),
                 ..Deployment::default()
             }],
             converged: true,

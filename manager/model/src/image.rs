@@ -26,10 +26,10 @@ pub struct ClusterImage {
     /// The ID of the manager that it was pushed to.
     #[prost(string, tag = "5")]
     pub origin: String,
-    /// When its name was removed or given to another image: milliseconds since 1970 (UTC). 0 while
-    /// the name refers to it.
-    #[prost(int64, tag = "6")]
-    pub superseded_ms: i64,
+    /// When its name was removed or given to another image: milliseconds since 1970 (UTC). `None`
+    /// while the name refers to it.
+    #[prost(int64, optional, tag = "6")]
+    pub superseded_ms: Option<i64>,
     /// The IDs of the nodes that have it, sorted.
     #[prost(string, repeated, tag = "7")]
     pub nodes: Vec<String>,
@@ -80,7 +80,7 @@ impl ClusterImage {
     /// Whether a service with the image `reference` runs this one.
     pub fn is_meant_by(&self, reference: &str) -> bool {
         let Some((name, image_id)) = reference.split_once('@') else {
-            return self.superseded_ms == 0 && self.has_name(reference);
+            return self.superseded_ms.is_none() && self.has_name(reference);
         };
         let repository = self.name().split_once(':').map(|(untagged, _)| untagged);
         image_id == self.image_id() && (name == self.name() || Some(name) == repository)
@@ -102,7 +102,7 @@ mod tests {
             ("cluster.local/web:latest@sha256:bb", false, false),
             ("cluster.local/db:latest@sha256:aa", false, false),
         ] {
-            for (superseded_ms, expected) in [(0, while_current), (5, when_superseded)] {
+            for (superseded_ms, expected) in [(None, while_current), (Some(5), when_superseded)] {
                 let image = ClusterImage {
                     id: "cluster.local/web:latest@sha256:aa".to_owned(),
                     superseded_ms,

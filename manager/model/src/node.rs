@@ -34,11 +34,11 @@ pub struct Node {
     /// nodes by it.
     #[prost(uint32, tag = "8")]
     pub number: u32,
-    /// Since when it is leaving the cluster or being removed: milliseconds since 1970 (UTC); 0
+    /// Since when it is leaving the cluster or being removed: milliseconds since 1970 (UTC); `None`
     /// otherwise. Its tasks stop before their successors start. A manager that doesn't know this
     /// field drains the node.
-    #[prost(int64, tag = "9")]
-    pub leaving_ms: i64,
+    #[prost(int64, optional, tag = "9")]
+    pub leaving_ms: Option<i64>,
     /// Whether it waits for approval. Until then it gets no tasks, and only the addresses of the
     /// managers.
     #[prost(bool, tag = "10")]

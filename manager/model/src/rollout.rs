@@ -15,9 +15,9 @@ pub struct Rollout {
     /// When it began: milliseconds since 1970 (UTC).
     #[prost(int64, tag = "4")]
     pub started_ms: i64,
-    /// When it ended; 0 before.
-    #[prost(int64, tag = "5")]
-    pub completed_ms: i64,
+    /// When it ended; `None` before.
+    #[prost(int64, optional, tag = "5")]
+    pub completed_ms: Option<i64>,
     /// What it waits for, or why it stopped, for people.
     #[prost(string, tag = "6")]
     pub message: String,
@@ -25,8 +25,8 @@ pub struct Rollout {
     #[prost(string, repeated, tag = "7")]
     pub failed: Vec<String>,
     /// When the last batch began.
-    #[prost(int64, tag = "8")]
-    pub last_batch_ms: i64,
+    #[prost(int64, optional, tag = "8")]
+    pub last_batch_ms: Option<i64>,
     /// Why it is being rolled back, for people; empty if a person requested it.
     #[prost(string, tag = "9")]
     pub reason: String,

@@ -49,9 +49,9 @@ pub struct Service {
     /// Why it can't be allocated, for people; empty if it can.
     #[prost(string, tag = "14")]
     pub trouble: String,
-    /// The next scheduled run: milliseconds since 1970 (UTC); 0 for none.
-    #[prost(int64, tag = "15")]
-    pub next_run_ms: i64,
+    /// The next scheduled run: milliseconds since 1970 (UTC); `None` for none.
+    #[prost(int64, optional, tag = "15")]
+    pub next_run_ms: Option<i64>,
     /// A text for people that names the nodes that delay the end of old tasks; empty if none does.
     #[prost(string, tag = "16")]
     pub holdup: String,

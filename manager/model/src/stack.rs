@@ -95,6 +95,18 @@ pub enum DeploymentOutcome {
     Replaced = 6,
 }
 
+impl DeploymentOutcome {
+    /// Returns the word with which [`Deployment::trouble`] begins; `None` if this is no failure.
+    pub fn failure_word(self) -> Option<&'static str> {
+        match self {
+            Self::Failed | Self::RequestsFailed => Some("failed"),
+            Self::RolledBack => Some("rolled back"),
+            Self::Replaced => Some("incomplete"),
+            Self::Unrecorded | Self::Pending | Self::Succeeded => None,
+        }
+    }
+}
+
 impl Deployment {
     /// Whether its result is still to be decided.
     pub fn is_pending(&self) -> bool {
@@ -114,10 +126,11 @@ impl Deployment {
         }
     }
 
-    /// The two parts of `trouble`: how it ended, and why. `None` if it has no trouble.
+    /// Returns how it has ended and why, if it has not succeeded.
     pub fn trouble_parts(&self) -> Option<(&str, &str)> {
-        let parts = self.trouble.split_once(": ");
-        (!self.trouble.is_empty()).then(|| parts.unwrap_or((&self.trouble, "")))
+        let ending = self.outcome().failure_word()?;
+        let why = self.trouble.strip_prefix(ending).unwrap_or(&self.trouble);
+        Some((ending, why.trim_start_matches(": ")))
     }
 
     /// The id of a stack's deployment.

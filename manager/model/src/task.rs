@@ -51,10 +51,10 @@ pub struct Task {
     /// Its host ports, as allocated.
     #[prost(message, repeated, tag = "15")]
     pub ports: Vec<crate::PortSpec>,
-    /// Since when it is draining, before it is stopped: milliseconds since 1970 (UTC); 0 if it
+    /// Since when it is draining, before it is stopped: milliseconds since 1970 (UTC); `None` if it
     /// isn't.
-    #[prost(int64, tag = "16")]
-    pub draining_ms: i64,
+    #[prost(int64, optional, tag = "16")]
+    pub draining_ms: Option<i64>,
     /// Volumes (by name) and paths that its node had before. If one that the task mounts is
     /// missing, the node rejects the task instead of creating it.
     #[prost(string, repeated, tag = "17")]
@@ -98,9 +98,9 @@ pub struct TaskStatus {
     /// Whether it can receive requests.
     #[prost(bool, tag = "9")]
     pub routable: bool,
-    /// When it was first seen running, by the clock of `at_ms`; 0 if it never was.
-    #[prost(int64, tag = "10")]
-    pub running_ms: i64,
+    /// When it was first seen running, by the clock of `at_ms`; `None` if it never was.
+    #[prost(int64, optional, tag = "10")]
+    pub running_ms: Option<i64>,
     /// The paths in the container of the anonymous volumes that its slot keeps, including those
     /// that the image declares. See [`crate::anonymous_volume`].
     #[prost(string, repeated, tag = "11")]
@@ -114,11 +114,8 @@ impl TaskStatus {
     /// Carries `running_ms` over from an earlier status of the same task.
     #[must_use]
     pub fn after(mut self, earlier: &TaskStatus) -> Self {
-        self.running_ms = match earlier.running_ms {
-            0 if self.running_ms == 0 && self.state() == TaskState::Running => self.at_ms,
-            0 => self.running_ms,
-            known => known,
-        };
+        let seen_now = (self.state() == TaskState::Running).then_some(self.at_ms);
+        self.running_ms = earlier.running_ms.or(self.running_ms).or(seen_now);
         self
     }
 
@@ -131,10 +128,8 @@ impl TaskStatus {
 
     /// How long an ended task ran, in milliseconds, as far as is known.
     pub fn ran_ms(&self) -> i64 {
-        match self.running_ms {
-            0 => 0,
-            running_ms => (self.at_ms - running_ms).max(0),
-        }
+        self.running_ms
+            .map_or(0, |running_ms| (self.at_ms - running_ms).max(0))
     }
 }
 

@@ -47,9 +47,9 @@ pub(crate) fn next(view: &View, acks: &Acks, task: &Task, successor: Option<&Tas
         });
     }
     match task.draining_ms {
-        0 => Step::Drain,
+        None => Step::Drain,
         _ if is_known(task.meta.version) => Step::End,
-        since_ms => Step::Wait(Wait {
+        Some(since_ms) => Step::Wait(Wait {
             version: task.meta.version,
             since_ms,
         }),
@@ -78,7 +78,7 @@ pub(crate) fn is_balanced(service: &Service, revision: Option<&Revision>) -> boo
 }
 
 fn may_be_sent_to(view: &View, task: &Task) -> bool {
-    let is_leaving = task.draining_ms != 0
+    let is_leaving = task.draining_ms.is_some()
         && task.is_live()
         && !matches!(
             node_condition(view, &task.node_id),
@@ -114,7 +114,7 @@ mod tests {
         let mut task = Task {
             node_id: "n1".into(),
             desired_state: TaskState::Running.into(),
-            draining_ms,
+            draining_ms: (draining_ms > 0).then_some(draining_ms),
             ..Task::default()
         };
         task.meta.version = version;

@@ -144,7 +144,7 @@ mod tests {
 
     fn after_a_backup() -> History {
         History {
-            good_ms: 1,
+            good_ms: Some(1),
             ..History::default()
         }
     }

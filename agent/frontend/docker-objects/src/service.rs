@@ -91,7 +91,7 @@ pub fn show_rollout(rollout: &Rollout) -> Value {
     without_nulls(json!({
         "State": rollout.state().to_string(),
         "StartedAt": time(rollout.started_ms),
-        "CompletedAt": time(rollout.completed_ms),
+        "CompletedAt": time(rollout.completed_ms()),
         "Message": rollout.message,
     }))
 }

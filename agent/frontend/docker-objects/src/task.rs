@@ -112,7 +112,7 @@ pub fn desired_state(task: &Task) -> TaskState {
     match task.desired_state() {
         // Proxies choose tasks by this state, and must not send new requests to one that is
         // draining.
-        TaskState::Running if task.draining_ms != 0 => TaskState::Shutdown,
+        TaskState::Running if task.draining_ms.is_some() => TaskState::Shutdown,
         TaskState::Running if task.job_iteration > 0 => TaskState::Complete,
         state => state,
     }

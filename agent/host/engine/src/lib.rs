@@ -18,10 +18,10 @@
 //!
 //! ```text
 //! Engine, heal, prune                 the entrance, and what concerns all parts
-//! Copies, Backups                     snapshots, replicas and backups of volumes; they pause and start containers
+//! Copies, Backups                     snapshots, replicas and backups; they pause containers
 //! Containers, Logs                    create, start, stop, exec, files, logs
 //! isolation, oci                      namespaces, devices, and the OCI configuration
-//! Images, Volumes, Networks, Sites    each reads the records to know what is in use, and knows none of the others
+//! Images, Volumes, Networks, Sites    they read the records, and don't know each other
 //! record, events                      what a container is, its state, and the journal
 //! Base                                configuration, directories, the two stores and the runtime
 //! ```

@@ -182,7 +182,7 @@ impl Actor {
         let wanted = Desired {
             desired: task.desired_state(),
             assigned: true,
-            draining: task.draining_ms != 0,
+            draining: task.draining_ms.is_some(),
         };
         let found = self.found.remove(&task.id);
         let entry = self

@@ -99,7 +99,7 @@ fn warn_of_volumes_without_backups(client: &Client) -> Result<(), Failure> {
     Ok(())
 }
 
-fn schedule(text: &str) -> Result<String, String> {
+fn schedule(text: &str) -> Result<String, Failure> {
     Schedule::parse(text)?;
     Ok(text.to_owned())
 }

@@ -4,7 +4,7 @@ use api::v1::{GetJoinTokensRequest, RotateJoinTokenRequest};
 use model::NodeRole;
 
 use super::messages::join_command;
-use crate::failure::{Outcome, print};
+use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
 /// Show the join token for workers or managers
@@ -22,9 +22,9 @@ pub(crate) struct Args {
     role: NodeRole,
 }
 
-fn role(word: &str) -> Result<NodeRole, String> {
+fn role(word: &str) -> Result<NodeRole, Failure> {
     word.parse()
-        .map_err(|error: model::node::UnknownName| error.to_string())
+        .map_err(|error: model::node::UnknownName| Failure::of(&error))
 }
 
 /// Prints the token, or the whole command.

@@ -2,6 +2,8 @@
 
 use model::Availability;
 
+use crate::failure::Failure;
+
 /// The command for joining. The token is not an argument, because other users can see arguments.
 pub(crate) fn join_command(token: &str, address: &str) -> String {
     format!("    echo {token} | minictl cluster join --token-file - {address}\n")
@@ -29,9 +31,9 @@ pub(crate) fn even_managers_warning(managers: usize) -> Option<String> {
 }
 
 /// `active`, `pause` or `drain`, for clap.
-pub(crate) fn availability(word: &str) -> Result<Availability, String> {
+pub(crate) fn availability(word: &str) -> Result<Availability, Failure> {
     word.parse()
-        .map_err(|error: model::node::UnknownName| error.to_string())
+        .map_err(|error: model::node::UnknownName| Failure::of(&error))
 }
 
 #[cfg(test)]

@@ -51,7 +51,7 @@ impl RepositoryArgs {
 }
 
 /// Reads `daily=7,weekly=4`.
-pub(super) fn retention(text: &str) -> Result<Retention, String> {
+pub(super) fn retention(text: &str) -> Result<Retention, Failure> {
     let mut keep = Retention::default();
     for part in text.split(',') {
         let (key, count) = part.split_once('=').unwrap_or((part, ""));
@@ -63,9 +63,9 @@ pub(super) fn retention(text: &str) -> Result<Retention, String> {
             "monthly" => &mut keep.monthly,
             "yearly" => &mut keep.yearly,
             _ => {
-                return Err(format!(
+                return Err(Failure::new(format!(
                     "`{key}` is not last, hourly, daily, weekly, monthly or yearly"
-                ));
+                )));
             }
         };
         *field = count

@@ -5,6 +5,7 @@ use std::time::Duration;
 use model::{ClusterSpec, DiskRetention};
 use spec::size::ByteSize;
 
+use crate::failure::Failure;
 use crate::output::age::parse_age;
 
 /// What may be changed later too.
@@ -58,9 +59,12 @@ pub(crate) struct Settings {
     default_addr_pool_mask_length: Option<u32>,
 }
 
-pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    parse_age(text)
-        .ok_or_else(|| format!("`{text}` is not a valid duration: use 150ms, 5s or 2160h"))
+pub(super) fn duration(text: &str) -> Result<Duration, Failure> {
+    parse_age(text).ok_or_else(|| {
+        Failure::new(format!(
+            "`{text}` is not a valid duration: use 150ms, 5s or 2160h"
+        ))
+    })
 }
 
 impl Settings {

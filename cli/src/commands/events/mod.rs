@@ -190,7 +190,7 @@ enum Format {
 }
 
 impl Format {
-    fn parse(text: Option<&str>) -> Result<Format, String> {
+    fn parse(text: Option<&str>) -> Result<Format, Failure> {
         Ok(match text {
             None | Some("") => Format::Text,
             Some("json" | "{{json .}}" | "{{ json . }}") => Format::Json,

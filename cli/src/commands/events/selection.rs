@@ -4,6 +4,7 @@ use engine::docker::event;
 use jiff::Timestamp;
 use serde_json::Value;
 
+use crate::failure::Failure;
 use crate::output::age::parse_moment;
 use crate::output::filter::{Filter, parse_all, passes};
 
@@ -40,7 +41,7 @@ impl Selection {
         since: Option<&str>,
         until: Option<&str>,
         now: Timestamp,
-    ) -> Result<Selection, String> {
+    ) -> Result<Selection, Failure> {
         let moment = |text: Option<&str>| text.map(|text| parse_moment(text, now)).transpose();
         let number = since.and_then(|text| text.parse().ok());
         let selection = Selection {
@@ -50,15 +51,15 @@ impl Selection {
             version: number.filter(|number| (1..FIRST_UNIX_TIME).contains(number)),
         };
         if !selection.admits(Scope::Local) && !selection.admits(Scope::Swarm) {
-            return Err(format!(
+            return Err(Failure::new(format!(
                 "no event can match these filters: scope=local has the types {}; scope=swarm has {}",
                 LOCAL_TYPES.join(", "),
                 SWARM_TYPES.join(", ")
-            ));
+            )));
         }
         match selection.since.zip(selection.until) {
             Some((since, until)) if since > until => {
-                Err("--since is later than --until".to_owned())
+                Err(Failure::new("--since is later than --until"))
             }
             _ => Ok(selection),
         }
@@ -97,6 +98,7 @@ mod tests {
     fn parse(filters: &str, since: Option<&str>) -> Result<Selection, String> {
         let filters: Vec<String> = filters.split_whitespace().map(str::to_owned).collect();
         Selection::parse(&filters, since, None, Timestamp::UNIX_EPOCH)
+            .map_err(Failure::into_message)
     }
 
     #[test]

@@ -145,7 +145,7 @@ fn cluster_row(view: ImageView, full: bool, now: Timestamp) -> Value {
     let pushed = Timestamp::from_millisecond(image.meta.created_ms).unwrap_or(now);
     json!({
         "Repository": repository,
-        "Tag": if image.superseded_ms == 0 { tag.as_str() } else { NONE },
+        "Tag": if image.superseded_ms.is_none() { tag.as_str() } else { NONE },
         "ID": short_id(image.image_id(), full),
         "Pushed": age::ago(pushed, now),
         "Size": decimal(image.blobs.iter().map(|blob| blob.size).sum()),

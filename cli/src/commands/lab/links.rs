@@ -44,7 +44,7 @@ impl LinkArgs {
     }
 }
 
-fn apply(option: &str, links: &mut [Link]) -> Result<(), String> {
+fn apply(option: &str, links: &mut [Link]) -> Result<(), Failure> {
     let (chosen, settings) = match option.split_once(':') {
         None => (links, option),
         Some((node, settings)) => {
@@ -63,7 +63,7 @@ fn apply(option: &str, links: &mut [Link]) -> Result<(), String> {
     Ok(())
 }
 
-fn set(link: &mut Link, setting: &str) -> Result<(), String> {
+fn set(link: &mut Link, setting: &str) -> Result<(), Failure> {
     let (key, value) = setting.split_once('=').unwrap_or((setting, ""));
     let invalid = |hint: &str| format!("{value:?} is not a valid {key}: use {hint}");
     let duration = || {
@@ -83,9 +83,9 @@ fn set(link: &mut Link, setting: &str) -> Result<(), String> {
             link.mtu = Some(mtu.ok_or_else(|| invalid("576 to 1500"))?);
         }
         _ => {
-            return Err(format!(
+            return Err(Failure::new(format!(
                 "unknown setting {key:?}: use delay, jitter, loss or mtu"
-            ));
+            )));
         }
     }
     Ok(())

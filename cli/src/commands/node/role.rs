@@ -4,6 +4,8 @@ use std::fmt;
 
 use model::{NodeRole, NodeSpec};
 
+use crate::failure::Failure;
+
 /// The role of a node. To the managers, a witness is a manager with a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
@@ -13,14 +15,14 @@ pub(super) enum Role {
 }
 
 impl Role {
-    pub(super) fn parse(word: &str) -> Result<Role, String> {
+    pub(super) fn parse(word: &str) -> Result<Role, Failure> {
         match word.to_ascii_lowercase().as_str() {
             "worker" => Ok(Role::Worker),
             "manager" => Ok(Role::Manager),
             "witness" => Ok(Role::Witness),
-            _ => Err(format!(
+            _ => Err(Failure::new(format!(
                 "`{word}` is not a role: use worker, manager or witness"
-            )),
+            ))),
         }
     }
 

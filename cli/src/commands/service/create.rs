@@ -9,7 +9,7 @@ use waiting::report;
 use super::requests::{ChangedService, WaitArgs};
 use super::spec::{Lists, Settings, new};
 use crate::arguments::reach::Reach;
-use crate::failure::{Failure, Outcome, print_id};
+use crate::failure::{Outcome, print_id};
 use crate::invocation::Invocation;
 use crate::registry::{RegistryArgs, Resolve};
 
@@ -97,7 +97,7 @@ pub(crate) fn create(args: &Args, invocation: &Invocation) -> Outcome {
         &files,
         &ours,
     )
-    .map_err(|why| Failure::new(why).with_code(125))?;
+    .map_err(|failure| failure.with_code(125))?;
     spec.endpoint.mode = args.endpoint_mode.into();
     let resolve = if args.no_resolve_image {
         Resolve::Never

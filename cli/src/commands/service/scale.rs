@@ -21,12 +21,12 @@ pub(crate) struct Args {
     targets: Vec<(String, u64)>,
 }
 
-fn target(text: &str) -> Result<(String, u64), String> {
+fn target(text: &str) -> Result<(String, u64), Failure> {
     let wrong = || "use SERVICE=NUMBER, such as web=3".to_owned();
     let (name, number) = text.rsplit_once('=').ok_or_else(wrong)?;
     let number = number.parse().map_err(|_| wrong())?;
     match name {
-        "" => Err(wrong()),
+        "" => Err(Failure::new(wrong())),
         name => Ok((name.to_owned(), number)),
     }
 }

@@ -66,7 +66,7 @@ pub(crate) fn update(args: &Args, invocation: &Invocation) -> Outcome {
         return return_to_previous(&client, name, args.wait);
     }
     let ours = |name: &str| invocation.caller.variable(name);
-    let refused = |why: String| Failure::new(why).with_code(125);
+    let refused = |failure: Failure| failure.with_code(125);
     // Ask the registries once, before the first change.
     let (service, _) = get(&client, name)?;
     let mut spec = service.spec;

@@ -154,6 +154,12 @@ mod tests {
             let deployment = Deployment {
                 number: of.0,
                 trouble: of.1.to_owned(),
+                outcome: if of.1.is_empty() {
+                    DeploymentOutcome::Succeeded
+                } else {
+                    DeploymentOutcome::RolledBack
+                }
+                .into(),
                 ..Deployment::default()
             };
             let view = StackView {

@@ -15,7 +15,7 @@ use super::requests;
 use super::source::{DeployArgs, deploy};
 use crate::arguments::reach::Reach;
 use crate::commands::certificate::scope::{self, Scope};
-use crate::failure::{Outcome, print};
+use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::age::parse_age;
 
@@ -54,11 +54,14 @@ pub(super) struct WaitArgs {
     pub(super) quiet: bool,
 }
 
-fn limit(text: &str) -> Result<Duration, String> {
+fn limit(text: &str) -> Result<Duration, Failure> {
     match text.parse() {
         Ok(seconds) => Ok(Duration::from_secs(seconds)),
-        Err(_) => parse_age(text)
-            .ok_or_else(|| format!("{text:?} is not a valid duration: use 120 (seconds) or 2m")),
+        Err(_) => parse_age(text).ok_or_else(|| {
+            Failure::new(format!(
+                "{text:?} is not a valid duration: use 120 (seconds) or 2m"
+            ))
+        }),
     }
 }
 

@@ -78,7 +78,7 @@ fn extra(task: &Task, view: &TaskView) -> Value {
         "Revision": task.revision,
         "Image": view.image,
         "NodeName": view.node_name,
-        "Draining": task.draining_ms != 0,
+        "Draining": task.draining_ms.is_some(),
         "Reason": task.reason,
         "Waiting": view.waiting.clone().unwrap_or_default().to_string(),
         "Attempt": task.attempt,

@@ -212,8 +212,8 @@ pub(crate) fn current(task: &Task, waiting: &str, node_is_down: bool, now: Times
         let state = if node_is_down { "Unknown" } else { &state };
         return format!("{state} (waiting: {waiting})");
     }
-    let (state, since_ms) = if task.is_live() && task.draining_ms != 0 {
-        ("Draining".to_owned(), task.draining_ms)
+    let (state, since_ms) = if let Some(since_ms) = task.draining_ms.filter(|_| task.is_live()) {
+        ("Draining".to_owned(), since_ms)
     } else {
         (state, task.status.at_ms)
     };
@@ -293,7 +293,7 @@ mod tests {
     fn a_state_tells_why_it_lasts() {
         fn check(state: TaskState, draining_ms: i64, waiting: &str, expected: &str) {
             let task = Task {
-                draining_ms,
+                draining_ms: (draining_ms > 0).then_some(draining_ms),
                 ..task(&view("a", 1, state, TaskState::Running, 0))
             };
             let now = Timestamp::from_millisecond(61_000).unwrap();

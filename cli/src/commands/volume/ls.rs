@@ -106,8 +106,8 @@ pub(crate) fn show(
 
 fn row((volume, history): (&Volume, Option<History>)) -> Value {
     let backup = history.as_ref().map(|history| match history.good_ms {
-        0 => "none yet".to_owned(),
-        taken_ms => format!("{} ago", age(taken_ms)),
+        None => "none yet".to_owned(),
+        Some(taken_ms) => format!("{} ago", age(taken_ms)),
     });
     let verified = history.as_ref().and_then(last_verified_in);
     json!({

@@ -5,6 +5,8 @@ use gotmpl::parse::{Node, Parser};
 use gotmpl::{MissingKey, TemplateError, Value};
 use serde_json::Value as Json;
 
+use crate::failure::Failure;
+
 /// Fields that the JSON of containers (which have a `HostConfig`), services, tasks and nodes (which
 /// have a `Spec`) leaves out when they are empty. Docker's types always have them, so templates
 /// such as `{{if .State.Health}}` must work without them.
@@ -27,13 +29,13 @@ const OPTIONAL: [(&str, &str); 2] = [
 pub(crate) struct Template(gotmpl::Template);
 
 impl Template {
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, Failure> {
         read(text, functions())
     }
 
     /// Reads the template of a table's rows to fill in the headings, which functions such as
     /// `upper` must not change.
-    pub(crate) fn of_headings(text: &str) -> Result<Self, String> {
+    pub(crate) fn of_headings(text: &str) -> Result<Self, Failure> {
         let changing = [
             "index", "join", "json", "lower", "slice", "split", "title", "truncate", "upper",
         ];
@@ -45,7 +47,7 @@ impl Template {
     }
 
     /// Fills in the template. A null prints as nothing; a field that does not exist is an error.
-    pub(crate) fn render(&self, value: &Json) -> Result<String, String> {
+    pub(crate) fn render(&self, value: &Json) -> Result<String, Failure> {
         let data = gotmpl::to_value(value).map_err(reason)?;
         let text = match self.0.execute_to_string(&data) {
             Err(TemplateError::MissingKey { key }) if is_optional(value, &key) => {
@@ -76,7 +78,7 @@ fn is_optional(value: &Json, field: &str) -> bool {
         })
 }
 
-fn read(text: &str, functions: gotmpl::Template) -> Result<Template, String> {
+fn read(text: &str, functions: gotmpl::Template) -> Result<Template, Failure> {
     // A shell's quotes leave `\t` and `\n` as they are. `.Label "a.b"` is the one method that
     // Docker's rows have.
     let text = text
@@ -87,7 +89,9 @@ fn read(text: &str, functions: gotmpl::Template) -> Result<Template, String> {
     let template = functions.missing_key(MissingKey::Error).parse(&text);
     let template = template.map_err(reason)?;
     if !every_block_ends(&text) {
-        return Err("template: each {{if}}, {{range}} and {{with}} needs one {{end}}".to_owned());
+        return Err(Failure::new(
+            "template: each {{if}}, {{range}} and {{with}} needs one {{end}}",
+        ));
     }
     Ok(Template(template))
 }

@@ -3,7 +3,9 @@ use serde_json::json;
 use super::*;
 
 fn rendered(template: &str, value: &Json) -> Result<String, String> {
-    Template::parse(template).and_then(|template| template.render(value))
+    Template::parse(template)
+        .and_then(|template| template.render(value))
+        .map_err(Failure::into_message)
 }
 
 fn container() -> Json {

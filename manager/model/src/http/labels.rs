@@ -92,7 +92,7 @@ pub fn rules(labels: &BTreeMap<String, String>) -> Result<Vec<HttpRules>, RulesE
     }
     let mut sites: Vec<HttpRules> = Vec::new();
     for (index, values) in by_site {
-        let invalid = |key: &str, why: String| RulesError::Invalid(label(index, key), why);
+        let invalid = |key: &str, why: String| RulesError::Invalid(label(index, key), why.clone());
         if index != sites.len() {
             let why = format!("no site has the number {}", sites.len() + 1);
             return Err(invalid("host", why));
@@ -122,7 +122,7 @@ fn site(index: usize, values: &BTreeMap<&str, &str>) -> Result<HttpRules, RulesE
                 let known = format!("{PREFIX}{}", known.join(", ."));
                 return Err(RulesError::Unknown(label(index, key), known));
             }
-            Err(why) => return Err(RulesError::Invalid(label(index, key), why)),
+            Err(why) => return Err(RulesError::Invalid(label(index, key), why.to_string())),
         }
     }
     rules.tls = match (values.get(CERTIFICATE), values.get(KEY)) {

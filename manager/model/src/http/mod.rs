@@ -1,6 +1,7 @@
 //! Labels of a service that configure HTTP routing.
 
 mod conflict;
+mod invalid_value;
 mod labels;
 mod options;
 pub mod path;
@@ -12,6 +13,8 @@ pub use conflict::{Conflict, Site};
 pub use labels::{KEYS, PREFIX, keep_secrets, label, names_secret, rules, secrets, split_label};
 pub use options::{ForwardAuth, RateLimit, RouteOptions};
 pub use users::{UsersError, users};
+
+use invalid_value::InvalidValue;
 
 use crate::site::{Authority, is_private_name};
 
@@ -151,7 +154,7 @@ impl HttpRules {
 
     /// Returns whether the key is known. Keys come in alphabetical order, so `tls` follows the
     /// names.
-    fn set(&mut self, key: &str, value: &str) -> Result<bool, String> {
+    fn set(&mut self, key: &str, value: &str) -> Result<bool, InvalidValue> {
         match (key, value) {
             ("host", _) => self.hosts = hosts(value)?,
             ("path", _) => self.path_prefix = path(value)?,
@@ -161,15 +164,23 @@ impl HttpRules {
             ("protocol", "h2c") => self.protocol = HttpProtocol::H2c,
             ("protocol", "https") => self.protocol = HttpProtocol::Https,
             ("protocol", "h2") => self.protocol = HttpProtocol::H2,
-            ("protocol", _) => return Err(format!("{value:?} is not http1, h2c, https or h2")),
+            ("protocol", _) => {
+                return Err(InvalidValue::Protocol {
+                    value: value.to_owned(),
+                });
+            }
             ("port", _) => match value.parse() {
                 Ok(port @ 1..) => self.port = Some(port),
-                _ => return Err(format!("{value:?} is not a port from 1 to 65535")),
+                _ => {
+                    return Err(InvalidValue::Port {
+                        value: value.to_owned(),
+                    });
+                }
             },
             ("tls", _) => self.automatic = self.authorities(value)?,
             ("tls.certificate" | "tls.key", _) => {}
             ("basic-auth", _) if value.is_empty() || value.contains(':') => {
-                return Err("must name a secret with the output of `htpasswd -nB USER`".to_owned());
+                return Err(InvalidValue::BasicAuth);
             }
             ("basic-auth", _) => self.basic_auth = Some(value.to_owned()),
             ("error-margin", _) => self.error_margin = up_to(100, value.trim_end_matches('%'))?,
@@ -178,14 +189,18 @@ impl HttpRules {
         Ok(true)
     }
 
-    fn authorities(&self, choice: &str) -> Result<BTreeMap<String, Authority>, String> {
+    fn authorities(&self, choice: &str) -> Result<BTreeMap<String, Authority>, InvalidValue> {
         if self.hosts.is_empty() || self.names().count() > MAX_AUTOMATIC_NAMES {
-            return Err(format!("needs 1 to {MAX_AUTOMATIC_NAMES} names in `host`"));
+            return Err(InvalidValue::NumberOfNames {
+                most: MAX_AUTOMATIC_NAMES,
+            });
         }
         let of = |name: &String| match (choice, is_private_name(name)) {
             ("internal", _) | ("auto", true) => Ok((name.clone(), Authority::Internal)),
             ("acme" | "auto", _) => Ok((name.clone(), Authority::Acme)),
-            _ => Err(format!("{choice:?} is not auto, acme or internal")),
+            _ => Err(InvalidValue::Authority {
+                choice: choice.to_owned(),
+            }),
         };
         self.names().map(of).collect()
     }
@@ -225,18 +240,23 @@ impl HttpRules {
     }
 }
 
-fn up_to(most: u32, value: &str) -> Result<u32, String> {
+fn up_to(most: u32, value: &str) -> Result<u32, InvalidValue> {
     value
         .parse()
         .ok()
         .filter(|number| *number <= most)
-        .ok_or_else(|| format!("{value:?} is not a number from 0 to {most}"))
+        .ok_or_else(|| InvalidValue::Number {
+            value: value.to_owned(),
+            most,
+        })
 }
 
-fn time_limit(least_ms: u64, value: &str) -> Result<u64, String> {
+fn time_limit(least_ms: u64, value: &str) -> Result<u64, InvalidValue> {
     milliseconds(value)
         .filter(|ms| (least_ms..=MAX_TIMEOUT_MS).contains(ms))
-        .ok_or_else(|| format!("{value:?} is not a valid duration up to 24h: use 500ms, 30s or 5m"))
+        .ok_or_else(|| InvalidValue::TimeLimit {
+            value: value.to_owned(),
+        })
 }
 
 fn hosts(list: &str) -> Result<Vec<String>, RouteError> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use super::invalid_value::InvalidValue;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use spec::size::ByteSize;
@@ -79,35 +80,31 @@ impl RouteOptions {
     }
 
     /// Returns whether the key is known.
-    pub(super) fn set(&mut self, key: &str, value: &str) -> Result<bool, String> {
+    pub(super) fn set(&mut self, key: &str, value: &str) -> Result<bool, InvalidValue> {
         let flag = || {
-            value
-                .parse()
-                .map_err(|_| format!("{value:?} is not true or false"))
+            value.parse().map_err(|_| InvalidValue::Flag {
+                value: value.to_owned(),
+            })
         };
         match key {
             "redirect-from" => self.redirect_from = hosts(value)?,
-            "hsts" => {
-                self.hsts =
-                    Some(milliseconds(value).ok_or("must be a duration such as 365d")? / 1000)
-            }
+            "hsts" => self.hsts = Some(milliseconds(value).ok_or(InvalidValue::Hsts)? / 1000),
             "compress" => self.compress = flag()?,
             "forward-auth" => {
-                self.forward_auth = Some(url(value).ok_or_else(|| {
-                    format!("{value:?} is not a URL such as https://auth.example.org/verify")
+                self.forward_auth = Some(url(value).ok_or_else(|| InvalidValue::Url {
+                    value: value.to_owned(),
                 })?)
             }
             "forward-auth-headers" => self.forward_auth_headers = list(value, header_name)?,
             "allow" => self.allow = list(value, range)?,
             "protect" => self.protect = list(value, |text| Ok(path::key(&path(text)?)))?,
             "rate-limit" => {
-                self.rate_limit = Some(
-                    rate(value)
-                        .ok_or_else(|| format!("{value:?} is not a rate such as 20/s or 100/5m"))?,
-                )
+                self.rate_limit = Some(rate(value).ok_or_else(|| InvalidValue::Rate {
+                    value: value.to_owned(),
+                })?)
             }
             "max-body" => match value.parse()? {
-                ByteSize(0) => return Err("must be above 0; remove it for no limit".to_owned()),
+                ByteSize(0) => return Err(InvalidValue::EmptyBody),
                 ByteSize(bytes) => self.max_body = Some(bytes),
             },
             "strip-prefix" => self.strip_prefix = flag()?,
@@ -129,7 +126,7 @@ impl RouteOptions {
                     return Ok(false);
                 };
                 if value.contains(char::is_control) {
-                    return Err("must be one line of text".to_owned());
+                    return Err(InvalidValue::HeaderValue);
                 }
                 self.headers.insert(header_name(name)?, value.to_owned());
             }
@@ -138,26 +135,32 @@ impl RouteOptions {
     }
 }
 
-fn list<T>(value: &str, item: fn(&str) -> Result<T, String>) -> Result<Vec<T>, String> {
+fn list<T>(value: &str, item: fn(&str) -> Result<T, InvalidValue>) -> Result<Vec<T>, InvalidValue> {
     value.split(',').map(str::trim).map(item).collect()
 }
 
-fn range(text: &str) -> Result<IpNet, String> {
+fn range(text: &str) -> Result<IpNet, InvalidValue> {
     text.parse()
         .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
-        .map_err(|_| format!("{text:?} is not an address or a range such as 192.0.2.0/24"))
+        .map_err(|_| InvalidValue::Range {
+            text: text.to_owned(),
+        })
 }
 
-fn header_name(text: &str) -> Result<String, String> {
+fn header_name(text: &str) -> Result<String, InvalidValue> {
     let name = text.to_ascii_lowercase();
     let is_token = name
         .bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     match &*name {
         "connection" | "content-length" | "host" | "keep-alive" | "te" | "transfer-encoding"
-        | "upgrade" => Err(format!("the header {text} belongs to the proxy")),
+        | "upgrade" => Err(InvalidValue::HeaderOfProxy {
+            text: text.to_owned(),
+        }),
         _ if is_token && (1..256).contains(&name.len()) => Ok(name),
-        _ => Err(format!("{text:?} is not the name of a header")),
+        _ => Err(InvalidValue::HeaderName {
+            text: text.to_owned(),
+        }),
     }
 }
 

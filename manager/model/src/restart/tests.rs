@@ -18,7 +18,7 @@ fn ended(state: TaskState, ended_ms: i64, ran_ms: i64) -> Task {
     task.status.state = state.into();
     task.status.at_ms = ended_ms;
     if ran_ms > 0 {
-        task.status.running_ms = ended_ms - ran_ms;
+        task.status.running_ms = Some(ended_ms - ran_ms);
     }
     task.meta.updated_ms = ended_ms;
     task
@@ -142,7 +142,7 @@ fn pauses_grow_while_tasks_fail_quickly() {
         now_ms = due_ms + 100;
     }
     assert_eq!(pauses, [5, 10, 20, 40, 80, 160, 300, 300, 300]);
-    task.status.running_ms = task.status.at_ms - 20_000;
+    task.status.running_ms = Some(task.status.at_ms - 20_000);
     assert_eq!(
         next(&policy, &task, now_ms),
         RestartDecision::Now,

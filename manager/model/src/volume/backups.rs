@@ -44,11 +44,11 @@ pub struct BackupHistory {
     #[prost(int64, tag = "2")]
     pub since_ms: i64,
     /// The instant that the last good backup shows.
-    #[prost(int64, tag = "3")]
-    pub good_ms: i64,
+    #[prost(int64, optional, tag = "3")]
+    pub good_ms: Option<i64>,
     /// When the last attempt has ended.
-    #[prost(int64, tag = "4")]
-    pub tried_ms: i64,
+    #[prost(int64, optional, tag = "4")]
+    pub tried_ms: Option<i64>,
     /// Why that has failed.
     #[prost(string, tag = "5")]
     pub error: String,

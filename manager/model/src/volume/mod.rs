@@ -12,7 +12,8 @@ pub use backups::{
 };
 pub use object::{FormerNode, Holding, Inheritance, Replica, Volume, VolumeSnapshot};
 pub use operation::{
-    BackupConsent, OperationKind, OperationPhase, StepReport, VolumeOperation, VolumeRequest,
+    BackupConsent, Direction, OperationKind, OperationPhase, SlotRef, StepReport, VolumeOperation,
+    VolumeRequest,
 };
 pub use orders::{
     BackupAccess, IncomingVolumes, NestedMount, ReplicationOrder, Retirement, StandbyImage,

@@ -1,6 +1,7 @@
 //! Work on volumes that takes time, and goes on under a new leader.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use spec::backup::{Consent, Duty};
 
@@ -185,10 +186,10 @@ pub struct VolumeOperation {
     /// The instant that the new copies show.
     #[prost(int64, tag = "11")]
     pub taken_ms: i64,
-    /// The slots that have to run afterwards, such as `db.1`.
-    #[prost(string, repeated, tag = "12")]
-    pub slots: Vec<String>,
-    /// Why it has failed. A move that has an error and goes on is on its way back.
+    /// The slots that have to run afterwards.
+    #[prost(message, repeated, tag = "18")]
+    pub slots: Vec<SlotRef>,
+    /// Why it has failed, or why it has turned back: see [`direction`](Self::direction).
     #[prost(string, tag = "13")]
     pub error: String,
     /// What the person should know.
@@ -205,6 +206,39 @@ pub struct VolumeOperation {
     /// `taken_ms` is the earliest of these.
     #[prost(btree_map = "string, int64", tag = "17")]
     pub restored_ms: BTreeMap<String, i64>,
+}
+
+/// A slot of a service. It is displayed as `db.1`, or as `db` for a global service.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct SlotRef {
+    /// The name of the service.
+    #[prost(string, tag = "1")]
+    pub service: String,
+    /// The number of the slot, as in [`Task::slot`](crate::Task::slot).
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+}
+
+impl fmt::Display for SlotRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.number {
+            0 => f.write_str(&self.service),
+            number => write!(f, "{}.{number}", self.service),
+        }
+    }
+}
+
+/// The way in which an operation that has not ended is going.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction<'a> {
+    /// It does what was asked for.
+    Forward,
+    /// The tasks did not start on the target of a move. Source and target have changed places, and
+    /// the volumes return with all that was written in the meantime.
+    Back {
+        /// Why the tasks did not start.
+        cause: &'a str,
+    },
 }
 
 /// A node's report on its part in an operation.
@@ -269,6 +303,19 @@ impl VolumeOperation {
             OperationKind::Drill => Some(Duty::Drill),
             _ => None,
         }
+    }
+
+    /// Returns the way in which an operation that has not ended is going.
+    pub fn direction(&self) -> Direction<'_> {
+        match self.error.as_str() {
+            "" => Direction::Forward,
+            cause => Direction::Back { cause },
+        }
+    }
+
+    /// Whether it is a move that has turned back.
+    pub fn is_moving_back(&self) -> bool {
+        self.direction() != Direction::Forward
     }
 
     /// Whether it is over.

@@ -7,6 +7,7 @@
 //! slices from the end, from which they give addresses to their tasks. If something can't be
 //! allocated, the object's `trouble` says why, and it is allocated as soon as something is free.
 
+mod error;
 mod hosts;
 mod ingress;
 mod networks;
@@ -23,6 +24,7 @@ use store::View;
 use crate::Plan;
 use hosts::HostRanges;
 
+pub(crate) use error::AllocationError;
 pub(crate) use hosts::{host_ranges, overlaps};
 pub use ingress::{
     INGRESS, attach_ingress, attached_networks, find_network, ingress_network, is_published,

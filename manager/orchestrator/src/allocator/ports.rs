@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::error::AllocationError;
 use model::{PortProtocol, PortSpec, PublishMode, Service};
 
 use super::is_published;
@@ -44,7 +45,7 @@ impl Ports {
     }
 
     /// Allocates all ports of a service. The error says which one isn't available.
-    pub(super) fn allocate(&mut self, service: &Service) -> Result<Vec<PortSpec>, String> {
+    pub(super) fn allocate(&mut self, service: &Service) -> Result<Vec<PortSpec>, AllocationError> {
         let name = &service.spec.name;
         let kept = kept_ports(service);
         let requested = &service.spec.endpoint.ports;
@@ -78,33 +79,31 @@ impl Ports {
         Ok(ports)
     }
 
-    fn lowest(&self, protocol: i32, new: &[(i32, u32)]) -> Result<u32, String> {
+    fn lowest(&self, protocol: i32, new: &[(i32, u32)]) -> Result<u32, AllocationError> {
         DYNAMIC_PORTS
             .into_iter()
             .find(|port| {
                 let key = (protocol, *port);
                 !self.taken.contains_key(&key) && !new.contains(&key)
             })
-            .ok_or_else(|| {
-                format!(
-                    "no port from {} to {} is free; choose one outside this range",
-                    DYNAMIC_PORTS.start(),
-                    DYNAMIC_PORTS.end()
-                )
+            .ok_or_else(|| AllocationError::NoFreePort {
+                first: *DYNAMIC_PORTS.start(),
+                last: *DYNAMIC_PORTS.end(),
             })
     }
 }
 
 /// The error for a port that another service has.
-pub(crate) fn port_taken_error(port: &PortSpec, holder: &str) -> String {
+pub(crate) fn port_taken_error(port: &PortSpec, holder: &str) -> AllocationError {
     let protocol = match port.protocol() {
         PortProtocol::Tcp => String::new(),
         _ => format!("/{}", protocol(port)),
     };
-    format!(
-        "port {}{protocol} belongs to service `{holder}`: publish another port, or remove that service",
-        port.published
-    )
+    AllocationError::PortTaken {
+        port: port.published,
+        protocol,
+        holder: holder.to_owned(),
+    }
 }
 
 /// Returns for each port that a service requests the port that it already has.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use super::error::AllocationError;
 use ipnet::Ipv4Net;
 use model::{EndpointMode, Network, Service, ServiceAllocation, VirtualAddress};
 use store::{Change, View};
@@ -66,7 +67,7 @@ pub(super) fn allocate(view: &View, networks: &Networks, shortages: &Shortages, 
             }
             Err(trouble) => {
                 let ports = kept_ports(service).into_iter().flatten().collect();
-                (ServiceAllocation { ports, vips }, trouble)
+                (ServiceAllocation { ports, vips }, trouble.to_string())
             }
         };
         if service.allocation != allocation || service.trouble != trouble {
@@ -129,12 +130,14 @@ pub(super) fn requested_address<'a>(service: &'a Service, network: &Network) -> 
 fn network_ids<'a>(
     service: &Service,
     names: &BTreeMap<&str, &'a str>,
-) -> Result<Vec<&'a str>, String> {
+) -> Result<Vec<&'a str>, AllocationError> {
     let mut network_ids = Vec::new();
     for name in attached_networks(&service.spec.task) {
-        let id = *names.get(name).ok_or_else(|| {
-            format!("network `{name}` does not exist; create it or remove it from the service")
-        })?;
+        let id = *names
+            .get(name)
+            .ok_or_else(|| AllocationError::NoSuchNetwork {
+                name: name.to_owned(),
+            })?;
         if !network_ids.contains(&id) {
             network_ids.push(id);
         }
@@ -223,7 +226,7 @@ impl Addresses {
         network_ids: &[&str],
         mut kept: Vec<VirtualAddress>,
         networks: &Networks,
-    ) -> Result<Vec<VirtualAddress>, String> {
+    ) -> Result<Vec<VirtualAddress>, AllocationError> {
         let balanced = service.spec.endpoint.mode() == EndpointMode::Vip;
         let mut new = Vec::new();
         for id in network_ids {
@@ -231,10 +234,12 @@ impl Addresses {
                 continue;
             };
             let name = &network.spec.name;
-            let range = network
-                .subnet
-                .parse::<Ipv4Net>()
-                .map_err(|_| format!("network `{name}` can't be used: {}", network.trouble))?;
+            let range = network.subnet.parse::<Ipv4Net>().map_err(|_| {
+                AllocationError::UnusableNetwork {
+                    name: name.to_owned(),
+                    trouble: network.trouble.clone(),
+                }
+            })?;
             if !balanced || kept.iter().any(|vip| vip.network_id == *id) {
                 continue;
             }
@@ -250,14 +255,17 @@ impl Addresses {
                 let found = requested.parse::<Ipv4Addr>().ok();
                 let Some(address) = found.filter(|address| usable.contains(&u32::from(*address)))
                 else {
-                    return Err(format!(
-                        "network `{name}` ({range}) has no address {requested}; choose another one or another subnet"
-                    ));
+                    return Err(AllocationError::AddressOutside {
+                        name: name.to_owned(),
+                        range,
+                        requested: requested.to_owned(),
+                    });
                 };
                 if !is_free(&address.into()) {
-                    return Err(format!(
-                        "address {requested} of network `{name}` is in use; choose another one"
-                    ));
+                    return Err(AllocationError::AddressTaken {
+                        requested: requested.to_owned(),
+                        name: name.to_owned(),
+                    });
                 }
                 new.push(VirtualAddress {
                     network_id: (*id).to_owned(),
@@ -269,12 +277,12 @@ impl Addresses {
             let mut usable = usable;
             let address = usable
                 .find(|address| {
-                    is_free(address) && asked_for.is_none_or(|requested| !requested.contains(address))
+                    is_free(address)
+                        && asked_for.is_none_or(|requested| !requested.contains(address))
                 })
-                .ok_or_else(|| {
-                    format!(
-                        "network `{name}` ({range}) has no address left; create it again with a larger subnet"
-                    )
+                .ok_or_else(|| AllocationError::NetworkFull {
+                    name: name.to_owned(),
+                    range,
                 })?;
             new.push(VirtualAddress {
                 network_id: (*id).to_owned(),

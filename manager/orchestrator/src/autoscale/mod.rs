@@ -120,7 +120,7 @@ fn by_use(
     let running: Vec<&Task> = view
         .tasks_of(&service.id)
         .map(|task| &**task)
-        .filter(|task| task.is_wanted() && task.draining_ms == 0)
+        .filter(|task| task.is_wanted() && task.draining_ms.is_none())
         .filter(|task| task.status.state() == TaskState::Running)
         .collect();
     if running.len() as u64 != replicas {

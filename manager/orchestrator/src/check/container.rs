@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::mistake::Mistake;
 use model::{ContainerSpec, FileKind, FileReference, ResourceSpec, ServiceSpec};
 use spec::resources::MIN_MEMORY;
 use store::View;
@@ -12,7 +13,7 @@ const MIN_NANO_CPUS: i64 = 1_000_000;
 const LONG_GRACE_MS: u64 = 60 * 60 * 1000;
 
 /// Refuses files that are not there.
-pub(super) fn files_of(view: &View, container: &ContainerSpec) -> Result<(), String> {
+pub(super) fn files_of(view: &View, container: &ContainerSpec) -> Result<(), Mistake> {
     files(FileKind::Secret, &container.secrets, |name| {
         view.secrets().named(name).is_some()
     })?;
@@ -37,35 +38,36 @@ fn files(
     noun: FileKind,
     files: &[FileReference],
     exists: impl Fn(&str) -> bool,
-) -> Result<(), String> {
+) -> Result<(), Mistake> {
     let mut targets = BTreeSet::new();
     for file in files {
         if !exists(&file.source) {
-            return Err(format!(
-                "{noun} `{}` does not exist; create it with `minictl {noun} create {}`",
-                file.source, file.source
-            ));
+            return Err(Mistake::NoSuchFile {
+                kind: noun,
+                name: file.source.clone(),
+            });
         }
         if !targets.insert(file.mounted(noun)?.target) {
             let target = match file.target.as_str() {
                 "" => file.source.as_str(),
                 target => target,
             };
-            return Err(format!(
-                "two {noun}s have the target `{target}`; give one of them another"
-            ));
+            return Err(Mistake::SameTarget {
+                kind: noun,
+                target: target.to_owned(),
+            });
         }
         if file.mode.is_some_and(|mode| mode > 0o7777) {
-            return Err(format!(
-                "{noun} `{}` has a mode above 7777; use one such as 0440",
-                file.source
-            ));
+            return Err(Mistake::InvalidFileMode {
+                kind: noun,
+                name: file.source.clone(),
+            });
         }
     }
     Ok(())
 }
 
-pub(super) fn resources(resources: &ResourceSpec) -> Result<(), String> {
+pub(super) fn resources(resources: &ResourceSpec) -> Result<(), Mistake> {
     let limits = &resources.limits;
     let reservations = &resources.reservations;
     let table = [
@@ -88,31 +90,27 @@ pub(super) fn resources(resources: &ResourceSpec) -> Result<(), String> {
     ];
     for (of, what, value, least, words) in table {
         if value != 0 && value < least.max(1) {
-            return Err(format!(
-                "its {of} {what} is too low; the minimum is {words}"
-            ));
+            return Err(Mistake::ResourceTooLow {
+                resource: of,
+                what,
+                least: words,
+            });
         }
     }
     if limits.nano_cpus > 0 && reservations.nano_cpus > limits.nano_cpus {
-        return Err(
-            "its CPU reservation is above its CPU limit; raise the limit or lower the reservation"
-                .to_owned(),
-        );
+        return Err(Mistake::CpuReservationAboveLimit);
     }
     if limits.memory_bytes > 0 && reservations.memory_bytes > limits.memory_bytes {
-        return Err(
-            "its memory reservation is above its memory limit; raise the limit or lower the reservation"
-                .to_owned(),
-        );
+        return Err(Mistake::MemoryReservationAboveLimit);
     }
     if resources.pids < 0 {
-        return Err("its limit of processes is below 0; use 0 for unlimited".to_owned());
+        return Err(Mistake::NegativeProcessLimit);
     }
     Ok(())
 }
 
 /// Checks the log driver, and warns about options without an effect.
-pub(super) fn log(container: &ContainerSpec, warnings: &mut Vec<String>) -> Result<(), String> {
+pub(super) fn log(container: &ContainerSpec, warnings: &mut Vec<String>) -> Result<(), Mistake> {
     let unsupported = container.log()?.settings()?.unsupported.into_iter();
     warnings.extend(unsupported.map(|name| format!("the log option {name} has no effect")));
     Ok(())

@@ -1,5 +1,6 @@
 //! HTTP routing rules, which are labels of the service.
 
+use super::mistake::Mistake;
 use model::http::{self, Conflict, PREFIX, Site};
 use model::{STACK_LABEL, ServiceSpec};
 use store::View;
@@ -9,7 +10,7 @@ pub(super) fn check(
     view: &View,
     spec: &ServiceSpec,
     warnings: &mut Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), Mistake> {
     let sites = Site::of(spec)?;
     if !Site::is_served(spec) && spec.labels.keys().any(|name| name.starts_with(PREFIX)) {
         warnings.push(format!(
@@ -38,7 +39,7 @@ pub(super) fn check(
         return Ok(());
     }
     if let Some(why) = Site::obstacle(&sites) {
-        return Err(why);
+        return Err(Mistake::UnservableSite(why));
     }
     conflicts(view, spec, &sites, warnings)
 }
@@ -49,7 +50,7 @@ fn conflicts(
     spec: &ServiceSpec,
     sites: &[Site],
     warnings: &mut Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), Mistake> {
     let others = view.services().iter().filter(|other| {
         !sites[0].ports.is_empty() && !other.removing && other.spec.name != spec.name
     });
@@ -65,7 +66,7 @@ fn conflicts(
                 spec.name.as_str().min(&other.name)
             )),
             (_, true) if stack.is_some() => {}
-            _ => return Err(format!("{text}; change one of the two")),
+            _ => return Err(Mistake::SiteConflict { conflict: text }),
         }
     }
     Ok(())

@@ -3,6 +3,7 @@
 
 mod container;
 mod http;
+mod mistake;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use store::{Change, View};
 
 use crate::constraint::{Constraint, Key};
 use crate::{allocator, data, volumes};
+use mistake::{MAX_NAME_LENGTH, MAX_REPLICAS, Mistake};
 
 /// A service that is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -32,19 +34,13 @@ pub struct InvalidService {
 
 spec::into_message!(InvalidService);
 
-/// The name of a stack, a separator, and the name of a service. DNS labels have at most 63
-/// characters.
-const MAX_NAME_LENGTH: usize = 63 + 1 + 63;
-/// More tasks than any cluster runs, so probably a mistake.
-const MAX_REPLICAS: u64 = 1_000_000;
-
 /// Returns warnings about a service. The error says what to change. Networks, secrets and configs
 /// are looked up in the view.
 pub fn service(view: &View, spec: &ServiceSpec) -> Result<Vec<String>, InvalidService> {
     let mut warnings = Vec::new();
     check_all(view, spec, &mut warnings).map_err(|why| InvalidService {
         name: spec.name.clone(),
-        why,
+        why: why.to_string(),
     })?;
     Ok(warnings
         .iter()
@@ -67,7 +63,7 @@ pub fn rollback(
     {
         data::check_owner(view, &restored.spec).map_err(|why| InvalidService {
             name: name.clone(),
-            why,
+            why: why.to_string(),
         })?;
         let left = data::left_behind(view, &restored.spec);
         warnings.extend(left.iter().map(|text| named(name, text)));
@@ -82,7 +78,7 @@ fn named(service: &str, text: &str) -> String {
     }
 }
 
-fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), String> {
+fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), Mistake> {
     name(&spec.name)?;
     mode(spec)?;
     container::resources(&spec.task.resources)?;
@@ -113,39 +109,34 @@ fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
     Ok(())
 }
 
-fn name(name: &str) -> Result<(), String> {
+fn name(name: &str) -> Result<(), Mistake> {
     let letters = |letter: char| letter.is_ascii_alphanumeric() || "_.-".contains(letter);
     if name.is_empty() {
-        return Err("a service needs a name".to_owned());
+        return Err(Mistake::NoName);
     }
     if !name.starts_with(|first: char| first.is_ascii_alphanumeric()) || !name.chars().all(letters)
     {
-        return Err(
-            "its name must have only letters, digits and _ . -, and begin with a letter or a digit"
-                .to_owned(),
-        );
+        return Err(Mistake::InvalidName);
     }
     if name.len() > MAX_NAME_LENGTH {
-        return Err(format!(
-            "its name is too long: {} characters; the maximum is {MAX_NAME_LENGTH}",
-            name.len()
-        ));
+        return Err(Mistake::NameTooLong { length: name.len() });
     }
     Ok(())
 }
 
-fn mode(spec: &ServiceSpec) -> Result<(), String> {
+fn mode(spec: &ServiceSpec) -> Result<(), Mistake> {
     let few = |what: &str, number: u64| {
         if number > MAX_REPLICAS {
-            Err(format!("{what} is {number}; the maximum is {MAX_REPLICAS}"))
+            Err(Mistake::TooManyTasks {
+                what: what.to_owned(),
+                number,
+            })
         } else {
             Ok(())
         }
     };
     match &spec.mode {
-        None => {
-            Err("it has no mode; use replicated, global, replicated-job or global-job".to_owned())
-        }
+        None => Err(Mistake::NoMode),
         Some(ServiceMode::Replicated(mode)) => few("the number of replicas", mode.replicas),
         Some(ServiceMode::ReplicatedJob(mode)) => {
             few("the number of completions", mode.completions)
@@ -154,7 +145,7 @@ fn mode(spec: &ServiceSpec) -> Result<(), String> {
     }
 }
 
-fn placement(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), String> {
+fn placement(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), Mistake> {
     let placement = &spec.task.placement;
     let constraints = placement.constraints.iter();
     let constraints: Vec<Constraint> = constraints
@@ -170,34 +161,31 @@ fn placement(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
         warnings.push("no node satisfies its constraints, so it has no task".to_owned());
     }
     for preference in &placement.preferences {
-        Key::parse(&preference.over).map_err(|error| format!("spread preference: {error}"))?;
+        Key::parse(&preference.over).map_err(|error| Mistake::InvalidPreference { error })?;
     }
     if placement.max_replicas_per_node > 0 && spec.is_global() {
-        return Err(
-            "max replicas per node is only for replicated services; remove it, because a global service has one task per node"
-                .to_owned(),
-        );
+        return Err(Mistake::MaxReplicasOfGlobal);
     }
     if !placement.preferences.is_empty() && spec.is_global() {
         warnings.push("spread preferences have no effect on a global service".to_owned());
     }
     if placement.rebalance && !matches!(spec.mode, Some(ServiceMode::Replicated(_))) {
-        return Err("rebalancing is only for replicated services; remove it".to_owned());
+        return Err(Mistake::RebalanceNeedsReplicas);
     }
     Ok(())
 }
 
-fn networks(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), String> {
+fn networks(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), Mistake> {
     let attached = &spec.task.networks;
     let mut seen = BTreeSet::new();
     for attachment in attached {
         let name = attachment.network.as_str();
         let id = match name {
-            "" => return Err("a network needs a name".to_owned()),
+            "" => return Err(Mistake::UnnamedNetwork),
             "host" | "none" if attached.len() > 1 => {
-                return Err(format!(
-                    "network `{name}` can't be combined with other networks"
-                ));
+                return Err(Mistake::ExclusiveNetwork {
+                    name: name.to_owned(),
+                });
             }
             // It is created when the first service is attached to it.
             "host" | "none" | allocator::INGRESS => name,
@@ -208,14 +196,16 @@ fn networks(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Resu
             {
                 Some(network) => network.id.as_str(),
                 None => {
-                    return Err(format!(
-                        "network `{name}` does not exist; create it with `minictl network create` or name another one"
-                    ));
+                    return Err(Mistake::NoSuchNetwork {
+                        name: name.to_owned(),
+                    });
                 }
             },
         };
         if !seen.insert(id) {
-            return Err(format!("network `{name}` is listed twice"));
+            return Err(Mistake::NetworkTwice {
+                name: name.to_owned(),
+            });
         }
     }
     let of_the_node = attached
@@ -231,28 +221,31 @@ fn networks(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Resu
 }
 
 /// Addresses that a service asks for.
-fn addresses(spec: &ServiceSpec) -> Result<(), String> {
+fn addresses(spec: &ServiceSpec) -> Result<(), Mistake> {
     for (network, address) in &spec.endpoint.addresses {
         if address.parse::<Ipv4Addr>().is_err() {
-            return Err(format!(
-                "address `{address}` on network `{network}` is not an IPv4 address"
-            ));
+            return Err(Mistake::InvalidAddress {
+                address: address.to_owned(),
+                network: network.to_owned(),
+            });
         }
         if !allocator::attached_networks(&spec.task).any(|attached| attached == network) {
-            return Err(format!(
-                "the service has the address {address} on network `{network}`, but is not attached to it"
-            ));
+            return Err(Mistake::AddressWithoutNetwork {
+                address: address.to_owned(),
+                network: network.to_owned(),
+            });
         }
         if spec.endpoint.mode() == EndpointMode::Dnsrr {
-            return Err(format!(
-                "address {address} on network `{network}` needs endpoint mode vip, because dnsrr has no virtual address"
-            ));
+            return Err(Mistake::AddressWithoutVip {
+                address: address.to_owned(),
+                network: network.to_owned(),
+            });
         }
     }
     Ok(())
 }
 
-fn ports(view: &View, spec: &ServiceSpec) -> Result<(), String> {
+fn ports(view: &View, spec: &ServiceSpec) -> Result<(), Mistake> {
     let mut published = BTreeSet::new();
     let mut seen = BTreeSet::new();
     for port in &spec.endpoint.ports {
@@ -262,52 +255,46 @@ fn ports(view: &View, spec: &ServiceSpec) -> Result<(), String> {
             PublishMode::Ingress | PublishMode::Http => "",
         };
         if !(1..=65_535).contains(&port.target) {
-            return Err(format!(
-                "{} is not a valid container port; use one from 1 to 65535",
-                port.target
-            ));
+            return Err(Mistake::InvalidTargetPort { port: port.target });
         }
-        port.check_host_ip()
-            .map_err(|why| format!("port {}: {why}", port.target))?;
+        port.check_host_ip().map_err(|why| Mistake::InvalidHostIp {
+            port: port.target,
+            why,
+        })?;
         if port.published > 65_535 {
-            return Err(format!(
-                "published port {} is not valid; use one from 1 to 65535, or 0 for any free port",
-                port.published
-            ));
+            return Err(Mistake::InvalidPublishedPort {
+                port: port.published,
+            });
         }
         let number = (port.protocol, port.published);
         let of_number = |(held, on): &((i32, u32), &str)| {
             *held == number && (on.is_empty() || address.is_empty() || *on == address)
         };
         if port.published != 0 && published.iter().any(of_number) {
-            return Err(format!(
-                "port {} is published twice; choose another one",
-                port_text(port)
-            ));
+            return Err(Mistake::PublishedTwice {
+                port: port_text(port),
+            });
         }
         published.insert((number, address));
         if !seen.insert((number, port.target, port.mode, address)) {
-            return Err(format!(
-                "port {}/{} of the container is published twice in the same way",
-                port.target,
-                protocol(port)
-            ));
+            return Err(Mistake::TargetPublishedTwice {
+                port: port.target,
+                protocol: protocol(port).to_owned(),
+            });
         }
         if port.mode() == PublishMode::Http && port.protocol() != PortProtocol::Tcp {
-            return Err(format!(
-                "port {} has mode http, which always uses tcp; remove its protocol",
-                port_text(port)
-            ));
+            return Err(Mistake::HttpWithoutTcp {
+                port: port_text(port),
+            });
         }
         if allocator::is_published(port) {
             if spec.endpoint.mode() == EndpointMode::Dnsrr {
-                return Err(format!(
-                    "port {} can't be published on every node with endpoint mode dnsrr: use mode=host or endpoint mode vip",
-                    port_text(port)
-                ));
+                return Err(Mistake::PublishedWithoutVip {
+                    port: port_text(port),
+                });
             }
             if let Some(other) = port_owner(view, spec, port) {
-                return Err(allocator::port_taken_error(port, other));
+                return Err(allocator::port_taken_error(port, other).into());
             }
         }
     }
@@ -369,18 +356,15 @@ fn update(
     config: &UpdateConfig,
     spec: &ServiceSpec,
     warnings: &mut Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), Mistake> {
     if !(0.0..=1.0).contains(&config.max_failure_ratio) {
-        return Err(format!(
-            "max failure ratio of its {what} is {}; it must be from 0 to 1",
-            config.max_failure_ratio
-        ));
+        return Err(Mistake::InvalidFailureRatio {
+            what: what.to_owned(),
+            ratio: config.max_failure_ratio,
+        });
     }
     if what == "rollback" && config.failure_action() == model::FailureAction::Rollback {
-        return Err(
-            "a failed rollback can't be rolled back; use pause or continue as its failure action"
-                .to_owned(),
-        );
+        return Err(Mistake::RollbackOfRollback);
     }
     if spec.is_job() {
         warnings.push(format!(
@@ -390,18 +374,15 @@ fn update(
     Ok(())
 }
 
-fn canary(spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), String> {
+fn canary(spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), Mistake> {
     let Some(canary) = &spec.canary else {
         return Ok(());
     };
     if spec.is_job() {
-        return Err(
-            "a job can't have canaries, because an update starts it again; remove the canary"
-                .to_owned(),
-        );
+        return Err(Mistake::CanaryOfJob);
     }
     if canary.replicas == 0 {
-        return Err("its canary has 0 replicas; use at least 1".to_owned());
+        return Err(Mistake::EmptyCanary);
     }
     if let Some(ServiceMode::Replicated(mode)) = &spec.mode
         && spec.autoscale.is_none()
@@ -415,36 +396,38 @@ fn canary(spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), String> 
     Ok(())
 }
 
-fn dependencies(spec: &ServiceSpec) -> Result<(), String> {
+fn dependencies(spec: &ServiceSpec) -> Result<(), Mistake> {
     let mut seen = BTreeSet::new();
     for dependency in &spec.depends_on {
         let name = dependency.service.as_str();
         if name.is_empty() {
-            return Err("a dependency needs the name of a service".to_owned());
+            return Err(Mistake::UnnamedDependency);
         }
         if name == spec.name {
-            return Err(format!(
-                "dependency cycle detected: {name} -> {name}; remove it from its own dependencies"
-            ));
+            return Err(Mistake::DependsOnItself {
+                name: name.to_owned(),
+            });
         }
         if !seen.insert(name) {
-            return Err(format!("it depends on `{name}` twice"));
+            return Err(Mistake::DependencyTwice {
+                name: name.to_owned(),
+            });
         }
     }
     Ok(())
 }
 
-fn gate(spec: &ServiceSpec) -> Result<(), String> {
+fn gate(spec: &ServiceSpec) -> Result<(), Mistake> {
     let most = match (&spec.mode, &spec.autoscale) {
         (Some(ServiceMode::Replicated(_)), Some(autoscale)) => autoscale.max,
         (Some(ServiceMode::Replicated(mode)), None) => mode.replicas,
         _ => return Ok(()),
     };
     if most > 0 && spec.gate.min_healthy > most {
-        return Err(format!(
-            "min healthy is {}, but the service has {most} replicas; use at most {most}",
-            spec.gate.min_healthy
-        ));
+        return Err(Mistake::MinHealthyTooHigh {
+            least: spec.gate.min_healthy,
+            most,
+        });
     }
     Ok(())
 }
@@ -453,21 +436,17 @@ fn autoscaling(
     autoscale: &Autoscale,
     spec: &ServiceSpec,
     warnings: &mut Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), Mistake> {
     let Some(ServiceMode::Replicated(mode)) = &spec.mode else {
-        return Err("autoscaling is only for replicated services; remove it".to_owned());
+        return Err(Mistake::AutoscaleNeedsReplicas);
     };
     let min = autoscale.min;
     let max = autoscale.max;
     if max == 0 || max > MAX_REPLICAS {
-        return Err(format!(
-            "the autoscaling maximum must be from 1 to {MAX_REPLICAS}, but is {max}"
-        ));
+        return Err(Mistake::InvalidAutoscaleMaximum { max });
     }
     if min > max {
-        return Err(format!(
-            "the autoscaling minimum {min} is above the maximum {max}"
-        ));
+        return Err(Mistake::AutoscaleMinimumTooHigh { min, max });
     }
     let targets = [
         ("cpu", autoscale.cpu),
@@ -476,13 +455,11 @@ fn autoscaling(
     ];
     for (what, target) in targets {
         if !target.is_finite() || target < 0.0 {
-            return Err(format!(
-                "the autoscaling target for {what} must be above 0, but is {target}"
-            ));
+            return Err(Mistake::InvalidAutoscaleTarget { what, target });
         }
     }
     if targets.iter().all(|(_, target)| *target == 0.0) {
-        return Err("autoscaling needs a target: cpu, memory or requests per second".to_owned());
+        return Err(Mistake::NoAutoscaleTarget);
     }
     let resources = &spec.task.resources;
     let memory = resources
@@ -490,7 +467,7 @@ fn autoscaling(
         .memory_bytes
         .max(resources.limits.memory_bytes);
     if autoscale.memory > 0.0 && memory == 0 {
-        return Err("autoscaling by memory needs a memory reservation or limit".to_owned());
+        return Err(Mistake::AutoscaleWithoutMemory);
     }
     let mut ports = spec.endpoint.ports.iter();
     if autoscale.requests_per_second > 0.0 && ports.all(|port| port.mode() != PublishMode::Http) {
@@ -508,17 +485,17 @@ fn autoscaling(
     Ok(())
 }
 
-fn schedule(spec: &ServiceSpec) -> Result<(), String> {
+fn schedule(spec: &ServiceSpec) -> Result<(), Mistake> {
     if spec.schedule.is_empty() {
         return Ok(());
     }
     if !spec.is_job() {
-        return Err(
-            "a schedule is only for jobs; use mode replicated-job or global-job, or remove it"
-                .to_owned(),
-        );
+        return Err(Mistake::ScheduleNeedsJob);
     }
     Schedule::parse(&spec.schedule)
         .map(drop)
-        .map_err(|error| format!("schedule `{}`: {error}", spec.schedule))
+        .map_err(|error| Mistake::InvalidSchedule {
+            schedule: spec.schedule.clone(),
+            error,
+        })
 }

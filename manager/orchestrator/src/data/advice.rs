@@ -59,7 +59,7 @@ pub(super) fn with_data(view: &View, volume: &Volume) -> Option<String> {
         format!(
             "`minictl volume ls` says why {name} is not restored, and `minictl service move --without-data` gives it up"
         )
-    } else if is_lost && volume.backups.good_ms > 0 {
+    } else if is_lost && volume.backups.good_ms.is_some() {
         format!(
             "bring that node back, or start it on a backup with `minictl volume restore {name} --at latest`"
         )

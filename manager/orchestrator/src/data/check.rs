@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use super::error::DataError;
 use model::{DataAccess, DataClaim, MountSpec, Node, NodeState, Service, ServiceSpec, UpdateOrder};
 use store::View;
 
 use super::storage::holders;
-use super::suits;
 use super::{
     Locator, Source, check_owner, expand, has_placeholder, is_mounted, is_path, mounts, slot_count,
-    slots_with_data, user_of, with_spec,
+    slots_with_data, suits, user_of, with_spec,
 };
 use crate::service::slots::node_name;
 
@@ -20,7 +20,7 @@ pub(crate) fn check(
     view: &View,
     spec: &ServiceSpec,
     warnings: &mut Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), DataError> {
     let service = with_spec(view, spec);
     check_owner(view, spec)?;
     missing_sources(view, &service, warnings)?;
@@ -38,7 +38,7 @@ fn missing_sources(
     view: &View,
     service: &Service,
     warnings: &mut Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), DataError> {
     // A service that has lost its volume can still be changed, and its tasks say what they lack.
     let known = view.services().named(&service.spec.name);
     let is_new = |mount: &&MountSpec| {
@@ -54,9 +54,9 @@ fn missing_sources(
             continue;
         };
         if mount.external {
-            return Err(format!(
-                "no node has the external volume `{source}`; create it with `minictl volume create {source}` on the node that should have it"
-            ));
+            return Err(DataError::NoExternalVolume {
+                volume: source.clone(),
+            });
         } else if mount.create_source && view.claims_to(&source).next().is_none() {
             warnings.push(format!(
                 "no node has reported {source}, so it is created as an empty directory where a task runs"
@@ -68,7 +68,7 @@ fn missing_sources(
 
 /// Refuses the two cases in which no claim can make a task wait: the constraints of a global
 /// service exclude all nodes with its data, or a node that may have a new path can't be asked.
-fn doubtful_start(view: &View, service: &Service) -> Result<(), String> {
+fn doubtful_start(view: &View, service: &Service) -> Result<(), DataError> {
     let task = &service.spec.task;
     let known = view.services().named(&service.spec.name);
     let before = known.map_or_else(Vec::new, |old| mounts(view, old, &old.spec.task, 1));
@@ -89,11 +89,10 @@ fn doubtful_start(view: &View, service: &Service) -> Result<(), String> {
             if let Some(holder) = with_data.first().filter(|_| is_new || is_placed_anew)
                 && !with_data.iter().any(|node| suits(task, node))
             {
-                return Err(format!(
-                    "{} is on {}, which the constraints exclude; change them, or make the service stateless to start without that data",
-                    Source(source),
-                    node_name(view, &holder.id)
-                ));
+                return Err(DataError::ExcludedByConstraints {
+                    data: Source(source).to_string(),
+                    node: node_name(view, &holder.id),
+                });
             }
         } else if is_new
             && is_path(source)
@@ -101,10 +100,10 @@ fn doubtful_start(view: &View, service: &Service) -> Result<(), String> {
             && view.claims_to(source).next().is_none()
             && let Some(silent) = nodes().find(|node| is_silent(node) && suits(task, node))
         {
-            return Err(format!(
-                "{} doesn't answer, and may have the data in {source}; bring that node back, remove it, or exclude it with a constraint",
-                node_name(view, &silent.id)
-            ));
+            return Err(DataError::SilentNode {
+                node: node_name(view, &silent.id),
+                path: source.to_owned(),
+            });
         }
     }
     Ok(())
@@ -177,7 +176,7 @@ fn separate_copies(
     locator: &Locator,
     service: &Service,
     warnings: &mut Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), DataError> {
     let spec = &service.spec;
     let known = view.services().named(&spec.name);
     let grows = most_slots(service) > known.map_or(1, |known| most_slots(known).max(1));
@@ -217,10 +216,9 @@ fn separate_copies(
             && !locator.is_shared(view, &spec.name, source)
         {
             if is_replicated && !is_path(source) {
-                return Err(format!(
-                    "each replica would get its own {}, and its node could no longer take over the replicated one; keep one replica, or put {{{{.Task.Slot}}}} in the name of the volume",
-                    Source(source)
-                ));
+                return Err(DataError::SeparateCopies {
+                    data: Source(source).to_string(),
+                });
             }
             warnings.push(format!(
                 "replicas on different nodes don't share {}: each node has its own, and each replica stays on its node",

@@ -208,7 +208,7 @@ fn anonymous_volumes<'a>(
 /// Whether a task has had a process; `None` while that is not known.
 fn has_started(task: &Task) -> Option<bool> {
     let status = &task.status;
-    if task.is_live() || status.exit_code.is_some() || status.running_ms != 0 {
+    if task.is_live() || status.exit_code.is_some() || status.running_ms.is_some() {
         return Some(true);
     }
     match status.state() {

@@ -20,6 +20,7 @@
 mod advice;
 mod check;
 mod claims;
+mod error;
 mod location;
 mod moves;
 mod storage;
@@ -41,6 +42,7 @@ use store::View;
 
 pub(crate) use check::{abandoned, check, left_behind};
 pub(crate) use claims::{claim_for, claim_on, put, record};
+pub(crate) use error::DataError;
 pub use location::{DataWait, kept_by_drain, wait_of};
 pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, is_relocated};
 pub use moves::{MoveError, Moved, move_slot};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::volume::Inheritance;
+use model::volume::{Inheritance, SlotRef};
 use model::{
     DataAccess, MountSpec, OperationPhase, Service, Task, TaskState, Volume, VolumeOperation,
 };
@@ -21,9 +21,14 @@ pub(crate) struct User<'a> {
 
 impl User<'_> {
     pub(crate) fn name(&self) -> String {
-        match self.slot {
-            0 => self.service.spec.name.clone(),
-            slot => format!("{}.{slot}", self.service.spec.name),
+        self.slot_ref().to_string()
+    }
+
+    /// Returns a reference to the slot that can be stored.
+    pub(crate) fn slot_ref(&self) -> SlotRef {
+        SlotRef {
+            service: self.service.spec.name.clone(),
+            number: self.slot,
         }
     }
 

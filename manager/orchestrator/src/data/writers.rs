@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::error::DataError;
 use model::volume::VolumeWriter;
 use model::{MountKind, STACK_LABEL, Service, ServiceSpec, Task, TaskSpec, TaskState};
 use spec::writer::{Conflict, Owner, Verdict, Writer, judge};
@@ -52,7 +53,7 @@ pub(crate) fn other_writer(view: &View, task: &Task, node_id: &str) -> Option<St
 }
 
 /// Refuses a service that would write to a volume of another stack, or of a running project.
-pub(crate) fn check_owner(view: &View, spec: &ServiceSpec) -> Result<(), String> {
+pub(crate) fn check_owner(view: &View, spec: &ServiceSpec) -> Result<(), DataError> {
     let service = with_spec(view, spec);
     let own = written(&service);
     if own.is_empty() {
@@ -72,7 +73,10 @@ pub(crate) fn check_owner(view: &View, spec: &ServiceSpec) -> Result<(), String>
     {
         for (volume, external) in written(other) {
             if let Some(why) = refusal(&volume, &unversioned(view, other, external)) {
-                return Err(format!("volume `{volume}`: {why}"));
+                return Err(DataError::OtherWriter {
+                    volume: volume.clone(),
+                    why,
+                });
             }
         }
     }
@@ -90,7 +94,11 @@ pub(crate) fn check_owner(view: &View, spec: &ServiceSpec) -> Result<(), String>
         for other in projects.filter(|other| new.contains(&other.volume)) {
             if let Some(why) = refusal(&other.volume, &other.writer()) {
                 let node = node_name(view, &node.id);
-                return Err(format!("volume `{}` on {node}: {why}", other.volume));
+                return Err(DataError::ProjectWrites {
+                    volume: other.volume.clone(),
+                    node,
+                    why,
+                });
             }
         }
     }
@@ -103,14 +111,18 @@ pub(crate) fn check_orphans<'a>(
     view: &View,
     file: &[ServiceSpec],
     orphans: impl Iterator<Item = &'a Service>,
-) -> Result<(), String> {
+) -> Result<(), DataError> {
     for orphan in orphans {
         let volumes = written(orphan);
         for spec in file {
             let mut own = written(&with_spec(view, spec)).into_keys();
             if let Some(volume) = own.find(|volume| volumes.contains_key(volume)) {
                 let why = Conflict::OtherVersion.explain(&unversioned(view, orphan, false));
-                return Err(format!("service `{}`: volume `{volume}`: {why}", spec.name));
+                return Err(DataError::OrphanWrites {
+                    service: spec.name.clone(),
+                    volume: volume.clone(),
+                    why,
+                });
             }
         }
     }

@@ -8,7 +8,7 @@ struct Is {
     state: TaskState,
     desired: TaskState,
     routable: bool,
-    draining_ms: i64,
+    draining_ms: Option<i64>,
     node: &'static str,
     addresses: &'static str,
 }
@@ -17,7 +17,7 @@ const SERVES: Is = Is {
     state: TaskState::Running,
     desired: TaskState::Running,
     routable: true,
-    draining_ms: 0,
+    draining_ms: None,
     node: "up",
     addresses: "blog_front=10.0.0.240",
 };
@@ -153,7 +153,7 @@ fn tasks_of_lost_nodes_are_the_last_resort() {
 fn only_tasks_that_serve_are_endpoints() {
     let check = |is: Is, expected: Option<EndpointState>| {
         let told = format!(
-            "{} {} {} {}",
+            "{} {} {} {:?}",
             is.state, is.desired, is.routable, is.draining_ms
         );
         let web = web();
@@ -227,7 +227,7 @@ fn only_tasks_that_serve_are_endpoints() {
     );
     check(
         Is {
-            draining_ms: 7,
+            draining_ms: Some(7),
             ..SERVES
         },
         Some(Draining),
@@ -246,7 +246,7 @@ fn only_tasks_that_serve_are_endpoints() {
     };
     check(ended, None);
     let lost = Is {
-        draining_ms: 7,
+        draining_ms: Some(7),
         node: "down",
         ..SERVES
     };

@@ -134,7 +134,7 @@ pub(crate) fn has_done(view: &View, service: &Service, task: &Task) -> bool {
 /// Whether a task is running, is not unhealthy, and isn't about to stop.
 pub(crate) fn is_healthy(view: &View, task: &Task) -> bool {
     task.is_wanted()
-        && task.draining_ms == 0
+        && task.draining_ms.is_none()
         && task.desired_state() == TaskState::Running
         && task.status.state() == TaskState::Running
         && task.status.health() != Health::Unhealthy
@@ -294,7 +294,7 @@ fn rollout(on: &Service, since_ms: i64) -> (Option<&'static str>, bool) {
         RolloutState::RollingBack => (Some("its update is rolled back"), false),
         RolloutState::Paused => (Some("its update is paused"), true),
         RolloutState::RollbackPaused => (Some("its rollback is paused"), true),
-        RolloutState::RolledBack if rollout.completed_ms > since_ms => {
+        RolloutState::RolledBack if rollout.completed_ms > Some(since_ms) => {
             (Some("its update was rolled back"), true)
         }
         RolloutState::RolledBack => (None, false),

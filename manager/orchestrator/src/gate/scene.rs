@@ -122,7 +122,7 @@ impl Scene {
             if state == RolloutState::RolledBack {
                 service.revision = rollout.from;
             }
-            rollout.completed_ms = now_ms;
+            rollout.completed_ms = Some(now_ms);
         });
     }
 

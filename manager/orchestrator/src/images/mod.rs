@@ -99,12 +99,12 @@ pub fn add(view: &View, pushed: &ClusterImage, now_ms: i64) -> Vec<Change> {
     let mut changes = Vec::new();
     if let Some(current) = find(view, pushed.name()).filter(|current| current.id != pushed.id) {
         changes.push(Change::update(ClusterImage {
-            superseded_ms: now_ms,
+            superseded_ms: Some(now_ms),
             ..ClusterImage::clone(current)
         }));
     }
     let mut image = ClusterImage {
-        superseded_ms: 0,
+        superseded_ms: None,
         nodes: vec![pushed.origin.clone()],
         failures: BTreeMap::new(),
         ..pushed.clone()
@@ -148,7 +148,7 @@ pub fn remove(view: &View, reference: &str) -> Result<Vec<Change>, ImageInUse> {
             });
         }
         let nameless = ClusterImage {
-            superseded_ms: REMOVED_MS,
+            superseded_ms: Some(REMOVED_MS),
             ..ClusterImage::clone(image)
         };
         changes.push(if is_referenced(view, &nameless) {
@@ -168,8 +168,9 @@ pub fn reconcile(
     now_ms: i64,
 ) -> Vec<Change> {
     let changes = view.images().iter().filter_map(|known| {
-        let is_old =
-            known.superseded_ms != 0 && known.superseded_ms + SUPERSEDED_GRACE_MS <= now_ms;
+        let is_old = known
+            .superseded_ms
+            .is_some_and(|since_ms| since_ms + SUPERSEDED_GRACE_MS <= now_ms);
         if is_old && !is_referenced(view, known) {
             return Some(Change::remove(&**known));
         }

@@ -191,7 +191,7 @@ fn try_canaries(context: &RolloutContext<'_>, tally: &Tally<'_>, canary: Canary)
         }
         _ => {
             let for_ms = i64::try_from(canary.for_ms).unwrap_or(i64::MAX / 4);
-            let since_ms = tally.running_since_ms.max(context.rollout.last_batch_ms);
+            let since_ms = tally.running_since_ms.max(context.rollout.last_batch_ms());
             let due_ms = since_ms.saturating_add(for_ms.min(i64::MAX / 4));
             if due_ms <= context.now_ms {
                 return RolloutStep::Promote;

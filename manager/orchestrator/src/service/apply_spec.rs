@@ -266,7 +266,7 @@ fn run_again(known: &Service, service: &mut Service, revises: bool) -> bool {
     }
     if service.spec.schedule != known.spec.schedule || service.spec.is_job() != known.spec.is_job()
     {
-        service.next_run_ms = 0;
+        service.next_run_ms = None;
     }
     runs
 }

@@ -135,14 +135,14 @@ impl<'a, 'i> Draft<'a, 'i> {
         };
         match step {
             Step::End => self.end(task, desired, reason),
-            Step::Drain => self.change(task).draining_ms = self.now_ms.max(1),
+            Step::Drain => self.change(task).draining_ms = Some(self.now_ms),
             Step::Wait(wait) => drop(self.waits.insert(&task.id, wait)),
         }
     }
 
     /// Cancels the draining of a task.
     pub(super) fn take_back(&mut self, task: &'a Task) {
-        self.change(task).draining_ms = 0;
+        self.change(task).draining_ms = None;
     }
 
     /// What nodes have to program before a task of this slot stops.
@@ -171,8 +171,8 @@ impl<'a, 'i> Draft<'a, 'i> {
             lost.status.error = may_still_run(&reason);
             // Other nodes send no new connections to a node that is down. If it comes back,
             // existing connections may finish.
-            if task.status.routable && task.draining_ms == 0 {
-                lost.draining_ms = now_ms;
+            if task.status.routable && task.draining_ms.is_none() {
+                lost.draining_ms = Some(now_ms);
             }
         }
         self.end(task, TaskState::Shutdown, &reason);

@@ -1,6 +1,7 @@
 //! Carries out what [`crate::rollout`] decides.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use model::rollout::RolloutWait;
 use model::{RestartCondition, Rollout, RolloutState, ServiceMode, Task, TaskState};
@@ -63,8 +64,8 @@ pub(super) fn continue_rollout<'a>(
     }
     let now_ms = draft.now_ms;
     let missing_image = match rollout.last_batch_ms {
-        0 => images::awaited(draft.view, &draft.service),
-        _ => None,
+        None => images::awaited(draft.view, &draft.service),
+        Some(_) => None,
     };
     let gate = match (rollout.state(), &missing_image) {
         (RolloutState::RollingBack, _) => Gate::Open,
@@ -101,7 +102,7 @@ pub(super) fn continue_rollout<'a>(
             let is_old = |slot: &&SlotProgress| matches!(slot.stage, Stage::Old { .. });
             let old = slots.iter().filter(is_old).count() - batch.len();
             rollout.message = rollout::progress_message(slots.len() - old, slots.len(), rollout.to);
-            rollout.last_batch_ms = now_ms;
+            rollout.last_batch_ms = Some(now_ms);
         }
         // Nothing is left to be promoted.
         RolloutStep::Promote => {}
@@ -140,7 +141,7 @@ pub(super) fn continue_rollout<'a>(
             } else {
                 RolloutState::Completed
             });
-            rollout.completed_ms = now_ms;
+            rollout.completed_ms = Some(now_ms);
             rollout.message = match (returned, rollout.reason.as_str()) {
                 (false, _) => String::new(),
                 (true, "") => format!(
@@ -161,8 +162,12 @@ pub(super) fn continue_rollout<'a>(
 fn failure_details(draft: &Draft<'_, '_>, rollout: &Rollout) -> String {
     let tasks = rollout.failed.iter();
     let tasks = tasks.filter_map(|id| draft.view.tasks().get(id));
-    let known = tasks.filter_map(|task| failure(task));
-    let known: BTreeSet<String> = known.filter(|what| what.contains(": ")).collect();
+    let has_cause =
+        |task: &&Arc<Task>| !task.status.error.is_empty() || task.status.exit_code.is_some();
+    let known: BTreeSet<String> = tasks
+        .filter(has_cause)
+        .filter_map(|task| failure(task))
+        .collect();
     if known.is_empty() {
         String::new()
     } else {

@@ -202,7 +202,7 @@ impl<'a> Rules<'a> {
         let is_first = !self.proven
             && newest.revision == self.goal
             && older.revision != self.goal
-            && older.draining_ms == 0;
+            && older.draining_ms.is_none();
         let left_ms = stability::unproven_ms(newest, self.monitor_ms, self.now_ms);
         (is_first && left_ms > 0).then_some(self.now_ms + left_ms)
     }

@@ -17,10 +17,12 @@ pub(super) fn start_due<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
     let service = &draft.service;
     let schedule = Schedule::parse(&service.spec.schedule).ok();
     let Some(schedule) = schedule.filter(|_| service.spec.is_job()) else {
-        draft.service.next_run_ms = 0;
+        draft.service.next_run_ms = None;
         return;
     };
-    let is_due = service.next_run_ms != 0 && service.next_run_ms <= draft.now_ms;
+    let is_due = service
+        .next_run_ms
+        .is_some_and(|due_ms| due_ms <= draft.now_ms);
     if is_due {
         let job = match service.spec.mode {
             Some(ServiceMode::ReplicatedJob(job)) => Some(job),
@@ -36,11 +38,12 @@ pub(super) fn start_due<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
     }
     // It was planned while the clock was ahead.
     let latest_ms = schedule.next_after(draft.now_ms + CLOCK_TOLERANCE_MS);
-    let is_too_late = latest_ms.is_some_and(|latest_ms| draft.service.next_run_ms > latest_ms);
-    if is_due || is_too_late || draft.service.next_run_ms == 0 {
-        draft.service.next_run_ms = schedule.next_after(draft.now_ms).unwrap_or(0);
+    let is_too_late =
+        latest_ms.is_some_and(|latest_ms| draft.service.next_run_ms > Some(latest_ms));
+    if is_due || is_too_late || draft.service.next_run_ms.is_none() {
+        draft.service.next_run_ms = schedule.next_after(draft.now_ms);
     }
-    if draft.service.next_run_ms != 0 {
-        draft.recheck_at(draft.service.next_run_ms);
+    if let Some(due_ms) = draft.service.next_run_ms {
+        draft.recheck_at(due_ms);
     }
 }

@@ -233,7 +233,7 @@ fn reconcile_one<'a>(
             replace(draft, rules, slot, task, rules.goal, &reason);
             true
         }
-        TaskCondition::Active if task.draining_ms != 0 => {
+        TaskCondition::Active if task.draining_ms.is_some() => {
             draft.take_back(task);
             true
         }
@@ -295,7 +295,7 @@ fn reconcile_two<'a>(
 
 /// The newer of two tasks is no longer needed. The older one must serve before the newer one stops.
 fn keep_older<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, older: &'a Task, newest: &'a Task) {
-    if older.draining_ms != 0 {
+    if older.draining_ms.is_some() {
         draft.take_back(older);
         return;
     }
@@ -317,7 +317,7 @@ fn take_over<'a>(
     older: &'a Task,
     newest: &'a Task,
 ) -> bool {
-    if newest.draining_ms != 0 {
+    if newest.draining_ms.is_some() {
         draft.take_back(newest);
         return true;
     }
@@ -347,7 +347,7 @@ fn take_over<'a>(
         draft.take_out(older, successor, TaskState::Shutdown, &reason);
         return true;
     }
-    if older.draining_ms != 0 {
+    if older.draining_ms.is_some() {
         // Its successor no longer serves, or has lost its node.
         draft.take_back(older);
         return true;
@@ -359,7 +359,7 @@ fn take_over<'a>(
 /// is no room for both.
 fn stops_first(rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
     !rules.may_overlap(older.revision, newest.revision)
-        || (older.draining_ms != 0 && !rules.has_room(newest.revision))
+        || (older.draining_ms.is_some() && !rules.has_room(newest.revision))
 }
 
 /// Whether a new task must run on another node than this one, so that they can't conflict.

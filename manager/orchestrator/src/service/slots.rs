@@ -139,7 +139,7 @@ pub(crate) fn condition_of(node: &Node) -> NodeCondition {
         (NodeState::Down, _) => NodeCondition::Down,
         (NodeState::Disconnected, _) => NodeCondition::Gone,
         _ if node.pending => NodeCondition::Paused,
-        (_, Availability::Drain) if node.leaving_ms != 0 => NodeCondition::Leaving,
+        (_, Availability::Drain) if node.leaving_ms.is_some() => NodeCondition::Leaving,
         (_, Availability::Drain) => NodeCondition::Draining,
         (_, Availability::Pause) => NodeCondition::Paused,
         _ if node.disk_fault().is_some() => NodeCondition::Paused,
@@ -176,7 +176,7 @@ pub(crate) fn has_lease(view: &View, task: &Task) -> bool {
 pub(crate) fn serves(view: &View, task: &Task) -> bool {
     task.status.state() == TaskState::Running
         && task.status.routable
-        && task.draining_ms == 0
+        && task.draining_ms.is_none()
         && !matches!(
             node_condition(view, &task.node_id),
             NodeCondition::Down | NodeCondition::Gone

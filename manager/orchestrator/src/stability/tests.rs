@@ -26,7 +26,7 @@ fn a_task_is_proven_by_its_health_check_or_by_time() {
     fn check(state: TaskState, health: Health, ran_ms: i64, now_ms: i64, expected: i64) {
         let mut task = task(state, 0, 0, 10_000);
         task.status.set_health(health);
-        task.status.running_ms = 10_000 - ran_ms;
+        task.status.running_ms = Some(10_000 - ran_ms);
         let found = unproven_ms(&task, MONITOR_MS, now_ms);
         assert_eq!(found, expected, "{state} {health} {ran_ms} {now_ms}");
     }
@@ -74,7 +74,7 @@ fn what_fails_again_and_again_is_not_waited_for() {
     let far = [crashed.clone(), task(Ready, 200, 60_000, 300)];
     check("the next attempt is far away", &far, 5_200, true);
     let mut worked = task(Failed, 0, 0, 90_000);
-    worked.status.running_ms = 1_000;
+    worked.status.running_ms = Some(1_000);
     let once = [crashed, worked, task(Ready, 90_000, 5_000, 90_100)];
     check("it worked in between", &once, 94_000, false);
     let of_job: Vec<&Task> = once.iter().collect();

@@ -86,7 +86,8 @@ pub(super) fn run(
         .services_of(&draft.stack_id)
         .map(Arc::as_ref)
         .filter(is_orphan);
-    data::check_orphans(view, &spec.services, orphans).map_err(StackError::Service)?;
+    data::check_orphans(view, &spec.services, orphans)
+        .map_err(|why| StackError::Service(why.to_string()))?;
     objects::networks(&mut draft, &spec)?;
     let by_name = matches!(origin, Origin::Kept { .. });
     objects::files::<Secret>(&mut draft, &spec.secrets, by_name)?;

@@ -153,14 +153,8 @@ impl Ending {
 
     fn record_in(self, deployment: &Deployment) -> Deployment {
         let reasons = self.reasons.join("; ");
-        let trouble = match self.outcome {
-            DeploymentOutcome::Failed | DeploymentOutcome::RequestsFailed => {
-                format!("failed: {reasons}")
-            }
-            DeploymentOutcome::RolledBack => format!("rolled back: {reasons}"),
-            DeploymentOutcome::Replaced => format!("incomplete: {reasons}"),
-            _ => String::new(),
-        };
+        let ending = self.outcome.failure_word();
+        let trouble = ending.map_or_else(String::new, |ending| format!("{ending}: {reasons}"));
         Deployment {
             outcome: self.outcome.into(),
             trouble,

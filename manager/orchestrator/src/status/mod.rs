@@ -167,7 +167,7 @@ fn stopping(view: &View, service: &Service, is_converged: bool) -> u64 {
         |task: &Task| is_converged && !service.spec.is_job() && task.revision != service.revision;
     view.tasks_of(&service.id)
         .filter(|task| task.is_live() && slots::may_live(view, task))
-        .filter(|task| task.draining_ms != 0 || !task.is_wanted() || is_outdated(task))
+        .filter(|task| task.draining_ms.is_some() || !task.is_wanted() || is_outdated(task))
         .count() as u64
 }
 
@@ -348,7 +348,7 @@ fn is_failing(
 
 fn runs(view: &View, task: &Task) -> bool {
     task.status.state() == TaskState::Running
-        && task.draining_ms == 0
+        && task.draining_ms.is_none()
         && slots::may_live(view, task)
 }
 
@@ -518,8 +518,8 @@ fn progress(newest_tasks: &[&Task], wanted: u64) -> String {
     let mut draining = 0;
     for task in newest_tasks {
         match task.draining_ms {
-            0 => *states.entry(task.status.state()).or_default() += 1,
-            _ => draining += 1,
+            None => *states.entry(task.status.state()).or_default() += 1,
+            Some(_) => draining += 1,
         }
     }
     let missing = wanted.saturating_sub(newest_tasks.len() as u64);

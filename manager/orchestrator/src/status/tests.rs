@@ -81,7 +81,7 @@ fn replicas_are_counted() {
     check(
         |scene| {
             run(scene, 1..=3);
-            scene.task("web", 4, |task| task.draining_ms = 1);
+            scene.task("web", 4, |task| task.draining_ms = Some(1));
         },
         (3, 3, "under way"),
         &["3 running, 1 draining"],
@@ -89,7 +89,7 @@ fn replicas_are_counted() {
     check(
         |scene| {
             run(scene, 1..=3);
-            scene.task("web", 4, |task| task.draining_ms = 1);
+            scene.task("web", 4, |task| task.draining_ms = Some(1));
             scene.edit("web", |web| web.holdup = "node n1 is late".into());
         },
         (3, 3, "under way"),

@@ -1,5 +1,6 @@
 //! What the managers do about volumes without being asked.
 
+use super::obstacle::Obstacle;
 use model::volume::{BackupHistory, FormerNode, LEASE_MS, ReplicationPolicy};
 use model::{DataClaim, OperationKind, Volume, VolumeOperation, VolumeRequest};
 use spec::backup::History;
@@ -108,7 +109,7 @@ pub(super) fn failover<'a>(
     group: &Group<'a>,
     policy: &ReplicationPolicy,
     now_ms: i64,
-) -> Option<Result<VolumeOperation, String>> {
+) -> Option<Result<VolumeOperation, Obstacle>> {
     let volume = group.volumes[0];
     let is_needed =
         is_lost(view, group.node_id) && group.users.iter().any(|user| user.should_run());
@@ -120,33 +121,29 @@ pub(super) fn failover<'a>(
     if let Some(failed) = promotions
         .find(|promotion| !promotion.error.is_empty() && now_ms - promotion.phase_ms < RETRY_MS)
     {
-        return Some(Err(failed.error.clone()));
+        return Some(Err(Obstacle::Earlier(failed.error.clone())));
     } else if volume.left_behind {
-        return Some(Err(format!(
-            "{} has left the cluster with newer data than any copy; join that host again, or give up those writes with `minictl volume promote {}`",
-            volume.node_name, volume.name
-        )));
+        return Some(Err(Obstacle::LeftBehind {
+            node: volume.node_name.clone(),
+            volume: volume.name.clone(),
+        }));
     } else if let Some(slot) = unfenced(view, group) {
-        return Some(Err(format!(
-            "{slot} has no lease, and may still be running"
-        )));
+        return Some(Err(Obstacle::Unfenced { slot: slot.clone() }));
     } else if !is_up(view, group.node_id) && was_lost_without_leases(view, group) {
-        return Some(Err(format!(
-            "{0} was lost before `failover` was in force there, so containers may still run on it; switch it off, and run `minictl volume promote {1}`",
-            volume.node_name, volume.name
-        )));
+        return Some(Err(Obstacle::LostWithoutLeases {
+            node: volume.node_name.clone(),
+            volume: volume.name.clone(),
+        }));
     } else if !is_up(view, group.node_id) && group.tasks(view).any(|(_, task)| may_live(view, task))
     {
-        return Some(Err(
-            "the leases of its tasks have not expired yet".to_owned()
-        ));
+        return Some(Err(Obstacle::LeasesRun));
     } else if view
         .nodes()
         .get(group.node_id)
         .is_some_and(|node| is_awaited(node))
     {
         // A short outage must not cost data just because a move or an update had stopped the tasks.
-        return Some(Err("its node may still come back".to_owned()));
+        return Some(Err(Obstacle::NodeAwaited));
     }
     let promotion = plan(
         view,
@@ -164,10 +161,7 @@ pub(super) fn failover<'a>(
         if age_ms.unsigned_abs() <= policy.failover_age_ms {
             Ok(promotion)
         } else {
-            Err(format!(
-                "its newest copy was {} old when its node was lost, which is more than `max-age`",
-                rough(age_ms)
-            ))
+            Err(Obstacle::CopyTooOld { age: rough(age_ms) })
         }
     }))
 }
@@ -179,7 +173,7 @@ pub(super) fn evacuation(
     policies: &Policies<'_>,
     volume: &Volume,
     now_ms: i64,
-) -> Option<Result<VolumeOperation, String>> {
+) -> Option<Result<VolumeOperation, Obstacle>> {
     let fails_over = || {
         let replication = policies.replication(volume);
         replication.is_some_and(|(_, policy)| policy.failover_age_ms > 0)
@@ -202,7 +196,7 @@ pub(super) fn evacuation(
             .iter()
             .find(|volume| !volume.stay_reason.is_empty())
         {
-            Some(staying) => Err(staying.stay_reason.clone()),
+            Some(staying) => Err(Obstacle::Earlier(staying.stay_reason.clone())),
             None => plan(
                 view,
                 policies,
@@ -256,7 +250,7 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Ve
     volume.generation = generation(&volume);
     volume.lost_ms = is_lost(view, &volume.node_id).then(|| volume.lost_ms.unwrap_or(now_ms));
     if let Some(node) = view.nodes().get(&volume.node_id) {
-        volume.left_behind = node.leaving_ms != 0;
+        volume.left_behind = node.leaving_ms.is_some();
     }
     let condition = node_condition(view, &volume.node_id);
     if matches!(condition, NodeCondition::Active | NodeCondition::Paused)

@@ -17,11 +17,47 @@ const MIN_INTERVAL_MS: u64 = 1000;
 /// About the time from the loss of a node until its volumes can fail over.
 const FAILOVER_MS: u64 = LEASE_MS + 20_000;
 
+/// A mistake in the replication, the backups or the leases of a service.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PolicyError {
+    #[error("its slots may only have one task at a time, so its order can't be start-first")]
+    StartFirstWithLease,
+    #[error("{path} can't be backed up: it must be a fixed directory with data")]
+    NotAFixedDirectory { path: String },
+    #[error(
+        "{path} can't be backed up as volume `{name}`, because {node} has another one with that name; set `volume` in its `x-backup`"
+    )]
+    NameTaken {
+        path: String,
+        name: String,
+        node: String,
+    },
+    #[error("replication needs at least one copy, an interval of at least 1s, and some bandwidth")]
+    EmptyReplication,
+    #[error(
+        "`max-age` must be at least {least}, because a copy can be that old when the leases of a lost node have expired"
+    )]
+    MaxAgeTooLow { least: String },
+    #[error("there is no secret `{secret}`; create it")]
+    NoSuchSecret { secret: String },
+    #[error("volume `{volume}`: {why}")]
+    OfVolume {
+        volume: String,
+        why: Box<PolicyError>,
+    },
+    #[error(transparent)]
+    Name(#[from] spec::mount::MountError),
+    #[error(transparent)]
+    Schedule(#[from] spec::schedule::ScheduleError),
+    #[error(transparent)]
+    Backup(#[from] spec::backup::BackupError),
+}
+
 pub(crate) fn check(
     view: &View,
     spec: &ServiceSpec,
     warnings: &mut Vec<String>,
-) -> Result<(), String> {
+) -> Result<(), PolicyError> {
     let has_lease = spec.task.placement.at_most_one;
     if has_lease
         && [spec.update, spec.rollback]
@@ -29,10 +65,7 @@ pub(crate) fn check(
             .flatten()
             .any(|config| config.order() == UpdateOrder::StartFirst)
     {
-        return Err(
-            "its slots may only have one task at a time, so its order can't be start-first"
-                .to_owned(),
-        );
+        return Err(PolicyError::StartFirstWithLease);
     }
     if has_lease
         && view
@@ -48,7 +81,10 @@ pub(crate) fn check(
         ));
     }
     for policy in &spec.volumes {
-        let named = |why| format!("volume `{}`: {why}", policy.source);
+        let named = |why| PolicyError::OfVolume {
+            volume: policy.source.clone(),
+            why: Box::new(why),
+        };
         policy
             .replication
             .iter()
@@ -99,51 +135,50 @@ pub fn check_cluster_backups(wanted: &ClusterBackups) -> Result<(), InvalidBacku
         Schedule::parse(&wanted.policy.schedule)?;
         keys(&wanted.policy, &wanted.secret)
     };
-    check().map_err(InvalidBackups)
+    check().map_err(|why| InvalidBackups(why.to_string()))
 }
 
 /// Checks the volume that stands for the directory of a bind mount.
-fn directory(view: &View, mount: &MountSpec) -> Result<(), String> {
+fn directory(view: &View, mount: &MountSpec) -> Result<(), PolicyError> {
     let Some(name) = &mount.directory_volume else {
         return Ok(());
     };
-    spec::mount::volume_name(name).map_err(|why| format!("volume `{name}`: {why}"))?;
+    spec::mount::volume_name(name).map_err(|why| PolicyError::OfVolume {
+        volume: name.clone(),
+        why: Box::new(why.into()),
+    })?;
     let path = mount.local_source().filter(|path| !has_placeholder(path));
     let Some(path) = path.filter(|_| mount.kind() == MountKind::Bind) else {
-        return Err(format!(
-            "{} can't be backed up: it must be a fixed directory with data",
-            mount.source
-        ));
+        return Err(PolicyError::NotAFixedDirectory {
+            path: mount.source.clone(),
+        });
     };
     let mut others = view.volumes_named(name);
     match others.find(|other| other.is_live_on(&other.node_id) && other.directory() != Some(&path))
     {
-        Some(other) => Err(format!(
-            "{path} can't be backed up as volume `{name}`, because {} has another one with that name; set `volume` in its `x-backup`",
-            other.node_name
-        )),
+        Some(other) => Err(PolicyError::NameTaken {
+            path: path.clone(),
+            name: name.to_owned(),
+            node: other.node_name.clone(),
+        }),
         None => Ok(()),
     }
 }
 
-fn replication(policy: &ReplicationPolicy) -> Result<(), String> {
+fn replication(policy: &ReplicationPolicy) -> Result<(), PolicyError> {
     let least_ms = policy.every_ms.saturating_add(FAILOVER_MS);
     if policy.copies == 0 || policy.every_ms < MIN_INTERVAL_MS || policy.bandwidth == 0 {
-        Err(
-            "replication needs at least one copy, an interval of at least 1s, and some bandwidth"
-                .to_owned(),
-        )
+        Err(PolicyError::EmptyReplication)
     } else if (1..least_ms).contains(&policy.failover_age_ms) {
-        Err(format!(
-            "`max-age` must be at least {}, because a copy can be that old when the leases of a lost node have expired",
-            rough(least_ms.cast_signed())
-        ))
+        Err(PolicyError::MaxAgeTooLow {
+            least: rough(least_ms.cast_signed()),
+        })
     } else {
         Ok(())
     }
 }
 
-fn backup(view: &View, policy: &BackupPolicy) -> Result<(), String> {
+fn backup(view: &View, policy: &BackupPolicy) -> Result<(), PolicyError> {
     Schedule::parse(&policy.schedule)?;
     if let Some(text) = policy
         .drill
@@ -153,12 +188,13 @@ fn backup(view: &View, policy: &BackupPolicy) -> Result<(), String> {
         Schedule::parse(text)?;
     }
     let secret = view.secrets().named(&policy.secret);
-    let secret =
-        secret.ok_or_else(|| format!("there is no secret `{}`; create it", policy.secret))?;
+    let secret = secret.ok_or_else(|| PolicyError::NoSuchSecret {
+        secret: policy.secret.clone(),
+    })?;
     keys(policy, &secret.spec)
 }
 
-fn keys(policy: &BackupPolicy, secret: &SecretSpec) -> Result<(), String> {
+fn keys(policy: &BackupPolicy, secret: &SecretSpec) -> Result<(), PolicyError> {
     let location = Location::parse(&policy.to)?;
     Keys::parse(&String::from_utf8_lossy(&secret.data), &location)?;
     Ok(())

@@ -65,7 +65,7 @@ pub fn departure(view: &View, node: &Node, now_ms: i64) -> Departure {
             &request(OperationKind::Move, volume),
             now_ms,
         ) {
-            why
+            why.to_string()
         } else {
             departure.is_moving = true;
             continue;
@@ -85,7 +85,7 @@ pub fn departure(view: &View, node: &Node, now_ms: i64) -> Departure {
 /// Marks the volumes of a working node that is being removed. It takes their newest data along, so
 /// the managers must not promote an older copy by themselves.
 pub fn leave_behind(view: &View, node: &Node) -> Vec<Change> {
-    if node.leaving_ms == 0 && is_lost(view, &node.id) {
+    if node.leaving_ms.is_none() && is_lost(view, &node.id) {
         return Vec::new();
     }
     let own = view

@@ -23,8 +23,8 @@ pub fn describe(view: &View, operation: &VolumeOperation) -> String {
         Drill => return "trying out its last backup".to_owned(),
         Snapshot => return "taking a snapshot".to_owned(),
         RemoveSnapshot | Remove => return format!("deleting files on {to}"),
-        Move if operation.error.is_empty() => format!("moving to {to}"),
-        Move => format!("moving back to {to}"),
+        Move if operation.is_moving_back() => format!("moving back to {to}"),
+        Move => format!("moving to {to}"),
         Promote => format!("promoting the copy on {to}"),
         Restore => format!("restoring on {to}"),
     };

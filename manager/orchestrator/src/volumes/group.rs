@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::obstacle::Obstacle;
 use model::volume::Inheritance;
 use model::{Task, TaskState, Volume, VolumeOperation};
 use store::View;
@@ -92,13 +93,12 @@ impl<'a> Group<'a> {
     }
 
     /// Fails if a node that answers has newer data than the copies of `node_id`.
-    pub(super) fn require_newest(&self, view: &View, node_id: &str) -> Result<(), String> {
+    pub(super) fn require_newest(&self, view: &View, node_id: &str) -> Result<(), Obstacle> {
         for volume in &self.volumes {
             if let Newest::LiveOn(other) = newest(view, volume) {
-                return Err(format!(
-                    "{} has it, with newer data",
-                    node_name(view, other)
-                ));
+                return Err(Obstacle::NewerOriginal {
+                    node: node_name(view, other),
+                });
             }
         }
         let Some(first) = self.volumes.first() else {
@@ -110,11 +110,10 @@ impl<'a> Group<'a> {
                 && self.freshness(view, other) > self.freshness(view, node_id)
         });
         newer.map_or(Ok(()), |other| {
-            Err(format!(
-                "{0} has a newer copy; let that node take over, or delete its copy with `minictl volume rm --node {0} {1}`",
-                node_name(view, other),
-                first.name
-            ))
+            Err(Obstacle::NewerCopy {
+                node: node_name(view, other),
+                volume: first.name.clone(),
+            })
         })
     }
 
@@ -195,30 +194,27 @@ impl<'a> Group<'a> {
     }
 
     /// Fails unless all users can be stopped, and then start again where the volumes are.
-    pub(super) fn require_followers(&self) -> Result<(), String> {
+    pub(super) fn require_followers(&self) -> Result<(), Obstacle> {
         match self.users.iter().find(|user| !user.follows_data()) {
-            Some(user) => Err(format!(
-                "{} uses it, and as a global or stateless service would not follow it",
-                user.name()
-            )),
+            Some(user) => Err(Obstacle::WouldNotFollow { slot: user.name() }),
             None => Ok(()),
         }
     }
 
     /// Fails unless a move or a promotion can take its users elsewhere with all their data. Only a
     /// restore writes to the directories of another node.
-    pub(super) fn require_portable(&self, view: &View) -> Result<(), String> {
+    pub(super) fn require_portable(&self, view: &View) -> Result<(), Obstacle> {
         self.require_complete(view)?;
         match self.volumes.iter().find_map(|volume| volume.directory()) {
-            Some(path) => Err(format!(
-                "{path} is a directory of its node, and can't be moved; use a volume"
-            )),
+            Some(path) => Err(Obstacle::Directory {
+                path: path.to_owned(),
+            }),
             None => Ok(()),
         }
     }
 
     /// Fails if the users would leave data behind on this node.
-    pub(super) fn require_complete(&self, view: &View) -> Result<(), String> {
+    pub(super) fn require_complete(&self, view: &View) -> Result<(), Obstacle> {
         self.require_followers()?;
         let is_remote = |name: &str| {
             view.nodes()
@@ -235,10 +231,11 @@ impl<'a> Group<'a> {
                 } else {
                     ""
                 };
-                return Err(format!(
-                    "{} also writes to {source}, which can't go with it{advice}",
-                    user.name()
-                ));
+                return Err(Obstacle::OtherData {
+                    slot: user.name(),
+                    data: source.to_owned(),
+                    advice,
+                });
             }
         }
         Ok(())

@@ -31,6 +31,7 @@ mod duties;
 mod group;
 mod lease;
 mod newest;
+mod obstacle;
 mod orders;
 mod policy;
 mod progress;
@@ -45,8 +46,8 @@ mod target;
 mod tests;
 
 pub use automatic::reconcile;
-pub(crate) use check::check;
 pub use check::{InvalidBackups, check_cluster_backups};
+pub(crate) use check::{PolicyError, check};
 pub use departure::{Departure, departure, leave_behind};
 pub use description::describe;
 pub use group::relocation_of;

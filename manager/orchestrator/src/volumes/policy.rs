@@ -9,9 +9,6 @@ use store::View;
 use super::group::{Group, is_claimed, named};
 use crate::data;
 
-/// Why a volume is in [`Policies::left_out`].
-pub(super) const LEFT_OUT: &str = "it is neither replicated nor backed up, because another node has an older volume with its name; keep its tasks on one node, or put {{.Task.Slot}} in its name";
-
 /// The policies in force, by the ID of the volume.
 pub struct Policies<'a> {
     pub(super) backups: BTreeMap<&'a str, (&'a Volume, &'a BackupPolicy)>,

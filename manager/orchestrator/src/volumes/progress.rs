@@ -1,8 +1,9 @@
 //! Takes an operation from one phase to the next.
 
+use super::obstacle::StepError;
 use model::OperationKind::{Backup, Move, Promote, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
-use model::volume::{BackupHistory, FormerNode, Inheritance};
+use model::volume::{BackupHistory, Direction, FormerNode, Inheritance, SlotRef};
 use model::{DataClaim, Service, StepReport, Task, TaskState, Volume, VolumeOperation};
 use spec::backup::{Cause, Failure, History, Report};
 use store::{Change, View};
@@ -51,7 +52,7 @@ pub fn cancel(
     }
     let mut step = Step::new(view, operation, now_ms);
     step.cause = Cause::Cancelled;
-    step.fail("it was cancelled");
+    step.fail(&StepError::Cancelled);
     Ok(step.changes())
 }
 
@@ -90,7 +91,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    fn advance(&mut self) -> Result<(), String> {
+    fn advance(&mut self) -> Result<(), StepError> {
         let view = self.view;
         let known = self.known;
         let kind = known.kind();
@@ -100,11 +101,10 @@ impl<'a> Step<'a> {
             if !known.report.done {
                 return Ok(());
             } else if !known.report.error.is_empty() {
-                return Err(format!(
-                    "on {}: {}",
-                    node_name(view, actor),
-                    known.report.error
-                ));
+                return Err(StepError::Reported {
+                    node: node_name(view, actor),
+                    error: known.report.error.clone(),
+                });
             } else if known.report.taken_ms != 0 {
                 self.operation.taken_ms = known.report.taken_ms;
             }
@@ -121,15 +121,13 @@ impl<'a> Step<'a> {
             Prepare | Copy => self.stop()?,
             Stop if self.may_split_unannounced() => {
                 let from = node_name(view, &known.from);
-                return Err(format!(
-                    "{from} went down meanwhile, and its containers may still run; repeat this to go on anyway"
-                ));
+                return Err(StepError::SourceLostMeanwhile { node: from });
             }
             Stop => match self.running() {
                 None if kind == Move || self.leaves_working_node() => self.enter(Finish),
                 None => self.activate(),
                 Some(slot) if self.waited_ms() > TASK_TIMEOUT_MS => {
-                    return Err(format!("{slot} does not stop"));
+                    return Err(StepError::SlotDoesNotStop { slot });
                 }
                 Some(_) => {}
             },
@@ -141,39 +139,35 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
-    fn check_nodes(&self) -> Result<(), String> {
+    fn check_nodes(&self) -> Result<(), StepError> {
         let view = self.view;
         let known = self.known;
         let from = node_name(view, &known.from);
         let to = node_name(view, &known.to);
         Err(match (known.kind(), known.phase()) {
-            (_, Start) if !is_up(view, &known.to) => {
-                format!("{to} went down after it had taken over")
-            }
+            (_, Start) if !is_up(view, &known.to) => StepError::DownAfterTakeOver { node: to },
             (_, Activate) if !is_up(view, &known.to) && known.from == known.to => {
-                format!(
-                    "{to} went down, and may have replaced the files; repeat this when it is back"
-                )
+                StepError::DownDuringRestore { node: to }
             }
-            _ if !is_up(view, &known.to) => format!("{to} is down"),
+            _ if !is_up(view, &known.to) => StepError::Down { node: to },
             (Move, Prepare | Copy | Stop) | (_, Finish) if !is_up(view, &known.from) => {
-                format!("{from} is down")
+                StepError::Down { node: from }
             }
             (Move, Prepare | Copy | Stop | Finish) if is_lost(view, &known.from) => {
-                format!("the disk of {from} has failed")
+                StepError::DiskFailed { node: from }
             }
-            _ if is_lost(view, &known.to) => format!("the disk of {to} has failed"),
+            _ if is_lost(view, &known.to) => StepError::DiskFailed { node: to },
             (Move, Prepare | Copy)
-                if known.automatic && known.error.is_empty() && !must_leave(view, &known.from) =>
+                if known.automatic && !known.is_moving_back() && !must_leave(view, &known.from) =>
             {
-                format!("{from} can keep it after all")
+                StepError::NoLongerNeeded { node: from }
             }
             (Promote, Prepare | Stop) if self.group.can_move(view) => {
-                format!("{from} is back, with newer data")
+                StepError::SourceIsBack { node: from }
             }
             // If its copy is no longer complete, the node says why.
             (Promote, Prepare | Stop) if self.group.freshness(view, &known.to).is_some() => {
-                return self.group.require_newest(view, &known.to);
+                return Ok(self.group.require_newest(view, &known.to)?);
             }
             _ => return Ok(()),
         })
@@ -213,7 +207,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    fn stop(&mut self) -> Result<(), String> {
+    fn stop(&mut self) -> Result<(), StepError> {
         let view = self.view;
         let group = &self.group;
         // Services may have been changed while the volumes were copied.
@@ -225,19 +219,18 @@ impl<'a> Step<'a> {
             _ => group.require_portable(view)?,
         }
         // A move is not to blame for a task that didn't work before.
-        let works = |name: &String| {
-            group.tasks(view).any(|(user, task)| {
-                user.name() == *name && task.status.state() == TaskState::Running
+        let works = |user: &data::User<'_>| {
+            group.tasks(view).any(|(owner, task)| {
+                owner.service.id == user.service.id
+                    && owner.slot == user.slot
+                    && task.status.state() == TaskState::Running
             })
         };
-        if self.known.error.is_empty() && can_start {
-            let slots = group
-                .users
-                .iter()
-                .filter(|user| user.should_run())
-                .map(data::User::name);
-            self.operation.slots = slots
-                .filter(|slot| self.known.kind() != Move || works(slot))
+        if !self.known.is_moving_back() && can_start {
+            let users = group.users.iter().filter(|user| user.should_run());
+            self.operation.slots = users
+                .filter(|user| self.known.kind() != Move || works(user))
+                .map(data::User::slot_ref)
                 .collect();
         }
         self.enter(Stop);
@@ -301,12 +294,9 @@ impl<'a> Step<'a> {
         for volume in &mut self.volumes {
             volume.former_nodes.retain(|node| node.name != node_name);
             (volume.node_id, volume.node_name) = (known.to.clone(), node_name.clone());
-            volume.moved_ms = self.now_ms;
-            volume.rewound_to_ms = if known.kind() == Move {
-                0
-            } else {
-                *known.restored_ms.get(&volume.id).unwrap_or(&known.taken_ms)
-            };
+            volume.moved_ms = Some(self.now_ms);
+            volume.rewound_to_ms = (known.kind() != Move)
+                .then(|| *known.restored_ms.get(&volume.id).unwrap_or(&known.taken_ms));
             volume.stay_reason.clear();
             volume.lost_ms = None;
             volume.left_behind = false;
@@ -366,28 +356,21 @@ impl<'a> Step<'a> {
         }
     }
 
-    fn watch_start(&mut self) -> Result<(), String> {
+    fn watch_start(&mut self) -> Result<(), StepError> {
         let known = self.known;
         self.stay_if_drained();
-        let started = known.slots.iter().map(|slot| {
-            self.has_started(slot).map_err(|why| {
-                format!(
-                    "{slot} does not start on {} ({why})",
-                    node_name(self.view, &known.to)
-                )
-            })
-        });
-        match started.collect::<Result<Vec<bool>, String>>() {
+        let started = known.slots.iter().map(|slot| self.has_started(slot));
+        match started.collect::<Result<Vec<bool>, StepError>>() {
             Ok(started) if started.contains(&false) => {}
             Ok(_) => self.end(),
             Err(why)
                 if known.kind() == Move
-                    && known.error.is_empty()
+                    && !known.is_moving_back()
                     && is_up(self.view, &known.from) =>
             {
                 // The tasks may have acknowledged writes, so the old copy won't do.
                 (self.operation.from, self.operation.to) = (known.to.clone(), known.from.clone());
-                self.operation.error = why;
+                self.operation.error = why.to_string();
                 self.enter(Prepare);
             }
             Err(why) => return Err(why),
@@ -395,10 +378,9 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
-    fn has_started(&self, slot: &str) -> Result<bool, String> {
-        let (name, number) = slot.rsplit_once('.').unwrap_or_default();
-        let number = number.parse().unwrap_or(0);
-        let service = self.view.services().named(name);
+    fn has_started(&self, slot: &SlotRef) -> Result<bool, StepError> {
+        let number = slot.number;
+        let service = self.view.services().named(&slot.service);
         let Some(service) =
             service.filter(|service| !service.removing && number <= data::slot_count(service))
         else {
@@ -417,6 +399,11 @@ impl<'a> Step<'a> {
             .filter_map(|task| failure(task))
             .collect();
         let has_task = newest.is_some_and(|task| task.is_wanted() && !task.node_id.is_empty());
+        let timeout_ms = if has_task {
+            TASK_TIMEOUT_MS
+        } else {
+            PLACEMENT_TIMEOUT_MS
+        };
         let monitor_ms = rollout::monitor_ms(&service.spec.update_config());
         if tasks.iter().any(|task| {
             is_runnable(task)
@@ -427,28 +414,24 @@ impl<'a> Step<'a> {
                 )
         }) {
             Ok(true)
-        } else if failures.len() >= MAX_ATTEMPTS
-            || self.waited_ms()
-                > if has_task {
-                    TASK_TIMEOUT_MS
-                } else {
-                    PLACEMENT_TIMEOUT_MS
-                }
-        {
-            Err(failures
-                .last()
-                .or(newest.map(|task| &task.status.message))
-                .cloned()
-                .unwrap_or_default())
+        } else if failures.len() >= MAX_ATTEMPTS || self.waited_ms() > timeout_ms {
+            let why = failures.last().or(newest.map(|task| &task.status.message));
+            Err(StepError::SlotDoesNotStart {
+                slot: slot.to_string(),
+                node: node_name(self.view, &self.known.to),
+                why: why.cloned().unwrap_or_default(),
+            })
         } else {
             Ok(false)
         }
     }
 
-    fn fail(&mut self, why: &str) {
-        self.operation.error = match self.known.error.as_str() {
-            "" => why.to_owned(),
-            first => format!("{first}, and moving it back has failed too: {why}"),
+    fn fail(&mut self, why: &StepError) {
+        self.operation.error = match self.known.direction() {
+            Direction::Forward => why.to_string(),
+            Direction::Back { cause } => {
+                format!("{cause}, and moving it back has failed too: {why}")
+            }
         };
         if self.known.kind().relocates() {
             self.stay_if_drained();
@@ -492,7 +475,7 @@ impl<'a> Step<'a> {
         }
         // An older version has made a backup, and has not read it back.
         if self.known.kind() == Backup && result.is_none() && outcome.is_ok() {
-            history.good_ms = self.operation.taken_ms;
+            history.good_ms = Some(self.operation.taken_ms).filter(|at_ms| *at_ms != 0);
         }
         history
     }

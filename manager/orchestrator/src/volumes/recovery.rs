@@ -10,6 +10,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::obstacle::Obstacle;
 use model::volume::{BackupHistory, Inheritance};
 use model::{
     ClaimState, DataClaim, MountSpec, OperationKind, Service, Volume, VolumeOperation,
@@ -129,7 +130,7 @@ fn restored_volumes(view: &View) -> (Vec<&Volume>, Vec<String>) {
                 "volume {name} is not restored, because no service keeps its data in it; `minictl volume extract` gets its files"
             )),
             // Its stack was removed, or its slot was scaled away.
-            None if is_wanted && volume.backups.good_ms != 0 && !is_in_use(view, volume) => {
+            None if is_wanted && volume.backups.good_ms.is_some() && !is_in_use(view, volume) => {
                 restored.push(volume);
                 restored.extend(anonymous_beside(view, volume));
                 warnings.push(format!(
@@ -280,7 +281,9 @@ pub(super) fn obstacle(
             failed.error
         )),
         None if relocation_of(view, volume).is_some() => None,
-        None => restore(view, policies, volume, now_ms).err(),
+        None => restore(view, policies, volume, now_ms)
+            .err()
+            .map(|why| why.to_string()),
     }
 }
 
@@ -317,7 +320,7 @@ fn restore(
     policies: &Policies<'_>,
     volume: &Volume,
     now_ms: i64,
-) -> Result<VolumeOperation, String> {
+) -> Result<VolumeOperation, Obstacle> {
     let mut to = String::new();
     if let Some(service) = global_user(view, volume) {
         let mut nodes = view.nodes().iter();
@@ -325,7 +328,9 @@ fn restore(
             condition_of(node) == NodeCondition::Active && data::suits(&service.spec.task, node)
         });
         let name = &service.spec.name;
-        let node = suitable.ok_or_else(|| format!("no node can run {name}"))?;
+        let node = suitable.ok_or_else(|| Obstacle::NoNodeForService {
+            name: name.to_owned(),
+        })?;
         to.clone_from(&node.id);
     }
     let request = VolumeRequest {

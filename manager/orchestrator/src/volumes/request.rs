@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::obstacle::Obstacle;
 use model::OperationKind::{
     Backup, Drill, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
 };
@@ -11,7 +12,7 @@ use store::{Change, View};
 
 use super::group::{Group, is_up, named, on_node, operations_on};
 use super::newest::{Newest, is_lost, newest, offers_replica};
-use super::policy::{LEFT_OUT, Policies};
+use super::policy::Policies;
 use super::restore::{restore, source_of};
 use super::target::relocation;
 use crate::service::slots::{NodeCondition, has_lease, node_condition, node_name};
@@ -35,7 +36,7 @@ pub fn begin(
 ) -> Result<VolumeOperation, Refused> {
     let volume = find(view, request)?;
     plan(view, &Policies::of(view), volume, request, now_ms)
-        .map_err(|why| Refused::Because(volume.name.clone(), why))
+        .map_err(|why| Refused::Because(volume.name.clone(), why.to_string()))
 }
 
 /// Stores a new operation. Its volumes are written too, so that of two operations that were planned
@@ -117,22 +118,21 @@ pub(super) fn plan<'a>(
     volume: &'a Volume,
     request: &VolumeRequest,
     now_ms: i64,
-) -> Result<VolumeOperation, String> {
+) -> Result<VolumeOperation, Obstacle> {
     let kind = request.kind();
     let mut group = Group::around(view, volume);
     if request.uses_backups() {
         require_backups(policies, source_of(view, volume, request)?, volume)?;
     }
     if volume.is_stored_elsewhere() && kind != Remove {
-        return Err("it has driver options, so its files are stored elsewhere".to_owned());
+        return Err(Obstacle::StoredElsewhere);
     } else if kind != ListBackups
         && let Some(other) = group.relocation(view)
     {
-        return Err(format!(
-            "it is busy ({}); wait, or use `minictl volume cancel {}`",
-            super::describe(view, other),
-            volume.name
-        ));
+        return Err(Obstacle::Busy {
+            operation: super::describe(view, other),
+            volume: volume.name.clone(),
+        });
     } else if matches!(kind, Backup | Snapshot | Move) && !group.is_available(view) {
         return Err(unavailable(view, volume));
     }
@@ -144,7 +144,7 @@ pub(super) fn plan<'a>(
             Verify => "a check of its backups",
             _ => "a drill of it",
         };
-        return Err(format!("{what} is running; try again when that has ended"));
+        return Err(Obstacle::DutyRuns { what });
     }
 
     let mut warnings = Vec::new();
@@ -163,10 +163,9 @@ pub(super) fn plan<'a>(
                 .iter()
                 .any(|volume| volume.snapshot(&request.snapshot).is_some()) =>
         {
-            return Err(format!(
-                "the name {} is taken; choose another one",
-                request.snapshot
-            ));
+            return Err(Obstacle::SnapshotExists {
+                name: request.snapshot.clone(),
+            });
         }
         Backup | Verify | Drill | Snapshot => group.node_id,
         RemoveSnapshot => volume
@@ -182,10 +181,9 @@ pub(super) fn plan<'a>(
         }
     };
     if !is_up(view, to) {
-        return Err(format!(
-            "{} is down; try again when it is back",
-            node_name(view, to)
-        ));
+        return Err(Obstacle::TargetDown {
+            node: node_name(view, to),
+        });
     }
     match kind {
         ListBackups | Verify | RemoveSnapshot | Remove => group.volumes.truncate(1),
@@ -224,18 +222,18 @@ fn require_backups(
     policies: &Policies<'_>,
     source: &Volume,
     volume: &Volume,
-) -> Result<(), String> {
+) -> Result<(), Obstacle> {
     let subject = if source.id == volume.id {
         "it"
     } else {
         &source.name
     };
     if policies.left_out.contains(&*source.id) {
-        Err(LEFT_OUT.to_owned())
+        Err(Obstacle::LeftOut)
     } else if policies.backup(source).is_none() && !source.is_stored_elsewhere() {
-        Err(format!(
-            "no service has backups of {subject}; add `x-backup` to it in the compose file, and deploy that"
-        ))
+        Err(Obstacle::NoBackups {
+            subject: subject.to_owned(),
+        })
     } else {
         Ok(())
     }
@@ -247,9 +245,9 @@ pub fn backup_access(view: &View, request: &VolumeRequest) -> Result<BackupAcces
     let policies = Policies::of(view);
     let access = require_backups(&policies, volume, volume).and_then(|()| {
         let access = policies.access(view, volume);
-        access.ok_or_else(|| "the secret of its backups is missing".to_owned())
+        access.ok_or(Obstacle::NoSecret)
     });
-    access.map_err(|why| Refused::Because(volume.name.clone(), why))
+    access.map_err(|why| Refused::Because(volume.name.clone(), why.to_string()))
 }
 
 /// The warning for taking over from a node that may only be cut off. Without leases, even the tasks
@@ -276,23 +274,22 @@ pub(super) fn split_warning(
     ))
 }
 
-fn unavailable(view: &View, volume: &Volume) -> String {
+fn unavailable(view: &View, volume: &Volume) -> Obstacle {
     let state = match newest(view, volume) {
         Newest::LiveOn(node_id) => {
-            return format!(
-                "it was just found on {}; try again",
-                node_name(view, node_id)
-            );
+            return Obstacle::JustFound {
+                node: node_name(view, node_id),
+            };
         }
         _ if !is_up(view, &volume.node_id) => "is down",
         _ if is_lost(view, &volume.node_id) => "has a failed disk",
         Newest::CopyOn(_) if volume.is_live_on(&volume.node_id) => "has older data than a copy",
         _ => "no longer has it, or another volume of its service",
     };
-    format!(
-        "{} {state}; see `minictl volume promote` and `minictl volume restore`",
-        volume.node_name
-    )
+    Obstacle::Unavailable {
+        node: volume.node_name.clone(),
+        state,
+    }
 }
 
 /// A slot or container that may still write to the volumes on a lost node, because no lease stops
@@ -337,7 +334,7 @@ fn user_of(view: &View, volume: &Volume) -> Option<String> {
     user.map(crate::data::User::name)
 }
 
-fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str, String> {
+fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str, Obstacle> {
     // A person may give up the newest replica of a lost volume, so that another one can take over.
     let has_other_replica = volume.holdings.iter().any(|other| {
         other.node_id != node_id
@@ -350,19 +347,18 @@ fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str
             _ => false,
         };
     match user_of(view, volume).filter(|_| !is_spare) {
-        Some(user) => Err(format!("{user} uses it; remove that service first")),
+        Some(user) => Err(Obstacle::InUse { user: user.clone() }),
         None => Ok(node_id),
     }
 }
 
-fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str, String> {
+fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str, Obstacle> {
     let has_copy =
         |node: &Node| (to.is_empty() || node.id == to) && group.copy_ms(view, &node.id).is_some();
     if group.can_move(view) {
-        Err(format!(
-            "{} has it and is not down; `minictl volume move` takes it elsewhere without losing anything",
-            node_name(view, group.node_id)
-        ))
+        Err(Obstacle::NeedsNoPromotion {
+            node: node_name(view, group.node_id),
+        })
     } else if view.nodes().iter().any(|node| has_copy(node)) {
         // The node in the record has only a replica if the volume has moved since a restored
         // backup.
@@ -385,12 +381,11 @@ fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str,
             !is_lost(view, &other.id) && (is_home || is_newer)
         };
         match view.nodes().iter().find(is_stranded) {
-            Some(other) if to.is_empty() => Err(format!(
-                "{} has a newer copy, but can't use it; repair that node, or give up that copy with `minictl volume promote {} {}`",
-                node_name(view, &other.id),
-                group.volumes[0].name,
-                node_name(view, node_id)
-            )),
+            Some(other) if to.is_empty() => Err(Obstacle::StrandedCopy {
+                holder: node_name(view, &other.id),
+                volume: group.volumes[0].name.clone(),
+                target: node_name(view, node_id),
+            }),
             _ => Ok(node_id),
         }
     } else {
@@ -399,8 +394,6 @@ fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str,
         } else {
             format!("{} has no", node_name(view, to))
         };
-        Err(format!(
-            "{nodes} complete copy of it; bring its node back, or see `minictl volume restore`"
-        ))
+        Err(Obstacle::NoCompleteCopy { nodes })
     }
 }

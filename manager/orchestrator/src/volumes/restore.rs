@@ -1,5 +1,6 @@
 //! Decides which volumes a restore replaces, with which files, and on which node.
 
+use super::obstacle::Obstacle;
 use model::{Volume, VolumeRequest};
 use store::View;
 
@@ -23,13 +24,13 @@ pub(super) fn restore<'a>(
     policies: &Policies<'_>,
     group: &mut Group<'a>,
     request: &VolumeRequest,
-) -> Result<Restore<'a>, String> {
+) -> Result<Restore<'a>, Obstacle> {
     let volume = group.volumes[0];
     if let Some(successor) = successor(view, volume) {
-        return Err(format!(
-            "that snapshot is of an earlier volume with this name; to go back to it, remove the current one with `minictl volume rm --node {} {}` first",
-            successor.node_name, volume.name
-        ));
+        return Err(Obstacle::EarlierVolume {
+            node: successor.node_name.clone(),
+            volume: volume.name.clone(),
+        });
     }
     let source = source_of(view, volume, request)?;
     let mut sources = Vec::new();
@@ -55,7 +56,7 @@ pub(super) fn restore<'a>(
             .map(|one| &one.path)
             .eq(theirs.iter().map(|one| &one.path))
         {
-            return Err(spec::volume::other_mounts(&source.name));
+            return Err(Obstacle::OtherMounts(source.name.clone()));
         }
         group.volumes.extend(ours.iter().map(|one| one.volume));
         sources.extend(theirs.iter().map(|one| one.volume));
@@ -69,16 +70,20 @@ pub(super) fn source_of<'a>(
     view: &'a View,
     volume: &'a Volume,
     request: &VolumeRequest,
-) -> Result<&'a Volume, String> {
+) -> Result<&'a Volume, Obstacle> {
     let name = &request.source;
     if name.is_empty() {
         return Ok(volume);
     }
     match named(view, name)[..] {
         [source] if source.id != volume.id => Ok(source),
-        [_] => Err("it can't be restored from itself; leave --from out".to_owned()),
-        [] => Err(format!("there is no volume {name} to restore it from")),
-        _ => Err(format!("several nodes have a volume named {name}")),
+        [_] => Err(Obstacle::OwnSource),
+        [] => Err(Obstacle::NoSuchSource {
+            name: name.to_owned(),
+        }),
+        _ => Err(Obstacle::AmbiguousSource {
+            name: name.to_owned(),
+        }),
     }
 }
 
@@ -88,7 +93,7 @@ fn choose_own<'a>(
     policies: &Policies<'_>,
     group: &mut Group<'a>,
     request: &VolumeRequest,
-) -> Result<(), String> {
+) -> Result<(), Obstacle> {
     let volume = group.volumes[0];
     match volume.snapshot(&request.snapshot) {
         Some((snapshot, _)) => {
@@ -101,7 +106,7 @@ fn choose_own<'a>(
                 .volumes
                 .retain(|other| policies.backup(other).is_some());
         }
-        None => return Err("name a snapshot, a backup or another volume".to_owned()),
+        None => return Err(Obstacle::NoSource),
     }
     let others: Vec<&str> = group.volumes[1..]
         .iter()
@@ -111,12 +116,11 @@ fn choose_own<'a>(
     if request.only {
         group.volumes.truncate(1);
     } else if !others.is_empty() && !request.all {
-        return Err(spec::volume::restored_together(&others));
+        return Err(Obstacle::RestoredTogether(spec::volume::restored_together(
+            &others,
+        )));
     } else if group.relocation(view).is_some() || group.volumes.iter().any(is_apart) {
-        return Err(
-            "the volumes of its snapshot are busy or on different nodes; restore each with --only"
-                .to_owned(),
-        );
+        return Err(Obstacle::GroupApart);
     }
     Ok(())
 }
@@ -127,29 +131,31 @@ fn place<'a>(
     group: &Group<'a>,
     source: &'a Volume,
     request: &VolumeRequest,
-) -> Result<&'a str, String> {
+) -> Result<&'a str, Obstacle> {
     let holder = if request.uses_backups() {
         None
     } else if !request.snapshot.is_empty() {
-        let (_, node) = source
-            .snapshot(&request.snapshot)
-            .ok_or_else(|| format!("{} has no snapshot {:?}", source.name, request.snapshot))?;
+        let (_, node) =
+            source
+                .snapshot(&request.snapshot)
+                .ok_or_else(|| Obstacle::NoSuchSnapshot {
+                    volume: source.name.clone(),
+                    snapshot: request.snapshot.clone(),
+                })?;
         Some(node)
     } else if Group::around(view, source).is_available(view) {
         Some(&*source.node_id)
     } else {
-        return Err(format!(
-            "the newest files of {} are out of reach",
-            source.name
-        ));
+        return Err(Obstacle::SourceOutOfReach {
+            volume: source.name.clone(),
+        });
     };
     let to = match holder {
         Some(node) if request.to.is_empty() || request.to == node => node,
         Some(node) => {
-            return Err(format!(
-                "the files are on {}; restore it there, and then move it",
-                node_name(view, node)
-            ));
+            return Err(Obstacle::FilesElsewhere {
+                node: node_name(view, node),
+            });
         }
         None if request.to.is_empty() && is_up(view, group.node_id) => group.node_id,
         None => &request.to,
@@ -159,9 +165,9 @@ fn place<'a>(
     }
     // After the loss of all nodes, the slots wait for the data that is not restored.
     if !group.awaits_restore() {
-        group.require_complete(view).map_err(|why| {
-            format!("{why}; to go on without that, use `minictl service move --without-data` first")
-        })?;
+        group
+            .require_complete(view)
+            .map_err(|why| Obstacle::Incomplete { why: Box::new(why) })?;
     }
     Ok(&destination(view, group, to, |_| true)?.id)
 }

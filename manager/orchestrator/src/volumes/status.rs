@@ -1,7 +1,7 @@
 //! What people are told about volumes.
 
 use model::periodic::PeriodicJob;
-use model::volume::{BackupPolicy, Inheritance, ReplicationPolicy};
+use model::volume::{BackupPolicy, Direction, Inheritance, ReplicationPolicy};
 use model::{Node, Service, Volume};
 use spec::backup::{BackupOf, History};
 use spec::duration::rough;
@@ -12,7 +12,8 @@ use super::coverage::left_out;
 use super::description::describe;
 use super::group::{Group, has_broken_disk, is_up, named, on_node, operations_on, relocation_of};
 use super::newest::{Newest, is_lost, newest};
-use super::policy::{LEFT_OUT, Policies, of_service};
+use super::obstacle::LEFT_OUT;
+use super::policy::{Policies, of_service};
 use super::recovery;
 use super::target::{choose, holders, name_taken};
 use crate::data;
@@ -60,10 +61,9 @@ pub fn status(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64
         None => summary(view, volume, !users.is_empty(), !problems.is_empty()),
     };
     let leaves = match relocation_of(view, volume) {
-        Some(operation) => Some(if operation.error.is_empty() {
-            &operation.from
-        } else {
-            &operation.to
+        Some(operation) => Some(match operation.direction() {
+            Direction::Forward => &operation.from,
+            Direction::Back { .. } => &operation.to,
         }),
         None => evacuation(view, policies, volume, now_ms).map(|_| &volume.node_id),
     };
@@ -285,7 +285,7 @@ fn of_replication(
     if policy.failover_age_ms > 0 {
         limit_ms = limit_ms.min(policy.failover_age_ms);
     }
-    let is_new = now_ms - volume.meta.created_ms.max(volume.moved_ms) < PATIENCE_MS;
+    let is_new = now_ms - volume.meta.created_ms.max(volume.moved_ms()) < PATIENCE_MS;
     holders.iter().find_map(|node| {
         let name = node_name(view, &node.id);
         match group.replica_ms(&node.id).map(|taken_ms| now_ms - taken_ms) {

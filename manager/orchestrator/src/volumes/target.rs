@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use super::obstacle::{Obstacle, Unsuitable};
 use model::volume::FormerNode;
 use model::{Node, Volume};
 use store::View;
@@ -20,13 +21,13 @@ pub(super) fn former<'a>(volume: &'a Volume, node: &Node) -> Option<&'a FormerNo
 }
 
 /// Fails if a node can't take over a group now. The error continues a sentence about the node.
-pub(super) fn suits(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
+pub(super) fn suits(view: &View, group: &Group<'_>, node: &Node) -> Result<(), Unsuitable> {
     can_run(view, group, node)?;
     match name_taken(view, group, node) {
-        Some(name) => Err(format!(
-            "has another volume named {name} (`minictl volume rm --node {} {name}` deletes that)",
-            node.description.hostname
-        )),
+        Some(name) => Err(Unsuitable::NameTaken {
+            name: name.to_owned(),
+            node: node.description.hostname.clone(),
+        }),
         None => Ok(()),
     }
 }
@@ -49,23 +50,24 @@ pub(super) fn name_taken<'a>(view: &View, group: &Group<'a>, node: &Node) -> Opt
 }
 
 /// Fails if a node can't run the users of a group.
-fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
-    let state = match condition_of(node) {
-        NodeCondition::Gone => Some("has left the cluster"),
-        _ if !node.status.gets_traffic() => Some("does not answer"),
-        _ if node.disk_fault().is_some() => Some("has no usable disk"),
-        NodeCondition::Active => None,
-        _ => Some("takes no new tasks"),
-    };
-    state.map_or(Ok(()), |state| Err(state.to_owned()))?;
+fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), Unsuitable> {
+    match condition_of(node) {
+        NodeCondition::Gone => return Err(Unsuitable::Gone),
+        _ if !node.status.gets_traffic() => return Err(Unsuitable::Silent),
+        _ if node.disk_fault().is_some() => return Err(Unsuitable::NoDisk),
+        NodeCondition::Active => {}
+        _ => return Err(Unsuitable::Inactive),
+    }
 
     let has = |node: &Node, source: &str| node.has_data(source) || node.has_empty_directory(source);
     let source = view.nodes().get(group.node_id);
     let arrived = with_volumes(node, group);
     for user in group.users.iter().filter(|user| user.slot > 0) {
         if let Some(revision) = view.revision(&user.service.id, user.service.revision) {
-            scheduler::fits(view, revision, &arrived)
-                .map_err(|why| format!("can't run {} ({why})", user.name()))?;
+            scheduler::fits(view, revision, &arrived).map_err(|why| Unsuitable::CannotRun {
+                slot: user.name(),
+                why,
+            })?;
         }
         let mut others = user
             .sources
@@ -75,7 +77,10 @@ fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), String> {
         if let Some(name) =
             others.find(|name| source.is_some_and(|source| has(source, name)) && !has(node, name))
         {
-            return Err(format!("lacks {name}, which {} mounts", user.name()));
+            return Err(Unsuitable::LacksMount {
+                name: name.to_owned(),
+                slot: user.name(),
+            });
         }
     }
     Ok(())
@@ -98,7 +103,7 @@ pub(super) fn choose<'a>(
     view: &'a View,
     group: &Group<'_>,
     filter: impl Fn(&Node) -> bool,
-) -> Result<&'a Node, String> {
+) -> Result<&'a Node, Obstacle> {
     const MAX_NAMED: usize = 4;
     let others = view
         .nodes()
@@ -124,12 +129,10 @@ pub(super) fn choose<'a>(
         .min_by_key(|node| (Reverse(group.freshness(view, &node.id)), bytes(node)));
     reasons.sort();
     reasons.truncate(MAX_NAMED);
-    best.ok_or_else(|| {
-        if reasons.is_empty() {
-            "there is no other node".to_owned()
-        } else {
-            reasons.join(", ")
-        }
+    best.ok_or(if reasons.is_empty() {
+        Obstacle::NoOtherNode
+    } else {
+        Obstacle::NoneSuits(reasons)
     })
 }
 
@@ -185,7 +188,7 @@ pub(super) fn relocation<'a>(
     group: &Group<'_>,
     to: &str,
     filter: impl Fn(&Node) -> bool,
-) -> Result<&'a Node, String> {
+) -> Result<&'a Node, Obstacle> {
     group.require_portable(view)?;
     destination(view, group, to, filter)
 }
@@ -197,16 +200,20 @@ pub(super) fn destination<'a>(
     group: &Group<'_>,
     to: &str,
     filter: impl Fn(&Node) -> bool,
-) -> Result<&'a Node, String> {
+) -> Result<&'a Node, Obstacle> {
     let Some(node) = view.nodes().get(to) else {
-        return choose(view, group, filter).map_err(|why| format!("no node can take it: {why}"));
+        return choose(view, group, filter)
+            .map_err(|why| Obstacle::NoTarget { why: Box::new(why) });
     };
     let suitable = if to == group.node_id {
-        Err("has it already".to_owned())
+        Err(Unsuitable::IsSource)
     } else {
         suits(view, group, node)
     };
     suitable
         .map(|()| &**node)
-        .map_err(|why| format!("{} {why}", node_name(view, to)))
+        .map_err(|why| Obstacle::Unsuitable {
+            node: node_name(view, to),
+            why,
+        })
 }

@@ -43,7 +43,7 @@ fn shop(tried_ms: i64) -> View {
         }),
     }];
     let history = History {
-        tried_ms,
+        tried_ms: Some(tried_ms),
         ..History::since(NOW_MS - 9 * HOUR_MS)
     };
     let mut changes = vec![Change::create(node("old"))];

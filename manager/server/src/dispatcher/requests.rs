@@ -90,7 +90,10 @@ impl RequestCounts {
             self.steps.push_back(zero);
         }
         let is_counted = |rollout: &&model::Rollout| {
-            rollout.state().moves() || now_ms - rollout.completed_ms < REPORT_DELAY_MS
+            rollout.state().moves()
+                || rollout
+                    .completed_ms
+                    .is_some_and(|at_ms| now_ms - at_ms < REPORT_DELAY_MS)
         };
         let update = service.rollout.as_ref().filter(is_counted).map(|rollout| {
             let fresh = (rollout.started_ms, zero);

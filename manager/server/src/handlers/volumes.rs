@@ -160,7 +160,7 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
         copies,
         snapshots,
         has_backups: status.has_backups,
-        backup_ms: volume.backups.good_ms,
+        backup_ms: volume.backups.good_ms(),
         verified_ms: volume
             .backups
             .verified
@@ -179,8 +179,11 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
         relocation: volumes::relocation_of(view, volume)
             .map(|operation| operation.id.clone())
             .unwrap_or_default(),
-        rewound_to_ms: if now_ms() - volume.moved_ms < NEWS_MS {
-            volume.rewound_to_ms
+        rewound_to_ms: if volume
+            .moved_ms
+            .is_some_and(|at_ms| now_ms() - at_ms < NEWS_MS)
+        {
+            volume.rewound_to_ms()
         } else {
             0
         },

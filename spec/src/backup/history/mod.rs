@@ -73,10 +73,12 @@ impl Duty {
 pub struct History {
     /// Since when backups go to the current destination.
     pub since_ms: i64,
-    /// The instant that the last good backup shows; 0 for none.
-    pub good_ms: i64,
-    /// When the last attempt has ended; 0 for never.
-    pub tried_ms: i64,
+    /// The instant that the last good backup shows; `None` before the first.
+    #[serde(default, deserialize_with = "instant")]
+    pub good_ms: Option<i64>,
+    /// When the last attempt has ended; `None` before the first.
+    #[serde(default, deserialize_with = "instant")]
+    pub tried_ms: Option<i64>,
     /// Why that has failed; empty if it hasn't.
     pub error: String,
     /// The kind of that failure.
@@ -137,6 +139,11 @@ impl std::fmt::Display for Trouble {
     }
 }
 
+/// Reads an optional instant. Earlier versions have written 0 for none.
+fn instant<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Option<i64>, D::Error> {
+    Ok(Option::deserialize(input)?.filter(|at_ms| *at_ms != 0))
+}
+
 impl History {
     /// Begins the history of a new destination.
     pub fn since(now_ms: i64) -> History {
@@ -165,13 +172,9 @@ impl History {
                 .map_or(self.since_ms, |attempt| attempt.ended_ms)
         };
         match duty {
-            Duty::Probe => (self.tried_ms == 0).then_some(now_ms),
+            Duty::Probe => (self.tried_ms.is_none()).then_some(now_ms),
             Duty::BackUp => {
-                let last_ms = if self.tried_ms == 0 {
-                    self.since_ms
-                } else {
-                    self.tried_ms
-                };
+                let last_ms = self.tried_ms.unwrap_or(self.since_ms);
                 let damaged_ms = self.damage.as_ref().map(|found| found.ended_ms);
                 let failed_ms = (!self.error.is_empty()).then_some(last_ms).or(damaged_ms);
                 let retry = failed_ms.and_then(|ms| later(ms.max(last_ms), RETRY_MS));
@@ -180,7 +183,7 @@ impl History {
                     .chain(retry)
                     .min()
             }
-            _ if self.good_ms == 0 => None,
+            _ if self.good_ms.is_none() => None,
             Duty::ReadBack => {
                 let has_failed = error_of(&self.read_back).is_some();
                 let pause_ms = if has_failed { RETRY_MS } else { DAY_MS };
@@ -195,8 +198,8 @@ impl History {
         match duty {
             Duty::Probe | Duty::BackUp => {
                 let error = Some(self.error.clone()).filter(|error| !error.is_empty());
-                (self.good_ms != 0 || error.is_some()).then_some(Attempt {
-                    ended_ms: self.tried_ms,
+                (self.good_ms.is_some() || error.is_some()).then_some(Attempt {
+                    ended_ms: self.tried_ms.unwrap_or(self.since_ms),
                     error,
                 })
             }
@@ -236,11 +239,11 @@ impl History {
             },
         };
         match duty {
-            Duty::Probe if self.tried_ms != 0 => return,
+            Duty::Probe if self.tried_ms.is_some() => return,
             // It doesn't postpone the first backup.
-            Duty::Probe => self.tried_ms = self.since_ms,
+            Duty::Probe => self.tried_ms = Some(self.since_ms),
             Duty::BackUp => {
-                self.tried_ms = now_ms;
+                self.tried_ms = Some(now_ms);
                 if let Some(damage) = &mut self.damage {
                     damage.ended_ms = damage.ended_ms.min(now_ms);
                 }
@@ -280,7 +283,7 @@ impl History {
         match duty {
             Duty::Probe => {}
             Duty::BackUp => {
-                self.good_ms = backup.taken_ms;
+                self.good_ms = Some(backup.taken_ms);
                 self.shrunk_from.clone_from(&report.shrunk_from);
                 self.damage = None;
                 self.verified = proof;
@@ -302,7 +305,7 @@ impl History {
 
     /// Fails if a repository has none of the backups that the volume has made.
     pub fn require_backups(&self, backups: &[Backup], owner_id: &str) -> Result<(), Failure> {
-        if self.good_ms == 0 || backups.iter().any(|backup| backup.owner_id == owner_id) {
+        if self.good_ms.is_none() || backups.iter().any(|backup| backup.owner_id == owner_id) {
             return Ok(());
         }
         let message = "the backups that were made there are gone, or their disk is not mounted";
@@ -359,11 +362,11 @@ impl History {
     /// A backup may take a quarter of its interval, but at least 5 minutes and at most 6 hours.
     fn backup_trouble(&self, of: &BackupOf, plan: &Plan, now_ms: i64) -> Option<Trouble> {
         let last = match self.good_ms {
-            0 => "it has no good one yet".to_owned(),
-            good_ms => format!("the last good one is {} old", rough(now_ms - good_ms)),
+            None => "it has no good one yet".to_owned(),
+            Some(good_ms) => format!("the last good one is {} old", rough(now_ms - good_ms)),
         };
         if !self.error.is_empty() {
-            let cause = if self.cause == Cause::Foreign && self.good_ms == 0 {
+            let cause = if self.cause == Cause::Foreign && self.good_ms.is_none() {
                 format!("it makes no backups yet: {}", self.error)
             } else {
                 format!("its backup has failed, and {last}: {}", self.error)

@@ -10,6 +10,17 @@ use store::{Event, EventKind, EventObject, View};
 
 use crate::machine::Machine;
 
+/// A description of a rule that the cluster has broken.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Violation(String);
+
+impl Violation {
+    fn new(description: impl Into<String>) -> Self {
+        Violation(description.into())
+    }
+}
+
 /// What nodes do, by name.
 pub(crate) type Machines = BTreeMap<String, Machine>;
 
@@ -33,7 +44,7 @@ impl Rules {
         view: &View,
         events: &[Event],
         machines: &Machines,
-    ) -> Result<(), String> {
+    ) -> Result<(), Violation> {
         let mut slots = BTreeMap::new();
         for event in events {
             match &event.object {
@@ -46,7 +57,10 @@ impl Rules {
                     *slots.entry(key).or_default() |= told_to_run;
                 }
                 EventObject::Revision(revision) if event.kind == EventKind::Updated => {
-                    return Err(format!("revision {} was changed", revision.id));
+                    return Err(Violation::new(format!(
+                        "revision {} was changed",
+                        revision.id
+                    )));
                 }
                 _ => {}
             }
@@ -62,7 +76,7 @@ impl Rules {
         view: &View,
         task: &Task,
         machines: &Machines,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, Violation> {
         let state = task.status.state();
         let desired = task.desired_state();
         let before = self.tasks.insert(
@@ -78,16 +92,16 @@ impl Rules {
             None => (TaskState::New, TaskState::New),
             Some(before) => {
                 if state < before.state || desired < before.desired {
-                    return Err(format!(
+                    return Err(Violation::new(format!(
                         "task {name} went back: from {} ({}) to {state} ({desired})",
                         before.state, before.desired
-                    ));
+                    )));
                 }
                 if !before.node_id.is_empty() && before.node_id != task.node_id {
-                    return Err(format!(
+                    return Err(Violation::new(format!(
                         "task {name} moved from {} to {}",
                         before.node_id, task.node_id
-                    ));
+                    )));
                 }
                 (before.state, before.desired)
             }
@@ -104,9 +118,9 @@ impl Rules {
         }
         if matches!(state, TaskState::Starting | TaskState::Running) && desired < TaskState::Running
         {
-            return Err(format!(
+            return Err(Violation::new(format!(
                 "task {name} is {state} and was never told to start"
-            ));
+            )));
         }
         Ok(told_to_run)
     }
@@ -114,7 +128,7 @@ impl Rules {
 
 /// A working task is only stopped when no node sends requests to it any more, as far as the leader
 /// knows. Tasks of a removed service are stopped together.
-fn nobody_sends(view: &View, task: &Task, machines: &Machines) -> Result<(), String> {
+fn nobody_sends(view: &View, task: &Task, machines: &Machines) -> Result<(), Violation> {
     let is_up = |id: &str| {
         let node = view.nodes().get(id);
         node.is_some_and(|node| node.status.state() == NodeState::Ready)
@@ -134,10 +148,10 @@ fn nobody_sends(view: &View, task: &Task, machines: &Machines) -> Result<(), Str
         .find(|machine| attached && is_up(&machine.id) && machine.fabric.sends_to(&task.id));
     match sender {
         None => Ok(()),
-        Some(machine) => Err(format!(
+        Some(machine) => Err(Violation::new(format!(
             "task {} is told to end ({}), and node {} sends to it",
             task.id, task.reason, machine.id
-        )),
+        ))),
     }
 }
 
@@ -147,20 +161,23 @@ pub(crate) fn serves(
     service: &Service,
     least: usize,
     machines: &Machines,
-) -> Result<(), String> {
+) -> Result<(), Violation> {
     let ready = ready(view, service);
     let slots: BTreeSet<_> = ready.iter().map(|task| slot(task)).collect();
     let name = &service.spec.name;
     if slots.len() < least {
-        return Err(format!(
+        return Err(Violation::new(format!(
             "{} slots of {name} serve, {least} did before",
             slots.len()
-        ));
+        )));
     }
     for machine in machines.values() {
         let sends = machine.fabric.sends(&service.id);
         if sends.is_empty() && least > 0 {
-            return Err(format!("node {} sends to no task of {name}", machine.id));
+            return Err(Violation::new(format!(
+                "node {} sends to no task of {name}",
+                machine.id
+            )));
         }
         for id in sends {
             let task = view.tasks().get(&id);
@@ -169,10 +186,10 @@ pub(crate) fn serves(
                     && task.desired_state() == TaskState::Running
             };
             if !task.is_some_and(works) {
-                return Err(format!(
+                return Err(Violation::new(format!(
                     "node {} sends to task {id} of {name}, which ends",
                     machine.id
-                ));
+                )));
             }
         }
     }
@@ -195,7 +212,12 @@ pub(crate) fn slot(task: &Task) -> (u64, String) {
 
 /// Checks that only one task of a slot should run. There may be two while one replaces the other,
 /// because of an update, of an unsuitable node, or to spread the service evenly.
-fn one_runs(view: &View, service_id: &str, of: &(u64, String), is_new: bool) -> Result<(), String> {
+fn one_runs(
+    view: &View,
+    service_id: &str,
+    of: &(u64, String),
+    is_new: bool,
+) -> Result<(), Violation> {
     let mut running: Vec<_> = view
         .tasks_of(service_id)
         .filter(|task| {
@@ -216,10 +238,10 @@ fn one_runs(view: &View, service_id: &str, of: &(u64, String), is_new: bool) -> 
         {
             Ok(())
         }
-        more => Err(format!(
+        more => Err(Violation::new(format!(
             "slot {of:?} of service {service_id} has {} tasks that are to run: {more:#?}",
             more.len()
-        )),
+        ))),
     }
 }
 
@@ -248,12 +270,12 @@ fn stays(view: &View, task: &Task) -> bool {
 }
 
 /// A newly assigned task fits on its node.
-fn fits(view: &View, task: &Task) -> Result<(), String> {
+fn fits(view: &View, task: &Task) -> Result<(), Violation> {
     let told = |what: String| {
-        Err(format!(
+        Err(Violation::new(format!(
             "node {}: {what}, by task {}",
             task.node_id, task.id
-        ))
+        )))
     };
     let Some(node) = view.nodes().get(&task.node_id) else {
         return told("there is none".to_owned());
@@ -314,7 +336,7 @@ fn fits(view: &View, task: &Task) -> Result<(), String> {
 }
 
 /// When a task is started, the gate that let it start has been stored.
-fn may_start(view: &View, task: &Task) -> Result<(), String> {
+fn may_start(view: &View, task: &Task) -> Result<(), Violation> {
     let Some(service) = view.services().get(&task.service_id) else {
         return Ok(());
     };
@@ -334,9 +356,9 @@ fn may_start(view: &View, task: &Task) -> Result<(), String> {
         .find(|dependency| !latched(&dependency.service))
     {
         None => Ok(()),
-        Some(dependency) => Err(format!(
+        Some(dependency) => Err(Violation::new(format!(
             "task {} of service {} is told to start before the gate of {} has opened",
             task.id, service.spec.name, dependency.service
-        )),
+        ))),
     }
 }

@@ -12,6 +12,7 @@ use spec::port::ExposedPort;
 use crate::error::Error;
 use crate::expand::Scope;
 use crate::instruction::{Command, Kind, Setting};
+use crate::mistake::Mistake;
 use crate::{parse, path};
 
 /// The `config` object of an image's configuration (image-spec, config.md), with Docker's
@@ -75,12 +76,9 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub fn apply_changes(config: &mut Config, changes: &[String]) -> Result<(), Error> {
     let mut has_own_cmd = false;
     for change in changes {
-        let fail = |why: String| Error::new(format!("invalid change {change:?}: {why}"));
+        let fail = |why: Mistake| Error::new(format!("invalid change {change:?}: {why}"));
         let Kind::Set(setting) = parse::single(change).map_err(fail)?.kind else {
-            return Err(fail(
-                "use CMD, ENTRYPOINT, ENV, EXPOSE, HEALTHCHECK, LABEL, ONBUILD, SHELL, STOPSIGNAL, USER, VOLUME or WORKDIR"
-                    .to_owned(),
-            ));
+            return Err(fail(Mistake::NotASetting));
         };
         let scope = Scope {
             variables: &config.env.clone(),
@@ -95,11 +93,11 @@ pub fn apply_changes(config: &mut Config, changes: &[String]) -> Result<(), Erro
 impl Setting {
     /// Expands variables. All words see the variables from before the instruction. Commands are
     /// left to the shell.
-    pub(crate) fn expanded(&self, scope: Scope<'_>) -> Result<Setting, String> {
-        let words = |words: &[String]| -> Result<Vec<_>, String> {
+    pub(crate) fn expanded(&self, scope: Scope<'_>) -> Result<Setting, Mistake> {
+        let words = |words: &[String]| -> Result<Vec<_>, Mistake> {
             words.iter().map(|word| scope.word(word)).collect()
         };
-        let pairs = |pairs: &[(String, String)]| -> Result<Vec<_>, String> {
+        let pairs = |pairs: &[(String, String)]| -> Result<Vec<_>, Mistake> {
             let pair =
                 |(name, value): &(String, String)| Ok((scope.word(name)?, scope.word(value)?));
             pairs.iter().map(pair).collect()
@@ -124,7 +122,7 @@ impl Config {
         &mut self,
         setting: &Setting,
         has_own_cmd: &mut bool,
-    ) -> Result<String, String> {
+    ) -> Result<String, Mistake> {
         Ok(match setting {
             Setting::Cmd(command) => {
                 self.cmd = self.arguments(command);
@@ -177,7 +175,7 @@ impl Config {
             }
             Setting::Volume(paths) => {
                 if paths.iter().any(String::is_empty) {
-                    return Err("VOLUME has an empty path; use one such as /data".to_owned());
+                    return Err(Mistake::EmptyVolume);
                 }
                 self.volumes.extend(as_keys(paths));
                 format!("VOLUME [{}]", paths.join(" "))
@@ -217,7 +215,7 @@ fn as_keys(names: &[String]) -> impl Iterator<Item = (String, Value)> {
 }
 
 /// A variable may contain several ports. Of `8080:80`, only the container's port counts.
-fn ports(words: &[String]) -> Result<Vec<String>, String> {
+fn ports(words: &[String]) -> Result<Vec<String>, Mistake> {
     let mut ports = Vec::new();
     for word in words.iter().flat_map(|word| word.split_whitespace()) {
         let range: ExposedPort = word.rsplit(':').next().unwrap_or(word).parse()?;

@@ -42,11 +42,11 @@ impl Error {
         }
     }
 
-    /// Returns a function for `map_err` that adds the place to a message.
-    pub(crate) fn at(lines: Lines) -> impl Fn(String) -> Error {
-        move |message| Error {
+    /// Returns a function for `map_err` that adds the place to a mistake.
+    pub(crate) fn at<E: ToString>(lines: Lines) -> impl Fn(E) -> Error {
+        move |mistake| Error {
             lines: Some(lines),
-            message,
+            message: mistake.to_string(),
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
+use crate::mistake::Mistake;
 use crate::pattern::Pattern;
 
 /// Why a text can't be expanded.
@@ -37,20 +38,25 @@ pub(crate) struct Scope<'a> {
 
 impl Scope<'_> {
     /// Expands an argument. The result is one word, even if it has spaces.
-    pub(crate) fn word(&self, text: &str) -> Result<String, String> {
+    pub(crate) fn word(&self, text: &str) -> Result<String, Mistake> {
         self.expand(text, self.escape, true)
-            .map_err(|why| format!("can't expand {text}: {why}"))
+            .map_err(|why| Mistake::Expansion {
+                text: text.to_owned(),
+                why: why.to_string(),
+            })
     }
 
-    pub(crate) fn optional(&self, text: Option<&str>) -> Result<Option<String>, String> {
+    pub(crate) fn optional(&self, text: Option<&str>) -> Result<Option<String>, Mistake> {
         text.map(|text| self.word(text)).transpose()
     }
 
     /// Expands a here-document of `COPY`. Quotes stay; each backslash is removed, and protects the
     /// next character.
-    pub(crate) fn heredoc(&self, text: &str) -> Result<String, String> {
+    pub(crate) fn heredoc(&self, text: &str) -> Result<String, Mistake> {
         self.expand(text, '\\', false)
-            .map_err(|why| format!("can't expand the here-document: {why}"))
+            .map_err(|why| Mistake::HeredocExpansion {
+                why: why.to_string(),
+            })
     }
 
     fn expand(&self, text: &str, escape: char, quotes: bool) -> Result<String, SyntaxError> {
@@ -292,7 +298,7 @@ mod tests {
             (&"${a:-".repeat(10_000), "nested too deeply"),
         ] {
             let error = with_scope(|scope| scope.word(text)).unwrap_err();
-            assert!(error.contains(expected), "{error}");
+            assert!(error.to_string().contains(expected), "{error}");
         }
     }
 

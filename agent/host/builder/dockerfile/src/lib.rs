@@ -14,6 +14,7 @@ mod expand;
 mod ignore;
 mod instruction;
 mod lines;
+mod mistake;
 mod mount;
 mod parse;
 pub mod path;

@@ -5,6 +5,7 @@ use std::ops::RangeFrom;
 use std::str::SplitInclusive;
 
 use crate::error::{Error, Lines};
+use crate::mistake::Mistake;
 use crate::words;
 
 /// The parser directives at the top of a file.
@@ -183,7 +184,7 @@ pub(crate) fn heredoc_word(word: &str) -> Option<&str> {
 }
 
 /// Returns the here-document and the number of its last line.
-fn heredoc(word: &str, lines: &mut Numbered<'_>) -> Result<(Heredoc, usize), String> {
+fn heredoc(word: &str, lines: &mut Numbered<'_>) -> Result<(Heredoc, usize), Mistake> {
     let quoted = word.strip_prefix('-').unwrap_or(word);
     let name = words::unquote(quoted);
     let mut body = String::new();
@@ -199,7 +200,5 @@ fn heredoc(word: &str, lines: &mut Numbered<'_>) -> Result<(Heredoc, usize), Str
         }
         body.push_str(line);
     }
-    Err(format!(
-        "the here-document has no end; add a line with only {name} on it"
-    ))
+    Err(Mistake::EndlessHeredoc { name })
 }

@@ -5,6 +5,7 @@ use spec::fields::{fields, flag, needed};
 use spec::size::ByteSize;
 
 use crate::expand::Scope;
+use crate::mistake::Mistake;
 use crate::{chmod, path};
 
 /// Something that is mounted while one command runs. It doesn't become part of the image.
@@ -93,7 +94,7 @@ pub(crate) fn parse(
     index: usize,
     scope: Scope<'_>,
     workdir: &str,
-) -> Result<(Mount, Option<String>), String> {
+) -> Result<(Mount, Option<String>), Mistake> {
     let mut options = Options {
         fields: fields(text)?,
         scope,
@@ -131,9 +132,9 @@ pub(crate) fn parse(
             }
         }
         other => {
-            return Err(format!(
-                "unknown type {other}; use bind, cache, tmpfs, secret or ssh"
-            ));
+            return Err(Mistake::MountType {
+                kind: other.to_owned(),
+            });
         }
     };
     let from = match kind_name {
@@ -144,12 +145,15 @@ pub(crate) fn parse(
     let read_only = options.switch(&["ro", "readonly"])?;
     let read_only = read_only.or(writable.map(|writable| !writable));
     if let Some((key, _)) = options.fields.first() {
-        return Err(format!("type={kind_name} has no option {key}; remove it"));
+        return Err(Mistake::MountOption {
+            kind: kind_name.to_owned(),
+            key: key.to_owned(),
+        });
     }
     let target = target.map(|target| path::absolute(workdir, &target));
     match target.as_deref() {
-        None if kind_name != "secret" => Err("it has no target; add target=/PATH".to_owned()),
-        Some("/") => Err("its target is /; use a directory below it".to_owned()),
+        None if kind_name != "secret" => Err(Mistake::NoMountTarget),
+        Some("/") => Err(Mistake::MountOnRoot),
         _ => {
             let read_only = read_only.unwrap_or(matches!(kind_name, "bind" | "secret"));
             let mount = Mount {
@@ -162,14 +166,14 @@ pub(crate) fn parse(
     }
 }
 
-fn sharing(text: Option<&str>) -> Result<CacheSharing, String> {
+fn sharing(text: Option<&str>) -> Result<CacheSharing, Mistake> {
     match text {
         None | Some("shared") => Ok(CacheSharing::Shared),
         Some("locked") => Ok(CacheSharing::Locked),
         Some("private") => Ok(CacheSharing::Private),
-        Some(other) => Err(format!(
-            "unknown sharing {other}; use shared, locked or private"
-        )),
+        Some(other) => Err(Mistake::CacheSharing {
+            value: other.to_owned(),
+        }),
     }
 }
 
@@ -187,12 +191,12 @@ impl Options<'_> {
         last.map(|(_, value)| value)
     }
 
-    fn text(&mut self, names: &[&str]) -> Result<Option<String>, String> {
+    fn text(&mut self, names: &[&str]) -> Result<Option<String>, Mistake> {
         let value = self.take(names).map(|value| needed(names[0], value));
         self.scope.optional(value.transpose()?.as_deref())
     }
 
-    fn switch(&mut self, names: &[&str]) -> Result<Option<bool>, String> {
+    fn switch(&mut self, names: &[&str]) -> Result<Option<bool>, Mistake> {
         let Some(value) = self.take(names) else {
             return Ok(None);
         };
@@ -200,18 +204,18 @@ impl Options<'_> {
         Ok(Some(flag(names[0], value.as_deref())?))
     }
 
-    fn permissions(&mut self, default_mode: u32) -> Result<Permissions, String> {
+    fn permissions(&mut self, default_mode: u32) -> Result<Permissions, Mistake> {
         let mut id = |name: &str| match self.text(&[name])? {
-            Some(text) => text
-                .parse()
-                .map_err(|_| format!("{name}={text} is not a number; use one such as 1000")),
+            Some(text) => text.parse().map_err(|_| Mistake::MountOwner {
+                name: name.to_owned(),
+                text,
+            }),
             None => Ok(0),
         };
         let uid = id("uid")?;
         let gid = id("gid")?;
         let mode = match self.text(&["mode"])? {
-            Some(text) => chmod::octal(&text)
-                .ok_or_else(|| format!("mode={text} is not octal; use one such as 0400"))?,
+            Some(text) => chmod::octal(&text).ok_or(Mistake::MountMode { text })?,
             None => default_mode,
         };
         Ok(Permissions { uid, gid, mode })
@@ -222,12 +226,12 @@ impl Options<'_> {
         &mut self,
         source: Option<String>,
         target: &mut Option<String>,
-    ) -> Result<MountKind, String> {
+    ) -> Result<MountKind, Mistake> {
         let base_name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_owned();
         let id = self.text(&["id"])?.or(source);
         let id = id
             .or_else(|| target.as_deref().map(base_name))
-            .ok_or("it doesn't say which secret; add id=NAME")?;
+            .ok_or(Mistake::UnnamedSecret)?;
         let env = self.text(&["env"])?;
         if env.is_none() {
             target.get_or_insert(format!("/run/secrets/{}", base_name(&id)));

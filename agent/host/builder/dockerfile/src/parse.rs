@@ -6,6 +6,7 @@ use spec::health::HealthCheck;
 use crate::error::{Error, Lines};
 use crate::instruction::{Command, CopyLine, FromLine, Instruction, Kind, RunLine, Setting};
 use crate::lines::{self, Statement};
+use crate::mistake::Mistake;
 use crate::words::{self, Flags};
 
 /// A Dockerfile whose syntax is valid.
@@ -90,10 +91,7 @@ impl Dockerfile {
                 (_, Some(stage)) => stage.instructions.push(instruction),
                 (Kind::Arg(_), None) => file.arguments.push(instruction),
                 (_, None) => {
-                    return Err(fail(
-                        "only ARG may come before the first FROM; begin with a line such as FROM debian:13"
-                            .to_owned(),
-                    ));
+                    return Err(fail(Mistake::BeforeFrom));
                 }
             }
         }
@@ -109,26 +107,31 @@ impl Dockerfile {
 
 /// Parses one instruction that is not part of a file: an `ONBUILD` trigger, or a change of
 /// `commit`.
-pub(crate) fn single(text: &str) -> Result<Instruction, String> {
-    let (directives, statements) = lines::read(text).map_err(|error| error.message)?;
+pub(crate) fn single(text: &str) -> Result<Instruction, Mistake> {
+    let (directives, statements) =
+        lines::read(text).map_err(|error| Mistake::Unreadable(error.message))?;
     match statements.as_slice() {
         [statement] => instruction(statement, directives.escape),
-        _ => Err("it must be exactly one instruction".to_owned()),
+        _ => Err(Mistake::NotOneInstruction),
     }
 }
 
-fn instruction(statement: &Statement, escape: char) -> Result<Instruction, String> {
+fn instruction(statement: &Statement, escape: char) -> Result<Instruction, Mistake> {
     let (written, rest) = words::keyword(&statement.text);
     let mut known = INSTRUCTIONS.iter();
     let &(keyword, flags, example) = known
         .find(|(keyword, ..)| keyword.eq_ignore_ascii_case(written))
         .ok_or_else(|| unknown(written, escape))?;
     let (flags, rest) = Flags::take(keyword, rest, flags)?;
-    let usage = |why: &str| format!("{keyword} {why}, as in: {keyword} {example}");
+    let usage = |why| Mistake::Usage {
+        keyword,
+        why,
+        example,
+    };
     if rest.is_empty() && !matches!(keyword, "CMD" | "ENTRYPOINT") {
         return Err(usage("needs an argument"));
     }
-    let list = || -> Result<Vec<String>, String> {
+    let list = || -> Result<Vec<String>, Mistake> {
         Ok(words::json(rest)?.unwrap_or_else(|| lines::arguments(rest, escape)))
     };
     let pairs = || pairs(rest, escape).ok_or_else(|| usage("needs a value for each name"));
@@ -163,17 +166,25 @@ fn instruction(statement: &Statement, escape: char) -> Result<Instruction, Strin
     })
 }
 
-fn unknown(written: &str, escape: char) -> String {
+fn unknown(written: &str, escape: char) -> Mistake {
     let keywords = INSTRUCTIONS.map(|(keyword, ..)| keyword);
     match spec::suggest::nearest(&written.to_uppercase(), keywords) {
-        Some(keyword) => format!("unknown instruction {written}; did you mean {keyword}?"),
-        None => format!(
-            "unknown instruction {written}; to continue the line before, end that with {escape}"
-        ),
+        Some(keyword) => Mistake::Misspelled {
+            written: written.to_owned(),
+            keyword,
+        },
+        None => Mistake::UnknownInstruction {
+            written: written.to_owned(),
+            escape,
+        },
     }
 }
 
-fn from(text: &str, flags: &Flags, usage: impl Fn(&str) -> String) -> Result<FromLine, String> {
+fn from(
+    text: &str,
+    flags: &Flags,
+    usage: impl Fn(&'static str) -> Mistake,
+) -> Result<FromLine, Mistake> {
     let (image, name) = match text.split_whitespace().collect::<Vec<_>>()[..] {
         [image] => (image, None),
         [image, word, name] if word.eq_ignore_ascii_case("AS") => (image, Some(name)),
@@ -186,9 +197,9 @@ fn from(text: &str, flags: &Flags, usage: impl Fn(&str) -> String) -> Result<Fro
                 .all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
     };
     if let Some(name) = name.filter(|name| !is_valid(name)) {
-        return Err(format!(
-            "{name} is not a valid name for a stage; begin with a letter, and use only letters, digits, -, _ and ."
-        ));
+        return Err(Mistake::StageName {
+            name: name.to_owned(),
+        });
     }
     Ok(FromLine {
         image: image.to_owned(),
@@ -221,11 +232,11 @@ fn pairs(text: &str, escape: char) -> Option<Vec<(String, String)>> {
     words.into_iter().map(pair).collect()
 }
 
-fn command(text: &str) -> Result<Command, String> {
+fn command(text: &str) -> Result<Command, Mistake> {
     Ok(words::json(text)?.map_or_else(|| Command::Shell(text.to_owned()), Command::Exec))
 }
 
-fn run(statement: &Statement, text: &str, flags: &Flags) -> Result<RunLine, String> {
+fn run(statement: &Statement, text: &str, flags: &Flags) -> Result<RunLine, Mistake> {
     let is_only_heredoc = lines::arguments(text, '\\').len() == 1;
     let (command, script) = match statement.heredocs.as_slice() {
         [] => (command(text)?, None),
@@ -236,7 +247,7 @@ fn run(statement: &Statement, text: &str, flags: &Flags) -> Result<RunLine, Stri
         _ => (Command::Shell(statement.with_heredocs(text)), None),
     };
     if command == Command::Exec(Vec::new()) {
-        return Err(r#"RUN needs a program, as in: RUN ["make"]"#.to_owned());
+        return Err(Mistake::EmptyRun);
     }
     Ok(RunLine {
         command,
@@ -252,8 +263,8 @@ fn copy(
     is_add: bool,
     mut sources: Vec<String>,
     flags: &Flags,
-    usage: impl Fn(&str) -> String,
-) -> Result<CopyLine, String> {
+    usage: impl Fn(&'static str) -> Mistake,
+) -> Result<CopyLine, Mistake> {
     let is_path = |word: &String| lines::heredoc_word(word).is_none();
     let destination = sources
         .pop()
@@ -280,8 +291,8 @@ fn copy(
 fn health_check(
     text: &str,
     flags: &Flags,
-    usage: impl Fn(&str) -> String,
-) -> Result<HealthCheck, String> {
+    usage: impl Fn(&'static str) -> Mistake,
+) -> Result<HealthCheck, Mistake> {
     let (form, rest) = words::keyword(text);
     let test = match (form.to_uppercase().as_str(), command(rest)?) {
         ("NONE", _) if rest.is_empty() => vec!["NONE".to_owned()],
@@ -289,13 +300,13 @@ fn health_check(
         ("CMD", Command::Shell(line)) if !line.is_empty() => vec!["CMD-SHELL".to_owned(), line],
         _ => return Err(usage("takes NONE, or CMD and a command")),
     };
-    let duration = |name| -> Result<_, String> {
+    let duration = |name| -> Result<_, Mistake> {
         let span = flags.one(name)?.map(|text| text.parse::<Span>());
         Ok(span.transpose()?.map(|span| span.0))
     };
     let retries = flags.one("retries")?.map(|text| {
         text.parse()
-            .map_err(|_| format!("{text:?} is not a number of retries; use one such as 3"))
+            .map_err(|_| Mistake::Retries { text: text.clone() })
     });
     let check = HealthCheck {
         test,
@@ -310,10 +321,10 @@ fn health_check(
 }
 
 /// Checks the instruction after `ONBUILD`, and returns the text that is stored in the image.
-fn trigger(statement: &Statement, text: &str, escape: char) -> Result<String, String> {
+fn trigger(statement: &Statement, text: &str, escape: char) -> Result<String, Mistake> {
     let keyword = words::keyword(text).0.to_uppercase();
     if matches!(keyword.as_str(), "ONBUILD" | "FROM" | "MAINTAINER") {
-        return Err(format!("{keyword} can't follow ONBUILD; remove this line"));
+        return Err(Mistake::Trigger { keyword });
     }
     let inner = Statement {
         text: text.to_owned(),

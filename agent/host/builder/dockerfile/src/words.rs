@@ -1,5 +1,7 @@
 //! Splits the arguments of an instruction into flags and words.
 
+use crate::mistake::Mistake;
+
 /// Splits at white space outside quotes. Quotes and escape characters stay, because expansion
 /// removes them.
 pub(crate) fn split(text: &str, escape: char) -> Vec<&str> {
@@ -21,13 +23,13 @@ pub(crate) fn keyword(text: &str) -> (&str, &str) {
 
 /// The words of the JSON form, `["a", "b"]`; `None` for the shell form. Text that is not valid
 /// JSON, such as `['a']`, is the shell form.
-pub(crate) fn json(text: &str) -> Result<Option<Vec<String>>, String> {
+pub(crate) fn json(text: &str) -> Result<Option<Vec<String>>, Mistake> {
     let Ok(values) = serde_json::from_str::<Vec<serde_json::Value>>(text) else {
         return Ok(None);
     };
     let word = |value: serde_json::Value| match value {
         serde_json::Value::String(word) => Ok(word),
-        other => Err(format!("{other} is not a string; write \"{other}\"")),
+        other => Err(Mistake::NotAString { value: other }),
     };
     let words: Result<_, _> = values.into_iter().map(word).collect();
     words.map(Some)
@@ -77,7 +79,7 @@ impl Flags {
         keyword: &str,
         mut text: &'t str,
         known: &[&str],
-    ) -> Result<(Flags, &'t str), String> {
+    ) -> Result<(Flags, &'t str), Mistake> {
         let mut flags = Vec::new();
         while text.starts_with("--") {
             let (word, rest) = first_word(text, '\\');
@@ -90,11 +92,15 @@ impl Flags {
             };
             if !known.contains(&name) {
                 return Err(match known {
-                    [] => format!("{keyword} takes no flags; remove --{name}"),
-                    _ => format!(
-                        "{keyword} has no flag --{name}; use --{}",
-                        known.join(", --")
-                    ),
+                    [] => Mistake::NoFlags {
+                        keyword: keyword.to_owned(),
+                        name: name.to_owned(),
+                    },
+                    _ => Mistake::UnknownFlag {
+                        keyword: keyword.to_owned(),
+                        name: name.to_owned(),
+                        known: known.join(", --"),
+                    },
                 });
             }
             flags.push((name.to_owned(), value));
@@ -103,8 +109,10 @@ impl Flags {
     }
 
     /// The values of a flag that may be repeated.
-    pub(crate) fn all(&self, name: &str) -> Result<Vec<String>, String> {
-        let missing = || format!("--{name} needs a value; write --{name}=VALUE");
+    pub(crate) fn all(&self, name: &str) -> Result<Vec<String>, Mistake> {
+        let missing = || Mistake::FlagWithoutValue {
+            name: name.to_owned(),
+        };
         let values = self.values(name);
         values
             .map(|value| value.map(str::to_owned).ok_or_else(missing))
@@ -112,11 +120,13 @@ impl Flags {
     }
 
     /// The value of a flag that may be given once.
-    pub(crate) fn one(&self, name: &str) -> Result<Option<String>, String> {
+    pub(crate) fn one(&self, name: &str) -> Result<Option<String>, Mistake> {
         let mut values = self.all(name)?;
         match values.len() {
             0 | 1 => Ok(values.pop()),
-            _ => Err(format!("--{name} is given twice; remove one")),
+            _ => Err(Mistake::FlagTwice {
+                name: name.to_owned(),
+            }),
         }
     }
 

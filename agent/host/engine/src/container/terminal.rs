@@ -1,4 +1,4 @@
-//! A pseudo terminal for the command of [`Containers::exec_command`](crate::Engine::exec_command), for
+//! A pseudo terminal for the command of [`exec_command`](crate::Containers::exec_command), for
 //! callers that have none of their own.
 
 use std::io;

@@ -80,8 +80,8 @@ pub struct RunSpec {
     /// must be in its predecessor's group.
     pub port_group: Option<String>,
     /// The ID of the container that it succeeds. Until
-    /// [`Containers::take_over`](crate::Engine::take_over) it is on standby: its aliases and published
-    /// ports don't lead to it.
+    /// [`take_over`](crate::Containers::take_over) it is on standby: its aliases and
+    /// published ports don't lead to it.
     pub replaces: Option<String>,
     /// Exposed ports beside the image's.
     pub expose: Vec<ExposedPort>,

@@ -70,7 +70,7 @@ impl Volumes {
             let changed = changes.wait_for(|now| {
                 now.iter()
                     .flat_map(|orders| &orders.replications)
-                    .find(|flat_map| flat_map.volumes == volumes)
+                    .find(|other| other.volumes == volumes)
                     != order
             });
             // A new peer or policy ends the wait.

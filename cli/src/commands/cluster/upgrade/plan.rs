@@ -3,6 +3,8 @@
 use api::v1::{NodeView, ServiceView};
 use model::{Availability, Node, NodeRole, NodeState};
 
+use crate::failure::Failure;
+
 /// The label of a node that records its reboot, so that an upgrade can continue from any machine.
 pub(super) const REBOOT_LABEL: &str = "mini.upgrade";
 
@@ -48,12 +50,12 @@ pub(super) fn is_interrupted(node: &Node) -> bool {
 }
 
 /// Fails if the label of a node can't be read: then its earlier availability is unknown.
-pub(super) fn check_label(node: &Node) -> Result<(), String> {
+pub(super) fn check_label(node: &Node) -> Result<(), Failure> {
     let name = &node.description.hostname;
     match node.spec.labels.get(REBOOT_LABEL) {
-        Some(text) if Reboot::of(node).is_none() => Err(format!(
+        Some(text) if Reboot::of(node).is_none() => Err(Failure::new(format!(
             "node {name} has the invalid label {REBOOT_LABEL}={text}; check its availability, and run `minictl node update --label-rm {REBOOT_LABEL} {name}`"
-        )),
+        ))),
         _ => Ok(()),
     }
 }

@@ -28,7 +28,7 @@ impl BuildArgs {
         let secret = |text: &String| {
             remote::build_inputs::secret(text, |name| caller.variable(name).is_some())
                 .map(remote::build::secret)
-                .map_err(|why| format!("invalid --secret {text}: {why}"))
+                .map_err(|why| Failure::new(format!("invalid --secret {text}: {why}")))
         };
         let request = Request {
             dockerfile: self.dockerfile(&context, caller)?,
@@ -64,9 +64,10 @@ impl BuildArgs {
         Ok(remote::build::adapt(request, caller)?)
     }
 
-    fn outputs(&self) -> Result<Vec<Output>, String> {
+    fn outputs(&self) -> Result<Vec<Output>, Failure> {
         let parse = |text: &String| {
-            Output::parse(text, self.push).map_err(|why| format!("invalid --output {text}: {why}"))
+            Output::parse(text, self.push)
+                .map_err(|why| Failure::new(format!("invalid --output {text}: {why}")))
         };
         let mut outputs = self
             .outputs
@@ -126,10 +127,10 @@ pub(crate) fn caches(
     option: &str,
     texts: &[String],
     directory: &Path,
-) -> Result<Vec<ExternalCache>, String> {
+) -> Result<Vec<ExternalCache>, Failure> {
     let parse = |text: &String| {
         ExternalCache::parse(text, directory)
-            .map_err(|why| format!("invalid {option} {text}: {why}"))
+            .map_err(|why| Failure::new(format!("invalid {option} {text}: {why}")))
     };
     texts
         .iter()
@@ -138,14 +139,14 @@ pub(crate) fn caches(
         .collect()
 }
 
-fn contexts(texts: &[String]) -> Result<BTreeMap<String, Source>, String> {
+fn contexts(texts: &[String]) -> Result<BTreeMap<String, Source>, Failure> {
     let context = |text: &String| match text.split_once('=') {
         Some((name, source)) if !name.is_empty() && !source.is_empty() => {
             Ok((name.to_owned(), Source::parse(source, Path::new(""))))
         }
-        _ => Err(format!(
+        _ => Err(Failure::new(format!(
             "invalid --build-context {text}: use NAME=SOURCE, such as docs=../docs"
-        )),
+        ))),
     };
     texts.iter().map(context).collect()
 }

@@ -38,7 +38,7 @@ pub(super) fn of(service: &Service, view: &ServiceView, names: &Names) -> Value 
         "Removing": service.removing,
         "Trouble": service.trouble,
         "Latches": service.latches.iter().map(latch).collect::<Vec<_>>(),
-        "NextRun": moment_of(service.next_run_ms),
+        "NextRun": moment_of(service.next_run_ms()),
     });
     if let Some(rollout) = &service.rollout {
         let extra = json!({

@@ -108,7 +108,7 @@ fn update_status(page: &mut Page, service: &Service) {
     page.head("UpdateStatus");
     page.under("State", &rollout.state().to_string());
     page.under("Started", &moment_of(rollout.started_ms));
-    page.under("Completed", &moment_of(rollout.completed_ms));
+    page.under("Completed", &moment_of(rollout.completed_ms()));
     page.under("Message", &rollout.message);
 }
 
@@ -142,7 +142,7 @@ fn waiting(page: &mut Page, service: &Service) {
         page.under("Until", &moment_of(wait.deadline_ms));
     }
     page.line("Schedule", &spec.schedule);
-    page.under("Next run", &moment_of(service.next_run_ms));
+    page.under("Next run", &moment_of(service.next_run_ms()));
 }
 
 fn scaling(page: &mut Page, service: &Service) {

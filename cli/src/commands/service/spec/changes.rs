@@ -21,6 +21,7 @@ use super::lists::{
 use super::placement::{constraint, network, preference};
 use super::port::{Ports, leads_to, ports, put_port};
 use super::settings::Settings;
+use crate::failure::Failure;
 
 /// Flags of `service update` that put something into a list or take it out.
 #[derive(Debug, Default, Args)]
@@ -169,7 +170,7 @@ pub(crate) fn change(
     settings: &Settings,
     changes: &Changes,
     ours: &dyn Fn(&str) -> Option<String>,
-) -> Result<(), String> {
+) -> Result<(), Failure> {
     let mode = spec
         .mode
         .get_or_insert(ServiceMode::Replicated(model::Replicated { replicas: 1 }));
@@ -186,7 +187,7 @@ impl Changes {
         &self,
         spec: &mut ServiceSpec,
         ours: &dyn Fn(&str) -> Option<String>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Failure> {
         let container = &mut spec.task.container;
         if let Some(image) = &self.image {
             container.image.clone_from(image);
@@ -235,7 +236,7 @@ impl Changes {
         Ok(())
     }
 
-    fn files(&self, spec: &mut ServiceSpec) -> Result<(), String> {
+    fn files(&self, spec: &mut ServiceSpec) -> Result<(), Failure> {
         let container = &mut spec.task.container;
         for path in &self.mount_rm {
             take(&mut container.mounts, "mount at", path, |mount| {
@@ -272,7 +273,7 @@ impl Changes {
         Ok(())
     }
 
-    fn resolver(&self, spec: &mut ServiceSpec) -> Result<(), String> {
+    fn resolver(&self, spec: &mut ServiceSpec) -> Result<(), Failure> {
         let container = &mut spec.task.container;
         names(
             &mut container.extra_hosts,
@@ -300,7 +301,7 @@ impl Changes {
         )
     }
 
-    fn service(&self, spec: &mut ServiceSpec) -> Result<(), String> {
+    fn service(&self, spec: &mut ServiceSpec) -> Result<(), Failure> {
         take_keys(&mut spec.labels, "label", &self.label_rm)?;
         put_pairs(&mut spec.labels, &self.label_add)?;
         let task = &mut spec.task;
@@ -334,7 +335,7 @@ impl Changes {
             let before = spec.endpoint.ports.len();
             spec.endpoint.ports.retain(|port| !leads_to(port, gone));
             if spec.endpoint.ports.len() == before {
-                return Err(format!("the service does not publish {gone}"));
+                return Err(Failure::new(format!("the service does not publish {gone}")));
             }
         }
         for port in self.publish_add.iter().flat_map(|ports| &ports.0) {
@@ -360,7 +361,7 @@ fn names(
     what: &str,
     remove: &[String],
     add: &[String],
-) -> Result<(), String> {
+) -> Result<(), Failure> {
     for name in remove {
         take(list, what, name, |known| known == name)?;
     }

@@ -4,12 +4,18 @@ use model::FileReference;
 use spec::fields::{fields, needed};
 use spec::mode::file_mode;
 
+use crate::failure::Failure;
+
 /// Parses both forms. Without a target, the file gets the name of the config or secret.
-pub(super) fn file(text: &str) -> Result<FileReference, String> {
-    read(text).map_err(|why| format!("{why}; use NAME or source=NAME,target=PATH,mode=0440"))
+pub(super) fn file(text: &str) -> Result<FileReference, Failure> {
+    read(text).map_err(|why| {
+        Failure::new(format!(
+            "{why}; use NAME or source=NAME,target=PATH,mode=0440"
+        ))
+    })
 }
 
-fn read(text: &str) -> Result<FileReference, String> {
+fn read(text: &str) -> Result<FileReference, Failure> {
     let mut file = FileReference::default();
     if !text.contains('=') {
         file.source = needed("the name", Some(text.to_owned()))?;
@@ -24,11 +30,11 @@ fn read(text: &str) -> Result<FileReference, String> {
             "uid" => file.uid = value,
             "gid" => file.gid = value,
             "mode" => file.mode = Some(file_mode(&value)?),
-            _ => return Err(format!("unknown key {key:?}")),
+            _ => return Err(Failure::new(format!("unknown key {key:?}"))),
         }
     }
     if file.source.is_empty() {
-        return Err("source= is missing".to_owned());
+        return Err(Failure::new("source= is missing"));
     }
     if file.target.is_empty() {
         file.target = file.source.clone();

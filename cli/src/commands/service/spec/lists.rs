@@ -9,6 +9,8 @@ use spec::fields::pair;
 use spec::network::ExtraHost;
 use spec::{ParseError, environment};
 
+use crate::failure::Failure;
+
 /// Puts an item where one of the same key is, else at the end.
 pub(super) fn put<T, K: PartialEq>(list: &mut Vec<T>, item: T, key: impl Fn(&T) -> K) {
     let new_key = key(&item);
@@ -24,11 +26,11 @@ pub(super) fn take<T>(
     what: &str,
     name: &str,
     fits: impl Fn(&T) -> bool,
-) -> Result<(), String> {
+) -> Result<(), Failure> {
     let before = list.len();
     list.retain(|item| !fits(item));
     if list.len() == before {
-        return Err(format!("the service has no {what} {name}"));
+        return Err(Failure::new(format!("the service has no {what} {name}")));
     }
     Ok(())
 }
@@ -37,7 +39,7 @@ pub(super) fn take<T>(
 pub(super) fn put_pairs(
     map: &mut BTreeMap<String, String>,
     texts: &[String],
-) -> Result<(), String> {
+) -> Result<(), Failure> {
     for text in texts {
         let (key, value) = pair(text)?;
         map.insert(key, value);
@@ -49,10 +51,10 @@ pub(super) fn take_keys(
     map: &mut BTreeMap<String, String>,
     what: &str,
     keys: &[String],
-) -> Result<(), String> {
+) -> Result<(), Failure> {
     for key in keys {
         if map.remove(key).is_none() {
-            return Err(format!("the service has no {what} {key}"));
+            return Err(Failure::new(format!("the service has no {what} {key}")));
         }
     }
     Ok(())
@@ -69,7 +71,7 @@ pub(super) fn put_environment(
     variables: &mut Vec<String>,
     texts: &[String],
     ours: &dyn Fn(&str) -> Option<String>,
-) -> Result<(), String> {
+) -> Result<(), Failure> {
     for entry in environment::resolve(texts, ours)? {
         environment::set(variables, entry);
     }

@@ -17,6 +17,7 @@ use super::lists::{checked, host, mount, put, put_environment, put_pairs};
 use super::placement::{constraint, network, preference};
 use super::port::{Ports, ports, put_port};
 use super::settings::{Mode, Settings, mode};
+use crate::failure::Failure;
 
 /// Flags of `service create` that may be given several times, and its mode.
 #[derive(Debug, Args)]
@@ -102,7 +103,7 @@ pub(crate) fn new(
     lists: &Lists,
     files: &[String],
     ours: &dyn Fn(&str) -> Option<String>,
-) -> Result<ServiceSpec, String> {
+) -> Result<ServiceSpec, Failure> {
     let mut spec = ServiceSpec {
         name: name.to_owned(),
         mode: Some(settings.mode.make(lists.mode)?),

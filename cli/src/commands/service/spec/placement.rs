@@ -3,8 +3,10 @@
 use model::{NetworkAttachment, SpreadPreference};
 use spec::fields::{fields, needed};
 
+use crate::failure::Failure;
+
 /// Reads `NAME` or `name=NAME,alias=A,alias=B`.
-pub(super) fn network(text: &str) -> Result<NetworkAttachment, String> {
+pub(super) fn network(text: &str) -> Result<NetworkAttachment, Failure> {
     let mut attachment = NetworkAttachment::default();
     if !text.contains('=') {
         attachment.network = needed("the network", Some(text.to_owned()))?;
@@ -16,18 +18,20 @@ pub(super) fn network(text: &str) -> Result<NetworkAttachment, String> {
             "name" => attachment.network = value,
             "alias" => attachment.aliases.push(value),
             _ => {
-                return Err(format!("unknown key {key:?}; use name=backend,alias=db"));
+                return Err(Failure::new(format!(
+                    "unknown key {key:?}; use name=backend,alias=db"
+                )));
             }
         }
     }
     if attachment.network.is_empty() {
-        return Err("name= is missing; use name=backend,alias=db".to_owned());
+        return Err(Failure::new("name= is missing; use name=backend,alias=db"));
     }
     Ok(attachment)
 }
 
 /// Reads `spread=node.labels.zone[,max-skew=1]`.
-pub(super) fn preference(text: &str) -> Result<SpreadPreference, String> {
+pub(super) fn preference(text: &str) -> Result<SpreadPreference, Failure> {
     let example =
         "use a value such as spread=node.labels.zone or spread=node.labels.zone,max-skew=1";
     let mut preference = SpreadPreference::default();
@@ -40,23 +44,23 @@ pub(super) fn preference(text: &str) -> Result<SpreadPreference, String> {
                     .parse()
                     .map_err(|_| format!("{value:?} is not a number; {example}"))?;
             }
-            _ => return Err(format!("unknown key {key:?}; {example}")),
+            _ => return Err(Failure::new(format!("unknown key {key:?}; {example}"))),
         }
     }
     if preference.over.is_empty() {
-        return Err(format!("spread= is missing; {example}"));
+        return Err(Failure::new(format!("spread= is missing; {example}")));
     }
     Ok(preference)
 }
 
 /// Parses a constraint; the managers check its content.
-pub(super) fn constraint(text: &str) -> Result<String, String> {
+pub(super) fn constraint(text: &str) -> Result<String, Failure> {
     if text.contains("==") || text.contains("!=") {
         return Ok(text.trim().to_owned());
     }
-    Err(format!(
+    Err(Failure::new(format!(
         "{text:?} has no operator: use node.labels.disk==ssd or node.role!=manager"
-    ))
+    )))
 }
 
 #[cfg(test)]

@@ -3,11 +3,13 @@
 use model::{PortProtocol, PortSpec};
 use spec::port::{ExposedPort, PublishedPorts};
 
+use crate::failure::Failure;
+
 /// The ports of one `--publish`: a range means several ports.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Ports(pub(super) Vec<PortSpec>);
 
-pub(super) fn ports(text: &str) -> Result<Ports, String> {
+pub(super) fn ports(text: &str) -> Result<Ports, Failure> {
     let ports: PublishedPorts = text.parse()?;
     Ok(Ports(PortSpec::all_of(&ports)?))
 }
@@ -63,7 +65,9 @@ mod tests {
             });
             match (&read, expected) {
                 (Ok(read), Ok(expected)) => assert_eq!(read, expected, "{text}"),
-                (Err(error), Err(named)) => assert!(error.contains(named), "{text}: {error}"),
+                (Err(error), Err(named)) => {
+                    assert!(error.message().contains(named), "{text}: {error}")
+                }
                 _ => panic!("{text}: {read:?}, expected {expected:?}"),
             }
         }

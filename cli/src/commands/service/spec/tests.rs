@@ -2,6 +2,7 @@ use clap::Parser;
 use model::{FailureAction, PublishMode, ServiceMode, ServiceSpec, UpdateOrder};
 
 use super::*;
+use crate::failure::Failure;
 
 #[derive(Debug, Parser)]
 #[command(no_binary_name = true)]
@@ -42,13 +43,14 @@ fn created(line: &str) -> Result<ServiceSpec, String> {
         &files,
         &ours,
     )
+    .map_err(Failure::into_message)
 }
 
 /// The service of the first command line, updated with the second.
 fn updated(before: &str, line: &str) -> Result<ServiceSpec, String> {
     let mut spec = created(before)?;
     let typed = Update::try_parse_from(words(line)).map_err(|error| error.to_string())?;
-    change(&mut spec, &typed.settings, &typed.changes, &ours)?;
+    change(&mut spec, &typed.settings, &typed.changes, &ours).map_err(Failure::into_message)?;
     Ok(spec)
 }
 

@@ -47,7 +47,7 @@ fn told(world: &World, id: &str) -> Vec<String> {
     tasks
         .map(|task| {
             let state = match (task.draining_ms, task.status.state()) {
-                (0, state) => state.to_string(),
+                (None, state) => state.to_string(),
                 _ => "draining".to_owned(),
             };
             format!("{}.{} {state}", task.slot, task.revision)
@@ -202,13 +202,18 @@ fn what_is_scaled_away_is_drained_and_may_come_back() {
     world.settle();
     let ids = |tasks: &[Task]| tasks.iter().map(|task| task.id.clone()).collect::<Vec<_>>();
     assert_eq!(ids(&world.tasks(&id)), ids(&before));
-    assert!(world.tasks(&id).iter().all(|task| task.draining_ms == 0));
+    assert!(
+        world
+            .tasks(&id)
+            .iter()
+            .all(|task| task.draining_ms.is_none())
+    );
     assert_eq!(world.service(&id).holdup, "");
     scale(&mut world, &id, 2);
     world.settle();
     // One of those that go dies by itself: it just ends.
     let dies = world.tasks(&id);
-    let dies = dies.iter().find(|task| task.draining_ms != 0);
+    let dies = dies.iter().find(|task| task.draining_ms.is_some());
     let dies = dies.expect("one is draining").id.clone();
     world.report(&dies, TaskState::Failed);
     world.pass(10_000);
@@ -230,7 +235,10 @@ fn what_a_drained_node_has_serves_until_it_is_replaced_everywhere() {
     assert_eq!(told(&world, &id), both);
     world.deaf.clear();
     until(&mut world, &id, |world| {
-        world.tasks(&id).iter().any(|task| task.draining_ms != 0)
+        world
+            .tasks(&id)
+            .iter()
+            .any(|task| task.draining_ms.is_some())
     });
     both[0] = "1.1 draining";
     assert_eq!(told(&world, &id), both);
@@ -254,7 +262,7 @@ fn what_a_leaving_node_has_ends_when_every_node_knows_and_is_replaced_when_it_ha
     world.deafen("n3");
     world.node(&old.node_id, |node| {
         node.spec.availability = Availability::Drain.into();
-        node.leaving_ms = 1;
+        node.leaving_ms = Some(1);
     });
     world.run();
     let others = ["2.1 running", "3.1 running"];
@@ -341,7 +349,7 @@ fn what_is_lost_is_drained_when_its_node_is_back() {
     let task = world.state.tasks().get(&lost.id).cloned();
     let task = task.expect("nobody knows what became of it");
     assert_eq!(task.desired_state(), TaskState::Shutdown);
-    assert!(task.draining_ms != 0);
+    assert!(task.draining_ms.is_some());
     assert_eq!(told(&world, &id).len(), 3, "another one takes its place");
 }
 
@@ -357,7 +365,7 @@ fn one_per_node_is_drained_where_it_is_not_asked_for_any_more() {
     world.run();
     let draining = |world: &World| -> Vec<String> {
         let tasks = world.tasks(&id).into_iter();
-        let draining = tasks.filter(|task| task.draining_ms != 0 && task.is_wanted());
+        let draining = tasks.filter(|task| task.draining_ms.is_some() && task.is_wanted());
         draining.map(|task| task.node_id).collect()
     };
     assert_eq!(draining(&world), ["n1"]);

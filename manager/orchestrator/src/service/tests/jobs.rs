@@ -199,7 +199,7 @@ fn by_the_clock() {
         (0, 0),
         "not before its time"
     );
-    assert_eq!(world.service(&id).next_run_ms, 3_600_000);
+    assert_eq!(world.service(&id).next_run_ms, Some(3_600_000));
     world.pass(2_600_000);
     assert_eq!(
         (
@@ -208,7 +208,7 @@ fn by_the_clock() {
         ),
         (1, 2)
     );
-    assert_eq!(world.service(&id).next_run_ms, 7_200_000);
+    assert_eq!(world.service(&id).next_run_ms, Some(7_200_000));
     world.pass(3_600_000);
     let runs: Vec<u64> = world
         .tasks(&id)
@@ -266,7 +266,7 @@ fn runs_go_on_after_the_clock_was_ahead() {
     world.run();
     world.now_ms -= ahead_ms;
     world.run();
-    assert_eq!(world.service(&id).next_run_ms, 3_600_000);
+    assert_eq!(world.service(&id).next_run_ms, Some(3_600_000));
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn schedules_come_and_go() {
     world.run();
     assert_eq!(
         (run_of(&world, &id), world.service(&id).next_run_ms),
-        (1, 3_600_000)
+        (1, Some(3_600_000))
     );
     world.up(hourly(job("v2", 1, 0)));
     world.run();
@@ -291,7 +291,7 @@ fn schedules_come_and_go() {
     world.run();
     assert_eq!(
         (run_of(&world, &id), world.service(&id).next_run_ms),
-        (2, 0)
+        (2, None)
     );
     assert_eq!(world.meant(&id), ["1.2 running"]);
 }

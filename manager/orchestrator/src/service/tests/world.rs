@@ -326,7 +326,7 @@ impl World {
                 }
                 let missing = acks.missing(before, task.meta.version);
                 assert!(
-                    task.draining_ms != 0 && missing.is_empty(),
+                    task.draining_ms.is_some() && missing.is_empty(),
                     "{missing:?} send to {task:#?}"
                 );
             }

@@ -47,7 +47,7 @@ pub(crate) fn check_report(
     }
     // The start time is kept, because a node that forgot it must not make the task look younger.
     let mut status = TaskStatus {
-        running_ms: 0,
+        running_ms: None,
         ..reported.clone()
     }
     .after(&task.status);

@@ -19,7 +19,7 @@ fn view(state: TaskState) -> View {
     let task = Task {
         id: "t".to_owned(),
         node_id: "n".to_owned(),
-        status: status(state),
+        status: status(state).after(&TaskStatus::default()),
         ..Task::default()
     };
     let mut known = State::default();

@@ -87,7 +87,7 @@ pub(crate) async fn update(
             keep_a_full_manager(view, known, &node.spec)?;
             if node.spec.availability() != Availability::Drain {
                 // It stays after all.
-                node.leaving_ms = 0;
+                node.leaving_ms = None;
             }
             Ok(if node == **known {
                 Vec::new()

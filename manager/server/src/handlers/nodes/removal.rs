@@ -114,21 +114,21 @@ pub(crate) fn depart(
 /// Marks a node as leaving. It gets no new tasks, and the orchestrator stops the others before it
 /// starts their successors.
 fn clear(node: &Node) -> Vec<Change> {
-    if node.leaving_ms != 0 && node.spec.availability() == Availability::Drain {
+    if node.leaving_ms.is_some() && node.spec.availability() == Availability::Drain {
         return Vec::new();
     }
     let mut leaving = node.clone();
     leaving.spec.availability = Availability::Drain.into();
-    leaving.leaving_ms = now_ms();
+    leaving.leaving_ms = Some(now_ms());
     vec![Change::update(leaving)]
 }
 
 /// Returns the problem that a node is being removed and has not gone yet; `None` for other nodes.
 pub(crate) fn unfinished(node: &Node) -> Option<Problem> {
-    if node.leaving_ms == 0 || node.status.state() == NodeState::Disconnected {
+    if node.leaving_ms.is_none() || node.status.state() == NodeState::Disconnected {
         return None;
     }
-    let since = Timestamp::from_millisecond(node.leaving_ms).unwrap_or_default();
+    let since = Timestamp::from_millisecond(node.leaving_ms()).unwrap_or_default();
     let id = &node.id;
     let cause = format!("it is being removed from the cluster (since {since:.0})");
     let sentence =
@@ -350,7 +350,7 @@ mod tests {
         let mut node = Node::clone(state.nodes().get("n").expect("the node"));
         assert_eq!(node.spec.availability(), Availability::Drain);
         assert_eq!(word(&state, &request), "wait");
-        node.leaving_ms = 1_700_000_000_123;
+        node.leaving_ms = Some(1_700_000_000_123);
         let told = unfinished(&node).expect("it is still there").to_string();
         for words in ["(since 2023-11-14T22:13:20Z); ", "node rm --force n`"] {
             assert!(told.contains(words), "{told}");

@@ -64,7 +64,9 @@ pub(super) fn service(
     let can_abort = unfinished(service).is_some();
     let update = service.rollout.as_ref().and_then(|rollout| {
         let in_progress = rollout.state().moves();
-        let is_recent = now_ms - rollout.completed_ms < FINISHED_UPDATE_MS;
+        let is_recent = rollout
+            .completed_ms
+            .is_some_and(|at_ms| now_ms - at_ms < FINISHED_UPDATE_MS);
         (in_progress || can_abort || is_recent).then(|| UpdateSummary {
             state: progress_of(rollout.state()).to_owned(),
             updated: status.current,

@@ -142,8 +142,8 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
         _ if node.is_some_and(|node| !node.status.gets_traffic()) => {
             (Phase::Unknown, "its node doesn't answer".to_owned())
         }
-        _ if task.draining_ms != 0 || !task.is_wanted() => {
-            since_ms = since_ms.max(task.draining_ms).max(task.meta.updated_ms);
+        _ if task.draining_ms.is_some() || !task.is_wanted() => {
+            since_ms = since_ms.max(task.draining_ms()).max(task.meta.updated_ms);
             (Phase::Draining, String::new())
         }
         _ if status.health() == Health::Unhealthy => (Phase::Failed, "unhealthy".to_owned()),
@@ -332,7 +332,8 @@ mod tests {
             let mut task = Task::default();
             task.status.set_state(Failed);
             task.status.set_cause(cause);
-            (task.status.running_ms, task.status.at_ms) = (1, 1 + ran_ms);
+            task.status.running_ms = Some(1);
+            task.status.at_ms = 1 + ran_ms;
             is_crash_loop(&Service::default(), &[&task, &task], &[&Task::default()], 0)
         };
         assert!(loops(Cause::ExitCode, 30_000));

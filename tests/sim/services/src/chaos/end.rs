@@ -23,7 +23,7 @@ impl Chaos {
         self.ask_again();
         self.world.run_for(15 * MINUTE_MS);
         // Between two runs of what the clock starts.
-        let to_next_ms = self.world.service("tick").next_run_ms - self.world.now_ms();
+        let to_next_ms = self.world.service("tick").next_run_ms() - self.world.now_ms();
         self.world.run_for(to_next_ms + MINUTE_MS);
         self.everything_runs_once();
         self.is_even("web");
@@ -135,7 +135,7 @@ impl Chaos {
     /// Nothing more is written, except by schedules.
     fn is_at_rest(&mut self) {
         let before = self.world.commits();
-        let due_ms = self.world.service("tick").next_run_ms - self.world.now_ms();
+        let due_ms = self.world.service("tick").next_run_ms() - self.world.now_ms();
         self.world.run_for(due_ms - 1000);
         let commits = self.world.commits() - before;
         self.hold(commits == 0, || {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::node_error::NodeError;
 use model::volume::{BackupAccess, BackupResult, StepOrder};
 use model::{OperationKind, StepReport};
 use scenario::{Role, Row};
@@ -52,7 +53,7 @@ impl Repository {
         disk: &mut Disk,
         clock_ms: i64,
     ) -> Outcome {
-        let failed = |why: String| Failure::new(Cause::Other, why);
+        let failed = |why: NodeError| Failure::new(Cause::Other, why);
         let volume = &access.volume;
         let history = History::from(&access.history);
         let writer = self.writer.as_deref();

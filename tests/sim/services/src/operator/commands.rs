@@ -1,6 +1,6 @@
 //! What the managers and `minictl` do for each action, with the product's own decisions.
 
-use std::fmt::Display;
+use std::error::Error;
 
 use compose::{FileSystem, PathKind, Request, Source};
 use model::{
@@ -50,7 +50,7 @@ enum Awaited {
 }
 
 /// What a command waits for, if anything, or why it is refused.
-type Begun = Result<Option<Awaited>, String>;
+type Begun = Result<Option<Awaited>, Box<dyn Error>>;
 
 impl Command {
     pub(super) fn has_ended(&self) -> bool {
@@ -63,7 +63,7 @@ impl Simulation {
         let mut reply = Reply::done();
         let awaited = self.request(action, &mut reply.warnings);
         let awaited = awaited.unwrap_or_else(|why| {
-            reply = Reply::new(Outcome::Refused, why);
+            reply = Reply::new(Outcome::Refused, why.to_string());
             None
         });
         Command {
@@ -88,7 +88,7 @@ impl Simulation {
                 let known = self.state.stacks().named(name).ok_or("no such stack")?;
                 let ids = &mut || new_id(&mut self.rng);
                 let plan = stack::roll_back(&self.state, known, None, self.now_ms, ids);
-                return Ok(Some(self.carry_out(name, plan.map_err(text)?, warnings)));
+                return Ok(Some(self.carry_out(name, plan?, warnings)));
             }
             Action::RemoveStack(name) => {
                 let known = self.state.stacks().named(name).ok_or("no such stack")?;
@@ -116,7 +116,7 @@ impl Simulation {
             }
             Action::Activate(node) => self.change_node(&self.find_node(*node)?, |node| {
                 node.spec.set_availability(Availability::Active);
-                node.leaving_ms = 0;
+                node.leaving_ms = None;
             }),
             Action::Leave(node) => return self.leave(*node),
             Action::RemoveNode(node) => return self.remove_node(&self.find_node(*node)?),
@@ -159,7 +159,9 @@ impl Simulation {
             Awaited::Operation(id) => {
                 let operation = self.state.operations().get(id).expect("it is kept");
                 let error = Some(operation.error.clone()).filter(|error| !error.is_empty());
-                operation.has_ended().then(|| error.map_or(Ok(()), Err))
+                operation
+                    .has_ended()
+                    .then(|| error.map_or(Ok(()), |error| Err(error.into())))
             }
             Awaited::Drain(id) => self.drain_result(id, &mut command.reply.warnings),
             Awaited::Departure(node) => result_of(self.leave(*node)),
@@ -169,7 +171,7 @@ impl Simulation {
             Some(Ok(())) => {}
             Some(Err(why)) => {
                 command.reply.outcome = Outcome::Failed;
-                command.reply.error = why;
+                command.reply.error = why.to_string();
             }
             None if is_late => command.reply.outcome = Outcome::TimedOut,
             None => return,
@@ -211,7 +213,7 @@ impl Simulation {
         self.work();
         let ids = &mut || new_id(&mut self.rng);
         let plan = stack::deploy(&self.state, &spec, "stack up", self.now_ms, ids);
-        Ok(Some(self.carry_out(name, plan.map_err(text)?, warnings)))
+        Ok(Some(self.carry_out(name, plan?, warnings)))
     }
 
     fn carry_out(&mut self, name: &str, plan: DeploymentPlan, told: &mut Vec<String>) -> Awaited {
@@ -221,26 +223,31 @@ impl Simulation {
     }
 
     /// Returns the result that the record of a deployment has.
-    fn deployment_result(&self, name: &str, number: u64) -> Option<Result<(), String>> {
+    fn deployment_result(&self, name: &str, number: u64) -> Option<Result<(), Box<dyn Error>>> {
         let known = self.state.stacks().named(name);
         let id = known.map(|stack| Deployment::id_of(&stack.id, number));
         let Some(deployment) = id.and_then(|id| self.state.deployments().get(&id)) else {
-            return Some(Err("its record is gone".to_owned()));
+            return Some(Err("its record is gone".into()));
         };
         match deployment.outcome() {
             DeploymentOutcome::Pending => None,
             DeploymentOutcome::Succeeded => Some(Ok(())),
-            _ => Some(Err(deployment.trouble.clone())),
+            _ => Some(Err(deployment.trouble.as_str().into())),
         }
     }
 
-    fn scale(&mut self, name: &str, replicas: u64, told: &mut Vec<String>) -> Result<(), String> {
+    fn scale(
+        &mut self,
+        name: &str,
+        replicas: u64,
+        told: &mut Vec<String>,
+    ) -> Result<(), Box<dyn Error>> {
         let view = &self.state;
         let known = view.services().named(name).filter(|found| !found.removing);
         let known = known.ok_or("no such service")?;
         let mut spec = known.spec.clone();
         spec.mode = Some(ServiceMode::Replicated(Replicated { replicas }));
-        told.extend(check::service(view, &spec).map_err(text)?);
+        told.extend(check::service(view, &spec)?);
         let ids = &mut || new_id(&mut self.rng);
         let applied =
             service::apply_spec(view, Some(known), spec, &known.stack_id, self.now_ms, ids);
@@ -297,7 +304,7 @@ impl Simulation {
             VolumeAction::Cancel => return self.cancel(name).map(|()| None),
         };
         request.set_kind(kind);
-        let operation = volumes::begin(&self.state, &request, self.now_ms).map_err(text)?;
+        let operation = volumes::begin(&self.state, &request, self.now_ms)?;
         told.extend_from_slice(&operation.warnings);
         let operation = VolumeOperation {
             id: id.clone(),
@@ -307,20 +314,20 @@ impl Simulation {
         Ok(Some(Awaited::Operation(id)))
     }
 
-    fn cancel(&mut self, name: &str) -> Result<(), String> {
+    fn cancel(&mut self, name: &str) -> Result<(), Box<dyn Error>> {
         let view = &self.state;
         let operation = view
             .volumes_named(name)
             .find_map(|volume| volumes::relocation_of(view, volume));
         let changes = volumes::cancel(view, operation.ok_or("nothing to cancel")?, self.now_ms);
-        self.commit(changes.map_err(text)?);
+        self.commit(changes?);
         Ok(())
     }
 
-    fn prune(&mut self, node: Node) -> Result<(), String> {
+    fn prune(&mut self, node: Node) -> Result<(), Box<dyn Error>> {
         let host = &mut self.hosts[node.index()];
         if host.link == Link::Off {
-            return Err("the host is off".to_owned());
+            return Err("the host is off".into());
         }
         let mut unused = host.disk.copies.clone();
         unused.retain(|copy| {
@@ -335,14 +342,19 @@ impl Simulation {
         Ok(())
     }
 
-    fn drain_result(&self, id: &str, warnings: &mut Vec<String>) -> Option<Result<(), String>> {
+    fn drain_result(
+        &self,
+        id: &str,
+        warnings: &mut Vec<String>,
+    ) -> Option<Result<(), Box<dyn Error>>> {
         let view = &self.state;
         let policies = Policies::of(view);
         let mut staying = Vec::new();
         for volume in view.volumes().iter() {
             if volumes::status(view, &policies, volume, self.now_ms).leaves == id {
                 let is_moving = volumes::relocation_of(view, volume).is_some();
-                return (!is_moving).then(|| Err(format!("volume {} can't move", volume.name)));
+                return (!is_moving)
+                    .then(|| Err(format!("volume {} can't move", volume.name).into()));
             } else if volume.node_id == id {
                 staying.push(format!("volume {} stays", volume.name));
             }
@@ -352,7 +364,7 @@ impl Simulation {
     }
 
     /// Returns the ID of the node with a host name. Of several, it is the one that has joined last.
-    fn find_node(&self, node: Node) -> Result<String, String> {
+    fn find_node(&self, node: Node) -> Result<String, Box<dyn Error>> {
         let name = node.to_string();
         let nodes = self.state.nodes().iter();
         let named = nodes.filter(|known| known.description.hostname == name);
@@ -375,18 +387,18 @@ impl Simulation {
         let now_ms = self.now_ms;
         self.change_node(id, |node| {
             node.spec.set_availability(Availability::Drain);
-            if node.leaving_ms == 0 {
-                node.leaving_ms = now_ms;
+            if node.leaving_ms.is_none() {
+                node.leaving_ms = Some(now_ms);
             }
         });
     }
 
     /// Takes the next step in moving the volumes of a node that is to go. Returns whether all have.
-    fn hand_over(&mut self, id: &str) -> Result<bool, String> {
+    fn hand_over(&mut self, id: &str) -> Result<bool, Box<dyn Error>> {
         let node = self.state.nodes().get(id).ok_or("no such node")?;
         let departure = volumes::departure(&self.state, node, self.now_ms);
         if let Some(why) = departure.refusal(node) {
-            return Err(why);
+            return Err(why.into());
         }
         self.commit(departure.changes);
         Ok(!departure.is_moving)
@@ -426,7 +438,7 @@ impl Simulation {
             return Ok(Some(Awaited::NodeRemoval(id.to_owned())));
         }
         if state == NodeState::Down && volumes::holds_leases(view, id) {
-            return Err("it may still run tasks that must never run twice".to_owned());
+            return Err("it may still run tasks that must never run twice".into());
         }
         let mut changes = volumes::leave_behind(view, node);
         changes.push(Change::remove(&**node));
@@ -434,7 +446,7 @@ impl Simulation {
         Ok(None)
     }
 
-    fn rejoin(&mut self, node: Node) -> Result<(), String> {
+    fn rejoin(&mut self, node: Node) -> Result<(), Box<dyn Error>> {
         let old = self.find_node(node);
         self.hosts[node.index()].leave(self.now_ms);
         self.join(node);
@@ -459,13 +471,9 @@ impl Simulation {
 }
 
 /// Returns the result of a command that takes several steps, if the last one has ended it.
-fn result_of(step: Begun) -> Option<Result<(), String>> {
+fn result_of(step: Begun) -> Option<Result<(), Box<dyn Error>>> {
     match step {
         Ok(Some(_)) => None,
         ended => Some(ended.map(drop)),
     }
-}
-
-fn text(error: impl Display) -> String {
-    error.to_string()
 }

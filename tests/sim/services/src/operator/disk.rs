@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::node_error::NodeError;
 use model::volume::{FormerNode, Holding, Replica, StepOrder, VolumeSnapshot};
 use model::{NodeStorage, Volume};
 use scenario::{Node, Role, Row};
@@ -65,11 +66,11 @@ impl Disk {
         }
     }
 
-    pub(super) fn require_writable(&self) -> Result<(), String> {
+    pub(super) fn require_writable(&self) -> Result<(), NodeError> {
         match self.state {
             scenario::Disk::Good => Ok(()),
-            scenario::Disk::Full => Err("no space left on device".to_owned()),
-            scenario::Disk::ReadOnly => Err("read-only file system".to_owned()),
+            scenario::Disk::Full => Err(NodeError::DiskFull),
+            scenario::Disk::ReadOnly => Err(NodeError::ReadOnly),
         }
     }
 
@@ -80,10 +81,14 @@ impl Disk {
     }
 
     /// Returns a copy of this very volume, and not of another one with its name.
-    pub(super) fn get(&self, volume: &Volume, role: &Role) -> Result<&Directory, String> {
+    pub(super) fn get(&self, volume: &Volume, role: &Role) -> Result<&Directory, NodeError> {
         let mut copies = self.copies.iter();
         let found = copies.find(|copy| copy.role == *role && copy.volume.id == volume.id);
-        found.ok_or_else(|| format!("{} has no {role:?} of {}", self.node, volume.name))
+        found.ok_or_else(|| NodeError::NoCopy {
+            node: self.node.to_string(),
+            role: format!("{role:?}"),
+            volume: volume.name.clone(),
+        })
     }
 
     pub(super) fn create(&mut self, name: &str, clock_ms: i64) {
@@ -108,14 +113,14 @@ impl Disk {
     }
 
     /// Stores a copy in place of the one with its role.
-    pub(super) fn put(&mut self, copy: Directory) -> Result<(), String> {
+    pub(super) fn put(&mut self, copy: Directory) -> Result<(), NodeError> {
         self.require_writable()?;
         self.remove(&copy.volume, &copy.role)?;
         self.copies.push(copy);
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, volume: &Volume, role: &Role) -> Result<(), String> {
+    pub(super) fn remove(&mut self, volume: &Volume, role: &Role) -> Result<(), NodeError> {
         if self.state == scenario::Disk::ReadOnly && self.get(volume, role).is_ok() {
             return self.require_writable();
         }
@@ -134,7 +139,7 @@ impl Disk {
     }
 
     /// Notes the instant of a capture for replicas, which needs room on this disk.
-    pub(super) fn note_capture(&mut self, volume: &Volume, at_ms: i64) -> Result<(), String> {
+    pub(super) fn note_capture(&mut self, volume: &Volume, at_ms: i64) -> Result<(), NodeError> {
         let live = self.writable_live(volume)?;
         if std::mem::replace(&mut live.captured_ms, at_ms) > at_ms {
             live.live_generation += 1;
@@ -143,16 +148,18 @@ impl Disk {
     }
 
     /// Lets a volume that it was about to give up begin a new generation.
-    pub(super) fn resume(&mut self, volume: &Volume, generation: u64) -> Result<(), String> {
+    pub(super) fn resume(&mut self, volume: &Volume, generation: u64) -> Result<(), NodeError> {
         self.writable_live(volume)?.live_generation = generation;
         Ok(())
     }
 
-    fn writable_live(&mut self, volume: &Volume) -> Result<&mut Directory, String> {
+    fn writable_live(&mut self, volume: &Volume) -> Result<&mut Directory, NodeError> {
         self.require_writable()?;
         let mut copies = self.copies.iter_mut();
         let live = copies.find(|copy| copy.role == Role::Live && copy.volume.id == volume.id);
-        live.ok_or_else(|| format!("it does not have {}", volume.name))
+        live.ok_or_else(|| NodeError::NoVolume {
+            volume: volume.name.clone(),
+        })
     }
 
     /// Makes a copy the volume. What that had is kept as a snapshot.
@@ -162,14 +169,14 @@ impl Disk {
         from: &Role,
         order: &StepOrder,
         clock_ms: i64,
-    ) -> Result<(), String> {
+    ) -> Result<(), NodeError> {
         let copy = self.get(volume, from)?.clone();
         if copy.taken_ms != order.taken_ms || copy.taken_ms == 0 {
-            return Err("its copy has changed since it was checked".to_owned());
+            return Err(NodeError::CopyChanged);
         }
         if let Some(live) = self.live(&volume.name) {
             if live.volume.id != volume.id {
-                return Err("this host has another volume with that name".to_owned());
+                return Err(NodeError::NameTaken);
             }
             let role = Role::Snapshot(format!("before-restore-{clock_ms}"));
             self.put(Directory::new(volume, role, live.rows.clone(), clock_ms))?;
@@ -183,7 +190,7 @@ impl Disk {
     }
 
     /// Gives up a volume. It becomes a replica if its successor has all of it, or else a snapshot.
-    pub(super) fn retire(&mut self, volume: &Volume, former: &FormerNode) -> Result<(), String> {
+    pub(super) fn retire(&mut self, volume: &Volume, former: &FormerNode) -> Result<(), NodeError> {
         let Ok(live) = self.get(volume, &Role::Live).cloned() else {
             return Ok(());
         };

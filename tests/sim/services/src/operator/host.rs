@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::node_error::NodeError;
 use model::volume::{Holding, LEASE_MS};
 use model::{Cause, ContainerSpec, Revision, Task, TaskSpec, TaskState, TaskStatus, Volume};
 use orchestrator::volumes::{may_lease, may_lease_volume};
@@ -143,14 +144,19 @@ impl Host {
     }
 
     /// Starts a container of `run -v`. `view` is the managers' state.
-    pub(super) fn run_guest(&mut self, view: &View, name: &str, now_ms: i64) -> Result<(), String> {
+    pub(super) fn run_guest(
+        &mut self,
+        view: &View,
+        name: &str,
+        now_ms: i64,
+    ) -> Result<(), NodeError> {
         self.disk.require_writable()?;
         let live = self.disk.live(name).filter(|_| self.link != Link::Off);
-        let volume = live.ok_or("the volume has gone meanwhile")?.volume.clone();
+        let volume = live.ok_or(NodeError::VolumeGone)?.volume.clone();
         let needs_lease = self.jobs.orders.leased.contains(&volume.id);
         let session = self.session();
         if needs_lease && !session.is_some_and(|id| may_lease_volume(view, id, &volume.id)) {
-            return Err("this node has no lease for the volume".to_owned());
+            return Err(NodeError::NoVolumeLease);
         }
         self.guests.push(Guest {
             who: Container::by_hand(name),
@@ -230,12 +236,12 @@ impl Host {
     }
 
     /// Pulls an image unless the host has it.
-    pub(super) fn pull(&mut self, spec: &ContainerSpec, is_away: bool) -> Result<(), String> {
+    pub(super) fn pull(&mut self, spec: &ContainerSpec, is_away: bool) -> Result<(), NodeError> {
         let tag = spec.image.rsplit_once(":v").map(|(_, tag)| tag.parse());
         let number = tag.and_then(Result::ok).expect("an image of the file");
         if !self.images.contains(&number) {
             if is_away {
-                return Err("the registry does not answer".to_owned());
+                return Err(NodeError::RegistryAway);
             }
             self.disk.require_writable()?;
             self.images.insert(number);
@@ -289,7 +295,7 @@ impl Host {
             let container = self.tasks.get_mut(&id).expect("it was just seen");
             match admitted.and_then(|()| container.start(view, now_ms)) {
                 Ok(()) => self.take_lock(&id),
-                Err(why) => container.fail(Cause::Unspecified, &why, now_ms),
+                Err(why) => container.fail(Cause::Unspecified, &why.to_string(), now_ms),
             }
         }
         let Some(view) = view else {
@@ -343,7 +349,7 @@ impl Host {
                 container.fail(Cause::Interrupted, "its container is gone", now_ms);
             } else if let Err(why) = self.prepare(&container, is_registry_away, now_ms) {
                 container.reach(TaskState::Rejected, now_ms);
-                container.status.error = why;
+                container.status.error = why.to_string();
             } else {
                 container.reach(TaskState::Ready, now_ms);
             }
@@ -357,7 +363,7 @@ impl Host {
         container: &TaskContainer,
         is_registry_away: bool,
         now_ms: i64,
-    ) -> Result<(), String> {
+    ) -> Result<(), NodeError> {
         let spec = &container.revision.task.container;
         self.pull(spec, is_registry_away)?;
         self.disk.require_writable()?;
@@ -369,7 +375,10 @@ impl Host {
         }
         let mut existing = container.task.existing_data.iter();
         if spec.mounts.iter().any(|mount| mount.external) || existing.any(|name| name == volume) {
-            return Err(format!("volume {volume} does not exist on {}", self.node));
+            return Err(NodeError::MissingVolume {
+                volume: volume.to_owned(),
+                node: self.node.to_string(),
+            });
         }
         self.disk.create(volume, now_ms + self.clock_offset_ms);
         self.has_news = true;
@@ -377,11 +386,13 @@ impl Host {
     }
 
     /// Does what the engine does before it starts a container.
-    fn admit(&self, container: &TaskContainer) -> Result<(), String> {
+    fn admit(&self, container: &TaskContainer) -> Result<(), NodeError> {
         if let Some(volume) = container.who.volume()
             && self.disk.live(volume).is_none()
         {
-            return Err(format!("volume {volume} no longer exists"));
+            return Err(NodeError::RemovedVolume {
+                volume: volume.to_owned(),
+            });
         }
         for other in self.tasks.values().filter(|other| other.runs()) {
             let mut pair = [&other.task, &container.task];
@@ -391,7 +402,9 @@ impl Host {
                 && newer.volume == older.volume
                 && let Verdict::Refused(conflict) = judge(&newer.writer(), &older.writer())
             {
-                return Err(conflict.explain(&other.task.writes[0].writer()));
+                return Err(NodeError::OtherWriter(
+                    conflict.explain(&other.task.writes[0].writer()),
+                ));
             }
         }
         Ok(())
@@ -454,15 +467,15 @@ impl TaskContainer {
             && now_ms >= self.task.not_before_ms
     }
 
-    fn start(&mut self, view: Option<&View>, now_ms: i64) -> Result<(), String> {
+    fn start(&mut self, view: Option<&View>, now_ms: i64) -> Result<(), NodeError> {
         if self.task.leased || self.revision.task.placement.at_most_one {
             if !self.gets_lease(view, true) {
-                return Err("it got no lease".to_owned());
+                return Err(NodeError::NoTaskLease);
             }
             self.lease_ms = Some(now_ms + LEASE_MS.cast_signed());
         }
         self.reach(TaskState::Running, now_ms);
-        self.status.running_ms = now_ms;
+        self.status.running_ms = Some(now_ms);
         self.exit_ms = self.who.version.is_broken.then_some(now_ms + CRASH_MS);
         Ok(())
     }

@@ -20,10 +20,12 @@ mod commands;
 mod disk;
 mod host;
 mod jobs;
+mod node_error;
 mod observe;
 mod orders;
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::time::Duration;
 
 use model::{Cluster, ClusterSpec, NodeRole, NodeState, Platform, Resources};
@@ -364,7 +366,7 @@ impl Simulation {
         }
     }
 
-    fn try_commit(&mut self, changes: Vec<Change>) -> Result<(), String> {
+    fn try_commit(&mut self, changes: Vec<Change>) -> Result<(), Box<dyn Error>> {
         if changes.is_empty() {
             return Ok(());
         }
@@ -375,7 +377,7 @@ impl Simulation {
             ..Transaction::default()
         });
         if let Some(refusal) = applied.reply.refusal {
-            return Err(refusal.to_string());
+            return Err(refusal.into());
         }
         self.leader.observe(&applied.events);
         Ok(())

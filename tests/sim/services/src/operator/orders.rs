@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::node_error::NodeError;
 use model::volume::{IncomingVolumes, ReplicationOrder, StepOrder, VolumePeer};
 use model::{OperationKind, OperationPhase, StepReport, Volume, VolumeOrders};
 use scenario::Role;
@@ -29,7 +30,9 @@ impl Simulation {
                 .iter()
                 .find_map(|volume| known.get(&volume.id));
             let error = earlier.cloned();
-            let error = self.replicate(index, order).map_or(error, Result::err);
+            let error = self
+                .replicate(index, order)
+                .map_or(error, |result| result.err().map(String::from));
             for volume in &order.volumes {
                 errors.extend(error.clone().map(|error| (volume.id.clone(), error)));
             }
@@ -37,7 +40,7 @@ impl Simulation {
         let mut image_errors = BTreeMap::new();
         for order in &orders.standby {
             if let Err(error) = self.hosts[index].pull(&order.container, self.is_registry_away) {
-                image_errors.insert(order.volume_id.clone(), error);
+                image_errors.insert(order.volume_id.clone(), error.to_string());
             }
         }
         let jobs = &mut self.hosts[index].jobs;
@@ -57,14 +60,14 @@ impl Simulation {
     ) -> bool {
         let host = &mut self.hosts[index];
         let mut has_changed = false;
-        let mut note = |volume: &Volume, result| match result {
+        let mut note = |volume: &Volume, result: Result<(), NodeError>| match result {
             Ok(()) => has_changed = true,
-            Err(error) => drop(errors.insert(volume.id.clone(), error)),
+            Err(error) => drop(errors.insert(volume.id.clone(), error.to_string())),
         };
         for retirement in &orders.retirements {
             let volume = &retirement.volume;
             if host.writes_to(&volume.name) {
-                note(volume, Err("a container runs with it".to_owned()));
+                note(volume, Err(NodeError::InUse));
             } else if host.disk.get(volume, &Role::Live).is_ok() {
                 note(volume, host.disk.retire(volume, &retirement.former));
             }
@@ -82,7 +85,11 @@ impl Simulation {
     }
 
     /// Runs a round of replication if one is due, and returns its result.
-    fn replicate(&mut self, index: usize, order: &ReplicationOrder) -> Option<Result<(), String>> {
+    fn replicate(
+        &mut self,
+        index: usize,
+        order: &ReplicationOrder,
+    ) -> Option<Result<(), NodeError>> {
         let now_ms = self.now_ms;
         let host = &mut self.hosts[index];
         let rounds = &mut host.jobs.rounds;
@@ -120,10 +127,12 @@ impl Simulation {
         peer: &VolumePeer,
         volumes: &[Volume],
         operation: Option<&str>,
-    ) -> Result<(), String> {
+    ) -> Result<(), NodeError> {
         let mut hosts = self.hosts.iter();
         let target = hosts.position(|host| host.session() == Some(&peer.node_id));
-        let target = target.ok_or_else(|| format!("{} can't be reached", peer.name))?;
+        let target = target.ok_or_else(|| NodeError::Unreachable {
+            node: peer.name.clone(),
+        })?;
         let accepts = |incoming: &IncomingVolumes| {
             self.hosts[index].id.as_ref() == Some(&incoming.from)
                 && incoming.operation == operation.unwrap_or_default()
@@ -134,7 +143,9 @@ impl Simulation {
             accepted.any(|incoming| incoming.volumes.contains(volume))
         };
         if !volumes.iter().all(is_expected) {
-            return Err(format!("{} does not expect it", peer.name));
+            return Err(NodeError::Unexpected {
+                node: peer.name.clone(),
+            });
         }
         let (role, origin) = match operation {
             Some(id) => (Role::Staged(id.to_owned()), Origin::Requested),
@@ -179,7 +190,7 @@ impl Simulation {
         for volume in &order.volumes {
             match self.step(index, order, volume) {
                 Ok(taken_ms) => report.taken_ms = taken_ms.unwrap_or_default(),
-                Err(error) => report.error = error,
+                Err(error) => report.error = error.to_string(),
             }
         }
         let is_prepared = order.phase() == OperationPhase::Prepare && report.error.is_empty();
@@ -204,12 +215,12 @@ impl Simulation {
         index: usize,
         order: &StepOrder,
         volume: &Volume,
-    ) -> Result<Option<i64>, String> {
+    ) -> Result<Option<i64>, NodeError> {
         let clock_ms = self.clock_ms(index);
         let phase = order.phase();
         let needs_stop = matches!(phase, OperationPhase::Finish | OperationPhase::Activate);
         if needs_stop && self.hosts[index].writes_to(&volume.name) {
-            return Err("a container runs with it".to_owned());
+            return Err(NodeError::InUse);
         }
         match phase {
             OperationPhase::Finish if order.request.kind() != OperationKind::Move => Ok(None),
@@ -244,7 +255,7 @@ impl Simulation {
         index: usize,
         order: &StepOrder,
         volume: &Volume,
-    ) -> Result<Option<i64>, String> {
+    ) -> Result<Option<i64>, NodeError> {
         let clock_ms = self.clock_ms(index);
         let host = &mut self.hosts[index];
         for container in &order.containers {
@@ -271,7 +282,7 @@ impl Simulation {
                 return Ok(Some(clock_ms));
             }
             OperationKind::Remove if is_mounted && disk.get(volume, &Role::Live).is_ok() => {
-                return Err("it is in use".to_owned());
+                return Err(NodeError::Mounted);
             }
             OperationKind::Remove => {
                 disk.remove(volume, &Role::Live)?;

@@ -6,6 +6,7 @@ mod failures;
 pub(crate) mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
 use std::sync::Arc;
 
 use model::{
@@ -150,24 +151,22 @@ impl World {
     }
 
     /// Deploys a stack. Returns warnings, or why it was refused.
-    pub fn deploy(&mut self, spec: &StackSpec) -> Result<Vec<String>, String> {
+    pub fn deploy(&mut self, spec: &StackSpec) -> Result<Vec<String>, Box<dyn Error>> {
         self.report_storage();
         let rng = &mut self.rng;
         let ids = &mut || new_id(rng);
-        let deploy = stack::deploy(&self.state, spec, "stack up", self.now_ms, ids)
-            .map_err(|error| error.to_string())?;
+        let deploy = stack::deploy(&self.state, spec, "stack up", self.now_ms, ids)?;
         self.commit(deploy.changes);
         Ok(deploy.warnings)
     }
 
     /// Rolls a stack back to a deployment; `None` for the previous one.
-    pub fn roll_back_stack(&mut self, name: &str, to: Option<u64>) -> Result<(), String> {
+    pub fn roll_back_stack(&mut self, name: &str, to: Option<u64>) -> Result<(), Box<dyn Error>> {
         let known = self.state.stacks().named(name).cloned();
         let known = known.ok_or_else(|| format!("there is no stack `{name}`"))?;
         let rng = &mut self.rng;
         let ids = &mut || new_id(rng);
-        let deploy = stack::roll_back(&self.state, &known, to, self.now_ms, ids)
-            .map_err(|error| error.to_string())?;
+        let deploy = stack::roll_back(&self.state, &known, to, self.now_ms, ids)?;
         self.commit(deploy.changes);
         Ok(())
     }
@@ -185,7 +184,7 @@ impl World {
     }
 
     /// Creates or updates a service. Returns warnings, or why it was refused.
-    pub fn create(&mut self, spec: ServiceSpec) -> Result<Vec<String>, String> {
+    pub fn create(&mut self, spec: ServiceSpec) -> Result<Vec<String>, Box<dyn Error>> {
         self.report_storage();
         let warnings = check::service(&self.state, &spec)?;
         let known = self.state.services().named(&spec.name).cloned();
@@ -228,21 +227,21 @@ impl World {
     }
 
     /// Rolls a service back.
-    pub fn roll_back(&mut self, name: &str) -> Result<(), String> {
+    pub fn roll_back(&mut self, name: &str) -> Result<(), Box<dyn Error>> {
         let changes = service::roll_back(&self.state, &self.service(name), self.now_ms)?;
         self.commit(changes);
         Ok(())
     }
 
     /// Promotes the canaries of a service.
-    pub fn promote(&mut self, name: &str) -> Result<(), String> {
+    pub fn promote(&mut self, name: &str) -> Result<(), Box<dyn Error>> {
         let changes = service::promote(&self.service(name))?;
         self.commit(changes);
         Ok(())
     }
 
     /// Aborts the update of a service.
-    pub fn abort(&mut self, name: &str) -> Result<(), String> {
+    pub fn abort(&mut self, name: &str) -> Result<(), Box<dyn Error>> {
         let changes = service::abort(&self.state, &self.service(name), self.now_ms)?;
         self.commit(changes);
         Ok(())
@@ -495,12 +494,12 @@ impl World {
             leader.observe(events);
         }
         if let Err(broken) = self.rules.check(&self.state, events, &self.machines) {
-            self.panic(&broken);
+            self.panic(&broken.to_string());
         }
         for (name, least) in &self.guarded {
             let served = rules::serves(&self.state, &self.service(name), *least, &self.machines);
             if let Err(broken) = served {
-                self.panic(&broken);
+                self.panic(&broken.to_string());
             }
         }
     }

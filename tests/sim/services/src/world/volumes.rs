@@ -98,11 +98,11 @@ impl VolumeWorld {
             .state
             .volumes()
             .iter()
-            .filter(|volume| volume.rewound_to_ms > 0)
+            .filter(|volume| volume.rewound_to_ms.is_some())
         {
             let (kept, left) = self.written.entry(volume.name.clone()).or_default();
             left.extend(kept.extract_if(
-                volume.rewound_to_ms + 1..volume.moved_ms.max(volume.rewound_to_ms + 1),
+                volume.rewound_to_ms() + 1..volume.moved_ms().max(volume.rewound_to_ms() + 1),
                 |_| true,
             ));
         }

@@ -166,7 +166,7 @@ fn a_job_runs_by_the_clock_whoever_leads() {
         tasks.iter().filter(of).map(|task| task.job_iteration).max()
     };
     world.run_for(MINUTE_MS);
-    let first_ms = world.service("report").next_run_ms;
+    let first_ms = world.service("report").next_run_ms();
     assert_eq!(first_ms % (5 * MINUTE_MS), 0, "on the fifth minute");
     assert!(world.tasks("report").is_empty(), "not before its time");
     world.run_for(first_ms - world.now_ms() + MINUTE_MS);
@@ -176,12 +176,15 @@ fn a_job_runs_by_the_clock_whoever_leads() {
     world.run_for(5 * MINUTE_MS);
     assert_eq!(completed(&world), Some(2));
     // If there is no leader at that time, the job runs later, once.
-    let due_ms = world.service("report").next_run_ms;
+    let due_ms = world.service("report").next_run_ms();
     world.run_for(due_ms - world.now_ms() - 100);
     world.kill_leader();
     world.run_for(MINUTE_MS);
     assert_eq!(completed(&world), Some(3));
-    assert_eq!(world.service("report").next_run_ms, due_ms + 5 * MINUTE_MS);
+    assert_eq!(
+        world.service("report").next_run_ms(),
+        due_ms + 5 * MINUTE_MS
+    );
     // If a run takes longer than the interval, the next one is skipped.
     world.image("report:1", Behaviour::ending(7 * 60_000, 0));
     for _ in 0..40 {

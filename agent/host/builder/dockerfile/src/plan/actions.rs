@@ -11,6 +11,7 @@ use crate::error::{Error, Lines};
 use crate::expand::Scope;
 use crate::ignore::Ignore;
 use crate::instruction::{Command, CopyLine, RunLine};
+use crate::mistake::Mistake;
 use crate::mount::{self, MountKind};
 use crate::path;
 use crate::step::{Action, Copy, Input, Network, Run, Script, Source, Step};
@@ -62,8 +63,8 @@ pub(super) fn run(
         workdir,
         mounts,
         mount_inputs,
-        network: network(line.network.as_deref()).map_err(&fail)?,
-        privileged: is_privileged(line.security.as_deref()).map_err(&fail)?,
+        network: network(line.network.as_deref()).map_err(Error::at(lines))?,
+        privileged: is_privileged(line.security.as_deref()).map_err(Error::at(lines))?,
     };
     let mut history = vec!["RUN".to_owned()];
     if !state.arguments.is_empty() {
@@ -74,24 +75,24 @@ pub(super) fn run(
     Ok((history.join(" "), Some(Action::Run(run))))
 }
 
-fn network(flag: Option<&str>) -> Result<Network, String> {
+fn network(flag: Option<&str>) -> Result<Network, Mistake> {
     match flag {
         None | Some("default") => Ok(Network::Default),
         Some("none") => Ok(Network::None),
         Some("host") => Ok(Network::Host),
-        Some(other) => Err(format!(
-            "invalid --network={other}; use default, none or host"
-        )),
+        Some(other) => Err(Mistake::Network {
+            value: other.to_owned(),
+        }),
     }
 }
 
-fn is_privileged(flag: Option<&str>) -> Result<bool, String> {
+fn is_privileged(flag: Option<&str>) -> Result<bool, Mistake> {
     match flag {
         None | Some("sandbox") => Ok(false),
         Some("insecure") => Ok(true),
-        Some(other) => Err(format!(
-            "invalid --security={other}; use sandbox or insecure"
-        )),
+        Some(other) => Err(Mistake::Security {
+            value: other.to_owned(),
+        }),
     }
 }
 
@@ -124,9 +125,9 @@ pub(super) fn copy(
     Ok((history, Some(Action::Copy(copy))))
 }
 
-fn expand_copy(line: &CopyLine, from: Input, state: &State) -> Result<(String, Copy), String> {
+fn expand_copy(line: &CopyLine, from: Input, state: &State) -> Result<(String, Copy), Mistake> {
     let scope = state.scope();
-    let flag = |value: &Option<String>| -> Result<Option<String>, String> {
+    let flag = |value: &Option<String>| -> Result<Option<String>, Mistake> {
         let value = scope.optional(value.as_deref())?;
         Ok(value.filter(|value| !value.is_empty()))
     };
@@ -171,20 +172,18 @@ fn expand_copy(line: &CopyLine, from: Input, state: &State) -> Result<(String, C
     Ok((history.join(" "), copy))
 }
 
-fn exclude(patterns: &[String], scope: Scope<'_>) -> Result<Vec<String>, String> {
+fn exclude(patterns: &[String], scope: Scope<'_>) -> Result<Vec<String>, Mistake> {
     let expanded = patterns.iter().map(|pattern| scope.word(pattern));
     let patterns = expanded.collect::<Result<Vec<_>, _>>()?;
     Ignore::new(patterns.iter().map(String::as_str))?;
     Ok(patterns)
 }
 
-fn source(word: String, line: &CopyLine, checksum: Option<String>) -> Result<Source, String> {
+fn source(word: String, line: &CopyLine, checksum: Option<String>) -> Result<Source, Mistake> {
     let is_url = word.starts_with("http://") || word.starts_with("https://");
     if !is_url && !is_git_url(&word) {
         return match checksum {
-            Some(_) => Err(format!(
-                "--checksum is only for URLs, and {word} is a path; remove the flag"
-            )),
+            Some(_) => Err(Mistake::ChecksumOfPath { path: word }),
             None => Ok(Source::Path {
                 pattern: word,
                 unpack: line.unpack.unwrap_or(line.is_add),
@@ -192,7 +191,7 @@ fn source(word: String, line: &CopyLine, checksum: Option<String>) -> Result<Sou
         };
     }
     if !line.is_add {
-        return Err("COPY can't download; use ADD for a URL".to_owned());
+        return Err(Mistake::CopyOfUrl);
     }
     if is_git_url(&word) {
         let mut source = GitSource::parse(&word, checksum)?;
@@ -204,9 +203,7 @@ fn source(word: String, line: &CopyLine, checksum: Option<String>) -> Result<Sou
         hex.len() == 64 && hex.bytes().all(|digit| digit.is_ascii_hexdigit())
     };
     match checksum {
-        Some(text) if !is_sha256(&text) => Err(format!(
-            "invalid --checksum={text}; use sha256: and the 64 digits that sha256sum prints"
-        )),
+        Some(text) if !is_sha256(&text) => Err(Mistake::Checksum { text }),
         _ => Ok(Source::Url {
             url: word,
             checksum: checksum.map(|text| text.to_lowercase()),

@@ -13,6 +13,7 @@ use crate::config::Config;
 use crate::error::{Error, Lines};
 use crate::expand::Scope;
 use crate::instruction::{Instruction, Kind};
+use crate::mistake::Mistake;
 use crate::parse::{self, Dockerfile};
 use crate::step::{ImageName, Input, Plan, Stage, Step};
 use crate::url::without_password;
@@ -244,10 +245,9 @@ impl Planner<'_> {
         };
         let name = scope.word(&text.from.image).map_err(&fail)?;
         if name.is_empty() {
-            return Err(fail(format!(
-                "{} is empty; declare the variable with ARG before the first FROM, and give it a value",
-                text.from.image
-            )));
+            return Err(fail(Mistake::EmptyBase {
+                image: text.from.image.clone(),
+            }));
         }
         let platform = scope.optional(text.from.platform.as_deref());
         let platform = platform.map_err(&fail)?.filter(|text| !text.is_empty());
@@ -361,10 +361,10 @@ impl Planner<'_> {
                 state.author = Some(name.clone());
                 (format!("MAINTAINER {name}"), None)
             }
-            Kind::From(_) => return Err(fail("FROM can't be an ONBUILD trigger".to_owned())),
+            Kind::From(_) => return Err(fail(Mistake::FromAsTrigger)),
         };
         let warning = action.as_ref().and_then(actions::warning);
-        self.warnings.extend(warning.map(fail));
+        self.warnings.extend(warning.map(Error::at(lines)));
         Ok(Step {
             lines,
             text: without_password(&instruction.text),

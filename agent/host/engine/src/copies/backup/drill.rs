@@ -1,7 +1,8 @@
 //! Proves a backup by using it: starts a copy of the service's container on the restored files.
 //!
 //! That container has no network, and nothing of the host that it could write to. It runs under a
-//! lease, so it ends if this process dies, and [`Backups::remove_abandoned_drill`] removes the rest.
+//! lease, so it ends if this process dies, and [`Backups::remove_abandoned_drill`] removes the
+//! rest.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -13,6 +13,8 @@ pub(crate) mod rollout;
 use clap::Args;
 use model::ServiceSpec;
 
+use crate::failure::Failure;
+
 pub(super) use mode::{Mode, mode};
 
 /// The flags, by theme.
@@ -40,7 +42,7 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// Applies the options to a spec. The number of tasks belongs to the mode.
-    pub(super) fn apply(&self, spec: &mut ServiceSpec) -> Result<(), String> {
+    pub(super) fn apply(&self, spec: &mut ServiceSpec) -> Result<(), Failure> {
         self.process.apply(spec)?;
         self.limits.apply(spec);
         self.restart.apply(&mut spec.task.restart);

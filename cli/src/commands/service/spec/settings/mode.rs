@@ -3,6 +3,8 @@
 use clap::Args;
 use model::{Global, GlobalJob, Replicated, ReplicatedJob, ServiceMode};
 
+use crate::failure::Failure;
+
 /// Flags that both verbs have.
 #[derive(Debug, Default, Args)]
 pub(crate) struct ModeOptions {
@@ -23,19 +25,21 @@ pub(crate) enum Mode {
     GlobalJob,
 }
 
-pub(crate) fn mode(word: &str) -> Result<Mode, String> {
+pub(crate) fn mode(word: &str) -> Result<Mode, Failure> {
     match word {
         "replicated" => Ok(Mode::Replicated),
         "global" => Ok(Mode::Global),
         "replicated-job" => Ok(Mode::ReplicatedJob),
         "global-job" => Ok(Mode::GlobalJob),
-        _ => Err("use replicated, global, replicated-job or global-job".to_owned()),
+        _ => Err(Failure::new(
+            "use replicated, global, replicated-job or global-job",
+        )),
     }
 }
 
 impl ModeOptions {
     /// The mode of a new service.
-    pub(in super::super) fn make(&self, mode: Mode) -> Result<ServiceMode, String> {
+    pub(in super::super) fn make(&self, mode: Mode) -> Result<ServiceMode, Failure> {
         let mut made = match mode {
             Mode::Replicated => ServiceMode::Replicated(Replicated { replicas: 1 }),
             Mode::Global => ServiceMode::Global(Global {}),
@@ -50,16 +54,15 @@ impl ModeOptions {
     }
 
     /// The mode with the options applied.
-    pub(in super::super) fn change(&self, mode: &mut ServiceMode) -> Result<(), String> {
+    pub(in super::super) fn change(&self, mode: &mut ServiceMode) -> Result<(), Failure> {
         match (self.replicas, &mut *mode) {
             (None, _) => {}
             (Some(replicas), ServiceMode::Replicated(mode)) => mode.replicas = replicas,
             (Some(replicas), ServiceMode::ReplicatedJob(mode)) => mode.completions = replicas,
             (Some(_), ServiceMode::Global(_) | ServiceMode::GlobalJob(_)) => {
-                return Err(
-                    "--replicas can't be used with a global service, which has one task per node"
-                        .to_owned(),
-                );
+                return Err(Failure::new(
+                    "--replicas can't be used with a global service, which has one task per node",
+                ));
             }
         }
         match (self.max_concurrent, mode) {
@@ -68,9 +71,9 @@ impl ModeOptions {
                 mode.concurrent = concurrent;
                 Ok(())
             }
-            (Some(_), _) => {
-                Err("--max-concurrent can only be used with a replicated-job".to_owned())
-            }
+            (Some(_), _) => Err(Failure::new(
+                "--max-concurrent can only be used with a replicated-job",
+            )),
         }
     }
 }

@@ -7,6 +7,7 @@ use spec::security::CapabilityName;
 use spec::shell_words::split;
 
 use super::super::lists::checked;
+use crate::failure::Failure;
 
 /// Flags about the process of a task.
 #[derive(Debug, Default, Args)]
@@ -48,7 +49,7 @@ pub(crate) struct ProcessOptions {
 }
 
 impl ProcessOptions {
-    pub(super) fn apply(&self, spec: &mut ServiceSpec) -> Result<(), String> {
+    pub(super) fn apply(&self, spec: &mut ServiceSpec) -> Result<(), Failure> {
         let container = &mut spec.task.container;
         if let Some(line) = &self.entrypoint {
             container.entrypoint = Some(CommandLine {

@@ -4,6 +4,8 @@ use clap::Args;
 use model::{RestartCondition, RestartPolicy};
 use spec::duration::milliseconds;
 
+use crate::failure::Failure;
+
 /// Flags about restarts.
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Restart")]
@@ -22,12 +24,12 @@ pub(crate) struct RestartOptions {
     restart_window: Option<u64>,
 }
 
-fn condition(word: &str) -> Result<RestartCondition, String> {
+fn condition(word: &str) -> Result<RestartCondition, Failure> {
     match word {
         "any" => Ok(RestartCondition::Any),
         "on-failure" => Ok(RestartCondition::OnFailure),
         "none" => Ok(RestartCondition::None),
-        _ => Err("use any, on-failure or none".to_owned()),
+        _ => Err(Failure::new("use any, on-failure or none")),
     }
 }
 

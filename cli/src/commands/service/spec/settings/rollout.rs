@@ -5,6 +5,8 @@ use model::{FailureAction, UpdateConfig, UpdateOrder};
 use spec::duration::milliseconds;
 use spec::share::ratio;
 
+use crate::failure::Failure;
+
 /// Flags about updates.
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Updates")]
@@ -123,28 +125,28 @@ impl ConfigChanges {
     }
 }
 
-fn action(word: &str) -> Result<FailureAction, String> {
+fn action(word: &str) -> Result<FailureAction, Failure> {
     match word {
         "pause" => Ok(FailureAction::Pause),
         "continue" => Ok(FailureAction::Continue),
         "rollback" => Ok(FailureAction::Rollback),
-        _ => Err("use pause, continue or rollback".to_owned()),
+        _ => Err(Failure::new("use pause, continue or rollback")),
     }
 }
 
-fn action_of_rollback(word: &str) -> Result<FailureAction, String> {
+fn action_of_rollback(word: &str) -> Result<FailureAction, Failure> {
     match action(word) {
-        Ok(FailureAction::Rollback) | Err(_) => Err("use pause or continue".to_owned()),
+        Ok(FailureAction::Rollback) | Err(_) => Err(Failure::new("use pause or continue")),
         action => action,
     }
 }
 
-fn order(word: &str) -> Result<UpdateOrder, String> {
+fn order(word: &str) -> Result<UpdateOrder, Failure> {
     match word {
         "auto" => Ok(UpdateOrder::Auto),
         "start-first" => Ok(UpdateOrder::StartFirst),
         "stop-first" => Ok(UpdateOrder::StopFirst),
-        _ => Err("use start-first, stop-first or auto".to_owned()),
+        _ => Err(Failure::new("use start-first, stop-first or auto")),
     }
 }
 

@@ -28,7 +28,11 @@ fn an_external_volume_must_exist() {
     spec.task.container.mounts[0].external = true;
     let shop = stack("shop", vec![spec]);
     let refusal = world.deploy(&shop).unwrap_err();
-    assert!(refusal.contains("no node has the external volume `precious`"));
+    assert!(
+        refusal
+            .to_string()
+            .contains("no node has the external volume `precious`")
+    );
     world.create_data("n2", "precious");
     world.deploy(&shop).unwrap();
     world.run_for(LONG_MS);
@@ -111,7 +115,10 @@ fn a_new_path_is_refused_while_a_node_that_may_have_it_is_down() {
     world.crash_node("n2");
     world.run_for(LONG_MS);
     let refusal = world.create(db("/srv/pg")).unwrap_err();
-    assert!(refusal.contains("n2 doesn't answer"), "{refusal}");
+    assert!(
+        refusal.to_string().contains("n2 doesn't answer"),
+        "{refusal}"
+    );
     start(&mut world, where_(db("/srv/pg"), "node.hostname != n2"));
     assert_eq!(nodes_of(&world, "db"), ["n1"]);
 }
@@ -124,5 +131,5 @@ fn a_global_service_is_not_constrained_away_from_its_data() {
     let refusal = world
         .create(where_(spec, "node.hostname == n3"))
         .unwrap_err();
-    assert!(refusal.contains("is on n2"), "{refusal}");
+    assert!(refusal.to_string().contains("is on n2"), "{refusal}");
 }

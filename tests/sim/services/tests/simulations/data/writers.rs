@@ -52,7 +52,9 @@ fn a_volume_goes_from_one_service_to_the_next_without_an_overlap() {
 
     let refusal = world.deploy(&file(&["renamed+"], false)).unwrap_err();
     assert!(
-        refusal.contains("service s_db of stack s writes to it"),
+        refusal
+            .to_string()
+            .contains("service s_db of stack s writes to it"),
         "{refusal}"
     );
     deploy_apart(&mut world, &file(&["renamed+"], true), "s_db", "s_renamed");
