@@ -422,7 +422,7 @@ impl Run<'_> {
                 return Err(Error::Paused(paused.name().to_owned()));
             }
             if Site::is_served(&service.spec)
-                && let Some(problem) = runner.engine.sites().sync("")?.into_iter().find(|problem| {
+                && let Some(problem) = runner.engine.sites().sync()?.into_iter().find(|problem| {
                     problem.kind == diagnosis::Kind::Site
                         && problem.concerns(&site::name(self.project, service))
                 })

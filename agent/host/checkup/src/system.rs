@@ -75,7 +75,7 @@ fn backups(engine: &Engine, containers: &[Container]) -> engine::Result<Vec<Prob
 fn sites(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
     let has_site = |container: &Container| container.record.spec.http.is_some();
     let found = if containers.iter().any(|one| has_site(one) && one.is_alive()) {
-        engine.sites().sync("")
+        engine.sites().sync()
     } else {
         engine.sites().problems()
     };

@@ -96,7 +96,7 @@ impl Sites<'_> {
     /// Brings the ingress up to date if one should run, and returns its problems.
     pub fn problems(&self) -> Result<Vec<Problem>> {
         if self.socket().exists() {
-            self.sync("")
+            self.sync()
         } else {
             Ok(Vec::new())
         }
@@ -119,7 +119,7 @@ impl Sites<'_> {
     pub(crate) fn revive(&self) -> Result<()> {
         let socket = self.socket();
         if socket.exists() && !sys::lock::is_held(&socket.with_extension("lock")).unwrap_or(true) {
-            self.sync("")?;
+            self.sync()?;
         }
         Ok(())
     }
@@ -130,23 +130,28 @@ impl Sites<'_> {
             .spec
             .http
             .as_ref()
-            .map_or(Ok(()), |_| self.sync("").map(drop))
+            .map_or(Ok(()), |_| self.sync().map(drop))
     }
 
     /// Lets the requests to a container end before it stops. It must stop even if that fails;
     /// [`Sites::problems`] reports an ingress that doesn't answer.
     pub(crate) fn leave(&self, record: &Record) {
         if record.spec.http.is_some() {
-            let _ = self.sync(&record.id);
+            let _ = self.call(Some(&record.id));
         }
     }
 
-    /// Starts the controller if none runs, and calls it: see [`Sites::socket`].
-    pub fn sync(&self, leaving: &str) -> Result<Vec<Problem>> {
+    /// Brings the ingress up to date, and returns its problems. Starts the controller if none runs.
+    pub fn sync(&self) -> Result<Vec<Problem>> {
+        self.call(None)
+    }
+
+    /// Calls the controller. `leaving` is the ID of a container that is about to stop.
+    fn call(&self, leaving: Option<&str>) -> Result<Vec<Problem>> {
         let ask = || -> io::Result<Vec<Problem>> {
             let mut stream = UnixStream::connect(self.socket())?;
             stream.set_read_timeout(Some(TIMEOUT))?;
-            writeln!(stream, "{leaving}")?;
+            writeln!(stream, "{}", leaving.unwrap_or_default())?;
             let replies: Vec<Reply> = serde_json::from_reader(BufReader::new(stream))?;
             Ok(replies.into_iter().map(Problem::from).collect())
         };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use diagnosis::{Kind, Problem};
@@ -13,12 +13,13 @@ use model::site::{Issuer, SiteKeys};
 use model::{SiteCertificate, http};
 use sys::lock::Lock;
 use sys::{background, files};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::AsyncReadExt;
+use tokio::net::UnixListener;
 use tokio::net::unix::pipe;
-use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
+use crate::call::Call;
 use crate::error::Error;
 use crate::requests::SiteRequests;
 use crate::services::{self, Run};
@@ -29,10 +30,6 @@ use crate::trial;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The ports are released when all containers have been stopped for so long.
 const IDLE: Duration = Duration::from_secs(60);
-/// How long a container that is about to stop gets for its requests. After that, it is up to the
-/// container to finish them.
-const DRAIN: Duration = Duration::from_secs(2);
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs the controller [in the background](sys::background), unless another one runs.
 ///
@@ -61,7 +58,7 @@ pub fn serve(engine: &Engine) -> Result<(), Error> {
             certificates: acme::State::default(),
             leaving: BTreeSet::new(),
             is_stale: true,
-            active: None,
+            last_active: None,
             requests: SiteRequests::new(),
         };
         tokio::select! {
@@ -117,19 +114,21 @@ struct Controller<'a> {
     shared: &'a Shared<'a>,
     /// The proxy, and the configuration that it has.
     served: Option<(Client, Config)>,
+    /// The runs that are about to stop, and get no new requests.
     leaving: BTreeSet<Run>,
     /// The certificates as they were last read. Routes must follow the containers even if their
     /// file is damaged.
     certificates: acme::State,
     /// Whether the containers have to be read again.
     is_stale: bool,
-    /// When one of them was last seen running.
-    active: Option<Instant>,
+    /// When a container was last seen running.
+    last_active: Option<Instant>,
     requests: SiteRequests,
 }
 
 impl Controller<'_> {
-    /// Returns a pidfd of the proxy, which is finishing its requests.
+    /// Follows the containers until none needs the ingress. Returns a pidfd of the proxy, which is
+    /// finishing its requests.
     async fn run(mut self, listener: UnixListener) -> Result<Option<OwnedFd>, Error> {
         let engine = self.shared.engine;
         let mut events = engine.events(false)?;
@@ -138,44 +137,39 @@ impl Controller<'_> {
             pipe::Receiver::from_owned_fd_unchecked(events.as_fd().try_clone_to_owned()?)?;
         background::ready(background::nowhere()?)?;
         loop {
-            let mut caller = tokio::select! {
+            let caller = tokio::select! {
                 accepted = listener.accept() => Some(accepted?.0),
                 read = news.read(&mut notifications) => read.map(|_| None)?,
                 () = sleep(INTERVAL) => None,
             };
-            self.is_stale |= caller.is_some()
-                || events
-                    .read::<Event>()?
-                    .iter()
-                    .any(|event| matches!(event.kind, EventKind::Container | EventKind::Network));
-            let mut leaving = String::new();
-            if let Some(stream) = &mut caller {
-                // A caller that is gone needs no drain.
-                let _ = timeout(DRAIN, BufReader::new(stream).read_line(&mut leaving)).await;
+            let call = match caller {
+                Some(stream) => Some(Call::read(stream).await),
+                None => None,
+            };
+            if call.is_some() || events.read::<Event>()?.iter().any(affects_sites) {
+                self.is_stale = true;
             }
-            let read = self.read_containers(leaving.trim());
-            if read.is_ok() && self.active.is_none_or(|at| at.elapsed() > IDLE) {
-                let proxy = self.close().await?;
-                reply(caller, Vec::new()).await;
-                return Ok(proxy);
-            }
-            let problems = async {
-                read?;
-                self.reconcile().await
-            }
-            .await
-            .unwrap_or_else(|error| self.of_all(&sys::error::chain(&error)));
+            let leaving = call.as_ref().and_then(|call| call.leaving.as_deref());
+            let outcome = match self.read_containers(leaving) {
+                Ok(()) if self.is_idle() => return self.finish(call).await,
+                Ok(()) => self.reconcile().await,
+                Err(error) => Err(error),
+            };
+            let problems = outcome.unwrap_or_else(|error| self.of_all(&sys::error::chain(&error)));
             self.shared.applied.send_replace(());
-            let socket = proxy_socket(self.shared.engine);
-            tokio::spawn(async move {
-                // A proxy that doesn't answer has no requests to wait for.
-                let _ = timeout(DRAIN, drain(&socket, leaving.trim())).await;
-                reply(caller, problems).await;
-            });
+            if let Some(call) = call {
+                tokio::spawn(call.drain_and_reply(proxy_socket(engine), problems));
+            }
         }
     }
 
-    fn read_containers(&mut self, leaving: &str) -> Result<(), Error> {
+    /// Whether no container has needed the ingress for [`IDLE`], or none is left.
+    fn is_idle(&self) -> bool {
+        self.last_active.is_none_or(|at| at.elapsed() > IDLE)
+    }
+
+    /// Reads the containers again if they may have changed, and notes that one is `leaving`.
+    fn read_containers(&mut self, leaving: Option<&str>) -> Result<(), Error> {
         let mut has_trial = false;
         if self.is_stale {
             let mut containers = services::containers(self.shared.engine)?;
@@ -190,30 +184,29 @@ impl Controller<'_> {
         }
         let containers = self.shared.containers.borrow();
         // A trial, and the pause for a snapshot, end without an event.
-        self.is_stale = has_trial
-            || containers
-                .iter()
-                .any(|container| container.state.status == Status::Paused);
+        let is_paused = |container: &Container| container.state.status == Status::Paused;
+        self.is_stale = has_trial || containers.iter().any(is_paused);
         self.leaving = containers
             .iter()
             .map(services::run_of)
-            .filter(|run| run.0 == leaving || self.leaving.contains(run))
+            .filter(|run| leaving == Some(&run.container_id) || self.leaving.contains(run))
             .collect();
         if containers.is_empty() {
-            self.active = None;
+            self.last_active = None;
         } else if containers.iter().any(Container::is_active) {
-            self.active = Some(Instant::now());
+            self.last_active = Some(Instant::now());
         }
         Ok(())
     }
 
+    /// Returns the same problem for every site.
     fn of_all(&self, text: &str) -> Vec<Problem> {
         services::sites(&self.shared.containers.borrow())
             .map(|site| problem(&site.service, text))
             .collect()
     }
 
-    /// The configuration, and its problems.
+    /// Returns the configuration that the proxy should have, and its problems.
     fn plan(&mut self) -> (Config, Vec<Problem>) {
         let containers = self.shared.containers.borrow();
         let mut config = Config::default();
@@ -259,27 +252,8 @@ impl Controller<'_> {
     async fn reconcile(&mut self) -> Result<Vec<Problem>, Error> {
         let (config, mut problems) = self.plan();
         let unserved = self.apply(&config).await?;
-        let mut open = BTreeSet::new();
-        for listener in &config.listeners {
-            let own = unserved
-                .iter()
-                .filter(|failure| failure.port.is_none_or(|port| port == listener.port));
-            // The firewall must not be opened for another program that has the port.
-            open.extend(
-                own.clone()
-                    .all(|failure| failure.port.is_none() || failure.service.is_some())
-                    .then_some(listener.port),
-            );
-            for failure in own {
-                let routes = listener.routes.iter().filter(|route| {
-                    failure
-                        .service
-                        .as_ref()
-                        .is_none_or(|name| *name == route.service)
-                });
-                problems.extend(routes.map(|route| problem(&route.service, &failure.text)));
-            }
-        }
+        problems.extend(problems_of_routes(&config, &unserved));
+        let open = ports_to_open(&config, &unserved);
         self.shared.engine.sites().open_ports(&open)?;
         let mut seen = BTreeSet::new();
         problems.retain(|problem| seen.insert((problem.subject.clone(), problem.cause.clone())));
@@ -311,7 +285,8 @@ impl Controller<'_> {
         Ok(problems)
     }
 
-    async fn close(&self) -> Result<Option<OwnedFd>, Error> {
+    /// Stops the proxy, closes its ports, and answers the last call.
+    async fn finish(&self, call: Option<Call>) -> Result<Option<OwnedFd>, Error> {
         let mut proxy = None;
         if let Ok(mut client) = Client::connect(&proxy_socket(self.shared.engine)).await {
             client.apply(&Config::default()).await?;
@@ -320,6 +295,9 @@ impl Controller<'_> {
         }
         self.shared.engine.sites().open_ports(&BTreeSet::new())?;
         files::remove(&self.shared.engine.sites().socket())?;
+        if let Some(call) = call {
+            call.reply(&[]).await;
+        }
         Ok(proxy)
     }
 }
@@ -329,30 +307,37 @@ pub(crate) fn proxy_socket(engine: &Engine) -> PathBuf {
     engine.sites().socket().with_file_name("ingress.sock")
 }
 
-/// Waits until a container has no requests.
-async fn drain(socket: &Path, id: &str) -> ingress::Result<()> {
-    if id.is_empty() {
-        return Ok(());
-    }
-    let mut client = Client::connect(socket).await?;
-    while client
-        .stats()
-        .await?
-        .services
-        .iter()
-        .flat_map(|service| &service.backends)
-        .any(|backend| id.starts_with(&backend.id) && backend.in_flight > 0)
-    {
-        sleep(POLL_INTERVAL).await;
-    }
-    Ok(())
+fn affects_sites(event: &Event) -> bool {
+    matches!(event.kind, EventKind::Container | EventKind::Network)
 }
 
-async fn reply(caller: Option<UnixStream>, problems: Vec<Problem>) {
-    if let (Some(mut stream), Ok(text)) = (caller, serde_json::to_vec(&problems)) {
-        // The caller may be gone.
-        let _ = stream.write_all(&text).await;
+/// Returns the ports on which the proxy listens. The firewall must not be opened for another
+/// program that has one of them.
+fn ports_to_open(config: &Config, unserved: &[ingress::Problem]) -> BTreeSet<u16> {
+    let is_unbound = |port: u16| {
+        let mut failures = unserved.iter();
+        failures.any(|failure| failure.port == Some(port) && failure.service.is_none())
+    };
+    let ports = config.listeners.iter().map(|listener| listener.port);
+    ports.filter(|port| !is_unbound(*port)).collect()
+}
+
+/// Returns each failure of the proxy as a problem of the sites that it concerns. A failure that
+/// names no port or no service concerns all of them.
+fn problems_of_routes(config: &Config, unserved: &[ingress::Problem]) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for listener in &config.listeners {
+        for failure in unserved {
+            if failure.port.is_some_and(|port| port != listener.port) {
+                continue;
+            }
+            let services = listener.routes.iter().map(|route| &route.service);
+            let concerned =
+                services.filter(|name| failure.service.as_ref().is_none_or(|only| only == *name));
+            problems.extend(concerned.map(|name| problem(name, &failure.text)));
+        }
     }
+    problems
 }
 
 fn problem(service: &str, cause: &str) -> Problem {

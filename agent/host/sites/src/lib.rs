@@ -6,6 +6,7 @@
 //! computes the configuration of `mini-ingress` from the containers' records, keeps that process
 //! running, and renews certificates. Both end when no such container is left.
 
+mod call;
 mod controller;
 mod error;
 mod requests;

@@ -12,11 +12,18 @@ use sys::lock::Lock;
 
 use crate::error::Error;
 
-/// One run of a container: its ID and its start.
-pub(crate) type Run = (String, Option<Timestamp>);
+/// One run of a container. A container that is started again has a new one.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Run {
+    pub(crate) container_id: String,
+    started_at: Option<Timestamp>,
+}
 
 pub(crate) fn run_of(container: &Container) -> Run {
-    (container.id().to_owned(), container.state.started_at)
+    Run {
+        container_id: container.id().to_owned(),
+        started_at: container.state.started_at,
+    }
 }
 
 /// The containers that have a site.

@@ -27,7 +27,7 @@ impl Trial {
     /// The container is gone, or the ingress can't be configured.
     pub fn begin(engine: &Engine, id: &str) -> Result<Trial, Error> {
         let lock = Lock::wait(sys::lock::open(&engine.sites().trial_lock(id))?)?;
-        engine.sites().sync("")?;
+        engine.sites().sync()?;
         Ok(Trial { _lock: lock })
     }
 }
