@@ -11,6 +11,7 @@
 //! ```
 
 mod check;
+mod places;
 
 use std::cell::OnceCell;
 use std::fs::{self, File};
@@ -22,7 +23,7 @@ use compose::{Project, Service};
 use engine::Engine;
 use model::MountKind;
 use project::Event;
-use remote::binds::{binds, is_relative, overlap};
+use remote::binds::binds;
 use remote::tree::{self, Listing};
 use remote::{Caller, Link};
 use rustix::fs::{CWD, RenameFlags, renameat_with, syncfs};
@@ -34,6 +35,7 @@ use super::source::report;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
+use places::{Mounts, Sources, Tree};
 
 const VERSIONS: &str = "versions";
 const LATEST: &str = "latest";
@@ -63,6 +65,13 @@ struct Upload {
     wanted: Listing,
 }
 
+/// What containers may do with a copy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Read,
+    Write,
+}
+
 impl Uploads {
     /// Replaces the caller's paths in a project by those of their copies.
     pub(super) fn plan(
@@ -85,19 +94,14 @@ impl Uploads {
             return Ok(uploads);
         };
         inline_files(project, caller)?;
-        let name_of = |source: &str| {
-            let written = project
-                .bind_sources
-                .get(source)
-                .map_or(source, String::as_str);
-            refuse_ambiguous(&project.directory, written, caller).map(|()| {
-                copy_name(&project.directory, Path::new(source))
-                    .filter(|_| !written.starts_with('/'))
-            })
+        let sources = Sources {
+            directory: &project.directory,
+            as_written: &project.bind_sources,
+            caller,
         };
         for volume in &project.volumes {
             if let Some(device) = volume.spec.options.host_directory()
-                && name_of(device)?.is_some()
+                && sources.sent(device)?.is_some()
             {
                 caller.require_same_machine(
                     &format!("the relative `device` of volume {}", volume.key),
@@ -105,62 +109,44 @@ impl Uploads {
                 )?;
             }
         }
-        let everything = args.with_all_profiles()?;
-        let mut relative = Vec::new();
-        let mut writable = Vec::new();
-        for mount in binds(&everything.services) {
-            let source = Path::new(&mount.source);
-            let name = copy_name(&project.directory, source)
-                .filter(|_| is_relative(&everything, &mount.source));
-            let place = name
-                .as_ref()
-                .map_or(source.into(), |name| uploads.base.join(name));
-            relative.extend(name.map(|name| (source, name)));
-            if place.starts_with(&uploads.base) {
-                writable.extend((!mount.read_only).then(|| place.clone()));
-                uploads.places.push(place);
-            }
-        }
+        // Where a tree lies must not depend on the profiles that are active.
+        let all = Mounts::of(
+            &args.with_all_profiles()?,
+            &project.directory,
+            &uploads.base,
+        );
         let mounts = project
             .services
             .iter_mut()
             .flat_map(|service| &mut service.spec.task.container.mounts);
         for mount in mounts.filter(|mount| mount.kind() == MountKind::Bind) {
-            if let Some(name) = name_of(&mount.source)? {
-                let source = Path::new(&mount.source);
-                let mut copy = uploads.base.join(&name);
-                if !mount.read_only || writable.iter().any(|other| overlap(other, &copy)) {
-                    // What is inside another mount is sent as part of that.
-                    let outermost = relative
-                        .iter()
-                        .filter(|(_, other)| name.starts_with(other))
-                        .min();
-                    let (source, name) = outermost.cloned().unwrap_or((source, name));
-                    uploads.add(link, source, name, true)?;
-                } else {
-                    copy = uploads.add(link, source, name, false)?;
-                }
-                mount.source = copy.display().to_string();
-            }
+            let Some(tree) = sources.sent(&mount.source)? else {
+                continue;
+            };
+            let place = uploads.base.join(&tree.name);
+            let copy = if mount.read_only && !all.is_written(&place) {
+                uploads.add(link, tree, Access::Read)?
+            } else {
+                // What is inside another mount is sent as part of that.
+                uploads.add(link, all.outermost(tree), Access::Write)?;
+                place
+            };
+            mount.source = copy.display().to_string();
         }
+        uploads.places = all.places;
         Ok(uploads)
     }
 
-    /// Returns the path of the copy.
-    fn add(
-        &mut self,
-        link: &Link,
-        source: &Path,
-        mut name: PathBuf,
-        is_written: bool,
-    ) -> io::Result<PathBuf> {
+    /// Adds a tree to those that are sent, and returns the path of its copy.
+    fn add(&mut self, link: &Link, tree: Tree, access: Access) -> io::Result<PathBuf> {
+        let Tree { source, mut name } = tree;
         if let Some(known) = self.trees.iter().find(|tree| tree.source == source) {
             return Ok(self.base.join(&known.name));
         }
-        let wanted = link.list(source, Vec::new())?;
+        let wanted = link.list(&source, Vec::new())?;
         let mut latest = None;
         let writable_name = name.clone();
-        if !is_written {
+        if access == Access::Read {
             let content: Vec<_> = wanted
                 .iter()
                 .map(|(path, entry)| (path, entry.identity()))
@@ -170,7 +156,7 @@ impl Uploads {
         }
         let copy = self.base.join(&name);
         self.trees.push(Upload {
-            source: source.to_owned(),
+            source,
             name,
             writable_name,
             latest,
@@ -335,57 +321,4 @@ fn inline_files(project: &mut Project, caller: &Caller) -> Result<(), Failure> {
         caller.inline_seccomp(&mut service.spec.task.container.security_opt)?;
     }
     Ok(())
-}
-
-/// Refuses `~/data`, and `$HOME/data` or `$PWD/data` unless the server has that path too.
-fn refuse_ambiguous(project: &Path, written: &str, caller: &Caller) -> Result<(), Failure> {
-    let path = Path::new(written);
-    let home = caller.variable("HOME").map(PathBuf::from);
-    let mut callers = home
-        .iter()
-        .map(PathBuf::as_path)
-        .chain([project])
-        .filter(|path| path.parent().is_some());
-    if written.starts_with('~')
-        || (callers.any(|root| path.starts_with(root)) && !path.try_exists()?)
-    {
-        return Err(Failure::new(format!(
-            "the bind mount {written} could mean your machine or the server; use a relative path for files to send, or an absolute path that exists on the server"
-        )));
-    }
-    Ok(())
-}
-
-/// The place for a source below the base. It is the same for every checkout of the project.
-fn copy_name(project: &Path, source: &Path) -> Option<PathBuf> {
-    project.ancestors().enumerate().find_map(|(levels, top)| {
-        let name = if levels == 0 {
-            "files".to_owned()
-        } else {
-            format!("parent-{levels}")
-        };
-        Some(tree::below(
-            Path::new(&name),
-            source.strip_prefix(top).ok()?,
-        ))
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_copy_is_named_by_its_place_in_the_project() {
-        for (source, name) in [
-            ("/me/shop", "files"),
-            ("/me/shop/conf/a", "files/conf/a"),
-            ("/me/conf", "parent-1/conf"),
-        ] {
-            assert_eq!(
-                copy_name(Path::new("/me/shop"), Path::new(source)),
-                Some(name.into())
-            );
-        }
-    }
 }
