@@ -1,8 +1,10 @@
 //! Receives an image that is pushed to this manager's host, and adds it to the cluster.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use api::metadata::PushCheck;
+use api::retry::is_outcome_unknown;
 use api::v1::image_upload_server::{ImageUpload, ImageUploadServer};
 use api::v1::{Layers, UploadReply, UploadRequest};
 use engine::{Digest, Engine, Reference};
@@ -11,6 +13,10 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::state::{Distribution, store_failed};
+
+/// How long a push waits for this node to find the leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Distribution {
     /// The service behind `minictl push --cluster`. The manager that serves it checks who calls.
@@ -36,6 +42,26 @@ impl Distribution {
         let (received, loaded) = tokio::join!(receiving, loading);
         received?;
         loaded.map_err(store_failed)
+    }
+
+    /// Tells the leader about an image. Right after an election, this node's session may still be
+    /// that with the former leader, so it tries again for a while.
+    async fn add_to_cluster(&self, image: ClusterImage) -> Result<(), Status> {
+        let began = Instant::now();
+        loop {
+            let added = async { self.link()?.leader.add_image(image.clone()).await };
+            match added.await {
+                Ok(_) => return Ok(()),
+                Err(status) if !is_outcome_unknown(&status) => return Err(status),
+                Err(status) if began.elapsed() > LEADER_TIMEOUT => {
+                    let why = status.message();
+                    return Err(Status::unavailable(format!(
+                        "the leader can't be reached: {why}; see `minictl cluster status`, and push again"
+                    )));
+                }
+                Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
+            }
+        }
     }
 }
 
@@ -78,7 +104,7 @@ impl ImageUpload for Uploads {
         let image = self.0.blocking(move |engine| keep(engine, id, &manifest));
         let image = image.await.map_err(store_failed)?;
         self.0.changed.notify_one();
-        self.0.link()?.leader.add_image(image).await?;
+        self.0.add_to_cluster(image).await?;
         Ok(Response::new(UploadReply {}))
     }
 }
