@@ -61,6 +61,8 @@ withPage(async (page, step) => {
     await eventually("closing the shell hangs up", () => !sleeps());
     await page.keyboard.press("Escape");
     await shows(page, "#headline", "3 of 3 tasks");
+    // A deployment that is replaced before its site has been watched is no target for a rollback.
+    await eventually("the deployment has succeeded", () => minictl("stack history shop --format {{.Status}}").includes("running"));
   });
 
   await step("an update under load is seen from the first box to the last", async () => {
