@@ -6,8 +6,8 @@ use std::fmt;
 use std::io::{self, IsTerminal};
 
 use console::{print_error, warn};
+use spec::moment::InvalidTime;
 use sys::error::chain;
-use times::moment::InvalidTime;
 
 /// Why a verb failed.
 #[derive(Debug, PartialEq, Eq)]

@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod age;
 pub mod backup;
 pub mod container;
 pub mod copy;
@@ -23,6 +24,7 @@ pub mod health;
 pub mod limit;
 pub mod log;
 pub mod mode;
+pub mod moment;
 pub mod mount;
 pub mod network;
 pub mod network_driver;

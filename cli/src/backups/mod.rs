@@ -4,7 +4,7 @@ pub(crate) mod listing;
 pub(crate) mod outcome;
 
 use clap::builder::NonEmptyStringValueParser;
-use jiff::Timestamp;
+use jiff::Zoned;
 use spec::backup::{Consent, LATEST, Wanted};
 
 use crate::failure::Failure;
@@ -56,6 +56,6 @@ impl ChoiceArgs {
 fn instant(text: &str) -> Result<i64, Failure> {
     match text {
         "latest" => Ok(LATEST),
-        _ => Ok(parse_moment(text, Timestamp::now())?.as_second() * 1000 + 999),
+        _ => Ok(parse_moment(text, &Zoned::now())?.as_second() * 1000 + 999),
     }
 }

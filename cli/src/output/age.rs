@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+pub(crate) use spec::age::{ago, words};
 use spec::duration::Span;
-pub(crate) use times::age::{ago, words};
-pub(crate) use times::moment::parse_moment;
+pub(crate) use spec::moment::parse_moment;
 
 /// Milliseconds since 1970 as RFC 3339; empty for 0, which means never.
 pub(crate) fn moment_of(ms: i64) -> String {

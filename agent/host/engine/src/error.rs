@@ -43,7 +43,7 @@ pub enum Error {
     Filter(#[from] spec::filter::FilterError),
     /// A time can't be read.
     #[error(transparent)]
-    Time(#[from] times::moment::InvalidTime),
+    Time(#[from] spec::moment::InvalidTime),
     /// No such container, volume, ...
     #[error("no such {what}: {name}")]
     NotFound {

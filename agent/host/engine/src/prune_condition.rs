@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use images::Image;
-use jiff::Timestamp;
+use jiff::{Timestamp, Zoned};
 use spec::filter::{Filter, has_label};
-use times::moment::parse_moment;
+use spec::moment::parse_moment;
 
 use crate::error::{Error, Result};
 
@@ -26,7 +26,7 @@ impl PruneCondition {
     ///
     /// # Errors
     /// A filter is in doubt. A label without a key usually comes from a variable that is not set.
-    pub fn parse_all(filters: &[Filter], now: Timestamp) -> Result<Vec<Self>> {
+    pub fn parse_all(filters: &[Filter], now: &Zoned) -> Result<Vec<Self>> {
         let until = spec::filter::only(filters, &["until"])?
             .map(|text| parse_moment(text, now))
             .transpose()?;

@@ -47,8 +47,10 @@ impl Repositories for HostRepositories {
 
     async fn run(&self, repository: Repository, action: Action) -> Outcome {
         let job = Job { repository, action };
-        self.blocking(move |engine, cancellation| engine.backups().run_job_here(&job, cancellation))
-            .await
+        self.blocking(move |engine, cancellation| {
+            engine.backups().run_job_without_volume(&job, cancellation)
+        })
+        .await
     }
 }
 
@@ -125,7 +127,7 @@ fn save(
     });
     let mut report = engine
         .backups()
-        .run_job_here(&Job { repository, action }, cancellation)?;
+        .run_job_without_volume(&Job { repository, action }, cancellation)?;
     report.warnings.extend(warnings);
     Ok(report)
 }
@@ -145,7 +147,7 @@ fn restore(
     });
     let mut report = engine
         .backups()
-        .run_job_here(&Job { repository, action }, cancellation)?;
+        .run_job_without_volume(&Job { repository, action }, cancellation)?;
     let path = memory.path.join(DATA).join(STATE);
     let content = fs::read(&path).map_err(at(&path)).map_err(failed)?;
     let state = backup::read(&content.into()).map_err(failed)?;

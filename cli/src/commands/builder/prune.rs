@@ -1,7 +1,7 @@
 //! `minictl builder prune`: removes items from the build cache.
 
 use builder::PruneSpec;
-use jiff::Timestamp;
+use jiff::Zoned;
 use spec::units::decimal;
 
 use crate::arguments::builder::PruneArgs;
@@ -18,7 +18,7 @@ pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
     };
     let keys = ["until", "unused-for"];
     if let Some(until) = filter::only(&filter::parse_all(&args.filter, &keys)?, &keys)? {
-        let until = age::parse_moment(until, Timestamp::now())?;
+        let until = age::parse_moment(until, &Zoned::now())?;
         spec.until = Some(until.into());
     }
     let warning = if args.all {

@@ -3,7 +3,7 @@
 use std::io::{self, BufWriter, Write};
 
 use engine::{LogEntry, LogOptions, LogStream};
-use jiff::Timestamp;
+use jiff::Zoned;
 
 use super::suggest::explain;
 use crate::arguments::container::information::{LogArgs, LogsArgs};
@@ -13,8 +13,10 @@ use crate::output::age::parse_moment;
 
 impl LogArgs {
     pub(crate) fn options(&self) -> Result<LogOptions, Failure> {
-        let now = Timestamp::now();
-        let moment = |text: Option<&String>| text.map(|text| parse_moment(text, now)).transpose();
+        let moment = |text: Option<&String>| {
+            text.map(|text| parse_moment(text, &Zoned::now()))
+                .transpose()
+        };
         Ok(LogOptions {
             follow: self.follow,
             tail: tail(&self.tail)?,

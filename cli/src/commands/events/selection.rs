@@ -1,7 +1,7 @@
 //! Which events are shown: `--filter`, `--since` and `--until`. Pure.
 
 use engine::docker::event;
-use jiff::Timestamp;
+use jiff::{Timestamp, Zoned};
 use serde_json::Value;
 
 use crate::failure::Failure;
@@ -40,7 +40,7 @@ impl Selection {
         filters: &[String],
         since: Option<&str>,
         until: Option<&str>,
-        now: Timestamp,
+        now: &Zoned,
     ) -> Result<Selection, Failure> {
         let moment = |text: Option<&str>| text.map(|text| parse_moment(text, now)).transpose();
         let number = since.and_then(|text| text.parse().ok());
@@ -97,8 +97,7 @@ mod tests {
 
     fn parse(filters: &str, since: Option<&str>) -> Result<Selection, String> {
         let filters: Vec<String> = filters.split_whitespace().map(str::to_owned).collect();
-        Selection::parse(&filters, since, None, Timestamp::UNIX_EPOCH)
-            .map_err(Failure::into_message)
+        Selection::parse(&filters, since, None, &Zoned::default()).map_err(Failure::into_message)
     }
 
     #[test]

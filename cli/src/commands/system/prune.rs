@@ -1,7 +1,7 @@
 //! `minictl system prune`: removes unused objects.
 
 use engine::{Engine, PruneCondition, PruneReport, PruneSpec};
-use jiff::Timestamp;
+use jiff::Zoned;
 use spec::units::decimal;
 
 use crate::arguments::system::PruneArgs;
@@ -42,17 +42,14 @@ pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
         volumes: args.volumes,
         images: true,
         all_images: args.all,
-        conditions: conditions(&args.filters, Timestamp::now())?,
+        conditions: conditions(&args.filters, &Zoned::now())?,
         ..PruneSpec::default()
     };
     carry_out(&spec, args.force, &warning, invocation)
 }
 
 /// Reads the filters `until`, `label` and `label!`, and refuses others.
-pub(crate) fn conditions(
-    filters: &[String],
-    now: Timestamp,
-) -> engine::Result<Vec<PruneCondition>> {
+pub(crate) fn conditions(filters: &[String], now: &Zoned) -> engine::Result<Vec<PruneCondition>> {
     let filters = filter::parse_all(filters, &["until", "label", "label!"])?;
     PruneCondition::parse_all(&filters, now)
 }

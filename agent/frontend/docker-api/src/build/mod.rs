@@ -8,10 +8,10 @@ use std::fs::File;
 use std::io;
 
 use builder::{PruneSpec, Source};
-use engine::docker::moment::parse_moment;
 use http::Method;
-use jiff::Timestamp;
+use jiff::Zoned;
 use serde_json::json;
+use spec::moment::parse_moment;
 
 use crate::error::{ApiError, Result};
 use crate::http::{Call, Response, Route, hijack, response};
@@ -96,7 +96,7 @@ async fn prune(call: Call) -> Result<Response> {
     let keys = ["until", "unused-for"];
     let filters = call.query.filters(&keys)?;
     if let Some(until) = spec::filter::only(&filters, &keys).map_err(ApiError::invalid)? {
-        let until = parse_moment(until, Timestamp::now()).map_err(ApiError::invalid)?;
+        let until = parse_moment(until, &Zoned::now()).map_err(ApiError::invalid)?;
         spec.until = Some(until.into());
     }
     let report = call.blocking(move |engine, _| Ok(builder::prune(engine, &spec)?));

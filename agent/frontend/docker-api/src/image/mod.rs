@@ -9,7 +9,7 @@ use std::io::Write;
 
 use engine::{ImagePrune, PruneCondition, Reference, Removed};
 use http::{Method, StatusCode};
-use jiff::Timestamp;
+use jiff::Zoned;
 use serde_json::{Value, json};
 use spec::filter::switch;
 
@@ -96,7 +96,7 @@ async fn prune(call: Call) -> Result<Response> {
         .query
         .filters(&["dangling", "until", "label", "label!"])?;
     let all = switch(&filters, "dangling")? == Some(false);
-    let conditions = PruneCondition::parse_all(&filters, Timestamp::now())?;
+    let conditions = PruneCondition::parse_all(&filters, &Zoned::now())?;
     let report = call.blocking(move |engine, _| {
         Ok(engine.images().prune(&ImagePrune {
             all,

@@ -5,7 +5,7 @@ mod info;
 
 use engine::{PruneCondition, PruneSpec};
 use http::Method;
-use jiff::Timestamp;
+use jiff::Zoned;
 use serde_json::json;
 
 use crate::error::Result;
@@ -23,7 +23,7 @@ async fn prune_containers(call: Call) -> Result<Response> {
     let filters = call.query.filters(&["until", "label", "label!"])?;
     let spec = PruneSpec {
         containers: true,
-        conditions: PruneCondition::parse_all(&filters, Timestamp::now())?,
+        conditions: PruneCondition::parse_all(&filters, &Zoned::now())?,
         ..PruneSpec::default()
     };
     let report = call

@@ -4,14 +4,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use images::{ImageSummary, Reference};
-use jiff::Timestamp;
+use jiff::{Timestamp, Zoned};
 use serde_json::{Value, json};
 use spec::filter::{self, Filter};
 
-use super::moment::parse_moment;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::image::matches_reference;
+use spec::moment::parse_moment;
 
 /// The keys of the filters.
 pub const FILTERS: &[&str] = &["dangling", "reference", "label", "before", "since", "until"];
@@ -61,7 +61,7 @@ fn period(engine: &Engine, filters: &[Filter]) -> Result<(Timestamp, Timestamp)>
         match key.as_str() {
             "since" => since = since.max(time_of(value)?),
             "before" => before = before.min(time_of(value)?),
-            "until" => before = before.min(parse_moment(value, Timestamp::now())?),
+            "until" => before = before.min(parse_moment(value, &Zoned::now())?),
             _ => {}
         }
     }

@@ -9,6 +9,4 @@ pub mod network;
 pub mod status;
 pub mod volume;
 
-pub use times::{age, moment};
-
 pub use crate::record::compose::REPLACES_LABEL;

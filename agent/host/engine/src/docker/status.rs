@@ -1,9 +1,9 @@
 //! The state, health and networks of a container, in Docker's words. Pure.
 
 use jiff::Timestamp;
+use spec::age;
 use spec::network::NetworkAttach;
 
-use super::age;
 use crate::record::health::HealthStatus;
 use crate::record::{Container, Status};
 

@@ -7,7 +7,7 @@ use std::io::{self, IsTerminal, Write};
 use api::v1::{LogsReply, LogsRequest};
 use client::Client;
 use console::warn;
-use jiff::Timestamp;
+use jiff::{Timestamp, Zoned};
 use tonic::{Code, Status};
 
 use crate::commands::service::suggest::suggest_container_command;
@@ -109,9 +109,10 @@ pub(crate) fn of_stack(client: &Client, stack: &str, options: &LogOptions) -> Ou
 
 impl LogOptions {
     fn request(&self) -> Result<LogsRequest, Failure> {
-        let now = Timestamp::now();
         let moment = |text: Option<&String>| {
-            let read = text.map(|text| parse_moment(text, now)).transpose();
+            let read = text
+                .map(|text| parse_moment(text, &Zoned::now()))
+                .transpose();
             read.map(|moment| moment.map_or(0, Timestamp::as_millisecond))
         };
         Ok(LogsRequest {

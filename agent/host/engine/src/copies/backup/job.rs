@@ -196,7 +196,7 @@ impl Backups<'_> {
     }
 
     /// Carries out a job on a repository that is not that of a volume.
-    pub fn run_job_here(&self, job: &Job, cancellation: &Cancellation) -> Outcome {
+    pub fn run_job_without_volume(&self, job: &Job, cancellation: &Cancellation) -> Outcome {
         self.outcome_of(job, &Turn::wait(self.base, &[], cancellation)?)
     }
 

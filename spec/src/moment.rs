@@ -1,8 +1,8 @@
 //! Times as people type them in filters.
 
-use jiff::Timestamp;
-use jiff::tz::TimeZone;
-use spec::duration::Span;
+use jiff::{Timestamp, Zoned};
+
+use crate::duration::Span;
 
 /// A text that is neither a time nor an age.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -11,21 +11,17 @@ use spec::duration::Span;
 )]
 pub struct InvalidTime(String);
 
-spec::into_message!(InvalidTime);
+crate::into_message!(InvalidTime);
 
 /// Parses a time relative to `now`: RFC 3339 (`2026-01-02T03:04:05Z`), a date, a date and time
-/// (local, as in Docker), seconds since 1970 (`1767323045.5`), or an age (`10m`, `1h30m`, `2d`).
-pub fn parse_moment(text: &str, now: Timestamp) -> Result<Timestamp, InvalidTime> {
-    parse_in(TimeZone::system, text, now)
-}
-
-fn parse_in(
-    zone: impl Fn() -> TimeZone,
-    text: &str,
-    now: Timestamp,
-) -> Result<Timestamp, InvalidTime> {
-    let age = || now.checked_sub(text.parse::<Span>().ok()?.0).ok();
-    let civil = || zone().to_timestamp(text.parse().ok()?).ok();
+/// (in the time zone of `now`, as in Docker), seconds since 1970 (`1767323045.5`), or an age
+/// (`10m`, `1h30m`, `2d`).
+pub fn parse_moment(text: &str, now: &Zoned) -> Result<Timestamp, InvalidTime> {
+    let age = || {
+        let Span(age) = text.parse().ok()?;
+        now.timestamp().checked_sub(age).ok()
+    };
+    let civil = || now.time_zone().to_timestamp(text.parse().ok()?).ok();
     let exact = text.parse().ok().or_else(|| unix_seconds(text));
     exact
         .or_else(age)
@@ -52,9 +48,9 @@ mod tests {
 
     #[test]
     fn moments_are_read() {
-        let now: Timestamp = "2026-01-02T03:04:05Z".parse().unwrap();
+        let now: Zoned = "2026-01-02T12:04:05+09:00[+09:00]".parse().unwrap();
         let check = |text: &str, expected: Option<&str>| {
-            let read = parse_in(|| TimeZone::fixed(jiff::tz::offset(9)), text, now).ok();
+            let read = parse_moment(text, &now).ok();
             let expected: Option<Timestamp> = expected.map(|text| text.parse().unwrap());
             assert_eq!(read, expected, "{text}");
         };

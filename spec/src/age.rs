@@ -1,4 +1,4 @@
-//! Ages in words, as Docker words them: `About a minute`, `3 weeks`. Pure.
+//! Ages in words, as Docker words them: `About a minute`, `3 weeks`.
 
 use std::time::Duration;
 
