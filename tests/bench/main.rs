@@ -14,7 +14,6 @@ mod measure;
 mod network;
 mod report;
 mod row;
-mod table;
 mod volumes;
 
 use std::process::ExitCode;

@@ -1,6 +1,6 @@
 //! Runs the selected rows, and prints their tables.
 
-use crate::table::Table;
+use tests::table::Table;
 
 pub(crate) struct Report {
     /// The names of rows; empty for all.

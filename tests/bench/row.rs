@@ -1,6 +1,6 @@
 //! A measurement beside that of a peer, with its limit and its goal.
 
-use crate::table::{Cell, Table};
+use tests::table::{Cell, Table};
 
 /// One line of the table.
 pub(crate) struct Row {

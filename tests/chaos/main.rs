@@ -8,14 +8,12 @@
 //!
 //! The seed decides how many managers there are, which events hit which nodes, and in which order;
 //! `--only` keeps only events with those words. When an event is over, each of the
-//! `verdict::QUESTIONS` is asked until the answer is yes, and is late if that takes longer than
+//! `report::QUESTIONS` is asked until the answer is yes, and is late if that takes longer than
 //! documented. Only requests that `event::excused` allows may fail. Exits with 1 otherwise.
 //!
 //! With `--cities`, the nodes are on three continents, and their links lose packets.
 
 mod cluster;
-mod event;
-mod report;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
@@ -23,7 +21,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cluster::ChaosCluster;
-use report::{Span, evaluate};
+use tests::chaos::event;
+use tests::chaos::report::{Span, evaluate};
 use tests::random::Random;
 
 /// Between two events, with the same load: nothing may fail then.

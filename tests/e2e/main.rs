@@ -1,9 +1,12 @@
-//! All end-to-end tests, and the rules for the code. They are one program, so that what they share
-//! is compiled and linked once. The name of a test begins with its folder: `host::`, `stacks::`.
+//! All end-to-end tests, the rules for the code, and the tests of the kit. They are one program, so
+//! that what they share is compiled and linked once. The name of a test begins with its folder:
+//! `host::`, `stacks::`.
 
 mod cluster;
 mod dashboard;
 mod host;
+#[path = "../kit/tests/mod.rs"]
+mod kit;
 mod networks;
 mod packaging;
 #[path = "../rules/mod.rs"]

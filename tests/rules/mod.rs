@@ -24,7 +24,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("diagnosis", &[]),
     ("checkup", &["api", "diagnosis", "engine", "model", "spec"]),
     ("runtime", &["proxy", "spec"]),
-    ("times", &["spec"]),
     ("registries", &[]),
     ("images", &["registries"]),
     ("mirror", &[]),
@@ -42,7 +41,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "network",
             "runtime",
             "spec",
-            "times",
         ],
     ),
     ("dockerfile", &["spec"]),
@@ -205,7 +203,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "remote",
             "sites",
             "spec",
-            "times",
             "waiting",
         ],
     ),
@@ -439,6 +436,20 @@ fn errors_that_leave_a_crate_are_typed() {
             let is_text = signature.contains("-> Result<") && signature.ends_with(", String>");
             assert!(!is_text, "{}: {signature}", path.display());
         }
+    }
+}
+
+/// Each test program is compiled and linked alone, which is much of the time of `make test`.
+#[test]
+fn a_crate_has_one_program_for_its_integration_tests() {
+    for package in packages() {
+        let targets = package["targets"].as_array().expect("targets").iter();
+        let programs = targets.filter(|target| target["kind"][0] == "test");
+        assert!(
+            programs.count() <= 1,
+            "{}: make the files in tests/ modules of one program",
+            name(&package)
+        );
     }
 }
 

@@ -4,11 +4,11 @@
 use std::time::{Duration, Instant};
 
 use tests::cluster_with_client::ClusterWithClient;
+use tests::generator::{CONNECTIONS, Generator, Manner};
+use tests::table::{Cell, Table};
 
 use crate::measure::Count;
 use crate::network::column::{COLUMNS, Column, remove, task_addresses, until, until_served};
-use crate::network::generator::{CONNECTIONS, Generator, Manner};
-use crate::table::{Cell, Table};
 
 const ROUNDS: Count = Count(3);
 const NAME: &str = "web";

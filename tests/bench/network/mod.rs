@@ -8,13 +8,12 @@
 
 mod by_hand;
 mod column;
-mod generator;
 mod hosts;
 mod phases;
 mod programmed;
 mod throughput;
 
-use crate::table::Table;
+use tests::table::Table;
 
 type Measure = fn() -> Table;
 

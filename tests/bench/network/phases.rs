@@ -4,10 +4,10 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use tests::cluster_with_client::ClusterWithClient;
+use tests::generator::{CONNECTIONS, Generator, Manner, Outcome};
+use tests::table::{Cell, Table};
 
 use crate::network::column::{COLUMNS, Column, for_so_long, remove, until, until_served};
-use crate::network::generator::{CONNECTIONS, Generator, Manner, Outcome};
-use crate::table::{Cell, Table};
 
 const NODES: [&str; 3] = ["node1", "node2", "node3"];
 const NAME: &str = "web";

@@ -6,10 +6,10 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
 use tests::cluster_with_client::ClusterWithClient;
+use tests::table::{Cell, Table};
 
 use crate::measure::Count;
 use crate::network::column::{Column, until_served};
-use crate::table::{Cell, Table};
 
 const ROUNDS: Count = Count(100);
 const NODES: [&str; 3] = ["node1", "node2", "node3"];

@@ -6,6 +6,8 @@ use std::time::Duration;
 use tests::cluster::program;
 use tests::cluster_with_client::{ClusterWithClient, Phase};
 use tests::command::run;
+use tests::generator::CONNECTIONS;
+use tests::table::{Cell, Table};
 use tests::{Running, wait};
 
 use crate::measure::Count;
@@ -13,8 +15,6 @@ use crate::network::by_hand::{Segment, inside};
 use crate::network::column::{
     Column, remove, task_addresses, until, until_served, virtual_address,
 };
-use crate::network::generator::CONNECTIONS;
-use crate::table::{Cell, Table};
 
 const ROUNDS: Count = Count(7);
 const SECONDS: &str = "3";

@@ -4,11 +4,11 @@
 use std::thread::sleep;
 use std::time::Duration;
 
+use tests::chaos::event::Return;
 use tests::cluster_registry::BUSYBOX;
 use tests::wait;
 
 use super::{ChaosCluster, SETTLE};
-use crate::event::Return;
 
 /// Added to the last part of a node's address for the time that it has another one.
 const OTHER_ADDRESS: usize = 100;

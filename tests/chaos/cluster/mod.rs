@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
+use tests::chaos::event::{Event, Return, SERVICES, Service, Wire};
+use tests::chaos::report::{LoadResult, QUESTIONS, Waited};
 use tests::cluster_with_client::{ClusterWithClient, Load};
 use tests::wait;
 
-use crate::event::{Event, Return, SERVICES, Service, Wire};
-use crate::report::{LoadResult, QUESTIONS, Waited};
 use ledger::Ledger;
 
 /// Clients of each load: one load for each service and node.

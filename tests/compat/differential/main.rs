@@ -12,7 +12,6 @@
 
 mod api;
 mod engine;
-mod intended;
 mod script;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +20,7 @@ use std::process::ExitCode;
 
 use engine::{Engine, Outcome};
 use script::Script;
+use tests::intended_differences;
 
 /// What a run of one script on both engines has shown.
 #[derive(Default)]
@@ -117,7 +117,9 @@ fn compare(engines: &mut [Engine; 2], script: &Script) -> Comparison {
         );
         let command = script::without_names(&command);
         for (fact, text) in &different {
-            let Some(row) = intended::find(&format!("{command} ; {codes}; {text}; {said}")) else {
+            let Some(row) =
+                intended_differences::find(&format!("{command} ; {codes}; {text}; {said}"))
+            else {
                 let all: Vec<&str> = different.values().map(String::as_str).collect();
                 let report = format!("mini/Compose: {codes}\n{}\n{said}", all.join("\n"));
                 found.unexplained = Some(Difference {

@@ -57,17 +57,3 @@ impl Args for &str {
         words
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lines_are_split_as_a_shell_would() {
-        assert_eq!("".args(), [""; 0]);
-        assert_eq!(
-            " run  -e A='b c' '' sh\n".args(),
-            ["run", "-e", "A=b c", "", "sh"]
-        );
-    }
-}

@@ -33,22 +33,3 @@ impl Random {
         &all[self.below(all.len())]
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::Random;
-
-    #[test]
-    fn a_seed_decides_everything() {
-        let thrown = |seed| {
-            let mut random = Random::new(seed);
-            (0..200).map(|_| random.between(3, 9)).collect::<Vec<_>>()
-        };
-        assert_eq!(thrown(7), thrown(7));
-        assert_ne!(thrown(7), thrown(8));
-        for wanted in 3..=9 {
-            assert!(thrown(7).contains(&wanted), "{wanted}");
-        }
-        assert!(thrown(7).iter().all(|number| (3..=9).contains(number)));
-    }
-}

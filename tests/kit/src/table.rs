@@ -4,7 +4,7 @@ use std::fmt;
 
 /// A cell of a table.
 #[derive(Debug, Clone)]
-pub(crate) struct Cell {
+pub struct Cell {
     text: String,
     verdict: Option<Verdict>,
 }
@@ -18,7 +18,7 @@ enum Verdict {
 
 impl Cell {
     /// Creates a cell that is not judged.
-    pub(crate) fn plain(text: impl Into<String>) -> Cell {
+    pub fn plain(text: impl Into<String>) -> Cell {
         Cell {
             text: text.into(),
             verdict: None,
@@ -26,12 +26,12 @@ impl Cell {
     }
 
     /// Creates a cell that fails the run unless it is met.
-    pub(crate) fn limit(text: String, is_met: bool) -> Cell {
+    pub fn limit(text: String, is_met: bool) -> Cell {
         Cell::judged(text, is_met, Verdict::LimitMissed)
     }
 
     /// Creates a cell that only says whether it is met.
-    pub(crate) fn goal(text: String, is_met: bool) -> Cell {
+    pub fn goal(text: String, is_met: bool) -> Cell {
         Cell::judged(text, is_met, Verdict::GoalMissed)
     }
 
@@ -43,7 +43,7 @@ impl Cell {
 
 /// A table with a title above it.
 #[derive(Debug)]
-pub(crate) struct Table {
+pub struct Table {
     title: String,
     head: Vec<&'static str>,
     rows: Vec<Vec<Cell>>,
@@ -51,7 +51,7 @@ pub(crate) struct Table {
 
 impl Table {
     /// Creates a table without rows.
-    pub(crate) fn new(title: impl Into<String>, head: &[&'static str]) -> Table {
+    pub fn new(title: impl Into<String>, head: &[&'static str]) -> Table {
         Table {
             title: title.into(),
             head: head.to_vec(),
@@ -60,12 +60,12 @@ impl Table {
     }
 
     /// Adds a row.
-    pub(crate) fn push(&mut self, row: Vec<Cell>) {
+    pub fn push(&mut self, row: Vec<Cell>) {
         self.rows.push(row);
     }
 
     /// Whether a limit is missed.
-    pub(crate) fn misses_a_limit(&self) -> bool {
+    pub fn misses_a_limit(&self) -> bool {
         self.rows
             .iter()
             .flatten()
@@ -88,29 +88,5 @@ impl fmt::Display for Table {
             writeln!(f, "| {} |", cells.collect::<Vec<_>>().join(" | "))?;
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{Cell, Table};
-
-    #[test]
-    fn a_missed_limit_fails_the_table_and_a_missed_goal_does_not() {
-        let mut table = Table::new("what", &["limit", "goal"]);
-        let row = |meets_limit| {
-            vec![
-                Cell::limit("2".into(), meets_limit),
-                Cell::goal("1".into(), false),
-            ]
-        };
-        table.push(row(true));
-        assert!(!table.misses_a_limit());
-        table.push(row(false));
-        assert!(table.misses_a_limit());
-        assert_eq!(
-            table.to_string(),
-            "what\n\n| limit | goal |\n|---|---|\n| 2 ok | 1 not yet |\n| 2 **missed** | 1 not yet |\n"
-        );
     }
 }

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use ::tests::random::Random;
+use crate::random::Random;
 
 /// The services that are asked all the time; their names, and how they are published, asked and
 /// ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Service {
+pub enum Service {
     /// Balanced by connection. Connections stay open, and servers close them when told to end.
     Keep,
     /// Balanced by connection. Each request has a new connection, and servers die at once.
@@ -17,11 +17,11 @@ pub(crate) enum Service {
 }
 
 /// All services under load.
-pub(crate) const SERVICES: [Service; 3] = [Service::Keep, Service::Once, Service::Http];
+pub const SERVICES: [Service; 3] = [Service::Keep, Service::Once, Service::Http];
 
 impl Service {
     /// Returns the name of the service.
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Service::Keep => "keep",
             Service::Once => "once",
@@ -30,7 +30,7 @@ impl Service {
     }
 
     /// The port that every node answers for it.
-    pub(crate) fn port(self) -> u16 {
+    pub fn port(self) -> u16 {
         match self {
             Service::Keep => 3001,
             Service::Once => 3002,
@@ -41,7 +41,7 @@ impl Service {
 
 /// The packets between two nodes that are lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wire {
+pub enum Wire {
     /// All packets.
     All,
     /// What tasks say to each other.
@@ -54,7 +54,7 @@ pub(crate) enum Wire {
 
 /// How a node is when it joins again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Return {
+pub enum Return {
     /// The node returns with everything that it had, including its address.
     AsItWas,
     /// The node returns with another address.
@@ -65,7 +65,7 @@ pub(crate) enum Return {
 
 /// A complete event. Afterwards the cluster must be back in its desired state.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Event {
+pub enum Event {
     /// The processes of so many tasks of a service, one after the other.
     KillTasks(Service, usize),
     /// A node's daemon, which is started again after so many milliseconds.
@@ -117,7 +117,7 @@ impl Return {
 
 impl Wire {
     /// Returns the name of the traffic that is lost.
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Wire::All => "everything",
             Wire::Vxlan => "VXLAN",
@@ -128,7 +128,7 @@ impl Wire {
 
     /// The ports that it is, of either side: a protocol and its ports, each. All of IPv4 where
     /// there are none.
-    pub(crate) fn ports(self) -> &'static [(&'static str, &'static str)] {
+    pub fn ports(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Wire::All => &[],
             Wire::Vxlan => &[("udp", "4789")],
@@ -171,7 +171,7 @@ impl fmt::Display for Event {
 }
 
 /// The next event of a cluster of these managers and workers.
-pub(crate) fn draw(random: &mut Random, managers: &[String], workers: &[String]) -> Event {
+pub fn draw(random: &mut Random, managers: &[String], workers: &[String]) -> Event {
     let nodes = [managers, workers].concat();
     let service = *random.one_of(&SERVICES);
     let node = random.one_of(&nodes).clone();
@@ -208,7 +208,7 @@ pub(crate) fn draw(random: &mut Random, managers: &[String], workers: &[String])
 
 /// The failures that an event excuses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Excused {
+pub enum Excused {
     /// No failure is excused.
     Nothing,
     /// Requests in flight: this many per client may be cut short, reset or unanswered; none
@@ -219,7 +219,7 @@ pub(crate) enum Excused {
 }
 
 /// What an event excuses of requests for `service` that came in by `entry`.
-pub(crate) fn excused(event: &Event, service: Service, entry: &str) -> Excused {
+pub fn excused(event: &Event, service: Service, entry: &str) -> Excused {
     match event {
         Event::KillTasks(killed, count) if *killed == service && service != Service::Http => {
             Excused::OnTheirWay(*count)
@@ -243,101 +243,5 @@ pub(crate) fn excused(event: &Event, service: Service, entry: &str) -> Excused {
         // Half of a connection's way is through the table of the node where its task is.
         Event::Flush(_) | Event::DeleteLink(_) => Excused::Everything,
         _ => Excused::Nothing,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn names(text: &str) -> Vec<String> {
-        text.split(' ').map(str::to_owned).collect()
-    }
-
-    #[test]
-    fn a_seed_draws_the_same_events_and_all_kinds() {
-        let drawn = |seed| {
-            let mut random = Random::new(seed);
-            let next = |_| draw(&mut random, &names("node1"), &names("node2 node3"));
-            (0..400).map(next).collect::<Vec<_>>()
-        };
-        assert_eq!(drawn(1), drawn(1));
-        let kinds = |event: &Event| std::mem::discriminant(event);
-        let mut seen: Vec<_> = drawn(1).iter().map(kinds).collect();
-        seen.dedup();
-        let mut all = Vec::new();
-        for kind in seen {
-            if !all.contains(&kind) {
-                all.push(kind);
-            }
-        }
-        assert_eq!(all.len(), 18);
-        for event in drawn(1) {
-            match event {
-                Event::Cut(_, one, other, _) => assert_ne!(one, other),
-                Event::LoseHost(node, _) | Event::Rejoin(node, _) => assert_ne!(node, "node1"),
-                _ => {}
-            }
-        }
-    }
-
-    #[test]
-    fn only_what_cannot_be_helped_is_excused() {
-        let check = |event: &Event, service: Service, entry: &str, expected: Excused| {
-            assert_eq!(excused(event, service, entry), expected, "{event}");
-        };
-        let lost = Event::LoseHost("node2".to_owned(), 5);
-        let cut = |wire| Event::Cut(wire, "node1".to_owned(), "node2".to_owned(), 5);
-        let killed = Event::KillTasks(Service::Keep, 2);
-        check(&killed, Service::Keep, "node1", Excused::OnTheirWay(2));
-        check(&killed, Service::Once, "node1", Excused::Nothing);
-        let by_request = Event::KillTasks(Service::Http, 2);
-        check(&by_request, Service::Http, "node1", Excused::Nothing);
-        check(&lost, Service::Keep, "node2", Excused::Everything);
-        check(&lost, Service::Keep, "node1", Excused::OnTheirWay(1));
-        check(
-            &cut(Wire::Vxlan),
-            Service::Once,
-            "node2",
-            Excused::Everything,
-        );
-        check(&cut(Wire::Vxlan), Service::Once, "node3", Excused::Nothing);
-        check(
-            &cut(Wire::Control),
-            Service::Once,
-            "node2",
-            Excused::Nothing,
-        );
-        check(&cut(Wire::Gossip), Service::Http, "node1", Excused::Nothing);
-        let rejoined = |back| Event::Rejoin("node2".to_owned(), back);
-        let back = rejoined(Return::AsItWas);
-        check(&back, Service::Keep, "node2", Excused::Everything);
-        check(&back, Service::Keep, "node1", Excused::Nothing);
-        let moved = rejoined(Return::AnotherAddress);
-        check(&moved, Service::Keep, "node1", Excused::Nothing);
-        let readdressed = Event::Readdress("node2".to_owned());
-        check(&readdressed, Service::Keep, "node1", Excused::OnTheirWay(2));
-        let reinstalled = rejoined(Return::AnotherDisk);
-        check(&reinstalled, Service::Keep, "node1", Excused::OnTheirWay(1));
-        let firewall = Event::Firewall("node1".to_owned(), 3);
-        check(&firewall, Service::Once, "node1", Excused::Nothing);
-        check(
-            &Event::KillLeader(0),
-            Service::Keep,
-            "node1",
-            Excused::Nothing,
-        );
-        check(
-            &Event::Drain("node1".to_owned()),
-            Service::Keep,
-            "node1",
-            Excused::Nothing,
-        );
-        check(
-            &Event::Broken(Service::Http),
-            Service::Http,
-            "node1",
-            Excused::Nothing,
-        );
     }
 }

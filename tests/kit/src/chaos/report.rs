@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use ::tests::cluster_with_client::Phase;
+use crate::cluster_with_client::Phase;
 
-use crate::event::{Event, Excused, Service, excused};
+use super::event::{Event, Excused, Service, excused};
 
 /// How soon a question is to be answered with yes, in seconds.
 const SOON: f64 = 10.0;
@@ -14,7 +14,7 @@ const SOON: f64 = 10.0;
 const ENDS: f64 = 11.0;
 /// The checks after an event, each with its deadline in seconds. The commands' output can't be
 /// right until replaced tasks have ended.
-pub(crate) const QUESTIONS: [(&str, f64); 4] = [
+pub const QUESTIONS: [(&str, f64); 4] = [
     ("the commands tell what is so", SOON + ENDS),
     ("every node answers", SOON),
     ("every name resolves", SOON),
@@ -23,20 +23,20 @@ pub(crate) const QUESTIONS: [(&str, f64); 4] = [
 
 /// How long one of the [`QUESTIONS`] had to wait for its yes.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Waited {
+pub struct Waited {
     /// The seconds of waiting, counted from the end of the event.
-    pub(crate) seconds: f64,
+    pub seconds: f64,
     /// What was missing the last time that the answer was no.
-    pub(crate) missing: String,
+    pub missing: String,
 }
 
 /// What happened in a phase of the load.
 #[derive(Debug, Clone)]
-pub(crate) struct Span {
+pub struct Span {
     /// The event; none while nothing happened.
-    pub(crate) event: Option<Event>,
+    pub event: Option<Event>,
     /// What came of each of the [`QUESTIONS`].
-    pub(crate) waited: [Waited; QUESTIONS.len()],
+    pub waited: [Waited; QUESTIONS.len()],
 }
 
 impl Span {
@@ -50,7 +50,7 @@ impl Span {
     }
 
     /// How long each question had to wait, for people.
-    pub(crate) fn told(&self) -> String {
+    pub fn told(&self) -> String {
         let told = QUESTIONS.iter().zip(&self.waited);
         let told = told.map(|((question, limit), Waited { seconds, .. })| {
             let late = if seconds > limit { " (late)" } else { "" };
@@ -62,26 +62,26 @@ impl Span {
 
 /// The load on one service by way of one node: a phase for each [`Span`].
 #[derive(Debug)]
-pub(crate) struct LoadResult {
+pub struct LoadResult {
     /// The service that gets the load.
-    pub(crate) service: Service,
+    pub service: Service,
     /// The node that the requests are sent to.
-    pub(crate) entry: String,
+    pub entry: String,
     /// The number of clients.
-    pub(crate) clients: usize,
+    pub clients: usize,
     /// What came of it.
-    pub(crate) phases: Vec<Phase>,
+    pub phases: Vec<Phase>,
 }
 
 /// The sum of a run.
 #[derive(Debug, Default, PartialEq)]
-pub(crate) struct Report {
+pub struct Report {
     /// A row for each kind of event, and one for the time between.
     rows: BTreeMap<String, Row>,
     /// What should not have been, one line each.
-    pub(crate) broken: Vec<String>,
+    pub broken: Vec<String>,
     /// Checks that passed late, one per line.
-    pub(crate) late: Vec<String>,
+    pub late: Vec<String>,
 }
 
 #[derive(Debug, Default, PartialEq)]
@@ -95,7 +95,7 @@ struct Row {
 }
 
 /// Judges a run.
-pub(crate) fn evaluate(spans: &[Span], asked: &[LoadResult]) -> Report {
+pub fn evaluate(spans: &[Span], asked: &[LoadResult]) -> Report {
     let mut report = Report::default();
     for (number, span) in spans.iter().enumerate() {
         let row = report.rows.entry(kind(span)).or_default();
@@ -146,7 +146,8 @@ pub(crate) fn evaluate(spans: &[Span], asked: &[LoadResult]) -> Report {
     report
 }
 
-fn is_excused(by: Excused, phase: &Phase, clients: usize) -> bool {
+/// Whether an event excuses all requests that failed during a phase with that many clients.
+pub fn is_excused(by: Excused, phase: &Phase, clients: usize) -> bool {
     let on_its_way = |reason: &str| {
         ["reset", "ended early", "timed out"]
             .iter()
@@ -192,7 +193,7 @@ fn kind(span: &Span) -> String {
 
 impl Report {
     /// A table for people.
-    pub(crate) fn table(&self) -> String {
+    pub fn table(&self) -> String {
         let mut out = String::new();
         let _ = writeln!(
             out,
@@ -207,85 +208,5 @@ impl Report {
             );
         }
         out
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn phase(failed: u64, reasons: &str) -> Phase {
-        Phase {
-            name: String::new(),
-            requests: 100,
-            failed,
-            seconds: 1.0,
-            p50_ms: 1.0,
-            p99_ms: 2.0,
-            reasons: reasons.to_owned(),
-        }
-    }
-
-    #[test]
-    fn failures_are_excused_or_not() {
-        let check = |by, failed, reasons, expected| {
-            let judged = is_excused(by, &phase(failed, reasons), 2);
-            assert_eq!(judged, expected, "{by:?} {reasons}");
-        };
-        check(Excused::Nothing, 0, "", true);
-        check(Excused::Nothing, 1, "1 reset", false);
-        check(Excused::OnTheirWay(2), 0, "", true);
-        check(Excused::OnTheirWay(2), 4, "3 reset, 1 timed out", true);
-        check(Excused::OnTheirWay(2), 5, "5 reset", false);
-        check(Excused::OnTheirWay(2), 2, "1 refused, 1 reset", false);
-        check(Excused::OnTheirWay(2), 1, "1 status 503", false);
-        check(Excused::Everything, 90, "90 refused", true);
-    }
-
-    #[test]
-    fn what_should_not_have_been_is_named() {
-        let flushed = Event::Flush("node2".to_owned());
-        let none = [0.0; 4];
-        let spans = [
-            (None, none),
-            (Some(flushed), [15.0, 4.0, 12.0, 0.0]),
-            (None, none),
-        ];
-        let spans = spans.map(|(event, waited)| Span {
-            event,
-            waited: waited.map(|seconds| Waited {
-                seconds,
-                missing: "a reason".to_owned(),
-            }),
-        });
-        let asked = LoadResult {
-            service: Service::Keep,
-            entry: "node1".to_owned(),
-            clients: 2,
-            phases: vec![
-                phase(2, "2 timed out"),
-                phase(3, "3 refused"),
-                phase(1, "1 reset"),
-            ],
-        };
-        let report = evaluate(&spans, &[asked]);
-        assert_eq!(
-            report.broken,
-            ["#2 nothing happened: of 100 requests for keep by node1 1 failed: 1 reset"]
-        );
-        assert_eq!(
-            report.late,
-            [
-                "#1 table of node2 flushed: every name resolves after 12.0 s, not within 10 s: a reason"
-            ]
-        );
-        let table = report.table();
-        let row = |name: &str| {
-            let line = table.lines().find(|line| line.starts_with(name));
-            let words = line.unwrap_or_default()[name.len()..].split_whitespace();
-            words.collect::<Vec<_>>().join(" ")
-        };
-        assert_eq!(row("table flushed"), "1 15.0 1 100 3 0");
-        assert_eq!(row("nothing happens"), "2 0.0 0 200 2 1");
     }
 }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use ::tests::Running;
-use ::tests::cluster_with_client::{ClusterWithClient, Load};
+use crate::Running;
+use crate::cluster_with_client::{ClusterWithClient, Load};
 use serde_json::Value;
 
 /// Connections at once, over all nodes.
-pub(crate) const CONNECTIONS: usize = 25;
+pub const CONNECTIONS: usize = 25;
 /// Where the program from npm is: its `autocannon.js`.
 const AUTOCANNON: &str = "MINI_AUTOCANNON";
 /// The script for `node`.
@@ -15,7 +15,7 @@ const SCRIPT: &str = include_str!("cannon.js");
 
 /// How it is asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Manner {
+pub enum Manner {
     /// Autocannon sends the requests, and connections stay open.
     Stays,
     /// `load` sends the requests, and connections stay open. It reports how requests failed.
@@ -25,7 +25,7 @@ pub(crate) enum Manner {
 }
 
 /// A running load generator.
-pub(crate) enum Generator {
+pub enum Generator {
     /// Autocannon, which comes from npm.
     Autocannon(Running),
     /// Our own load generator.
@@ -34,20 +34,20 @@ pub(crate) enum Generator {
 
 /// What came of the requests.
 #[derive(Debug, Default, Clone)]
-pub(crate) struct Outcome {
+pub struct Outcome {
     /// How many got an answer, or failed.
-    pub(crate) requests: u64,
+    pub requests: u64,
     /// How many failed: refused, reset, never answered, or not 2xx.
-    pub(crate) failed: u64,
+    pub failed: u64,
     /// The 99th percentile latency of successful requests, in milliseconds.
-    pub(crate) p99_ms: f64,
+    pub p99_ms: f64,
     /// The reasons why requests failed.
-    pub(crate) reasons: String,
+    pub reasons: String,
 }
 
 impl Generator {
     /// Begins to ask these nodes on that port.
-    pub(crate) fn start(
+    pub fn start(
         cluster: &ClusterWithClient,
         manner: Manner,
         port: u16,
@@ -74,7 +74,7 @@ impl Generator {
     }
 
     /// Ends the load, and returns what came of the requests.
-    pub(crate) fn end(self) -> Outcome {
+    pub fn end(self) -> Outcome {
         let mut cannon = match self {
             Generator::Autocannon(cannon) => cannon,
             Generator::Load(load) => {
@@ -100,8 +100,8 @@ impl Generator {
 }
 
 impl Outcome {
-    /// Adds what one autocannon tells.
-    fn add(&mut self, told: &Value) {
+    /// Adds the JSON summary of one run of autocannon.
+    pub fn add(&mut self, told: &Value) {
         let count = |name: &str| told[name].as_u64().unwrap_or_default();
         let answered = told["requests"]["total"].as_u64().unwrap_or_default();
         let errors = count("errors");
@@ -124,25 +124,5 @@ impl Outcome {
                 self.reasons.push_str(&format!("{comma}{number} {what}"));
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Outcome;
-
-    #[test]
-    fn what_autocannon_tells_is_added() {
-        let mut sum = Outcome::default();
-        let told = serde_json::json!({
-            "requests": {"total": 100}, "errors": 3, "timeouts": 1, "non2xx": 2, "latency": {"p99": 7},
-        });
-        sum.add(&told);
-        assert_eq!((sum.requests, sum.failed), (103, 5));
-        assert_eq!(sum.reasons, "2 reset or refused, 1 timed out, 2 not 2xx");
-        let calm =
-            serde_json::json!({"requests": {"total": 50}, "errors": 0, "latency": {"p99": 4}});
-        sum.add(&calm);
-        assert_eq!((sum.requests, sum.failed, sum.p99_ms), (153, 5, 7.0));
     }
 }
