@@ -380,8 +380,8 @@ fn with_a_browser_and_scanners_the_site_is_served_soundly() {
     sites
         .host
         .script(&browser)
-        .has("x-forwarded-proto: https")
-        .has("x-forwarded-host: shop.test");
+        .has("X-Forwarded-Proto: https")
+        .has("X-Forwarded-Host: shop.test");
     sites
         .host
         .script("h2load -n 2000 -c 4 -m 10 https://shop.test")
