@@ -236,7 +236,7 @@ test-tools: dev
 	$(TARGET_DIR)/debug/scenarios --seeds 0..2
 	@$(MAKE) --no-print-directory scenarios-lab LABS=0..1 OPTIONS='--steps 5'
 	@$(MAKE) --no-print-directory differential SCRIPTS=0..2
-	@CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_DEBUG=false $(MAKE) --no-print-directory fuzz SECONDS=1
+	@$(MAKE) --no-print-directory fuzz SECONDS=1 FUZZ_PROFILE=unoptimised
 
 # Extra tools for tests in a lab: a server and a load generator.
 lab-tools: optimised
@@ -302,15 +302,16 @@ soak: build-packages
 # One libFuzzer program for each parser of untrusted input. They are compiled as `cargo fuzz --sanitizer none` does it, which needs no nightly
 # compiler: each counts which code an input reaches.
 FUZZ_TARGETS = $(or $(TARGET),$(basename $(notdir $(wildcard tests/fuzz/src/bin/*.rs))))
+FUZZ_PROFILE ?= release
 FUZZ_FLAGS := -Cpasses=sancov-module -Clink-dead-code \
     $(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
 
 fuzz: build-packages tests/fuzz/Cargo.lock
 	@command -v c++ >/dev/null || tests/setup/packages 'fuzzing' g++
 	@host=$$(rustc -vV | sed -n 's/^host: //p') && \
-	    RUSTFLAGS='$(FUZZ_FLAGS)' $(CARGO) build --release --manifest-path tests/fuzz/Cargo.toml --target $$host \
+	    RUSTFLAGS='$(FUZZ_FLAGS)' $(CARGO) build --profile $(FUZZ_PROFILE) --manifest-path tests/fuzz/Cargo.toml --target $$host \
 	        --target-dir $(TARGET_DIR)/fuzz $(FUZZ_TARGETS:%=--bin %) && \
-	    $(SUDO) env INPUT='$(INPUT)' tests/fuzz/run $(TARGET_DIR)/fuzz $$host/release $(or $(SECONDS),60) $(FUZZ_TARGETS)
+	    $(SUDO) env INPUT='$(INPUT)' tests/fuzz/run $(TARGET_DIR)/fuzz $$host/$(FUZZ_PROFILE) $(or $(SECONDS),60) $(FUZZ_TARGETS)
 
 # Fuzz the same crate versions that we ship.
 tests/fuzz/Cargo.lock: Cargo.lock
