@@ -130,6 +130,14 @@ impl Actor {
                 // The caller may have timed out.
                 let _ = answer.send(tasks);
             }
+            Event::ContainerOf(task, answer) => {
+                let container = match self.entries.get(&task) {
+                    Some(entry) => entry.container.clone(),
+                    None => self.found.get(&task).map(|found| found.id.clone()),
+                };
+                // The errand may have been cancelled.
+                let _ = answer.send(container);
+            }
             Event::Draining(task, flows) => self.draining(&task, flows),
             Event::Done(task, action, result) => self.done(&task, action, result),
             Event::Observed(task, container) => {

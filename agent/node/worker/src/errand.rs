@@ -54,11 +54,7 @@ impl Errands {
         let id = errand.id;
         let dispatcher = self.dispatcher.clone();
         let executor = self.worker.executor().clone();
-        let container = |task: &str| {
-            self.worker.state().container_of(task).ok_or_else(|| {
-                Failure::Invalid(format!("task {task} has no container on its node"))
-            })
-        };
+        let worker = self.worker.clone();
         let running = match errand.what {
             None => return,
             Some(What::Cancel(cancelled)) => {
@@ -68,17 +64,17 @@ impl Errands {
                 return;
             }
             Some(What::Logs(request)) => {
-                let container = container(&request.task_id);
                 let errand = id.clone();
                 self.jobs.spawn(async move {
+                    let container = worker.container_of(&request.task_id).await;
                     logs(dispatcher, executor, &errand, container, &request).await;
                     errand
                 })
             }
             Some(What::Exec(request)) => {
-                let container = container(&request.task_id);
                 let errand = id.clone();
                 self.jobs.spawn(async move {
+                    let container = worker.container_of(&request.task_id).await;
                     let spec = request.spec.unwrap_or_default();
                     let run = |input, output| async move {
                         executor.exec(&container?, &spec, input, output).await
@@ -88,9 +84,9 @@ impl Errands {
                 })
             }
             Some(What::Health(task)) => {
-                let container = container(&task);
                 let errand = id.clone();
                 self.jobs.spawn(async move {
+                    let container = worker.container_of(&task).await;
                     let run =
                         |_, output| async move { health(&*executor, &container?, output).await };
                     call_back(dispatcher, &errand, run).await;

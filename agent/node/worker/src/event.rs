@@ -26,6 +26,8 @@ pub(crate) enum Event {
     Leave(oneshot::Sender<()>),
     /// A request to count tasks by state.
     Count(oneshot::Sender<BTreeMap<TaskState, u64>>),
+    /// A request for the ID of a task's container.
+    ContainerOf(String, oneshot::Sender<Option<String>>),
     /// An action for a task finished.
     Done(String, Action, Result<Option<Container>, Failure>),
     /// The number of open connections of a draining task.

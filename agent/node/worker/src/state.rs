@@ -220,11 +220,6 @@ impl WorkerState {
         Connected(self.clone())
     }
 
-    /// The container of a task.
-    pub(crate) fn container_of(&self, task: &str) -> Option<String> {
-        self.containers().get(task).map(|(id, _)| id.clone())
-    }
-
     /// The running containers, by task.
     pub(crate) fn living(&self) -> BTreeMap<String, String> {
         self.containers()

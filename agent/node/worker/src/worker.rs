@@ -14,6 +14,7 @@ use crate::distribution::Distribution;
 use crate::event::Event;
 use crate::executor::{Executor, Pulled};
 use crate::fabric::{NodeHints, OverlayPath, paths};
+use crate::failure::Failure;
 use crate::state::WorkerState;
 use crate::usage::Meter;
 use crate::volumes::Volumes;
@@ -198,6 +199,17 @@ impl Worker {
     /// Moves, replicates and backs up this node's volumes; `None` if it can't have any.
     pub fn volumes(&self) -> Option<Arc<Volumes>> {
         self.0.executor.volumes()
+    }
+
+    /// Returns the ID of a task's container. After the start of the daemon, this waits until the
+    /// worker has found the containers that are already there.
+    pub(crate) async fn container_of(&self, task: &str) -> Result<String, Failure> {
+        let (answer, container) = oneshot::channel();
+        self.send(Event::ContainerOf(task.to_owned(), answer));
+        // An actor that has ended has removed all containers.
+        let container = container.await.ok().flatten();
+        container
+            .ok_or_else(|| Failure::Invalid(format!("task {task} has no container on its node")))
     }
 
     pub(crate) fn executor(&self) -> &Arc<dyn Executor> {

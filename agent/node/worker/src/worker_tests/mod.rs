@@ -1,5 +1,6 @@
 //! A worker with a fake executor and a fake manager, over a real connection.
 
+mod errands;
 mod reach;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,6 +191,11 @@ impl Bench {
 
     /// Begins a session, and sends the whole set.
     async fn connect(&mut self) {
+        self.connect_with(Vec::new()).await;
+    }
+
+    /// Begins a session, and sends the whole set in one message with these errands.
+    async fn connect_with(&mut self, errands: Vec<Errand>) {
         self.disconnect();
         let worker = self.worker.clone();
         let client = self.client.clone();
@@ -202,7 +208,7 @@ impl Bench {
         .await;
         let mut put = vec![Object::Revision(self.revision.clone())];
         put.extend(self.tasks.values().cloned().map(Object::Task));
-        self.send(true, put, Vec::new(), Vec::new()).await;
+        self.send(true, put, Vec::new(), errands).await;
     }
 
     async fn send(
@@ -490,61 +496,6 @@ async fn a_task_that_the_managers_gave_up_is_stopped() {
     bench
         .until("it is stopped", |bench| {
             bench.fake.observed("a") == Some(ended(143))
-        })
-        .await;
-}
-
-#[tokio::test]
-async fn errands_are_done() {
-    let mut bench = Bench::new(FakeExecutor::default()).await;
-    bench.connect().await;
-    bench.want("a", TaskState::Running).await;
-    bench.until_told("a", TaskState::Running).await;
-    let logs = |task: &str, follow| {
-        What::Logs(LogsErrand {
-            task_id: task.to_owned(),
-            follow,
-            ..LogsErrand::default()
-        })
-    };
-    let sent = |bench: &Bench, expected: &str| *bench.manager.logs.lock().unwrap() == expected;
-    bench.errand("l1", logs("a", false)).await;
-    bench.until("a log", |bench| sent(bench, "l1 hello.")).await;
-    bench.errand("l2", logs("b", false)).await;
-    let no_container = "l1 hello.l2task b has no container on its node.";
-    bench
-        .until("a refusal", |bench| sent(bench, no_container))
-        .await;
-    bench.manager.logs.lock().unwrap().clear();
-    bench.errand("l3", logs("a", true)).await;
-    bench
-        .until("a log that goes on", |bench| sent(bench, "l3 hello"))
-        .await;
-    bench.errand("", What::Cancel("l3".to_owned())).await;
-    let exec = |command: &str| {
-        What::Exec(ExecErrand {
-            task_id: "a".to_owned(),
-            spec: Some(ExecSpec {
-                command: vec![command.to_owned()],
-                ..ExecSpec::default()
-            }),
-        })
-    };
-    let ran = |bench: &Bench, expected: &str| *bench.manager.exec.lock().unwrap() == expected;
-    bench.errand("e1", exec("cat")).await;
-    bench
-        .until("a process", |bench| ran(bench, "e1typed (0)."))
-        .await;
-    bench.manager.exec.lock().unwrap().clear();
-    bench.errand("e2", exec("nonsense")).await;
-    bench
-        .until("a refusal", |bench| {
-            ran(bench, "e2there is no such command.")
-        })
-        .await;
-    bench
-        .until("the cancelled log has ended", |bench| {
-            bench.manager.logs.lock().unwrap().starts_with("l3 hello")
         })
         .await;
 }
