@@ -36,11 +36,15 @@ fn failing_services_are_reported_and_keep_their_working_tasks() {
         (told.code == 1 && is_told).then_some(())
     });
 
-    on("why crashes")
-        .code(1)
-        .has("non-zero exit (3)")
-        .has("minictl service logs crashes");
-    on("why crashes.1").code(1).has("task crashes.1: ");
+    // Now and then its task runs for a moment, and has no error.
+    let explains = |name: &str, words: &str| {
+        cluster.eventually(&format!("`why {name}` says {words:?}"), || {
+            let answer = on(&format!("why {name}"));
+            (answer.code == 1 && answer.stdout.contains(words)).then_some(answer)
+        })
+    };
+    explains("crashes", "non-zero exit (3)").has("minictl service logs crashes");
+    explains("crashes.1", "task crashes.1: ");
 
     // Updates to a command that crashes and to a missing image: working tasks stay, and are listed.
     let flags = "--replicas 2 --update-monitor 1s --restart-delay 200ms -p 8081:80";

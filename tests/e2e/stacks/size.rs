@@ -22,7 +22,8 @@ fn a_stack_of_two_hundred_services_converges() {
             }
         );
     }
-    let done = stack.up(&yaml, &["-q", "--wait-timeout", "58s"]).ok();
+    let up = stack.spawn_up(&yaml, &["-q"]);
+    let done = up.wait_for(tests::wait::timeout() * 2).ok();
     println!("{MANY} services: up in {:.1?}", done.took);
     let tasks = stack.on("node1", "stack ps --filter desired-state=running -q shop");
     assert_eq!(tasks.ok().lines().len(), MANY);
