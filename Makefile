@@ -51,7 +51,7 @@ help:
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test-all)"
 	@echo 'make lab-test   the same, with power cuts, reboots, pulled cables, and the tests of single hosts on that kernel'
 	@echo 'make test-arm   installs the release on an emulated ARM machine, which then joins two x86 machines'
-	@echo 'make test-optimised  runs the main tests with the programs as they are shipped'
+	@echo 'make test-optimised  runs the main end-to-end tests with the programs as they are shipped'
 	@echo 'make test-callers  runs podman, buildah, Docker and containerd with minirun and with runc, and compares (CALLERS=podman)'
 	@echo 'make lab-files  builds what the machines of vagrant/ need: the package and the images of the demo'
 	@echo "make clients    lets real clients of Docker's API do a job each: Compose, Traefik, Testcontainers and others (JOBS='compose traefik')"
@@ -145,11 +145,12 @@ nextest: build-packages
 publish:
 	@packaging/publish $(TARGET_DIR)/mini/release
 
-# The images of containers and machines are built while the compiler runs, because that is half waiting.
+# The images of containers and machines are built while the compiler runs, because that is half waiting. `make test-all` begins
+# with the parts that CI never runs, because they are the most likely to be broken.
 test: TIER := gate
-test: VM_EXTENT := one
+test: AFTER_TESTS := test-vm VM_EXTENT=one
 test-all: TIER := all
-test-all: VM_EXTENT := short
+test-all: BEFORE_TESTS := test-tools test-vm
 test test-all: export DEV_TARGETS := --bins --tests
 test test-all: export RUSTC_WORKSPACE_WRAPPER := $(abspath .cargo/clippy)
 test test-all: build-packages
@@ -161,10 +162,9 @@ else
 	@{ tests/images/build && tests/setup/browser && tests/setup/databases && vagrant/image/build; } >/dev/null & images=$$!; \
 	    $(MAKE) --no-print-directory lint-text dev; status=$$?; wait $$images && exit $$status
 endif
+	@$(if $(and $(ROOT),$(BEFORE_TESTS)),$(MAKE) --no-print-directory $(BEFORE_TESTS))
 	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run $(TIER)
-ifneq ($(ROOT),)
-	@$(MAKE) --no-print-directory test-vm $(if $(filter all,$(TIER)),test-tools) VM_EXTENT=$(VM_EXTENT)
-endif
+	@$(if $(and $(ROOT),$(AFTER_TESTS)),$(MAKE) --no-print-directory $(AFTER_TESTS))
 
 # Builds only the end-to-end tests, which is quicker than all test programs.
 test-one: dev test-packages
@@ -189,7 +189,7 @@ test-vm lab-test:
 # Static linking and link-time optimisation can break programs that work unoptimised.
 test-optimised: dev lab-tools test-packages
 	@install -C $(DEV_BIN)/minictl-client $(DIST_BIN)
-	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DIST_BIN) tests/run gate
+	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DIST_BIN) tests/run programs
 
 test-arm: PLATFORMS := linux-x86_64 linux-aarch64
 test-arm: dist lab-tools
