@@ -12,7 +12,7 @@ use tests::registry::Registry;
 use tests::{Running, eventually};
 
 use crate::host::rows::Bench;
-use crate::measure::{Cost, cost, median, peak_memory, scaled};
+use crate::measure::{Cost, Count, cost, divisor, median, peak_memory, scaled};
 use crate::row::Bound::{AtMost, Below};
 use crate::row::{Bar, Row};
 
@@ -20,7 +20,7 @@ const ROUNDS: usize = 5;
 /// The peers need minutes for each round of builds.
 const BUILD_ROUNDS: usize = 3;
 /// The number of source files in the context of a build, 100 in each directory.
-const FILES: usize = 20_000;
+const FILES: Count = Count(20_000);
 /// Where builds get their Debian packages.
 const MIRROR: &str = "127.0.0.1:8000";
 /// The most that a command may take, in MB, without the processes of `RUN`.
@@ -215,7 +215,7 @@ pub(crate) fn push(bench: &Bench<'_>) -> Vec<Row> {
         command.arg(format!("docker://{name}"));
         command
     };
-    let rounds: Vec<[[Cost; 2]; 2]> = (0..ROUNDS)
+    let rounds: Vec<[[Cost; 2]; 2]> = (0..scaled(ROUNDS))
         .map(|_| [to_empty_registry(&ours), to_empty_registry(&skopeo)])
         .collect();
 
@@ -302,10 +302,15 @@ fn write_context(bench: &Bench<'_>, base: &str) -> PathBuf {
     let copy = format!("cp -rT {} {}", original.display(), context.display());
     bench.host.sh(&copy).ok();
     let recipe = fs::read_to_string(original.join("Containerfile")).expect("the Containerfile");
-    let recipe = recipe.replace("localhost/debian", base);
+    let recipe = if divisor() == 1 {
+        recipe.replace("localhost/debian", base)
+    } else {
+        // Installing Node takes most of the time, and can't be divided.
+        format!("FROM {base}\nRUN apt-get update -q\nCOPY app /app\n")
+    };
     fs::remove_file(context.join("Containerfile")).expect("remove the Containerfile");
     fs::write(context.join("Dockerfile"), recipe).expect("write the Dockerfile");
-    for number in 0..FILES {
+    for number in 0..FILES.get() {
         let directory = context.join(format!("app/src/{}", number / 100));
         fs::create_dir_all(&directory).expect("a directory of the context");
         let line = |line| format!("exports.value{line} = () => {};\n", number * line);
