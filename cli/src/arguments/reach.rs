@@ -182,6 +182,8 @@ impl Reach {
 
 #[cfg(test)]
 mod tests {
+    use std::any::TypeId;
+
     use clap::Parser;
 
     use super::*;
@@ -204,6 +206,10 @@ mod tests {
             ("push --cluster web", false, true),
             ("push cluster.local/web", false, true),
             ("stack up", false, true),
+            ("service create web", false, true),
+            ("service create --no-resolve-image web", false, false),
+            ("service update --image web:2 web", false, true),
+            ("service update --replicas 3 web", false, false),
             ("ui", false, true),
             ("stack ls", false, false),
             ("docker-socket", false, false),
@@ -237,6 +243,21 @@ mod tests {
             let forwarding = reach(line).into_forwarding().unwrap();
             assert_eq!(format!("{:?}", forwarding.files), expected, "{line}");
         }
+    }
+
+    /// These verbs have too many options to list them in a pattern, as the others do.
+    #[test]
+    fn the_only_file_of_a_service_is_declared() {
+        let service = CommandLine::tree().find_subcommand("service").unwrap();
+        let options = ["create", "update"]
+            .into_iter()
+            .flat_map(|verb| service.find_subcommand(verb).unwrap().get_arguments());
+        let files: Vec<_> = options
+            .filter(|option| !option.is_global_set())
+            .filter(|option| option.get_value_parser().type_id() == TypeId::of::<PathBuf>())
+            .map(clap::Arg::get_long)
+            .collect();
+        assert_eq!(files, [Some("env-file")]);
     }
 
     #[test]

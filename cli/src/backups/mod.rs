@@ -16,13 +16,13 @@ use crate::output::age::parse_moment;
 pub(crate) struct ConsentArgs {
     /// Write to a repository that has another writer; that one then can't
     #[arg(long)]
-    take_over: bool,
+    pub(crate) take_over: bool,
     /// Go on although the destination has lost the earlier backups
     #[arg(long)]
-    start_over: bool,
+    pub(crate) start_over: bool,
     /// Accept that the backups have shrunk, so that the larger ones can expire
     #[arg(long)]
-    accept_size: bool,
+    pub(crate) accept_size: bool,
 }
 
 impl ConsentArgs {

@@ -16,6 +16,7 @@ use super::local::{
     RmSnapshotArgs, Scope, SnapshotArgs, SnapshotsArgs,
 };
 use crate::arguments::reach::Reach;
+use crate::backups::{ChoiceArgs, ConsentArgs};
 
 impl VolumeCommand {
     /// Declares where the verb runs, and which files it names.
@@ -64,7 +65,12 @@ impl VolumeCommand {
                 snapshots: _,
             }) => Reach::host_or_cluster(),
             Self::Backup(BackupArgs {
-                consent: _,
+                consent:
+                    ConsentArgs {
+                        take_over: _,
+                        start_over: _,
+                        accept_size: _,
+                    },
                 repository,
                 volume: _,
             }) => repository.reach(),
@@ -84,13 +90,13 @@ impl VolumeCommand {
             }) => repository.reach(),
             Self::Files(FilesArgs {
                 format: _,
-                choice: _,
+                choice: ChoiceArgs { at: _, backup: _ },
                 repository,
                 volume: _,
                 path: _,
             }) => repository.reach(),
             Self::Extract(ExtractArgs {
-                choice: _,
+                choice: ChoiceArgs { at: _, backup: _ },
                 repository,
                 volume: _,
                 path: _,
@@ -102,7 +108,7 @@ impl VolumeCommand {
                     .naming(is_file.then(|| Named::NewOutput(target.clone())))
             }
             Self::Restore(RestoreArgs {
-                choice: _,
+                choice: ChoiceArgs { at: _, backup: _ },
                 from: _,
                 to: _,
                 all: _,

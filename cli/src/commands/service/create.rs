@@ -55,20 +55,22 @@ pub(crate) struct Args {
     image_and_command: Vec<String>,
 }
 
-/// Creates it, prints its id, and stays until its tasks run.
 impl Args {
     pub(super) fn reach(&self) -> Reach {
         let Args {
             name: _,
             wait: _,
             registry: _,
-            no_resolve_image: _,
+            no_resolve_image,
             env_files,
             lists: _,
             settings: _,
             endpoint_mode: _,
             image_and_command: _,
         } = self;
+        if *no_resolve_image {
+            return Reach::cluster();
+        }
         Reach::cluster()
             .forwarded_by_client()
             .with_logins()
@@ -76,6 +78,7 @@ impl Args {
     }
 }
 
+/// Creates a service, prints its ID, and waits until its tasks run.
 pub(crate) fn create(args: &Args, invocation: &Invocation) -> Outcome {
     let image = args.image_and_command.first().map_or("", String::as_str);
     let name = match &args.name {

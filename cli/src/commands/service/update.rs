@@ -42,7 +42,6 @@ pub(crate) struct Args {
     settings: Settings,
 }
 
-/// Changes it, prints its name, and stays until the change is carried out.
 impl Args {
     pub(super) fn reach(&self) -> Reach {
         let Args {
@@ -55,10 +54,20 @@ impl Args {
             service: _,
             settings: _,
         } = self;
-        Reach::cluster().forwarded_by_client().with_logins()
+        if self.resolves_image() {
+            Reach::cluster().forwarded_by_client().with_logins()
+        } else {
+            Reach::cluster()
+        }
+    }
+
+    /// Whether a registry is asked for the digest of a new image.
+    fn resolves_image(&self) -> bool {
+        self.changes.image.is_some() && !self.no_resolve_image
     }
 }
 
+/// Changes a service, prints its name, and waits until the change is carried out.
 pub(crate) fn update(args: &Args, invocation: &Invocation) -> Outcome {
     let client = invocation.client()?;
     let name = &args.service;
@@ -71,7 +80,7 @@ pub(crate) fn update(args: &Args, invocation: &Invocation) -> Outcome {
     let (service, _) = get(&client, name)?;
     let mut spec = service.spec;
     change(&mut spec, &args.settings, &args.changes, &ours).map_err(refused)?;
-    let resolve = if args.changes.image.is_some() && !args.no_resolve_image {
+    let resolve = if args.resolves_image() {
         Resolve::Always
     } else {
         Resolve::Never
