@@ -1,5 +1,4 @@
-//! What `run` and `create` accept alike, and the engine's request that it becomes. Values are
-//! handed on as they were typed: the engine reads them, and refuses with an example.
+//! The options that `run` and `create` share.
 
 use clap::{ArgAction, Args};
 

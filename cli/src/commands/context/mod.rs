@@ -37,7 +37,7 @@ pub(crate) enum ContextCommand {
     },
     /// Set the current context; 'default' is the daemon of this host
     #[command(after_help = "\
-While the context is another host, commands of one host, such as run and up, need --context default.
+With an ssh:// context, commands such as run and up act on that host. Add --context default for this one.
 
 Example: minictl context use production")]
     Use {

@@ -5,7 +5,8 @@ use jiff::Timestamp;
 use model::{Deployment, DeploymentOutcome};
 use serde_json::{Value, json};
 
-use super::{get, ls};
+use super::get;
+use super::ls::State;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::age::{ago, moment_of};
@@ -74,11 +75,11 @@ fn status<'a>(deployment: &'a Deployment, view: &StackView) -> (&'a str, &'a str
     if let Some(parts) = deployment.trouble_parts() {
         return parts;
     }
-    let status = match ls::state(view) {
+    let status = match State::of(view) {
         _ if deployment.outcome() == DeploymentOutcome::Pending => "converging",
-        "converged" | "rolled back" if is_running => "running",
-        "converged" if is_newest => "changed",
-        state if is_newest || is_running => state,
+        State::Converged | State::RolledBack if is_running => "running",
+        State::Converged if is_newest => "changed",
+        state if is_newest || is_running => state.name(),
         _ => "replaced",
     };
     (status, "")

@@ -58,24 +58,48 @@ fn row(view: &StackView) -> Value {
     json!({
         "Name": stack.name,
         "Services": view.services.len(),
-        "State": state(view),
+        "State": State::of(view).name(),
         "Deployment": stack.deployment,
         "UpdatedAt": ago(updated, Timestamp::now()),
         "ID": stack.id,
     })
 }
 
-/// How a stack is, in a word or two.
-pub(super) fn state(view: &StackView) -> &'static str {
-    let is_removing = view.stack.as_ref().is_some_and(|stack| stack.removing);
-    let mut services = view.services.iter();
-    let runs = services.all(|service| service.converged || runs_as_before(service));
-    match (is_removing, view.converged, view.failed) {
-        (true, ..) => "removing",
-        (_, true, _) => "converged",
-        (.., true) if runs => "rolled back",
-        (.., true) => "degraded",
-        _ => "converging",
+/// How a stack is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum State {
+    Removing,
+    Converged,
+    /// Its newest deployment has failed, and all services run as before.
+    RolledBack,
+    Degraded,
+    Converging,
+}
+
+impl State {
+    pub(super) fn of(view: &StackView) -> State {
+        let mut services = view.services.iter();
+        if view.stack.as_ref().is_some_and(|stack| stack.removing) {
+            State::Removing
+        } else if view.converged {
+            State::Converged
+        } else if !view.failed {
+            State::Converging
+        } else if services.all(|service| service.converged || runs_as_before(service)) {
+            State::RolledBack
+        } else {
+            State::Degraded
+        }
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            State::Removing => "removing",
+            State::Converged => "converged",
+            State::RolledBack => "rolled back",
+            State::Degraded => "degraded",
+            State::Converging => "converging",
+        }
     }
 }
 
@@ -131,12 +155,12 @@ mod tests {
                 services: vec![well.clone(), service],
                 ..StackView::default()
             };
-            assert_eq!(state(&view), expected);
+            assert_eq!(State::of(&view).name(), expected);
             view.stack = Some(Stack {
                 removing: true,
                 ..Stack::default()
             });
-            assert_eq!(state(&view), "removing");
+            assert_eq!(State::of(&view).name(), "removing");
         };
         check(returned(2), "rolled back");
         check(returned(1), "degraded");
