@@ -56,9 +56,10 @@ help:
 	@echo 'make lab-files  builds what the machines of vagrant/ need: the package and the images of the demo'
 	@echo "make clients    lets real clients of Docker's API do a job each: Compose, Traefik, Testcontainers and others (JOBS='compose traefik')"
 	@echo 'make pictures   takes the pictures of the dashboard in docs/pictures, from a running lab'
-	@echo 'make bench      measures time and memory, and compares with Docker, Swarm, containerd, runc, crun and etcd'
+	@echo 'make bench      measures time and memory, and compares with Docker, Swarm, containerd, runc, crun and etcd; fails if a limit is missed (ROWS=push)'
 	@echo 'make chaos      causes random failures for ten minutes, in a lab whose services are under load (SEED=17 MINUTES=1 ONLY=drained; CITIES=1: far apart)'
 	@echo 'make chaos-volumes  causes random failures while four databases are moved and replicated (FAULTS=50 for each)'
+	@echo 'make chaos-https  kills leaders and nodes for half an hour, while the certificates of a site expire every two minutes (MINUTES=5)'
 	@echo 'make scenarios  types random commands on simulated clusters and on labs, and checks what the product promises (SIMULATED=0..2000 LABS=0..12)'
 	@echo 'make differential  runs random compose commands with minictl and with Docker Compose, and compares their effects (SCRIPTS=0..300; API=1: requests)'
 	@echo "make soak       simulates 6,000 clusters of managers with crashes and bad disks, and as many of services (SEEDS=0..6000; takes minutes)"
@@ -68,6 +69,7 @@ help:
 	@echo 'make audit      checks the dependencies for known vulnerabilities (needs the Internet)'
 	@echo 'make publish    uploads the files of make dist as a draft release: see docs/design/releasing.md'
 	@echo "make install    installs the programs and minid's systemd unit to \$$(DESTDIR)\$$(PREFIX), $(PREFIX) by default"
+	@echo 'make uninstall  removes them again'
 	@echo "make deb        builds a Debian package: $(DIST_BIN)/mini_VERSION_ARCH.deb (PROFILE=debug: with the binaries of make dev)"
 	@echo 'make dist       builds all files of a release: $(TARGET_DIR)/mini/release (PLATFORMS=linux-x86_64 for fewer)'
 	@echo 'make docs       builds the documentation as a site, and checks its links: $(TARGET_DIR)/site/index.html'
