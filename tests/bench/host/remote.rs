@@ -108,7 +108,7 @@ pub(crate) fn rows(bench: &Bench<'_>) -> Vec<Row> {
     });
     time(
         "ours",
-        "minictl down; ssh -p 2222 -S ../mini-%C -O exit prod",
+        "minictl down; for socket in ../mini-*; do ssh -S $socket -O exit prod; done",
     );
     time("theirs", "docker compose down");
     rows.into()
