@@ -45,7 +45,7 @@ help:
 	@echo "make shell      opens a shell on the demo's host, to try things out; leaves nothing behind"
 	@echo 'make test       runs what CI checks: lint, unit tests, simulations, and the main end-to-end tests (these need root)'
 	@echo 'make test-all   the same with all end-to-end tests, and three virtual machines in place of one'
-	@echo 'make test-tools runs benchmarks, chaos, scenarios, soak, differential and fuzzers once, at a tiny size (part of make test-all)'
+	@echo 'make test-tools runs benchmarks, chaos, scenarios, soak, differential and fuzzers once, at a tiny size, and builds the docs (part of make test-all)'
 	@echo 'make test-one   builds the programs, and runs some end-to-end tests (TESTS=NAME, or a folder of tests/e2e: TESTS=stacks::)'
 	@echo 'make stress     repeats tests on a busy machine (TESTS=NAME TIMES=20)'
 	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test-all)"
@@ -229,7 +229,7 @@ bench = tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES) && $(SUDO) env P
     MINI_BENCH_DIVISOR=$(3) $(if $(MINI_HOLLOW_AGENTS),MINI_HOLLOW_AGENTS=$(MINI_HOLLOW_AGENTS)) tests/bench/run $(TARGET_DIR)/$(2)/bench $(ROWS)
 
 # Runs the tools that are too slow for tests once, at a tiny size, so that they don't break unnoticed.
-test-tools: dev
+test-tools: dev docs
 	@$(call bench,$(DEV_BIN),debug,100)
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/cluster-chaos --seed 1 --minutes 0.1 --only scaled
 	@$(MAKE) --no-print-directory chaos-volumes FAULTS=1
