@@ -91,8 +91,12 @@ pub(super) fn slot_action<'a>(
         NodeCondition::Leaving => NODE_LEAVES,
         NodeCondition::Active => {
             let node = draft.view.nodes().get(node_id);
-            let suits = |task: &&'a Task| node.is_none_or(|node| rules.suits(task.revision, node));
-            if current.newest.is_none_or(|task| suits(&task)) {
+            let suits = |revision| node.is_none_or(|node| rules.suits(revision, node));
+            // An update drains the task of a node that the new revision doesn't run on.
+            let stays = |task: &Task| {
+                suits(task.revision) && (task.draining_ms.is_none() || suits(rules.goal))
+            };
+            if current.newest.is_none_or(stays) {
                 return SlotAction::Reconcile;
             }
             "no longer satisfies the constraints"

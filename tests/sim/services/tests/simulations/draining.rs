@@ -223,6 +223,23 @@ fn one_after_the_other_no_node_sends_to_what_ends() {
 }
 
 #[test]
+fn a_new_constraint_drains_a_global_service_from_the_other_nodes() {
+    let mut world = World::new(1);
+    for node in NODES {
+        world.node(node, &[]);
+    }
+    world.program_in(200);
+    let everywhere = published(global("log", "log:1"), 8081);
+    world.create(everywhere.clone()).unwrap();
+    assert!(world.settle(MINUTE_MS));
+    world
+        .create(where_(everywhere, "node.hostname == n1"))
+        .unwrap();
+    assert!(world.settle(2 * MINUTE_MS), "{:?}", world.statuses());
+    assert_eq!(world.serving("log"), 1);
+}
+
+#[test]
 fn a_node_that_programs_nothing_is_named_and_holds_up_nothing_else() {
     let mut world = World::new(1);
     for node in NODES {
