@@ -63,7 +63,7 @@ pub(crate) struct Global {
         help_heading = "Global options"
     )]
     pub(crate) insecure_registries: Vec<String>,
-    /// Act on this host: ssh://[USER@]HOST[:PORT], or unix:///PATH for the cluster of a daemon
+    /// Act on this host: USER@HOST[:PORT] or ssh://HOST, or unix:///PATH for the cluster of a daemon
     /// [env: MINI_HOST=]
     #[arg(
         short = 'H',

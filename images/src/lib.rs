@@ -22,6 +22,7 @@
 
 mod archive;
 mod artifact;
+mod configuration;
 mod disk_usage;
 mod error;
 mod gc;

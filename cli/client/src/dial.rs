@@ -26,7 +26,8 @@ struct Pipe {
 
 impl Pipe {
     fn open(host: &str) -> io::Result<Self> {
-        let mut child = Command::from(crate::ssh::command(host, "minictl internal dial-stdio"))
+        let ssh = crate::ssh::command(host, &["minictl", "internal", "dial-stdio"]);
+        let mut child = Command::from(ssh)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .kill_on_drop(true)

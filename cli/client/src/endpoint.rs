@@ -9,7 +9,7 @@ use tonic::transport::Channel;
 
 use crate::error::Error;
 use crate::saved::SavedContext;
-use crate::{dial, key};
+use crate::{dial, key, ssh};
 
 /// The address of a daemon.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub struct TlsFiles {
 }
 
 impl Endpoint {
-    /// Parses `unix://PATH`, a path, `ssh://[USER@]HOST[:PORT]` or `tcp://HOST:PORT`.
+    /// Parses `unix://PATH`, a path, `ssh://[USER@]HOST[:PORT]`, `USER@HOST[:PORT]` or `tcp://HOST:PORT`.
     pub fn parse(text: &str, tls: Option<&TlsFiles>) -> Result<Self, Error> {
         if let Some(path) = text.strip_prefix("unix://") {
             return Ok(Endpoint::Unix(path.into()));
@@ -49,9 +49,10 @@ impl Endpoint {
         if text.starts_with('/') {
             return Ok(Endpoint::Unix(text.into()));
         }
-        if let Some(host) = text
-            .strip_prefix("ssh://")
-            .filter(|host| !host.is_empty() && !host.starts_with('-'))
+        // A bare name could be a misspelled context, or be meant for `tcp://`.
+        let has_user = text.contains('@') && !text.contains("://");
+        if let Some(host) = text.strip_prefix("ssh://").or(has_user.then_some(text))
+            && ssh::is_destination(host)
         {
             return Ok(Endpoint::Ssh(host.trim_end_matches('/').to_owned()));
         }
@@ -78,7 +79,7 @@ impl Endpoint {
             });
         }
         Err(Error::setting(format!(
-            "`{text}` is not a valid host: use unix:///PATH, ssh://[USER@]HOST or tcp://HOST:PORT"
+            "`{text}` is not a valid host: use USER@HOST, ssh://HOST, unix:///PATH or tcp://HOST:PORT"
         )))
     }
 
@@ -153,6 +154,8 @@ mod tests {
             ("unix:///run/x.sock", Endpoint::Unix("/run/x.sock".into())),
             ("/run/x.sock", Endpoint::Unix("/run/x.sock".into())),
             ("ssh://root@node1/", Endpoint::Ssh("root@node1".to_owned())),
+            ("root@node1:22", Endpoint::Ssh("root@node1:22".to_owned())),
+            ("me@a?sudo=no", Endpoint::Ssh("me@a?sudo=no".to_owned())),
             ("tcp://node1", tcp("node1:2377")),
             ("tcp://node1:7", tcp("node1:7")),
         ];
@@ -168,6 +171,9 @@ mod tests {
             "http://x",
             "ssh://",
             "ssh://-oProxyCommand=x",
+            "-oProxyCommand=x@y",
+            "root@",
+            "me@a?sudo=yes",
             "tcp://",
         ] {
             assert!(Endpoint::parse(wrong, Some(&tls)).is_err(), "{wrong}");

@@ -18,10 +18,32 @@ const MAX_DIRECTORY: usize = 40;
 /// The most jump hosts that are looked up for one destination. It ends a circle of them.
 const MAX_HOPS: usize = 8;
 
-/// Runs a shell command on `[USER@]HOST[:PORT]`. The connection stays open for a minute, so that
-/// the next command for the same destination needs no login. A dead one is given up after 45
-/// seconds.
-pub fn command(host: &str, line: &str) -> Command {
+/// The end of a destination whose login must stay the ordinary user that it is.
+const WITHOUT_SUDO: &str = "?sudo=no";
+
+/// A script that runs its arguments as root, if the login may do that without a password. The
+/// program is looked up first, so that a missing one has a shell's exit code, 127.
+const AS_ROOT: &str = r#"p=$(command -v "$1") || exit 127; shift; if [ "$(id -u)" -ne 0 ] && sudo -n true </dev/null >/dev/null 2>&1; then exec sudo -n "$p" "$@"; fi; exec "$p" "$@""#;
+
+/// Whether a text has the form `[USER@]HOST[:PORT][?sudo=no]`, and can't be taken for an option.
+pub(crate) fn is_destination(text: &str) -> bool {
+    let address = address(text);
+    !address.is_empty() && !address.starts_with('-') && !address.ends_with('@') && !address.contains('?')
+}
+
+/// Returns `[USER@]HOST[:PORT]` of a destination.
+pub fn address(host: &str) -> &str {
+    host.strip_suffix(WITHOUT_SUDO).unwrap_or(host)
+}
+
+/// Runs a program with its arguments on a destination: as root if the login is root or has sudo
+/// without a password, unless the destination ends with `?sudo=no`.
+///
+/// The connection stays open for a minute, so that the next command for the same destination needs
+/// no login. A dead one is given up after 45 seconds.
+pub fn command(host: &str, words: &[&str]) -> Command {
+    let line = shell_line(host, words);
+    let host = address(host);
     let mut ssh = program();
     ssh.args([
         "-T",
@@ -40,9 +62,22 @@ pub fn command(host: &str, line: &str) -> Command {
     ssh
 }
 
+/// Returns the line for the shell of the login.
+fn shell_line(host: &str, words: &[&str]) -> String {
+    let mut all = Vec::new();
+    if !host.ends_with(WITHOUT_SUDO) {
+        all.extend(["sh", "-c", AS_ROOT, "minictl"]);
+    }
+    all.extend(words);
+    let quoted = all
+        .iter()
+        .map(|word| format!("'{}'", word.replace('\'', r"'\''")));
+    quoted.collect::<Vec<_>>().join(" ")
+}
+
 /// Returns the name or address that ssh connects to for a destination, which may be an alias.
 pub fn host_name(host: &str) -> Option<String> {
-    let settings = configuration(host)?;
+    let settings = configuration(address(host))?;
     let name = settings
         .lines()
         .find_map(|line| line.strip_prefix("hostname "));
@@ -130,6 +165,7 @@ pub fn not_installed(error: std::io::Error) -> String {
 
 /// What to do if ssh can't connect.
 pub fn login_hint(host: &str) -> String {
+    let host = address(host);
     format!(
         "the connection to {host} has failed; `ssh ssh://{host} true` must work without asking anything"
     )

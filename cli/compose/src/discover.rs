@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
-use crate::error::Error;
+use crate::environment::unreadable_file;
+use crate::error::{Error, Fault};
 use crate::file_system::PathKind;
-use crate::location::Notes;
+use crate::location::{Notes, clean};
 use crate::project;
-use crate::request::{Request, Source};
+use crate::request::{Request, Source, is_url};
 
 /// The names of the main compose file. In each directory, the first one that exists is used.
 const MAIN_FILES: [&str; 4] = [
@@ -28,7 +29,7 @@ const OVERRIDE_FILES: [&str; 4] = [
 /// the default ones. It still has none if none are found.
 ///
 /// # Errors
-/// An env file can't be read.
+/// An env file or a pipe can't be read, or a compose file is named by a URL.
 pub fn discover(mut request: Request) -> Result<Request, Error> {
     if request.env_files.is_empty()
         && let Some(list) = request.variable("COMPOSE_ENV_FILES")
@@ -38,13 +39,46 @@ pub fn discover(mut request: Request) -> Result<Request, Error> {
     if request.files.is_empty() {
         // These variables may name the files, which may have another `.env` beside them.
         add_variables(&mut request)?;
+        if let Some(list) = request.variable("COMPOSE_FILE") {
+            refuse_url(list, &request)?;
+        }
         request.files = default_files(&request)
             .into_iter()
             .map(Source::File)
             .collect();
     }
+    let sources = request.files.iter();
+    let sources: Result<_, _> = sources.map(|source| open(source, &request)).collect();
+    request.files = sources?;
     add_variables(&mut request)?;
     Ok(request)
+}
+
+/// Reads a source now if it is a pipe, and leaves any other as it is.
+fn open(source: &Source, request: &Request) -> Result<Source, Error> {
+    let Source::File(path) = source else {
+        return Ok(source.clone());
+    };
+    let name = path.display().to_string();
+    refuse_url(&name, request)?;
+    let full = clean(&request.directory.join(path));
+    if !request.file_system.is_pipe(&full) {
+        return Ok(source.clone());
+    }
+    match request.file_system.read_to_string(&full) {
+        Ok(text) => Ok(Source::Pipe { name, text }),
+        Err(error) => Err(unreadable_file(path, None, error).into_error(&Notes::new(request))),
+    }
+}
+
+fn refuse_url(name: &str, request: &Request) -> Result<(), Error> {
+    if !is_url(name) {
+        return Ok(());
+    }
+    let why = format!(
+        "{name} is a URL, but compose files are read only from this machine; download it first, or pass it to `-f -`"
+    );
+    Err(Fault::bare(why).into_error(&Notes::new(request)))
 }
 
 fn add_variables(request: &mut Request) -> Result<(), Error> {

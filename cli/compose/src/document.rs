@@ -9,7 +9,7 @@ use crate::location::{Notes, Path};
 use crate::request::Request;
 use crate::template::{self, Variable};
 use crate::tree::{Map, Node, Value};
-use crate::{project_name, render, resolved, write};
+use crate::{convert, project_name, render, resolved, values, write};
 
 /// Merged compose files.
 pub struct Document {
@@ -27,11 +27,39 @@ impl Document {
         };
         let notes = Notes::for_host(&request);
         let resolved = resolved(&request, &notes).map_err(|fault| fault.into_error(&notes))?;
-        Ok(Document {
+        let mut document = Document {
             name: request.stack,
             root: resolved.root,
             notes,
-        })
+        };
+        if !request.unresolved.defaults {
+            document.add_names();
+        }
+        Ok(document)
+    }
+
+    /// Gives each network, volume, secret and config the name that it has on the host.
+    fn add_names(&mut self) {
+        let project = self.name.clone();
+        for section in ["networks", "volumes", "secrets", "configs"] {
+            let objects = self.section(section).into_iter();
+            for (key, object) in objects.flat_map(|map| &mut map.0) {
+                if object.is_null() {
+                    object.value = Value::Map(Map::default());
+                }
+                let external = field(object, "external").and_then(Node::as_text);
+                let name = if external.is_some_and(|text| values::boolean(text) == Ok(true)) {
+                    key.text.clone()
+                } else {
+                    convert::names::full(&project, &key.text)
+                };
+                if let Some(fields) = object.as_map_mut()
+                    && fields.given("name").is_none()
+                {
+                    fields.put("name", Node::text(name, key.at));
+                }
+            }
+        }
     }
 
     /// The names in a section, such as `volumes`.

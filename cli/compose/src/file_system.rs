@@ -1,17 +1,23 @@
 //! Where compose files, and the files that they name, are read from.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
-use std::path::Path;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
+
+/// The paths below these stand for open descriptors, as in `<(…)` of a shell.
+const DESCRIPTORS: [&str; 3] = ["/dev/fd", "/dev/stdin", "/proc/self/fd"];
 
 /// All access of this crate to files. The default is the file system of this host.
 #[derive(Clone)]
 pub struct FileSystem {
     read: Arc<Read>,
     kind: Arc<dyn Fn(&Path) -> PathKind + Send + Sync>,
+    /// What was read from pipes. Files are loaded several times, but a pipe can be read only once.
+    piped: Arc<Mutex<BTreeMap<PathBuf, Vec<u8>>>>,
 }
 
 type Read = dyn Fn(&Path) -> io::Result<Vec<u8>> + Send + Sync;
@@ -57,12 +63,28 @@ impl FileSystem {
         FileSystem {
             read: Arc::new(read),
             kind: Arc::new(kind),
+            piped: Arc::default(),
         }
     }
 
-    /// Reads a whole file.
+    /// Reads a whole file. A pipe has the same content each time.
     pub fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        (self.read)(path)
+        if !self.is_pipe(path) {
+            return (self.read)(path);
+        }
+        let mut piped = self.piped.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(content) = piped.get(path) {
+            return Ok(content.clone());
+        }
+        let content = (self.read)(path)?;
+        piped.insert(path.to_owned(), content.clone());
+        Ok(content)
+    }
+
+    /// Returns whether a path may lead to something that can be read only once.
+    pub(crate) fn is_pipe(&self, path: &Path) -> bool {
+        let is_descriptor = DESCRIPTORS.iter().any(|prefix| path.starts_with(prefix));
+        is_descriptor || self.kind(path) == PathKind::Other
     }
 
     /// Returns what a path leads to.

@@ -3,7 +3,7 @@
 //! Its services are the same [`ServiceSpec`]s that a cluster gets, with the settings beside them
 //! that only make sense on one host.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use model::{ConfigSpec, DependencyCondition, SecretSpec, ServiceSpec};
@@ -52,6 +52,21 @@ pub struct Project {
 }
 
 impl Project {
+    /// Returns these names of services, and those of all services that they depend on.
+    pub fn with_dependencies(&self, names: &[String]) -> BTreeSet<String> {
+        let mut open: Vec<&str> = names.iter().map(String::as_str).collect();
+        let mut found = BTreeSet::new();
+        while let Some(name) = open.pop() {
+            if found.insert(name.to_owned())
+                && let Some(service) = self.services.iter().find(|service| service.name == name)
+            {
+                let needed = service.spec.depends_on.iter();
+                open.extend(needed.map(|dependency| self.short_name(&dependency.service)));
+            }
+        }
+        found
+    }
+
     /// The label of a secret or config that has the path of its `file`.
     pub const FILE_LABEL: &str = "mini.compose.file";
 

@@ -147,9 +147,7 @@ fn paths(node: Option<&Node>, path: &Path, notes: &Notes) -> Result<Vec<(PathBuf
         _ => std::slice::from_ref(node),
     };
     let resolved = items.iter().map(|item| match item.as_text() {
-        Some(text)
-            if text.contains("://") || text.starts_with("oci:") || text.starts_with("git@") =>
-        {
+        Some(text) if crate::request::is_url(text) => {
             let why = "only local files can be included";
             Err(Fault::new(item.at, path, why))
         }

@@ -15,6 +15,7 @@ mod dotenv;
 mod environment;
 mod error;
 mod extends;
+mod extension_keys;
 mod file_system;
 mod host;
 mod include;
@@ -106,7 +107,15 @@ pub fn load_project(request: &Request) -> Result<(Project, Vec<Warning>), Error>
         stack: project_name(request)?,
         ..request.clone()
     };
-    let notes = Notes::for_host(&request);
+    let mut notes = Notes::for_host(&request);
+    if !request.services.is_empty() && !request.only_outline {
+        let (outline, _) = load_project(&Request {
+            only_printed: true,
+            only_outline: true,
+            ..request.clone()
+        })?;
+        notes.needed = Some(outline.with_dependencies(&request.services));
+    }
     let loaded = resolved(&request, &notes).and_then(|resolved| {
         Ok(Project {
             directory: resolved.directory,

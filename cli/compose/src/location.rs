@@ -1,7 +1,7 @@
 //! Locations in files, and the warnings about them.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path as FilePath, PathBuf};
 use std::rc::Rc;
@@ -76,6 +76,8 @@ pub(crate) struct Notes {
     pub(crate) only_printed: bool,
     /// Whether no container is going to be created; see `Request::only_outline`.
     pub(crate) only_outline: bool,
+    /// If only some services are asked for: those, and all that they depend on.
+    pub(crate) needed: Option<BTreeSet<String>>,
     /// Whether networks that no service uses are kept.
     pub(crate) all_resources: bool,
     pub(crate) unresolved: Unresolved,
@@ -92,7 +94,6 @@ impl Notes {
     pub(crate) fn for_host(request: &Request) -> Notes {
         Notes {
             on_host: true,
-
             only_outline: request.only_outline,
             all_resources: request.all_resources,
             unresolved: request.unresolved,

@@ -64,6 +64,11 @@ pub(crate) fn load_all(request: &Request, notes: &Notes) -> Result<Merged> {
                 path: None,
                 text: text.clone(),
             },
+            Source::Pipe { name, text } => InputFile {
+                name: name.clone(),
+                path: None,
+                text: text.clone(),
+            },
             Source::File(path) => {
                 let full = clean(&working.join(path));
                 let text = notes

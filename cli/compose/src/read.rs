@@ -4,7 +4,7 @@
 //! counted while they are made, and a file that would grow without measure is refused before it
 //! does.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use granit_parser::{Event, Parser, ScalarStyle, ScanError, Span, StrInput, Tag};
 
@@ -25,6 +25,7 @@ pub(crate) fn read(text: &str, file: FileId) -> Result<Vec<Node>> {
         parser: Parser::new_from_str(text.strip_prefix('\u{feff}').unwrap_or(text)),
         file,
         anchors: HashMap::new(),
+        repeated: BTreeSet::new(),
         copied: Size::default(),
     };
     let mut documents = Vec::new();
@@ -35,7 +36,23 @@ pub(crate) fn read(text: &str, file: FileId) -> Result<Vec<Node>> {
             event => documents.push(reader.node(event, span, 0)?.node),
         }
     }
+    // A fragment has done its job once it is copied, so any name will do, also that of an extension.
+    for document in documents.iter_mut().filter_map(Node::as_map_mut) {
+        document.0.retain(|(key, value)| {
+            !(key.text.starts_with("x-") && contains_any(value, &reader.repeated))
+        });
+    }
     Ok(documents)
+}
+
+/// Whether a node, or one below it, was written at one of these places.
+fn contains_any(node: &Node, places: &BTreeSet<TextRange>) -> bool {
+    let is_below = match &node.value {
+        Value::List(items) => items.iter().any(|item| contains_any(item, places)),
+        Value::Map(map) => map.iter().any(|(_, value)| contains_any(value, places)),
+        Value::Null | Value::Scalar(_) => false,
+    };
+    is_below || places.contains(&node.at)
 }
 
 struct Reader<'text> {
@@ -43,6 +60,8 @@ struct Reader<'text> {
     file: FileId,
     /// The nodes of the anchors.
     anchors: HashMap<usize, Built>,
+    /// The places of the nodes that aliases have copied.
+    repeated: BTreeSet<TextRange>,
     /// What copies have added so far.
     copied: Size,
 }
@@ -151,6 +170,7 @@ impl<'text> Reader<'text> {
         if depth + height > MAX_DEPTH {
             return Err(too_deep(at));
         }
+        self.repeated.insert(built.node.at);
         self.count(size, at)?;
         Ok(self.anchors[&id].clone())
     }

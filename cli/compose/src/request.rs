@@ -23,7 +23,8 @@ pub struct Request {
     pub directory: PathBuf,
     /// The base for relative paths in the files, instead of the directory of the first one.
     pub project_directory: Option<PathBuf>,
-    /// Services that were asked for by name. Their profiles are enabled.
+    /// Services that were asked for by name. Their profiles are enabled. Of a service that they
+    /// don't depend on, a project has only the outline: see `only_outline`.
     pub services: Vec<String>,
     /// Nothing is going to be deployed. Then a missing file of a secret or config, or an
     /// unsupported volume driver, is only a warning.
@@ -50,7 +51,7 @@ pub struct Unresolved {
     pub paths: bool,
     /// Whether the `env_file` of services is left as it is written.
     pub env_files: bool,
-    /// The default network, and the defaults of dependencies.
+    /// The default network, the defaults of dependencies, and the names of networks and volumes.
     pub defaults: bool,
 }
 
@@ -75,4 +76,17 @@ pub enum Source {
     File(PathBuf),
     /// The text that was read from standard input.
     Stdin(String),
+    /// The text that was read from a pipe, such as `<(…)` of a shell. Like that of standard input,
+    /// it has no directory of its own.
+    Pipe {
+        /// The path of the pipe, for messages.
+        name: String,
+        /// The content.
+        text: String,
+    },
+}
+
+/// Whether a compose file is named by a URL. Docker Compose fetches those from Git or a registry.
+pub(crate) fn is_url(name: &str) -> bool {
+    name.contains("://") || name.starts_with("oci:") || name.starts_with("git@")
 }

@@ -34,7 +34,8 @@ pub(crate) fn resolve(root: &mut Map, environment: &Environment, notes: &Notes) 
         let Some(service) = service.as_map_mut() else {
             continue;
         };
-        if notes.only_outline {
+        let is_needed = (notes.needed.as_ref()).is_none_or(|needed| needed.contains(&key.text));
+        if notes.only_outline || !is_needed {
             for key in ["env_file", "secrets", "configs"] {
                 service.remove(key);
             }

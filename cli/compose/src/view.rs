@@ -9,6 +9,7 @@ use spec::suggest::did_you_mean;
 use spec::{ParseError, duration};
 
 use crate::error::{Fault, Result};
+use crate::extension_keys::{self, Unread};
 use crate::location::{Notes, Path, TextRange};
 use crate::tree::{Key, Map, Node, Value};
 use crate::values;
@@ -269,24 +270,31 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Fails if there are unknown keys.
+    /// Fails if there are unknown keys, or extensions of ours that belong elsewhere.
     pub(crate) fn finish(self) -> Result<()> {
         let known = self.known.into_inner();
-        for (key, _) in &self.map.0 {
+        let notes = self.view.notes;
+        for (key, value) in &self.map.0 {
             let name = key.text.as_str();
+            let path = self.view.path.key(name);
+            let is_extension = name.starts_with("x-");
             if known.contains(&name) {
+                if is_extension && value.is_null() {
+                    notes.warn(key.at, &path, "is empty, so it has no effect");
+                }
                 continue;
             }
-            let path = self.view.path.key(name);
-            if name.starts_with("x-") {
-                let ours = known
-                    .iter()
-                    .copied()
-                    .filter(|known| known.starts_with("x-"));
-                let hint = did_you_mean(name, ours);
-                if !hint.is_empty() {
-                    let why = format!("unknown extension{hint}");
-                    self.view.notes.warn(key.at, &path, why);
+            if is_extension {
+                // At the top level, it may be a fragment that the file no longer uses.
+                let is_top_level = self.view.path == Path::default();
+                match extension_keys::judge(name) {
+                    Unread::Misplaced(why) if !is_top_level => {
+                        return Err(Fault::new(key.at, &path, why));
+                    }
+                    Unread::Misplaced(why) | Unread::Misspelled(why) => {
+                        notes.warn(key.at, &path, why);
+                    }
+                    Unread::Foreign => {}
                 }
                 continue;
             }

@@ -2,6 +2,7 @@
 //! compose files run them too.
 
 use std::io::{self, Read};
+use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
@@ -35,21 +36,25 @@ pub(crate) fn hooks(container: &Container, label: &str) -> Vec<Hook> {
     serde_json::from_str(labels::get(container, label)).unwrap_or_default()
 }
 
+/// What ends a hook before its command does.
+#[derive(Clone, Copy)]
+enum Limit {
+    /// The cancellation of the runner.
+    Cancellation,
+    /// This time, and nothing else. A hook that saves data must survive the Ctrl-C that it follows.
+    Time(Duration),
+}
+
 impl Runner<'_> {
     /// Runs a command in a container and waits for it.
     ///
     /// # Errors
     /// If it can't be started, or exits with another code than 0. The error has its output.
     pub fn run_hook(&self, container: &Container, hook: &Hook) -> Result<()> {
-        self.run_hook_within(container, hook, None)
+        self.run_hook_within(container, hook, Limit::Cancellation)
     }
 
-    fn run_hook_within(
-        &self,
-        container: &Container,
-        hook: &Hook,
-        timeout: Option<Duration>,
-    ) -> Result<()> {
+    fn run_hook_within(&self, container: &Container, hook: &Hook, limit: Limit) -> Result<()> {
         let Hook {
             command,
             user,
@@ -67,21 +72,30 @@ impl Runner<'_> {
             ..ExecSpec::default()
         };
         let failed = || Error::io("execute", &self.engine.config().minirun);
-        let command = self
+        let mut command = self
             .engine
             .containers()
             .exec_command(container.id(), &spec)?;
+        if let Limit::Time(_) = limit {
+            // A terminal sends Ctrl-C to our whole process group.
+            command.process_group(0);
+        }
         let (mut child, output) = spawn(command).map_err(failed())?;
         let line = hook.command.join(" ");
-        let waited = self.wait("Container", container.name(), timeout, |_| {
+        let look = |_| {
             Ok(match child.try_wait().map_err(failed())? {
                 Some(_) => Verdict::Ready,
                 None => Verdict::Waiting(format!("the hook `{line}` has not finished")),
             })
-        });
+        };
+        let name = container.name();
+        let waited = match limit {
+            Limit::Cancellation => self.wait("Container", name, None, look),
+            Limit::Time(timeout) => self.wait_to_the_end("Container", name, Some(timeout), look),
+        };
         let status = child.kill().and_then(|()| child.wait()).map_err(failed())?;
         waited?;
-        let failure = format!("`{line}` failed in {} ({status})", container.name());
+        let failure = format!("`{line}` failed in {name} ({status})");
         let output = output.join().unwrap_or_default();
         self.end_hook(container, &output, (!status.success()).then_some(failure))
     }
@@ -136,7 +150,7 @@ impl Runner<'_> {
         for hook in hooks(container, labels::PRE_STOP) {
             let now = self.engine.containers().get(container.id());
             if now.is_ok_and(|now| now.state.status == Status::Running)
-                && let Err(error) = self.run_hook_within(container, &hook, Some(timeout))
+                && let Err(error) = self.run_hook_within(container, &hook, Limit::Time(timeout))
             {
                 self.has_failed_hook.store(true, Ordering::Relaxed);
                 self.warn(&sys::error::chain(&error));

@@ -182,6 +182,24 @@ impl<'a> Runner<'a> {
         timeout: Option<Duration>,
         mut look: impl FnMut(Duration) -> Result<Verdict>,
     ) -> Result<()> {
+        self.wait_to_the_end(kind, name, timeout, |waited| {
+            let verdict = look(waited)?;
+            if matches!(verdict, Verdict::Waiting(_)) {
+                self.check_cancelled()?;
+            }
+            Ok(verdict)
+        })
+    }
+
+    /// Works like [`wait`](Self::wait), but goes on when the runner is cancelled. It is for the
+    /// steps that stop a container, because those are what a cancelled command does next.
+    pub(crate) fn wait_to_the_end(
+        &self,
+        kind: &str,
+        name: &str,
+        timeout: Option<Duration>,
+        mut look: impl FnMut(Duration) -> Result<Verdict>,
+    ) -> Result<()> {
         let begun = Instant::now();
         let mut is_reported = false;
         loop {
@@ -191,7 +209,6 @@ impl<'a> Runner<'a> {
                 Verdict::Failed(why) => return Err(Error::NotReady(why)),
                 Verdict::Waiting(missing) => missing,
             };
-            self.check_cancelled()?;
             if let Some(timeout) = timeout.filter(|timeout| waited >= *timeout) {
                 return Err(Error::NotReady(format!("{missing} after {timeout:?}")));
             }

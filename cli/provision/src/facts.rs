@@ -81,7 +81,7 @@ impl Facts {
     pub(crate) fn problems(&self, ports: &[Port]) -> Vec<String> {
         let mut problems = Vec::new();
         if self.value("user") != "0" {
-            problems.push("the login is not root; use ssh://root@HOST".to_owned());
+            problems.push("the login is not root, and `sudo -n true` fails there; allow sudo without a password, or use root@HOST".to_owned());
         }
         let kernel = self.value("kernel");
         let version = kernel

@@ -73,7 +73,7 @@ impl Package {
     }
 }
 
-/// `[USER@]HOST[:PORT]`, written with `ssh://`.
+/// `[USER@]HOST[:PORT]`. Without a user, it is written with `ssh://`.
 #[derive(Clone, Debug)]
 pub struct Server(String);
 
@@ -90,7 +90,7 @@ impl FromStr for Server {
             {
                 Ok(Server(host))
             }
-            _ => Err("use ssh://root@HOST[:PORT]"),
+            _ => Err("use USER@HOST[:PORT], where USER is root or has sudo"),
         }
     }
 }
@@ -221,11 +221,7 @@ impl Server {
         let words = ["sh", "-euc", script, "minictl"]
             .into_iter()
             .chain(arguments.iter().copied());
-        let line = words
-            .map(|word| format!("'{}'", word.replace('\'', r"'\''")))
-            .collect::<Vec<_>>()
-            .join(" ");
-        let child = ssh::command(&self.0, &line)
+        let child = ssh::command(&self.0, &words.collect::<Vec<_>>())
             .stdin(input)
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

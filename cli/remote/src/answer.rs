@@ -15,6 +15,8 @@ use sys::files::if_there;
 use sys::root::{Links, OFlag, Root, explain, refuse_link};
 
 use crate::Error;
+use crate::agent::Agents;
+use crate::page::{PageOffer, ShownPage};
 use crate::tree::{self, Content, Listing};
 use crate::unpack::unpack;
 use crate::wire::{self, Ask, Login, Recording, StreamReader};
@@ -46,6 +48,8 @@ pub(crate) struct Offers {
     pub(crate) sources: BTreeMap<PathBuf, Vec<Source>>,
     pub(crate) destinations: BTreeMap<PathBuf, Destination>,
     pub(crate) share_logins: bool,
+    pub(crate) agents: Agents,
+    pub(crate) page: Option<PageOffer>,
     /// The entries that the other host has been told about.
     pub(crate) listed: BTreeMap<PathBuf, Listing>,
     /// The destinations that it has written, as absolute paths.
@@ -64,6 +68,7 @@ pub(crate) fn serve(
         Ok(message) => message,
         Err(error) => return print_error(&format!("send the command: {error}")),
     };
+    let mut shown_pages = Vec::new();
     // These end with the connection, whose state the main thread reports.
     let mut sent = wire::write_block(&mut output, &message);
     while sent.is_ok()
@@ -76,6 +81,17 @@ pub(crate) fn serve(
                 .map(|credentials| json!(Login(credentials))),
             Ask::List { root, names } => offers.list(&root, &names).map(|listing| json!(listing)),
             Ask::Read { root, files } => offers.send(&root, &files, output).map(|()| Value::Null),
+            Ask::ShowPage { port, token } => offers.show_page(port, &token).map(|page| {
+                shown_pages.push(page);
+                Value::Null
+            }),
+            Ask::Agent {
+                id,
+                connection,
+                message,
+            } => (offers.agents)
+                .pass_on(&id, connection, message.as_deref())
+                .map(Value::from),
             Ask::Write(path) => {
                 let mut content = StreamReader::new(&mut input);
                 let stored = offers.store(&path, &mut content);
@@ -135,6 +151,13 @@ impl Offers {
         } else {
             Ok(Credentials::Anonymous)
         }
+    }
+
+    fn show_page(&mut self, port: u16, token: &str) -> Result<ShownPage, Error> {
+        let offer = self.page.take().ok_or_else(|| {
+            Error::refused("the other host wants to show a page, but this command has none")
+        })?;
+        offer.accept(port, token)
     }
 
     fn list(&mut self, root: &Path, names: &[String]) -> Result<Listing, Error> {

@@ -1,6 +1,6 @@
 //! A build on another host, with the caller's contexts, secrets and outputs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -13,6 +13,7 @@ use dockerfile::{DOCKERFILES, Ignore};
 use engine::Engine;
 use sys::error::at;
 
+use crate::agent::AgentConnection;
 use crate::build_inputs::{find_dockerfile, offer_context};
 use crate::{Caller, Error};
 
@@ -30,6 +31,7 @@ pub fn adapt(mut request: Request, caller: &Caller) -> Result<Request, Error> {
     let secrets = std::mem::take(&mut request.secrets);
     request.client = Some(Arc::new(Files {
         secrets,
+        agents: std::mem::take(&mut request.ssh).into_keys().collect(),
         caller: caller.clone(),
         ..Files::default()
     }));
@@ -93,12 +95,6 @@ fn refuse_unsupported(request: &Request) -> Result<(), Error> {
         return Err(Error::needs_same_machine(
             "an output with tar=false",
             "write an archive",
-        ));
-    }
-    if request.ssh.values().any(Option::is_some) {
-        return Err(Error::needs_same_machine(
-            "the socket of an SSH agent",
-            "use `default`, with ForwardAgent in ~/.ssh/config",
         ));
     }
     Ok(())
@@ -188,12 +184,14 @@ fn read_secret(secret: &Secret, caller: &Caller) -> io::Result<Vec<u8>> {
     }
 }
 
-/// A context or the secrets of the caller, for the builder.
+/// A context of the caller, or its secrets and SSH agents, for the builder.
 #[derive(Debug, Default)]
 struct Files {
     caller: Caller,
     ignore: Ignore,
     secrets: BTreeMap<String, Secret>,
+    /// The IDs of the SSH agents.
+    agents: BTreeSet<String>,
 }
 
 impl builder::Client for Files {
@@ -226,12 +224,19 @@ impl builder::Client for Files {
             .transpose()
     }
 
-    /// Agents are forwarded by ssh itself, to `SSH_AUTH_SOCK`.
-    fn has_agent(&self, _: &str) -> io::Result<bool> {
-        Ok(false)
+    fn has_agent(&self, id: &str) -> io::Result<bool> {
+        if !self.agents.contains(id) {
+            return Ok(false);
+        }
+        let link = self.caller.link().ok_or(io::ErrorKind::NotConnected)?;
+        AgentConnection::new(id).close(link).map(|()| true)
     }
 
-    fn forward_agent(&self, _: &str, _: UnixStream) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
+    fn forward_agent(&self, id: &str, socket: UnixStream) -> io::Result<()> {
+        let caller = self.caller.clone();
+        let connection = AgentConnection::new(id);
+        // After an error, the command of the build sees a closed connection.
+        let serve = move || caller.link().map(|link| connection.serve(socket, link));
+        std::thread::Builder::new().spawn(serve).map(drop)
     }
 }

@@ -32,6 +32,9 @@ pub(crate) fn offer_project(project: &Project, caller: &Caller) {
         };
         // That host gets the same error if it has to build the image.
         let _ = inputs.offer(caller);
+        for (id, socket) in &build.ssh {
+            caller.offer_agent(id, socket.as_deref());
+        }
     }
 }
 
@@ -147,6 +150,15 @@ pub fn secret(text: &str, is_set: impl Fn(&str) -> bool) -> Result<(String, Buil
         _ => return Err(Error::refused("use either src=FILE or env=NAME")),
     };
     Ok((id, secret))
+}
+
+/// Parses the value of `--ssh`, and returns the ID and the socket. Without a socket, the agent is
+/// the default one.
+pub fn agent(text: &str) -> (String, Option<PathBuf>) {
+    match text.split_once('=') {
+        Some((id, socket)) => (id.to_owned(), Some(socket.into())),
+        None => (text.to_owned(), None),
+    }
 }
 
 #[cfg(test)]

@@ -180,6 +180,14 @@ impl Caller {
         });
     }
 
+    /// Lets the server use an SSH agent: the one at `socket`, or else the default one.
+    pub(crate) fn offer_agent(&self, id: &str, socket: Option<&Path>) {
+        self.with_outbox(|outbox| {
+            let sockets = &mut outbox.offers.agents.sockets;
+            sockets.insert(id.to_owned(), socket.map(Path::to_owned));
+        });
+    }
+
     /// Lets the server write to a path.
     pub(crate) fn expect(&self, path: &Path, destination: Destination) {
         self.with_outbox(|outbox| {

@@ -16,6 +16,7 @@
 // Some items are only used on the server, which is Linux.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code))]
 
+mod agent;
 mod answer;
 pub mod binds;
 #[cfg(target_os = "linux")]
@@ -28,6 +29,7 @@ mod forward;
 mod inputs;
 mod link;
 mod named;
+mod page;
 mod place;
 pub mod tree;
 mod unpack;
@@ -40,4 +42,5 @@ pub use forward::relay;
 pub use forward::{Forwarding, Hangup, forward};
 pub use link::Link;
 pub use named::{BuildFiles, Named, ProjectFiles, ProjectUse};
+pub use page::ShownPage;
 pub use place::Place;

@@ -34,6 +34,8 @@ pub enum Named {
         /// Whether copies on the client keep their owners.
         keep_owners: bool,
     },
+    /// A value of `--ssh`: an SSH agent that builds may use.
+    Agent(String),
     /// The inputs and outputs of `build`.
     Build(BuildFiles),
     /// Compose files, and all that they refer to.
@@ -137,6 +139,10 @@ impl Named {
                 }
                 _ => {}
             },
+            Named::Agent(text) => {
+                let (id, socket) = build_inputs::agent(&text);
+                caller.offer_agent(&id, socket.as_deref());
+            }
             Named::Build(files) => files.offer(caller)?,
             Named::Project(files) => files.offer(caller)?,
         }

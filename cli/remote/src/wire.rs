@@ -42,6 +42,15 @@ pub(crate) enum Ask {
     Read { root: PathBuf, files: Vec<PathBuf> },
     /// Store the stream that follows.
     Write(PathBuf),
+    /// Show the page that the command serves on this port of the server's loopback address.
+    ShowPage { port: u16, token: String },
+    /// The answer of an SSH agent to a message, on the connection with this number. Without a
+    /// message, the connection is closed.
+    Agent {
+        id: String,
+        connection: u64,
+        message: Option<Vec<u8>>,
+    },
 }
 
 /// The credentials for a registry, for serde.

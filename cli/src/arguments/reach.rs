@@ -5,6 +5,7 @@
 //! other connection reaches only the cluster. A verb that acts on a host is then refused before it
 //! begins, and one that acts on either when it asks for the engine.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use client::Target;
@@ -126,6 +127,12 @@ impl Reach {
         self
     }
 
+    /// Lets the verb show a page at an address of this machine.
+    pub(crate) fn showing_page(mut self, address: Option<SocketAddr>) -> Reach {
+        self.forwarding.page = address;
+        self
+    }
+
     /// Adds small files that the verb reads.
     pub(crate) fn reading<'a>(self, paths: impl IntoIterator<Item = &'a PathBuf>) -> Reach {
         self.naming(paths.into_iter().cloned().map(Named::SmallFile))
@@ -210,7 +217,8 @@ mod tests {
             ("service create --no-resolve-image web", false, false),
             ("service update --image web:2 web", false, true),
             ("service update --replicas 3 web", false, false),
-            ("ui", false, true),
+            ("ui", true, true),
+            ("certificate ls", true, true),
             ("stack ls", false, false),
             ("docker-socket", false, false),
             ("logout", false, false),
@@ -238,6 +246,7 @@ mod tests {
                 "alert set --webhook @a --heartbeat https://b",
                 r#"[SmallFile("a")]"#,
             ),
+            ("certificate settings --ca-file a", r#"[SmallFile("a")]"#),
             ("compose ls", "[]"),
         ] {
             let forwarding = reach(line).into_forwarding().unwrap();
@@ -266,7 +275,6 @@ mod tests {
             "run --cidfile a image",
             "up --watch",
             "compose watch",
-            "ui --web",
         ] {
             assert!(reach(line).into_forwarding().is_err(), "{line}");
         }

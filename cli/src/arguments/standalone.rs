@@ -1,10 +1,10 @@
 //! The arguments of the verbs of a host that don't belong to a noun.
 
 use std::ffi::OsString;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use remote::{Named, ProjectFiles, ProjectUse};
+use remote::{Hangup, Named, ProjectFiles, ProjectUse};
 use spec::duration::Span;
 
 use crate::arguments::reach::Reach;
@@ -231,6 +231,11 @@ impl InspectArgs {
 }
 
 impl UiArgs {
+    /// Returns the address at which a browser finds the page.
+    pub(crate) fn page_address(&self) -> SocketAddr {
+        self.listen.unwrap_or((Ipv4Addr::LOCALHOST, 0).into())
+    }
+
     /// Declares where the verb runs, and which files it names.
     pub(crate) fn reach(&self) -> Reach {
         let Self {
@@ -239,11 +244,9 @@ impl UiArgs {
             listen: _,
             read_only: _,
         } = self;
-        Reach::cluster().forwarded_by_client().refusing(
-            *web,
-            "--web",
-            "use `minictl ui`, or start minid with --ui",
-        )
+        Reach::host_or_cluster()
+            .on_hangup(Hangup::Kill)
+            .showing_page(web.then(|| self.page_address()))
     }
 }
 

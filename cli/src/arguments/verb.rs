@@ -77,8 +77,8 @@ impl Verb {
     /// Declares where the verb runs, and which files it names.
     pub(crate) fn reach(&self) -> Reach {
         match self {
-            Verb::Certificate(_)
-            | Verb::Cluster(_)
+            Verb::Certificate(verb) => verb.reach(),
+            Verb::Cluster(_)
             | Verb::Config(_)
             | Verb::Key(_)
             | Verb::Node(_)

@@ -15,7 +15,7 @@ pub(crate) struct Args {
     /// Install this Debian package of mini (or the right one in this folder)
     #[arg(long, value_name = "PATH")]
     package: PathBuf,
-    /// Server: ssh://root@HOST[:PORT]
+    /// Server: USER@HOST[:PORT], as root or with sudo
     #[arg(value_name = "URL")]
     server: Server,
 }

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use oci_spec::image::ImageConfiguration;
 
 use super::format::{DOCKER_INDEX_FILE, DockerImage, OCI_INDEX_FILE, blob_file, name_in};
 use crate::digest::Digest;
@@ -233,7 +232,7 @@ fn image<'a>(
     layers: Vec<Result<&'a SpooledFile>>,
 ) -> Result<ArchivedImage<'a>> {
     let object = format!("configuration {:.19}", config.digest);
-    let parsed = ImageConfiguration::from_reader(&read(config, &object)?[..]).map_err(|error| {
+    let parsed = crate::configuration::parse(&read(config, &object)?).map_err(|error| {
         invalid(format!(
             "{object} is not valid: {}",
             sys::error::root(&error)

@@ -183,9 +183,12 @@ impl<'a> Extractor<'a> {
             Err(Errno::ENOENT) => None,
             Err(error) => return Err(failed("create", &path)(error)),
         };
+        // Docker Compose looks for Docker's words, and then copies a directory in another way.
         let conflict = |what| Err(failed("overwrite", &path)(io::Error::other(what)));
         match (existing, &entry.kind) {
-            (Some(false), Kind::Directory) => conflict("a directory can't replace a file"),
+            (Some(false), Kind::Directory) => {
+                conflict("cannot overwrite non-directory with directory")
+            }
             (_, Kind::Directory) => {
                 if existing.is_none() {
                     mkdirat(&*parent, name, Mode::S_IRWXU).map_err(failed("create", &path))?;
@@ -193,7 +196,7 @@ impl<'a> Extractor<'a> {
                 self.directories.push((path, attributes));
                 Ok(())
             }
-            (Some(true), _) => conflict("a file can't replace a directory"),
+            (Some(true), _) => conflict("cannot overwrite directory with non-directory"),
             (None, _) => self.create(entry, &attributes, &parent, name, fill),
             (Some(false), _) => {
                 refuse_mount_point(&*parent, OsStr::from_bytes(name))

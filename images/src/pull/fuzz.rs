@@ -1,6 +1,5 @@
 //! Checks manifests, indexes and configurations from `tests/fuzz`.
 
-use oci_spec::image::ImageConfiguration;
 
 use crate::manifest::{Document, Selection, parse, platforms, select};
 use crate::media_type::is_layer;
@@ -14,7 +13,7 @@ use crate::store;
 /// the store reads the manifest differently.
 pub fn manifest(data: &[u8]) -> bool {
     let host = Platform::host();
-    let config = ImageConfiguration::from_reader(data);
+    let config = crate::configuration::parse(data);
     if let Ok(config) = &config {
         let platform = Platform::new(
             &config.os().to_string(),

@@ -4,7 +4,6 @@
 use std::cell::Cell;
 use std::io::Read;
 
-use oci_spec::image::ImageConfiguration;
 
 use crate::digest::Digest;
 use crate::error::{Error, Result};
@@ -188,7 +187,7 @@ impl Resolver<'_> {
             }
         };
         let config =
-            ImageConfiguration::from_reader(&bytes[..]).map_err(|error| Error::Invalid {
+            crate::configuration::parse(&bytes).map_err(|error| Error::Invalid {
                 object: object(),
                 reason: format!("is not valid: {}", sys::error::root(&error)),
             })?;

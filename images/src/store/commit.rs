@@ -135,7 +135,7 @@ impl Store {
     /// Reads an image's configuration.
     pub(crate) fn config(&self, digest: &Digest) -> StoreResult<ImageConfiguration> {
         let bytes = self.read_blob(digest)?;
-        ImageConfiguration::from_reader(&bytes[..])
+        crate::configuration::parse(&bytes)
             .map_err(|error| StoreError::malformed(format!("image configuration {digest}"), error))
     }
 

@@ -36,9 +36,17 @@ pub use tls::{
 pub use token::JoinToken;
 pub use vault::{Identity, Locked, Vault, VaultError};
 
+const ID_LENGTH: usize = 25;
+
 /// A new random ID for a node, a cluster or another object: 128 bits in base 36, 25 characters.
 pub fn new_id() -> String {
-    base36::encode(&secret::<16>(), 25)
+    base36::encode(&secret::<16>(), ID_LENGTH)
+}
+
+/// Whether a word has the form of the IDs that [`new_id`] returns.
+pub fn is_id(word: &str) -> bool {
+    let is_digit = |byte: u8| byte.is_ascii_digit() || byte.is_ascii_lowercase();
+    word.len() == ID_LENGTH && word.bytes().all(is_digit)
 }
 
 /// Random bytes from the operating system.

@@ -55,11 +55,11 @@ fn files_are_copied_by_dockers_rules() {
         ("cp dir web:/file", ["web:/file", "it is a file"]),
         (
             "echo >srv; cp srv web:/",
-            ["srv", "can't replace a directory"],
+            ["srv", "cannot overwrite directory"],
         ),
         (
             "mkdir file; cp file web:/",
-            ["file", "can't replace a file"],
+            ["file", "cannot overwrite non-directory"],
         ),
         ("cp web:/file dir/pipe", ["dir/pipe", "regular file"]),
         ("cp web:/file web:/tmp", ["between containers", "|"]),

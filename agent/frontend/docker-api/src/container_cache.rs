@@ -123,12 +123,11 @@ impl Cached {
     }
 }
 
-/// A container as lists show it, without `Status`.
+/// A container as lists show it, without `Status` and `Names`.
 pub(crate) fn summary(container: &Container, engine: &Config) -> Value {
     let record = &container.record;
     json!({
         "Id": record.id,
-        "Names": [format!("/{}", record.name)],
         "Image": record.image,
         "ImageID": record.image_id,
         "Command": command_line(&record.process.args()),

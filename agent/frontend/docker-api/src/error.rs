@@ -21,7 +21,7 @@ pub struct ApiError {
 
 impl ApiError {
     pub(crate) fn new(status: StatusCode, message: impl Display) -> ApiError {
-        let message = message.to_string();
+        let message = crate::wording::for_docker(&message.to_string());
         ApiError { status, message }
     }
 

@@ -48,6 +48,7 @@ mod system;
 mod tls;
 mod version;
 mod volume;
+mod wording;
 
 pub use error::ApiError;
 

@@ -39,8 +39,8 @@ async fn inspect(mut call: Call) -> Result<Response> {
     Ok(response::json(&find(&mut call).await?))
 }
 
-/// The network of a request. One of this host comes before one of the cluster, unless the parameter
-/// `scope` says otherwise.
+/// The network of a request. One of this host comes before one of the cluster, unless the request
+/// has the whole ID of that one, or the parameter `scope` says otherwise.
 async fn find(call: &mut Call) -> Result<Value> {
     let scope = call.query.text("scope").map(str::to_owned);
     let wants_swarm = scope.as_deref() == Some("swarm");
@@ -69,7 +69,17 @@ async fn find(call: &mut Call) -> Result<Value> {
     if scope.as_deref() == Some("local") && part.is_some() {
         return Err(ApiError::no_such("network", &call.name));
     }
-    if scope.as_deref() == Some("local") || (is_local && !wants_swarm) {
+    if scope.as_deref() == Some("local") {
+        return local;
+    }
+    if identity::is_id(&call.name) {
+        let own = part.filter(|part| part["Id"] == call.name);
+        let found = overlay::inspect(&call.state, &call.name, own).await?;
+        if let Some(network) = found.filter(|network| network["Id"] == call.name) {
+            return Ok(network);
+        }
+    }
+    if is_local && !wants_swarm {
         return local;
     }
     let name = part
@@ -86,8 +96,16 @@ async fn create(mut call: Call) -> Result<Response> {
     let request: NetworkCreateRequest = call.json().await?;
     refuse_predefined("create", &request.name)?;
     if overlay::is_requested(&request) {
+        let is_attachable = request.attachable == Some(true);
         let id = overlay::create(&call.state, request).await?;
-        return Ok(response::created(&json!({ "Id": id, "Warning": "" })));
+        let created = call.blocking(move |engine, _| {
+            let mut warning = None;
+            if is_attachable {
+                warning = engine.networks().wait_for_overlay(&id)?;
+            }
+            Ok(json!({ "Id": id, "Warning": warning.unwrap_or_default() }))
+        });
+        return Ok(response::created(&created.await?));
     }
     let spec = local_spec(request)?;
     let network = call.blocking(move |engine, _| Ok(engine.networks().create(&spec)?));
@@ -141,7 +159,7 @@ async fn remove(mut call: Call) -> Result<Response> {
     refuse_predefined("remove", &call.name)?;
     match find(&mut call).await {
         Ok(network) if network["Scope"] == "swarm" => {
-            overlay::remove(&call.state, network["Name"].as_str().unwrap_or_default()).await?;
+            overlay::remove(&call.state, network["Id"].as_str().unwrap_or_default()).await?;
         }
         Err(error) if error.status == StatusCode::SERVICE_UNAVAILABLE => return Err(error),
         // A damaged network can't be inspected, but it can be removed.

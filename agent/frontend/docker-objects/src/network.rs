@@ -76,6 +76,12 @@ pub fn show(network: &Network, part: Option<&Value>) -> Value {
     if spec.encrypted {
         options.insert(ENCRYPTED.to_owned(), String::new());
     }
+    // Each node is the gateway of its own containers.
+    let mut ranges = ranges(network);
+    let gateway = part.map(|part| &part["IPAM"]["Config"][0]["Gateway"]);
+    if let (Some(range), Some(gateway @ Value::String(_))) = (ranges.get_mut(0), gateway) {
+        range["Gateway"] = gateway.clone();
+    }
     json!({
         "Name": spec.name,
         "Id": network.id,
@@ -84,7 +90,7 @@ pub fn show(network: &Network, part: Option<&Value>) -> Value {
         "Driver": "overlay",
         "EnableIPv4": true,
         "EnableIPv6": spec.ipv6,
-        "IPAM": { "Driver": "default", "Options": null, "Config": ranges(network) },
+        "IPAM": { "Driver": "default", "Options": null, "Config": ranges },
         "Internal": spec.internal,
         "Attachable": spec.attachable,
         "Ingress": spec.name == INGRESS,

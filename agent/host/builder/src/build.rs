@@ -66,7 +66,7 @@ pub fn solve(engine: &Engine, request: &Request, progress: &dyn Progress) -> Res
         {
             return Ok(Instructions::new(name, text));
         }
-        let mut context = Context::open(engine, &session.cache, &request.context, step)?;
+        let mut context = Context::open(engine, &session.cache, &request.context, request, step)?;
         if let Some(path) = &request.policy
             && context.read_inside(path)?.is_some()
         {
@@ -257,7 +257,7 @@ fn prepare(
                 &Vec::from_iter(paths),
                 step,
             ),
-            _ => Context::open(engine, &session.cache, source, step),
+            _ => Context::open(engine, &session.cache, source, session.request, step),
         })?;
         session.contexts.insert(name.clone(), context);
     }

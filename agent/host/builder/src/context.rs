@@ -18,7 +18,7 @@ use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::files::{Checksums, Tree};
 use crate::progress::Running;
-use crate::request::{Dockerfile, Source};
+use crate::request::{Dockerfile, Request, Source};
 use crate::{cache_directory, remote};
 
 /// The files of a context. A directory of the host is read where it is.
@@ -56,6 +56,7 @@ impl<'a> Context<'a> {
         engine: &'a Engine,
         cache: &Cache,
         source: &Source,
+        request: &Request,
         step: &Running<'_>,
     ) -> Result<Context<'a>> {
         let mut context = match source {
@@ -74,7 +75,7 @@ impl<'a> Context<'a> {
                     path.display()
                 )));
             }
-            _ => Context::fetch(engine.build_workspace()?, source, step)?,
+            _ => Context::fetch(engine.build_workspace()?, source, request, step)?,
         };
         for name in IGNORE_FILES {
             if let Some(text) = context.read_inside(Path::new(name))? {
@@ -121,6 +122,7 @@ impl<'a> Context<'a> {
     fn fetch(
         workspace: BuildWorkspace<'a>,
         source: &Source,
+        request: &Request,
         step: &Running<'_>,
     ) -> Result<Context<'a>> {
         let mut directory = workspace.directory().join("files");
@@ -130,7 +132,7 @@ impl<'a> Context<'a> {
             Source::Git(url) => {
                 let source =
                     GitSource::parse(url, None).map_err(|why| Error::Invalid(why.to_string()))?;
-                let checkout = remote::check_out(&source, &directory)?;
+                let checkout = remote::check_out(&source, &directory, request)?;
                 (directory, time) = (checkout.directory, Some(checkout.time));
                 None
             }

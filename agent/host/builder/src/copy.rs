@@ -15,6 +15,7 @@ use crate::archive::Archive;
 use crate::error::{Error, Result};
 use crate::files::{Query, Selected, Tree, Writer, hash_file, select};
 use crate::progress::Running;
+use crate::request::Request;
 use crate::remote;
 use crate::session::Session;
 
@@ -112,7 +113,7 @@ impl<'a> Sources<'a> {
             return Ok(fetched);
         }
         let workspace = self.session.engine.build_workspace()?;
-        let fetched = fetch(&self.copy.sources[index], workspace, self.step)?;
+        let fetched = fetch(&self.copy.sources[index], workspace, self.session.request, self.step)?;
         Ok(self.fetched[index].get_or_init(|| fetched))
     }
 }
@@ -120,6 +121,7 @@ impl<'a> Sources<'a> {
 fn fetch<'a>(
     source: &Source,
     workspace: BuildWorkspace<'a>,
+    request: &Request,
     step: &Running<'_>,
 ) -> Result<Fetched<'a>> {
     let mut fetched = Fetched {
@@ -147,7 +149,7 @@ fn fetch<'a>(
             remote::verify(url, &fetched.version, checksum.as_deref())?;
         }
         Source::Git(source) => {
-            let checkout = remote::check_out(source, &fetched.directory.join("git"))?;
+            let checkout = remote::check_out(source, &fetched.directory.join("git"), request)?;
             (fetched.directory, fetched.version) = (checkout.directory, checkout.commit);
         }
     }

@@ -34,6 +34,7 @@ mod error;
 mod exporter;
 mod external_cache;
 mod files;
+mod git_login;
 mod output;
 mod parallel;
 mod progress;

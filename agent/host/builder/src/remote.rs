@@ -12,10 +12,15 @@ use reqwest::header::LAST_MODIFIED;
 
 use crate::error::{Error, Result};
 use crate::files::Tree;
+use crate::git_login::GitLogin;
 use crate::progress::Running;
+use crate::request::Request;
 
 /// How long a server may be silent.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The variable in which Git gets a login, because all users can read its command line.
+const LOGIN_VARIABLE: &str = "MINI_GIT_HEADER";
 
 /// Downloads a new file. As with Docker, its mode is 0600, and its time is that of `Last-Modified`,
 /// or else 1970.
@@ -103,14 +108,16 @@ pub(crate) fn verify(url: &str, actual: &str, expected: Option<&str>) -> Result<
     }
 }
 
-/// Checks out a commit, using the host's `git` and its credentials.
-pub(crate) fn check_out(source: &GitSource, directory: &Path) -> Result<Checkout> {
+/// Checks out a commit, using the host's `git`. It has the host's credentials, and those among the
+/// secrets of the request.
+pub(crate) fn check_out(source: &GitSource, directory: &Path, request: &Request) -> Result<Checkout> {
     let failed = |why: String| Error::External {
         operation: format!("check out {}", without_password(&source.address)),
         why: without_password(&why),
     };
     let (address, settings) = git_settings(&source.address);
-    let git = |arguments: &[&str]| git(directory, &settings, arguments).map_err(failed);
+    let login = GitLogin::find(&address, request)?;
+    let git = |arguments: &[&str]| git(directory, &settings, login.as_ref(), arguments).map_err(failed);
     let whole_commit = source.checksum.as_deref().filter(|hash| hash.len() >= 40);
     let reference = source
         .reference
@@ -173,9 +180,13 @@ fn git_settings(address: &str) -> (String, Vec<String>) {
 }
 
 /// Runs `git`, and returns its output or its complaint.
-fn git(directory: &Path, settings: &[String], arguments: &[&str]) -> Result<String, String> {
+fn git(directory: &Path, settings: &[String], login: Option<&GitLogin>, arguments: &[&str]) -> Result<String, String> {
     let mut command = Command::new("git");
     command.args(settings.iter().flat_map(|setting| ["-c", setting]));
+    if let Some(GitLogin { setting, header }) = login {
+        command.arg(format!("--config-env={setting}={LOGIN_VARIABLE}"));
+        command.env(LOGIN_VARIABLE, header);
+    }
     command.args(arguments).current_dir(directory);
     command.env("GIT_TERMINAL_PROMPT", "0").stdin(Stdio::null());
     // They are set if the build is started by a Git hook, and would lead to the caller's

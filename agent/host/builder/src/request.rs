@@ -1,6 +1,7 @@
 //! What to build, and where the result goes.
 
 use std::collections::BTreeMap;
+use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use spec::size::ByteSize;
 
 use crate::built::Built;
 use crate::client::Client;
+use crate::error::{Error, Result};
 use crate::exporter::{ExternalCache, Output};
 
 /// A build.
@@ -64,6 +66,31 @@ pub struct Request {
     pub allow_host_network: bool,
     /// The Dockerfile may use `RUN --security=insecure`.
     pub allow_privileged: bool,
+}
+
+impl Request {
+    /// Returns the value of a secret, of the client or else of this host; `None` if neither has it.
+    pub(crate) fn secret(&self, id: &str) -> Result<Option<Vec<u8>>> {
+        if let Some(client) = &self.client
+            && let Some(value) = client.secret(id).map_err(Error::io("get the secret", id))?
+        {
+            return Ok(Some(value));
+        }
+        match self.secrets.get(id) {
+            Some(Secret::File(path)) => {
+                let value = std::fs::read(path).map_err(Error::io("read the secret", path))?;
+                Ok(Some(value))
+            }
+            Some(Secret::Value(value)) => Ok(Some(value.clone().into_bytes())),
+            Some(Secret::Env(name)) => match std::env::var_os(name) {
+                Some(value) => Ok(Some(value.into_vec())),
+                None => Err(Error::Invalid(format!(
+                    "the variable {name} for the secret {id} is not set; with sudo, use --preserve-env={name}"
+                ))),
+            },
+            None => Ok(None),
+        }
+    }
 }
 
 /// Where the files of a context come from.

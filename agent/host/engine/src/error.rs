@@ -55,6 +55,18 @@ pub enum Error {
     /// An image that is needed is not on this host.
     #[error("no such image: {0}; pull it with `minictl pull {0}`")]
     NoImage(String),
+    /// This host has the image only for another platform than the one that was asked for.
+    #[error(
+        "image {name} is for {found}, not for {wanted}; pull it with `minictl pull --platform {wanted} {name}`"
+    )]
+    OtherPlatform {
+        /// The name as it was requested.
+        name: String,
+        /// The platform of the image, as `os/arch[/variant]`.
+        found: String,
+        /// The platform that was asked for, in the same form.
+        wanted: String,
+    },
     /// A prefix of an id that several objects share.
     #[error("{what} ID {prefix} is ambiguous; use more characters")]
     Ambiguous {
@@ -220,7 +232,7 @@ impl Error {
             | Error::Time(_)
             | Error::Ambiguous { .. }
             | Error::Invalid(_) => ErrorKind::Invalid,
-            Error::NotFound { .. } | Error::NoImage(_) => ErrorKind::NotFound,
+            Error::NotFound { .. } | Error::NoImage(_) | Error::OtherPlatform { .. } => ErrorKind::NotFound,
             Error::NameTaken { .. } | Error::State { .. } => ErrorKind::Conflict,
             Error::Refused(_) => ErrorKind::Refused,
             Error::Environment(_)
@@ -245,6 +257,11 @@ impl Error {
             ErrorKind::CommandNotFound => 127,
             _ => 125,
         }
+    }
+
+    /// Whether a pull could provide the image that is missing.
+    pub fn needs_pull(&self) -> bool {
+        matches!(self, Error::NoImage(_) | Error::OtherPlatform { .. })
     }
 
     pub(crate) fn container(name: &str) -> Error {

@@ -81,13 +81,15 @@ impl Networks {
         Ok(self.state.defined()?.1)
     }
 
-    /// The network with this name or unique id prefix.
+    /// The network with this ID, or else with this name, or else the only one whose ID begins so.
     pub fn get(&self, name_or_id: &str) -> Result<Network> {
         if name_or_id == DEFAULT_NETWORK {
             return self.default_network();
         }
         let mut all = self.list()?;
-        if let Some(index) = all.iter().position(|network| network.name == name_or_id) {
+        let by_id = all.iter().position(|network| network.id == name_or_id);
+        let by_name = all.iter().position(|network| network.name == name_or_id);
+        if let Some(index) = by_id.or(by_name) {
             return Ok(all.swap_remove(index));
         }
         let is_meant = |error: &Error| matches!(error, Error::DamagedNetwork { name, .. } if name == name_or_id);

@@ -130,12 +130,12 @@ fn config(view: &View<'_>, actions: &[(&str, FailureAction)]) -> Result<UpdateCo
 }
 
 pub(super) fn placement<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<Placement> {
-    let wide = fields.maybe("x-rebalance", View::boolean)?;
+    let wide = super::extensions::rebalance(fields, deploy)?;
     let at_most_one = super::extensions::at_most_one(fields, deploy)?;
     let stateless = super::extensions::stateless(fields, deploy)?;
     let Some(view) = deploy.get("placement") else {
         return Ok(Placement {
-            rebalance: wide.unwrap_or(false),
+            rebalance: wide,
             stateless,
             at_most_one,
             ..Placement::default()
@@ -149,8 +149,7 @@ pub(super) fn placement<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<
         platforms: Vec::new(),
         rebalance: fields
             .maybe("x-rebalance", View::boolean)?
-            .or(wide)
-            .unwrap_or(false),
+            .unwrap_or(wide),
         stateless,
         at_most_one,
     };

@@ -12,6 +12,9 @@ use crate::view::{Fields, View};
 fn either<'a>(fields: &Fields<'a>, deploy: &Fields<'a>, key: &'static str) -> Option<View<'a>> {
     let outer = fields.get(key);
     let inner = deploy.get(key);
+    if let (Some(_), Some(inner)) = (&outer, &inner) {
+        inner.warn(format!("is ignored, because `{key}` is also set beside `image`"));
+    }
     outer.or(inner)
 }
 
@@ -149,6 +152,10 @@ pub(super) fn prefer_local<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Resu
 
 pub(super) fn balance_evenly<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<bool> {
     flag(fields, deploy, "x-balance-evenly")
+}
+
+pub(super) fn rebalance<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<bool> {
+    flag(fields, deploy, "x-rebalance")
 }
 
 pub(super) fn stateless<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<bool> {

@@ -208,6 +208,11 @@ impl<'a> Files<'a> {
             Content::Text(data) => data.clone(),
             Content::Variable(name, location) => match view.notes.variable(location.at, name) {
                 Some(value) => Bytes::from(value),
+                None if view.notes.only_printed => {
+                    let why = format!("{name} is not set; set it before you deploy");
+                    view.notes.warn(location.at, &location.path, why);
+                    Bytes::new()
+                }
                 None => {
                     return Err(
                         location.fault(format!("{name} must be set: it contains the {noun}"))

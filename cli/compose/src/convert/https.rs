@@ -21,7 +21,6 @@ pub(super) fn labels(
     let mut places: BTreeMap<_, _> = entries
         .map(|(key, view)| (key.text.clone(), view))
         .collect();
-    deploy.refuse(&[("x-https", "belongs beside `image`, not in `deploy`")])?;
     let site = fields.get("x-https");
     let sites = match &site {
         Some(list) if list.node.as_list().is_some() => list.items()?,

@@ -13,7 +13,7 @@ mod host;
 mod https;
 mod links;
 mod mounts;
-mod names;
+pub(crate) mod names;
 mod networks;
 mod ports;
 mod protection;

@@ -217,7 +217,15 @@ impl Volumes {
             ("volume", MountKind::Volume),
             ("tmpfs", MountKind::Tmpfs),
         ];
-        let kind = fields.maybe("type", |view| view.choice(&kinds))?;
+        let kind = fields.maybe("type", |view| match view.text()? {
+            "image" => Err(view.fault(
+                "an image can't be mounted: copy its files into the service's image with `COPY --from`",
+            )),
+            "cluster" | "npipe" => Err(view.fault(
+                "mounts of this type are not supported: use bind, volume or tmpfs",
+            )),
+            _ => view.choice(&kinds),
+        })?;
         let source = fields.get("source");
         let target = fields.or_default("target", View::string)?;
         let mut mount = MountSpec {

@@ -26,21 +26,18 @@ pub fn select<'a>(
     names: &[String],
     dependencies: bool,
 ) -> Result<Vec<&'a Service>> {
-    let mut open: Vec<&str> = names.iter().map(String::as_str).collect();
-    let mut chosen = BTreeSet::new();
-    while let Some(name) = open.pop() {
-        let Some(service) = project.services.iter().find(|one| one.name == name) else {
-            let known: Vec<&str> = project.services.iter().map(|one| &*one.name).collect();
-            return Err(Error::Invalid(format!(
-                "no such service: {name}; the project has {}",
-                known.join(", ")
-            )));
-        };
-        if chosen.insert(name) && dependencies {
-            let needed = service.spec.depends_on.iter();
-            open.extend(needed.map(|on| project.short_name(&on.service)));
-        }
+    let known: Vec<&str> = project.services.iter().map(|one| &*one.name).collect();
+    if let Some(name) = names.iter().find(|name| !known.contains(&name.as_str())) {
+        return Err(Error::Invalid(format!(
+            "no such service: {name}; the project has {}",
+            known.join(", ")
+        )));
     }
+    let chosen: BTreeSet<String> = if dependencies {
+        project.with_dependencies(names)
+    } else {
+        names.iter().cloned().collect()
+    };
     let is_chosen = |service: &&Service| names.is_empty() || chosen.contains(&*service.name);
     Ok(project.services.iter().filter(is_chosen).collect())
 }

@@ -1,6 +1,7 @@
 //! The end of a forwarded command where it was typed.
 
 use std::io::{self, BufReader, IsTerminal, Read, Write};
+use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 
@@ -12,6 +13,7 @@ use nix::sys::signal::Signal;
 
 use super::frame::{Control, ERRORS, Frame, INPUT, OUTPUT, REQUESTS, Sender, Start, is_greeted};
 use crate::caller::{Caller, Outbox};
+use crate::page::PageOffer;
 use crate::{Error, Named};
 use client::{ssh, variable};
 use console::print_error;
@@ -32,6 +34,8 @@ pub struct Forwarding {
     pub shares_logins: bool,
     /// What happens to it if this machine disappears.
     pub hangup: Hangup,
+    /// The address of this machine at which it may show a web page.
+    pub page: Option<SocketAddr>,
 }
 
 /// What happens to a forwarded command whose client has disappeared.
@@ -58,11 +62,15 @@ pub fn forward(host: &str, forwarding: Forwarding) -> Result<i32, Error> {
             .try_for_each(|named| named.offer(caller))
     })?;
     outbox.offers.share_logins = forwarding.shares_logins;
+    outbox.offers.page = forwarding.page.map(|address| PageOffer {
+        host: host.to_owned(),
+        address,
+    });
 
     let mut signals = Signals::watch()?;
     let from_ssh = io::pipe()?;
     let to_ssh = io::pipe()?;
-    let mut child = ssh::command(host, "minictl internal relay")
+    let mut child = ssh::command(host, &["minictl", "internal", "relay"])
         .stdin(to_ssh.0)
         .stdout(from_ssh.1)
         .spawn()

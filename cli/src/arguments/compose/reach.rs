@@ -333,12 +333,13 @@ impl ComposeCommand {
                 quiet: _,
                 progress: _,
                 push: _,
-                ssh: _,
+                ssh,
                 _builder: _,
                 _attestations: _,
                 _obsolete: _,
                 services,
             }) => using(ProjectUse::Build, services)
+                .naming(ssh.iter().cloned().map(Named::Agent))
                 .with_logins()
                 .on_hangup(Hangup::Undo),
             Self::Pull(PullArgs {

@@ -105,7 +105,7 @@ impl BuildArgs {
             cache_from: _,
             cache_to: _,
             secrets,
-            ssh: _,
+            ssh,
             network: _,
             extra_hosts: _,
             shm_size: _,
@@ -134,6 +134,7 @@ impl BuildArgs {
             .with_logins()
             .on_hangup(Hangup::Undo)
             .naming([Named::Build(files)])
+            .naming(ssh.iter().cloned().map(Named::Agent))
             .writing(iidfile)
             .writing(metadata_file)
     }

@@ -8,6 +8,7 @@ mod settings;
 
 use clap::Subcommand;
 
+use crate::arguments::reach::Reach;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
@@ -19,6 +20,18 @@ pub(crate) enum CertificateCommand {
     Renew(renew::Args),
     Root(root::Args),
     Settings(Box<settings::Args>),
+}
+
+impl CertificateCommand {
+    /// Declares where the verb runs, and which files it names.
+    pub(crate) fn reach(&self) -> Reach {
+        match self {
+            Self::Ls(_) | Self::Root(_) => Reach::host_or_cluster(),
+            // The order goes on without the command, which only waits for it.
+            Self::Renew(_) => Reach::host_or_cluster().on_hangup(remote::Hangup::Kill),
+            Self::Settings(args) => args.reach(),
+        }
+    }
 }
 
 pub(crate) fn perform(command: CertificateCommand, invocation: &Invocation) -> Outcome {

@@ -28,16 +28,17 @@ impl ScopeArgs {
         invocation: &Invocation,
         work: impl FnOnce(Scope<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        match if self.local {
+        let manager = if self.local {
             None
         } else {
             invocation.manager()?
-        } {
+        };
+        match manager {
             Some(client) => work(Scope::Cluster(&client)),
             None => {
                 invocation.require_host()?;
                 let host = invocation.this_host.ok_or_else(|| {
-                    Failure::new("--local works only on the host itself; log in to it")
+                    Failure::new("--local works only on the host itself, or with `-H USER@HOST`")
                 })?;
                 work(Scope::Host(&*host.sites(invocation)?))
             }

@@ -1,9 +1,13 @@
 //! `minictl certificate settings`.
 
+use std::path::Path;
+
 use api::v1::CertificatesRequest;
 use model::AcmeSettings;
+use remote::{Caller, Named};
 
 use super::scope::{Scope, ScopeArgs};
+use crate::arguments::reach::Reach;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
@@ -54,11 +58,33 @@ pub(crate) struct Args {
     scope: ScopeArgs,
 }
 
-fn content(path: Option<String>) -> Result<Option<String>, Failure> {
+impl Args {
+    pub(super) fn reach(&self) -> Reach {
+        let Args {
+            directory: _,
+            ca_file,
+            email: _,
+            profile: _,
+            eab_file,
+            dns_server: _,
+            dns_key_file,
+            dns_hook: _,
+            dns_delay: _,
+            precheck: _,
+            scope: _,
+        } = self;
+        let paths = [ca_file, eab_file, dns_key_file].into_iter().flatten();
+        let paths = paths.filter(|path| !path.is_empty());
+        Reach::host_or_cluster().naming(paths.map(|path| Named::SmallFile(path.into())))
+    }
+}
+
+/// Returns the text of a file. An empty path, which resets the setting, stays as it is.
+fn content(path: Option<String>, caller: &Caller) -> Result<Option<String>, Failure> {
     let Some(file) = path.as_ref().filter(|path| !path.is_empty()) else {
         return Ok(path);
     };
-    match std::fs::read_to_string(file) {
+    match caller.files().read_to_string(Path::new(file)) {
         Ok(text) if text.trim().is_empty() => Err(format!("{file} is empty").into()),
         Ok(text) => Ok(Some(text)),
         Err(error) => Err(format!("read {file}: {error}").into()),
@@ -68,12 +94,12 @@ fn content(path: Option<String>) -> Result<Option<String>, Failure> {
 pub(crate) fn settings(args: Args, invocation: &Invocation) -> Outcome {
     let changes = AcmeSettings {
         directory: args.directory,
-        roots_pem: content(args.ca_file)?,
+        roots_pem: content(args.ca_file, &invocation.caller)?,
         email: args.email,
         profile: args.profile,
-        eab: content(args.eab_file)?,
+        eab: content(args.eab_file, &invocation.caller)?,
         dns_server: args.dns_server,
-        dns_key: content(args.dns_key_file)?,
+        dns_key: content(args.dns_key_file, &invocation.caller)?,
         dns_hook: args.dns_hook,
         dns_delay_ms: args.dns_delay,
         precheck: args.precheck,

@@ -29,7 +29,7 @@ pub(crate) struct Args {
     /// Recover from the loss of most managers: continue with this one alone, and keep its state
     #[arg(long)]
     force_new_cluster: bool,
-    /// Check this server, and make it the first manager instead: ssh://root@HOST[:PORT]
+    /// Check this server, and make it the first manager instead: USER@HOST[:PORT], as root or with sudo
     #[arg(long, value_name = "URL", conflicts_with = "force_new_cluster")]
     ssh: Option<Server>,
     /// Install this Debian package of mini (or the right one in this folder) on that server first

@@ -17,12 +17,10 @@ pub(super) fn build(args: &BuildArgs, source: &ProjectSource, invocation: &Invoc
         .iter_mut()
         .flat_map(|one| &mut one.host.build)
     {
+        let agents = args.ssh.iter();
         build
             .ssh
-            .extend(args.ssh.iter().map(|text| match text.split_once('=') {
-                Some((id, socket)) => (id.to_owned(), Some(socket.into())),
-                None => (text.clone(), None),
-            }));
+            .extend(agents.map(|text| remote::build_inputs::agent(text)));
     }
     let mut services = project::select(&project, &args.services, args.with_dependencies)?;
     services.retain(|service| service.host.build.is_some());

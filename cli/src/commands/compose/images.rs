@@ -51,7 +51,11 @@ impl ImageArgs {
             "missing" | "if_not_present" | "build" => Some(PullPolicy::Missing),
             _ => None,
         };
-        let is_missing = |service: &Service| engine.images().get(image_of(service)).is_err();
+        let find = |service: &Service| {
+            let platform = service.host.platform.as_deref();
+            engine.images().get_for(image_of(service), platform)
+        };
+        let is_missing = |service: &Service| find(service).is_err();
         let build_of = |service: &Service| service.host.build.clone().filter(|_| !self.no_build);
         let must_build = |service: &Service| {
             build_of(service)
@@ -100,7 +104,9 @@ impl ImageArgs {
             &BuildOptions::quiet(self.quiet_build),
             caller,
         )?;
+        // Two services may want one name for different platforms. No container is touched then.
         for service in services {
+            find(service)?;
             engine.images().find_for_task(image_of(service))?;
         }
         Ok(())

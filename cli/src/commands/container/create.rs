@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-use engine::{Container, Engine, Error};
+use engine::{Container, Engine};
 use spec::mode::PullPolicy;
 
 use crate::arguments::container::lifecycle::CreateArgs;
@@ -75,7 +75,7 @@ fn with_image(engine: &Engine, request: &Request) -> Result<Container, engine::E
         PullPolicy::Never => return engine.containers().create(&spec),
         PullPolicy::Always => {}
         PullPolicy::Missing => match engine.containers().create(&spec) {
-            Err(Error::NoImage(_)) => {
+            Err(error) if error.needs_pull() => {
                 progress.print_line(&format!("Unable to find image '{image}' locally"));
             }
             other => return other,

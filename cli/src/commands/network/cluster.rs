@@ -39,6 +39,16 @@ pub(crate) fn find(invocation: &Invocation, name: &str) -> Option<Result<Value, 
     Some(found.map(|reply| object(&reply)))
 }
 
+/// Whether a word is the whole ID of a network of the cluster. That wins over any name.
+pub(super) fn has_id(invocation: &Invocation, word: &str) -> Result<bool, Failure> {
+    if !identity::is_id(word) {
+        return Ok(false);
+    }
+    let reply = invocation.ask_manager(|client| get(client, word));
+    let network = reply.transpose()?.and_then(|reply| reply.network);
+    Ok(network.is_some_and(|network| network.id == word))
+}
+
 fn get(client: &Client, name: &str) -> Result<NetworkReply, client::Error> {
     let request = GetNetworkRequest {
         network: name.to_owned(),

@@ -25,7 +25,11 @@ pub(crate) fn remove(args: RmArgs, invocation: &Invocation) -> Outcome {
         }
         // The local part of a cluster network is removed with it.
         let local = engine.networks().get(name).ok();
-        let shared = local.and_then(|network| network.labels.get(CLUSTER_NETWORK_LABEL).cloned());
+        let shared = if cluster::has_id(invocation, name)? {
+            Some(name.to_owned())
+        } else {
+            local.and_then(|network| network.labels.get(CLUSTER_NETWORK_LABEL).cloned())
+        };
         if let Some(removed) = shared.and_then(|id| cluster::remove(invocation, &id)) {
             removed?;
             return print(&format!("{name}\n"));

@@ -35,7 +35,7 @@ pub(crate) struct Args {
     role: Role,
     #[command(flatten)]
     addresses: AddressArgs,
-    /// Server: ssh://root@HOST[:PORT]
+    /// Server: USER@HOST[:PORT], as root or with sudo
     #[arg(value_name = "URL")]
     server: Server,
 }

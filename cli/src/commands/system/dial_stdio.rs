@@ -3,9 +3,10 @@
 
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::net::Shutdown;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
+
+use rustix::net::{Shutdown, shutdown};
 
 use crate::failure::Outcome;
 
@@ -17,13 +18,17 @@ pub(crate) fn dial() -> Outcome {
         .strip_prefix("unix://")
         .ok_or_else(|| format!("DOCKER_HOST must be unix://PATH here, not {host}"))?;
     let socket = UnixStream::connect(path).map_err(|error| format!("can't connect to {path}: {error}; run `systemctl enable --now mini-docker.socket`, and be root or in the group mini"))?;
-    connect_stdio(socket)
+    connect_stdio(socket.into())
 }
 
 /// Connects standard input and output to a socket, until its other end closes it.
-pub(crate) fn connect_stdio(socket: UnixStream) -> Outcome {
+pub(crate) fn connect_stdio(socket: OwnedFd) -> Outcome {
+    let socket = File::from(socket);
     let input = socket.try_clone()?;
-    std::thread::spawn(move || relay(io::stdin(), &input).and(input.shutdown(Shutdown::Write)));
+    std::thread::spawn(move || {
+        let relayed = relay(io::stdin(), &input);
+        relayed.and(shutdown(&input, Shutdown::Write).map_err(io::Error::from))
+    });
     // `Stdout` would hold back what has no line end.
     relay(
         socket,

@@ -11,8 +11,8 @@ use crate::arguments::standalone::UiArgs;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
-pub(crate) fn ui(args: UiArgs, invocation: &Invocation) -> Outcome {
-    if let Some(verb) = args.verb {
+pub(crate) fn ui(mut args: UiArgs, invocation: &Invocation) -> Outcome {
+    if let Some(verb) = args.verb.take() {
         if args.web || args.read_only {
             let message = "--web and --read-only don't apply to tokens; what a token allows depends on `minid --ui-actions`";
             return Err(crate::failure::Failure::new(message));
@@ -49,7 +49,7 @@ pub(crate) fn ui(args: UiArgs, invocation: &Invocation) -> Outcome {
     client.run(async {
         let dashboard = Dashboard::start(setup);
         if args.web {
-            web::serve(dashboard, access, args.listen).await
+            web::serve(dashboard, access, args.page_address(), &invocation.caller).await
         } else {
             dashboard::terminal::show(&dashboard, access, || invocation.caller.open_input(true))
                 .await?;

@@ -7,7 +7,7 @@ use model::{Config, ConfigSpec, TaskSpec};
 use store::{Change, View};
 use tonic::Status;
 
-use super::find::find;
+use super::find::{find, named};
 use super::request::{check_file_update, check_name};
 use super::{strip, uses};
 use crate::manager::Manager;
@@ -39,7 +39,8 @@ pub(crate) async fn create(
             })])
         })
         .await?;
-    get_from(&manager.replica().view(), &name)
+    let view = manager.replica().view();
+    get_from(&view, &named(view.configs(), &name)?.id)
 }
 
 pub(crate) async fn update(

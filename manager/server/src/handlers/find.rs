@@ -31,6 +31,15 @@ pub(crate) fn find<'a, T: Stored>(
     }
 }
 
+/// The object with exactly this name, which a request has just created or changed. Unlike with
+/// [`find`], no other object answers because the name is its ID.
+pub(crate) fn named<'a, T: Stored>(table: &'a Table<T>, name: &str) -> Result<&'a Arc<T>, Status> {
+    let noun = T::NOUN;
+    table
+        .named(name)
+        .ok_or_else(|| Status::not_found(format!("{noun} {name} was removed meanwhile")))
+}
+
 /// The object whose name or whole id that is.
 pub(crate) fn by_name<'a, T: Stored>(table: &'a Table<T>, name_or_id: &str) -> Option<&'a Arc<T>> {
     table.get(name_or_id).or_else(|| table.named(name_or_id))

@@ -12,7 +12,7 @@ use orchestrator::endpoints;
 use store::{Change, View};
 use tonic::Status;
 
-use super::find::find;
+use super::find::{find, named};
 use super::request::check_name;
 use super::uses;
 use crate::manager::Manager;
@@ -41,7 +41,7 @@ pub(crate) async fn create(
         })
         .await?;
     let view = manager.replica().view();
-    Ok(show(find(view.networks(), &name)?))
+    Ok(show(named(view.networks(), &name)?))
 }
 
 pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<NetworkReply, Status> {

@@ -7,7 +7,7 @@ use model::{Secret, SecretSpec, ServiceSpec, TaskSpec, http};
 use store::Change;
 use tonic::Status;
 
-use super::find::find;
+use super::find::{find, named};
 use super::request::{check_file_update, check_name};
 use super::{strip, uses};
 use crate::manager::Manager;
@@ -40,7 +40,7 @@ pub(crate) async fn create(
         })
         .await?;
     let view = manager.replica().view();
-    show(find(view.secrets(), &name)?)
+    show(named(view.secrets(), &name)?)
 }
 
 pub(crate) async fn update(

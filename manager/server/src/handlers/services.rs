@@ -9,7 +9,7 @@ use orchestrator::{allocator, check, data, endpoints, service, stack, status, vo
 use store::{Change, EventObject, View};
 use tonic::Status;
 
-use super::find::{find, find_node};
+use super::find::{find, find_node, named};
 use super::problems::{Problems, status_of};
 use super::request::check_size;
 use super::{certificates, storage, strip};
@@ -39,7 +39,8 @@ warnings.extend(certificates::check(view, &spec, &[], now_ms())?);
             specify(view, None, spec.clone())
         })
         .await?;
-    reply(manager, &spec.name, warnings)
+    let view = manager.replica().view();
+    reply(manager, &named(view.services(), &spec.name)?.id, warnings)
 }
 
 pub(crate) async fn update(
@@ -74,7 +75,7 @@ pub(crate) async fn update(
             Ok(changes)
         })
         .await?;
-    reply(manager, &spec.name, warnings)
+    reply(manager, &request.service, warnings)
 }
 
 pub(crate) async fn roll_back(

@@ -94,6 +94,14 @@ impl Listener {
         Ok(Listener { socket, tls })
     }
 
+    /// The address on which it listens.
+    ///
+    /// # Errors
+    /// The socket doesn't know its address.
+    pub fn address(&self) -> io::Result<SocketAddr> {
+        self.socket.local_addr()
+    }
+
     /// The address of the page. If it listens on all addresses, the URL has the name of this host.
     ///
     /// # Errors

@@ -43,10 +43,9 @@ fn start_attached(
     let id = container.id();
     let mut clients = pending.take(id).into_iter();
     let first = clients.next();
-    let options = container.record.spec.docker.as_ref();
-    let (rows, columns) = options.map_or((0, 0), |options| options.console_size);
     let stdio = match first {
-        Some(_) => Stdio::Attached { rows, columns },
+        // The engine takes the size from the container's `ConsoleSize`.
+        Some(_) => Stdio::Attached { rows: 0, columns: 0 },
         None => Stdio::Detached,
     };
     let started = engine.containers().start(id, stdio)?;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use engine::docker::filter::ContainerFilter;
+use engine::docker::links::Links;
 use engine::docker::{REPLACES_LABEL, inspect, status};
 use engine::{Container, Engine};
 use http::StatusCode;
@@ -34,6 +35,7 @@ pub(super) async fn list(call: Call) -> Result<Response> {
         )?;
         let all = all || limit.is_some() || filter.asks_for_state();
         let mut chosen = state.containers.list(engine, &state.events)?;
+        let links = Links::of(chosen.iter().map(|one| &one.container));
         if !all {
             keep_serving(&mut chosen);
         }
@@ -42,7 +44,10 @@ pub(super) async fn list(call: Call) -> Result<Response> {
         let now = Timestamp::now();
         let mut items = Vec::new();
         for one in chosen {
-            let mut changing = json!({ "Status": status::status(&one.container, now) });
+            let mut changing = json!({
+                "Names": links.names_of(&one.container),
+                "Status": status::status(&one.container, now),
+            });
             if with_size {
                 add_size(&mut changing, &one.container, engine)?;
             }
@@ -74,11 +79,13 @@ pub(super) async fn inspect(call: Call) -> Result<Response> {
         if with_size {
             add_size(&mut object, &container, engine)?;
         }
-        // Earlier versions have the short ID among the aliases too.
+        // Earlier versions have the short ID among the aliases too. The default network has no
+        // aliases, and tools create a container again from what they see here.
         let id = json!(container.short_id());
         let networks = object["NetworkSettings"]["Networks"].as_object_mut();
-        for (_, endpoint) in networks.into_iter().flatten() {
+        for (network, endpoint) in networks.into_iter().flatten() {
             if version < ApiVersion(45)
+                && network != spec::network::DEFAULT_NETWORK
                 && endpoint["DNSNames"]
                     .as_array()
                     .is_some_and(|names| names.contains(&id))

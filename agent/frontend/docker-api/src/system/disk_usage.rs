@@ -61,6 +61,7 @@ fn containers(engine: &Engine) -> Result<Vec<Value>> {
     for container in engine.containers().list(true)? {
         let size = engine.containers().size(&container.record)?;
         let mut summary = container_cache::summary(&container, engine.config());
+        summary["Names"] = json!([format!("/{}", container.name())]);
         summary["Status"] = json!(status::status(&container, Timestamp::now()));
         summary["SizeRw"] = json!(size.map(|size| size.writable));
         summary["SizeRootFs"] = json!(size.map(|size| size.total));

@@ -4,19 +4,41 @@
 
 use serde_json::{Value, json};
 
-/// The keys that lead to a value, what we show there, and what the client has written.
+/// The keys that lead to a value, what we show there, and what the client has written. `null` stands
+/// for a missing value.
 type Difference = (Vec<String>, Value, Value);
 
 /// Docker too replaces names by IDs in the first. Labels are translated, and always shown in one
 /// form.
 const LEFT_OUT: [&str; 2] = ["Networks", "Labels"];
 
-/// The places where `shown` lacks a value of `written`, or has another; empty if there are none.
+/// The objects that we always show, and Docker only if the client has sent them.
+const OPTIONAL: [&[&str]; 3] = [
+    &["EndpointSpec"],
+    &["TaskTemplate", "Placement"],
+    &["TaskTemplate", "Resources"],
+];
+
+/// The places where `shown` lacks a value of `written`, has another, or has an object that was not
+/// written; empty if there are none.
 pub(super) fn record(written: &Value, shown: &Value) -> String {
-    match &differences(&[], written, shown)[..] {
-        [] => String::new(),
-        found => json!(found).to_string(),
+    let mut found = differences(&[], written, shown);
+    for path in OPTIONAL {
+        let ours = value_at(shown, path);
+        if value_at(written, path).is_null() && !ours.is_null() {
+            let path = path.iter().map(|key| (*key).to_owned()).collect();
+            found.push((path, ours.clone(), Value::Null));
+        }
     }
+    if found.is_empty() {
+        String::new()
+    } else {
+        json!(found).to_string()
+    }
+}
+
+fn value_at<'a>(root: &'a Value, path: &[&str]) -> &'a Value {
+    path.iter().fold(root, |value, key| &value[key])
 }
 
 fn differences(path: &[String], written: &Value, shown: &Value) -> Vec<Difference> {
@@ -57,7 +79,11 @@ pub(super) fn restore(shown: &mut Value, spelling: &str) {
                 .try_fold(&mut *shown, |value, key| value.get_mut(key))
             && *parent.get(key).unwrap_or(&Value::Null) == ours
         {
-            parent.insert(key.clone(), written);
+            if written.is_null() {
+                parent.remove(key);
+            } else {
+                parent.insert(key.clone(), written);
+            }
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
@@ -14,7 +13,6 @@ use super::ssh::{Agent, Upstream};
 use crate::error::{Error, Result};
 use crate::files::{Query, Selected, Tree, Writer, select};
 use crate::progress::Running;
-use crate::request::Secret;
 use crate::session::Session;
 use crate::{cache, cache_directory};
 
@@ -197,27 +195,11 @@ impl Preparer<'_> {
     }
 
     fn secret(&self, id: &str, required: bool) -> Result<Option<Vec<u8>>> {
-        if let Some(client) = &self.session.request.client
-            && let Some(value) = client.secret(id).map_err(Error::io("get the secret", id))?
-        {
-            return Ok(Some(value));
-        }
-        match self.session.request.secrets.get(id) {
-            Some(Secret::File(path)) => {
-                let value = fs::read(path).map_err(Error::io("read the secret", path))?;
-                Ok(Some(value))
-            }
-            Some(Secret::Value(value)) => Ok(Some(value.clone().into_bytes())),
-            Some(Secret::Env(name)) => match std::env::var_os(name) {
-                Some(value) => Ok(Some(value.into_vec())),
-                None => Err(Error::Invalid(format!(
-                    "the variable {name} for the secret {id} is not set; with sudo, use --preserve-env={name}"
-                ))),
-            },
+        match self.session.request.secret(id)? {
             None if required => Err(Error::Invalid(format!(
                 "the secret {id} is required; build with --secret id={id},src=FILE"
             ))),
-            None => Ok(None),
+            value => Ok(value),
         }
     }
 

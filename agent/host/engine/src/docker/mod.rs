@@ -5,6 +5,7 @@ pub mod filter;
 mod host_config;
 pub mod image;
 pub mod inspect;
+pub mod links;
 pub mod network;
 pub mod status;
 pub mod volume;

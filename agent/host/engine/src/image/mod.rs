@@ -9,7 +9,7 @@ pub(crate) mod transfer;
 pub(crate) mod upkeep;
 
 use dockerfile::Pattern;
-use images::{Image, ImageSummary, Progress, PullOptions, Reference, Removed, StoreError};
+use images::{Image, ImageSummary, Platform, Progress, PullOptions, Reference, Removed, StoreError};
 use oci_spec::image::Config as ImageConfig;
 use spec::mode::PullPolicy;
 
@@ -157,6 +157,26 @@ impl Images<'_> {
             .ok_or_else(|| Error::NoImage(name.to_owned()))
     }
 
+    /// Works like [`get`](Self::get), for an image that must fit `platform` if that is given as
+    /// `os/arch[/variant]`.
+    ///
+    /// # Errors
+    /// [`Error::NoImage`] or [`Error::OtherPlatform`] if it has to be pulled.
+    pub fn get_for(&self, name: &str, platform: Option<&str>) -> Result<Image> {
+        let wanted = platform.map(str::parse::<Platform>).transpose();
+        let wanted = wanted.map_err(images::Error::from)?;
+        let image = self.get(name)?;
+        let found = Platform::of_config(&image.config);
+        match wanted {
+            Some(wanted) if wanted.rank(&found).is_none() => Err(Error::OtherPlatform {
+                name: name.to_owned(),
+                found: found.to_string(),
+                wanted: wanted.to_string(),
+            }),
+            _ => Ok(image),
+        }
+    }
+
     /// The paths at which containers of an image get anonymous volumes.
     pub fn declared_volumes(&self, name: &str) -> Result<Vec<std::path::PathBuf>> {
         Ok(crate::image::defaults::volumes(&config(&self.get(name)?)))
@@ -164,17 +184,17 @@ impl Images<'_> {
 
     /// The image of a request, pulled if its policy requires that.
     pub(crate) fn for_request(&self, spec: &RunSpec) -> Result<Image> {
+        let name = &spec.container.image;
+        let platform = spec.platform.as_deref();
         match spec.pull {
-            PullPolicy::Missing => {
-                if let Some(image) = self.find(&spec.container.image)? {
-                    return Ok(image);
-                }
-            }
-            PullPolicy::Never => return self.get(&spec.container.image),
+            PullPolicy::Missing => match self.get_for(name, platform) {
+                Err(error) if error.needs_pull() => {}
+                found => return found,
+            },
+            PullPolicy::Never => return self.get_for(name, platform),
             PullPolicy::Always => {}
         }
-        let options = self.pull_options(spec.platform.as_deref())?;
-        self.pull(&spec.container.image, &options, &images::NoProgress)
+        self.pull(name, &self.pull_options(platform)?, &images::NoProgress)
     }
 
     /// The ID of the image with this reference or beginning of an ID, if there is one.

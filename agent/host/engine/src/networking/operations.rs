@@ -1,5 +1,7 @@
 //! Networks as a person handles them, and the helper processes that serve them.
 
+use std::time::{Duration, Instant};
+
 use network::{Network, NetworkSpec, OverlaySpec};
 
 use crate::conflicts;
@@ -7,6 +9,11 @@ use crate::error::{Error, Result};
 use crate::events;
 use crate::events::Event;
 use crate::networking::Networks;
+
+/// How long the managers and the daemon may take to bring a new network to this node, and how often
+/// that is checked.
+const OVERLAY_TIMEOUT: Duration = Duration::from_secs(10);
+const OVERLAY_INTERVAL: Duration = Duration::from_millis(10);
 
 impl<'a> Networks<'a> {
     /// Removes the rest of the network of an exited container. The monitor runs it when the last
@@ -39,9 +46,24 @@ impl<'a> Networks<'a> {
             .collect())
     }
 
-    /// The network of this name or beginning of an id.
+    /// The network with this ID, this name, or this beginning of an ID, in that order.
     pub fn get(&self, name: &str) -> Result<Network> {
         Ok(self.base.networks.get(name)?)
+    }
+
+    /// Waits until this node has its part of a new attachable network of the cluster, so that the
+    /// next request can connect a container to it. Returns a warning if that takes too long.
+    pub fn wait_for_overlay(&self, id: &str) -> Result<Option<String>> {
+        let deadline = Instant::now() + OVERLAY_TIMEOUT;
+        while Instant::now() < deadline {
+            if self.list()?.iter().any(|network| network.id == id) {
+                return Ok(None);
+            }
+            std::thread::sleep(OVERLAY_INTERVAL);
+        }
+        Ok(Some(format!(
+            "network {id} was created, but this node has no part of it yet, so its containers can't join it"
+        )))
     }
 
     /// Makes a network.

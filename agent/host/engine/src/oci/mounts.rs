@@ -1,6 +1,6 @@
 //! Every mount of a container, in the order in which it is made.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use oci_spec::runtime::Mount as OciMount;
 use spec::mode::Sharing;
@@ -9,12 +9,14 @@ use super::Input;
 use crate::record::{Mount, MountKind};
 use crate::volume;
 
+const DEVICES: &str = "/dev";
 const SHM_SIZE: u64 = 64 << 20;
 /// Where `--init` finds its program.
 pub(crate) const INIT: &str = "/sbin/minirun-init";
 
 /// The root, the default file systems, our files and the requested mounts. A requested mount
-/// replaces a default one with the same target. Parents come before their children.
+/// replaces a default one with the same target. As in Docker, a directory of the host at `/dev`
+/// also replaces those below it, because it brings its own. Parents come before their children.
 pub(crate) fn all(input: &Input<'_>) -> Vec<OciMount> {
     let mut own = default_mounts(input);
     own.extend(files(input));
@@ -35,10 +37,13 @@ pub(crate) fn all(input: &Input<'_>) -> Vec<OciMount> {
         .iter()
         .map(|mount| requested_mount(mount, input))
         .collect();
+    let has_host_devices = input.record.mounts.iter().any(|mount| {
+        mount.target == Path::new(DEVICES) && matches!(mount.kind, MountKind::Bind { .. })
+    });
     own.retain(|mount| {
-        !requested
-            .iter()
-            .any(|requested| requested.destination() == mount.destination())
+        let target = mount.destination();
+        let is_covered = has_host_devices && target.starts_with(DEVICES);
+        !is_covered && requested.iter().all(|other| other.destination() != target)
     });
     own.extend(requested);
     own.sort_by_key(|mount| mount.destination().components().count());

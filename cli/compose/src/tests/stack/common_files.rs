@@ -106,7 +106,7 @@ fn files_are_found_as_compose_finds_them() {
         let files = discover(request).unwrap().files;
         let names = files.iter().map(|file| match file {
             Source::File(path) => path.strip_prefix(&top).unwrap().to_str().unwrap(),
-            Source::Stdin(_) => "-",
+            Source::Stdin(_) | Source::Pipe { .. } => "-",
         });
         names.collect::<Vec<_>>().join(" ")
     };

@@ -9,6 +9,7 @@ fn tasks_are_spread_anew_where_that_is_asked_for() {
         vec![
             ("", false),
             ("x-rebalance: true", true),
+            ("deploy: {x-rebalance: true}", true),
             ("deploy: {placement: {x-rebalance: true}}", true),
             (
                 "x-rebalance: true\ndeploy: {placement: {max_replicas_per_node: 2}}",

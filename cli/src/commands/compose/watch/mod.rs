@@ -301,7 +301,16 @@ impl<'a> Watcher<'a> {
                         let from = below(&rule.path, path);
                         let to = below(target, path);
                         files.create_directories(to.parent().unwrap_or(target))?;
-                        let copied = files.copy_in(&from, &to, &CopyOptions::default());
+                        let copied = if path.as_os_str().is_empty() {
+                            // The rule names this file, and its target may be a directory.
+                            let options = CopyOptions {
+                                follow_link: true,
+                                archive: false,
+                            };
+                            files.copy_in(&from, &to, &options)
+                        } else {
+                            files.replace(&from, &to)
+                        };
                         // If it has been removed since the scan, the next one says so.
                         if from.symlink_metadata().is_ok() {
                             copied?;

@@ -114,6 +114,26 @@ impl ContainerFiles {
         })
     }
 
+    /// Makes `target` a copy of a file or a symbolic link of the host. Unlike with
+    /// [`copy_in`](Self::copy_in), a link at `target` is replaced, not followed.
+    ///
+    /// # Errors
+    /// As [`copy_in`](Self::copy_in).
+    pub fn replace(&self, source: &Path, target: &Path) -> Result<u64> {
+        let host = open_host_root()?;
+        let source = Side::host(&host).source(source, false)?;
+        let resolved = in_root::resolve_parent(self.view.root(), target)
+            .map_err(self.side().failed("copy to", target))?;
+        let (Some(directory), Some(name)) = (resolved.parent(), resolved.file_name()) else {
+            let target = self.side().show(target);
+            return Err(Error::Invalid(format!("can't replace {target} by a file")));
+        };
+        self.as_its_root(|| {
+            let extractor = self.extractor(directory, &CopyOptions::default())?;
+            Ok(extractor.copy(source.directory.as_fd(), &source.name, name)?)
+        })
+    }
+
     /// Copies a file or directory of the container to the host, by the rules of `docker cp`.
     /// Returns the bytes of all files.
     ///

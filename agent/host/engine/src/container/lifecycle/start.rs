@@ -441,7 +441,9 @@ fn write_spec(
         apparmor_profile: apparmor::profile(&base.layout, request)?,
         console: match stdio {
             Stdio::Attached { rows, columns } if rows > 0 && columns > 0 => Some((rows, columns)),
-            _ => None,
+            _ => (request.docker.as_ref())
+                .map(|options| options.console_size)
+                .filter(|(rows, columns)| *rows > 0 && *columns > 0),
         },
     })?;
     edits.apply(&mut config)?;

@@ -1,0 +1,100 @@
+//! The credentials for a Git server among the secrets of a build. Their IDs are BuildKit's: see
+//! "Git authentication for remote contexts" in Docker's manual.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use crate::error::{Error, Result};
+use crate::request::Request;
+
+/// The secret with the whole value of the header `Authorization`.
+const HEADER: &str = "GIT_AUTH_HEADER";
+/// The secret with a token, which is sent as the password of [`TOKEN_USER`].
+const TOKEN: &str = "GIT_AUTH_TOKEN";
+const TOKEN_USER: &str = "x-access-token";
+
+/// A header for the requests to one server.
+pub(crate) struct GitLogin {
+    /// The name of Git's setting for it, which limits it to that server: see git-config(1).
+    pub(crate) setting: String,
+    /// The header, with its name.
+    pub(crate) header: String,
+}
+
+impl GitLogin {
+    /// Finds the login for a repository. A secret whose ID ends with `.HOST` comes first. Returns
+    /// `None` if there is none, or if the address is not one of HTTP.
+    pub(crate) fn find(address: &str, request: &Request) -> Result<Option<GitLogin>> {
+        let url = reqwest::Url::parse(address).ok();
+        let Some(url) = url.filter(|url| matches!(url.scheme(), "http" | "https")) else {
+            return Ok(None);
+        };
+        let origin = url.origin().ascii_serialization();
+        let host = origin.rsplit('/').next().unwrap_or_default();
+        for suffix in [format!(".{host}"), String::new()] {
+            let credentials = match secret(request, &format!("{HEADER}{suffix}"))? {
+                Some(header) => Some(header),
+                None => secret(request, &format!("{TOKEN}{suffix}"))?.map(|token| {
+                    format!("Basic {}", STANDARD.encode(format!("{TOKEN_USER}:{token}")))
+                }),
+            };
+            if let Some(credentials) = credentials {
+                return Ok(Some(GitLogin {
+                    setting: format!("http.{origin}/.extraHeader"),
+                    header: format!("Authorization: {credentials}"),
+                }));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns a secret without the line end that a file has.
+fn secret(request: &Request, id: &str) -> Result<Option<String>> {
+    let Some(bytes) = request.secret(id)? else {
+        return Ok(None);
+    };
+    match std::str::from_utf8(&bytes).map(str::trim) {
+        Ok(line) if !line.is_empty() && !line.contains(char::is_control) => {
+            Ok(Some(line.to_owned()))
+        }
+        _ => Err(Error::Invalid(format!(
+            "the secret {id} must be one line of text"
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::request::Secret;
+
+    fn login(address: &str, secrets: &[(&str, &str)]) -> Result<Option<String>> {
+        let mut request = Request::default();
+        for (id, value) in secrets {
+            let secret = Secret::Value((*value).to_owned());
+            request.secrets.insert((*id).to_owned(), secret);
+        }
+        let login = GitLogin::find(address, &request)?;
+        Ok(login.map(|login| format!("{}={}", login.setting, login.header)))
+    }
+
+    #[test]
+    fn the_most_specific_secret_is_sent_to_its_server_only() {
+        let secrets = [
+            ("GIT_AUTH_HEADER", "Bearer any"),
+            ("GIT_AUTH_TOKEN.example.org:8443", "t\n"),
+        ];
+        let found = |address| login(address, &secrets).unwrap();
+        assert_eq!(
+            found("https://example.org:8443/web.git").unwrap(),
+            "http.https://example.org:8443/.extraHeader=Authorization: Basic eC1hY2Nlc3MtdG9rZW46dA=="
+        );
+        assert_eq!(
+            found("https://example.org/web.git").unwrap(),
+            "http.https://example.org/.extraHeader=Authorization: Bearer any"
+        );
+        assert_eq!(found("git@example.org:web.git"), None);
+        assert!(login("https://example.org/web.git", &[(TOKEN, "a\nb")]).is_err());
+    }
+}
