@@ -25,7 +25,7 @@ endef
 
 BUILD_PACKAGES := gcc libc6-dev
 TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables \
-                  acl attr btrfs-progs e2fsprogs libcap2-bin openssh-client procps prometheus restic rpm rsyslog rsyslog-gnutls strace xfsprogs
+                  acl attr btrfs-progs e2fsprogs libcap2-bin openssh-client procps prometheus restic rpm rsyslog rsyslog-gnutls strace sudo xfsprogs
 DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl openssl
 BENCH_PACKAGES := $(TEST_PACKAGES) python3
 

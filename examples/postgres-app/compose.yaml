@@ -44,7 +44,7 @@ services:
 volumes:
   pgdata:
     x-backup:
-      to: ${BACKUP_TO:?set it to a directory or an S3 bucket}
+      repo: ${BACKUP_TO:?set it to a directory or an S3 bucket}
       schedule: "0 3 * * *"
       keep: {daily: 7, weekly: 4}
       secret: backup_keys

@@ -125,7 +125,7 @@ fn disk_of_replicated_volume() -> Vec<Row> {
     deploy(
         &lab,
         &format!(
-            "x-replicate: {{every: 30s}}, x-backup: {{to: {to}, schedule: '@yearly', secret: keys}}"
+            "x-replicate: {{every: 30s}}, x-backup: {{repo: {to}, schedule: '@yearly', secret: keys}}"
         ),
     );
     lab.wait_for_copies(&lab.others());
@@ -199,7 +199,7 @@ fn cluster_restore() -> Vec<Row> {
         ("wiki", web(8082), pages.to_owned()),
     ];
     for (stack, service, fill) in stacks {
-        let backup = format!("{{to: {directory}/ours, schedule: '@yearly', secret: keys}}");
+        let backup = format!("{{repo: {directory}/ours, schedule: '@yearly', secret: keys}}");
         host.write_file("compose.yml", format!(
             "services: {{main: {service}}}\nvolumes: {{data: {{x-backup: {backup}}}}}\nsecrets: {{keys: {{file: keys}}}}"
         ));

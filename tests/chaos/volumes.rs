@@ -46,7 +46,7 @@ fn main() {
     let mut lab = LedgerCluster::start(3, 3).expect("root");
     lab.deploy(
         kind,
-        "x-replicate: {copies: 2, every: 3s, failover: {max-age: 10m}}",
+        "x-replicate: {extra-copies: 2, every: 3s, failover: {max-age: 10m}}",
         "",
     );
     let mut outcomes = BTreeMap::<_, usize>::new();

@@ -17,4 +17,4 @@ services:
 
 volumes:
   data:
-    x-replicate: {copies: 1, every: 2s, failover: {max-age: 5m}}
+    x-replicate: {extra-copies: 1, every: 2s, failover: {max-age: 5m}}

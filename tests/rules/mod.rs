@@ -74,6 +74,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "adopt",
         &[
+            "client",
             "docker-api",
             "engine",
             "fabric",

@@ -31,7 +31,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "the operator changes these through the compose file",
     ),
     (
-        "service promote, service abort",
+        "service approve, service cancel",
         "the operator's file has no canaries",
     ),
     (

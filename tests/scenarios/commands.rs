@@ -153,8 +153,10 @@ impl Lab {
     fn operate(&self, volume: &str, action: &VolumeAction) -> Reply {
         let arguments = match action {
             VolumeAction::Move(node) => format!("move {volume} {}", self.id_of(*node)),
-            VolumeAction::Promote(None) => format!("promote {volume}"),
-            VolumeAction::Promote(Some(node)) => format!("promote {volume} {}", self.id_of(*node)),
+            VolumeAction::Failover(None) => format!("failover {volume}"),
+            VolumeAction::Failover(Some(node)) => {
+                format!("failover {volume} {}", self.id_of(*node))
+            }
             VolumeAction::Cancel => format!("cancel {volume}"),
             VolumeAction::Snapshot(name) => format!("snapshot --name {name} {volume}"),
             VolumeAction::RestoreSnapshot(name) => format!("restore {volume} {name}"),

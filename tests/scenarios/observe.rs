@@ -88,7 +88,7 @@ impl Lab {
 
     pub(crate) fn is_relocating(&self) -> bool {
         self.list("volume ls --cluster").iter().any(|row| {
-            let mut verbs = ["moving", "promoting", "restoring"].into_iter();
+            let mut verbs = ["moving", "failing over", "restoring"].into_iter();
             verbs.any(|verb| text(&row["Status"]).starts_with(verb))
         })
     }

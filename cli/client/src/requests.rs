@@ -56,8 +56,8 @@ requests! {
     create_service(v1::CreateServiceRequest) -> v1::ServiceReply;
     update_service(v1::UpdateServiceRequest) -> v1::ServiceReply;
     rollback_service(v1::RollbackServiceRequest) -> v1::ServiceReply;
-    promote_service(v1::PromoteServiceRequest) -> v1::ServiceReply;
-    abort_service(v1::AbortServiceRequest) -> v1::ServiceReply;
+    approve_service(v1::ApproveServiceRequest) -> v1::ServiceReply;
+    cancel_service(v1::CancelServiceRequest) -> v1::ServiceReply;
     move_service(v1::MoveServiceRequest) -> v1::ServiceReply;
     get_service(v1::GetServiceRequest) -> v1::ServiceReply;
     list_services(v1::ListServicesRequest) -> v1::ListServicesReply;

@@ -28,7 +28,10 @@ const AS_ROOT: &str = r#"p=$(command -v "$1") || exit 127; shift; if [ "$(id -u)
 /// Whether a text has the form `[USER@]HOST[:PORT][?sudo=no]`, and can't be taken for an option.
 pub(crate) fn is_destination(text: &str) -> bool {
     let address = address(text);
-    !address.is_empty() && !address.starts_with('-') && !address.ends_with('@') && !address.contains('?')
+    !address.is_empty()
+        && !address.starts_with('-')
+        && !address.ends_with('@')
+        && !address.contains('?')
 }
 
 /// Returns `[USER@]HOST[:PORT]` of a destination.
@@ -62,8 +65,8 @@ pub fn command(host: &str, words: &[&str]) -> Command {
     ssh
 }
 
-/// Returns the line for the shell of the login.
-fn shell_line(host: &str, words: &[&str]) -> String {
+/// Returns the line for the shell of the login that runs a program, as [`command`] describes it.
+pub fn shell_line(host: &str, words: &[&str]) -> String {
     let mut all = Vec::new();
     if !host.ends_with(WITHOUT_SUDO) {
         all.extend(["sh", "-c", AS_ROOT, "minictl"]);

@@ -36,7 +36,9 @@ impl Agents {
         message: Option<&[u8]>,
     ) -> Result<Vec<u8>, Error> {
         let socket = self.sockets.get(id).ok_or_else(|| {
-            format!("the other host has asked for the SSH agent {id}, which this command doesn't name")
+            format!(
+                "the other host has asked for the SSH agent {id}, which this command doesn't name"
+            )
         })?;
         let agent = match self.connections.entry(connection) {
             Entry::Occupied(open) => open.into_mut(),

@@ -95,7 +95,11 @@ fn pass_on(browser: TcpStream, host: &str, port: u16) -> io::Result<()> {
 fn show(address: SocketAddr, token: &str) -> io::Result<ShownPage> {
     let link = if address.ip().is_unspecified() {
         let name = nix::unistd::gethostname()?;
-        format!("http://{}:{}/#token={token}", name.display(), address.port())
+        format!(
+            "http://{}:{}/#token={token}",
+            name.display(),
+            address.port()
+        )
     } else {
         format!("http://{address}/#token={token}")
     };

@@ -176,7 +176,9 @@ impl Staged {
             let created = match if_there(path.symlink_metadata()).map_err(at(&path))? {
                 None => DirBuilder::new().mode(0o700).create(&path),
                 Some(found) if found.is_dir() => Ok(()),
-                Some(_) => Err(io::Error::other("cannot overwrite non-directory with directory")),
+                Some(_) => Err(io::Error::other(
+                    "cannot overwrite non-directory with directory",
+                )),
             };
             created.map_err(at(&path))?;
             if !placed.insert(inode(&path)?) {

@@ -271,11 +271,7 @@ mod tests {
 
     #[test]
     fn options_that_need_the_same_machine_are_refused() {
-        for line in [
-            "run --cidfile a image",
-            "up --watch",
-            "compose watch",
-        ] {
+        for line in ["run --cidfile a image", "up --watch", "compose watch"] {
             assert!(reach(line).into_forwarding().is_err(), "{line}");
         }
     }

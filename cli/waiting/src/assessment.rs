@@ -12,7 +12,7 @@ pub(crate) enum Phase {
     Converged,
     /// Converged, but the tasks haven't run for long enough yet.
     Unproven,
-    /// The canaries run, and the rollout waits for `promote` or `abort`.
+    /// The canaries run, and the rollout waits for `approve` or `cancel`.
     Held,
     Failed,
     RolledBack,
@@ -75,7 +75,7 @@ fn next_steps(progress: &Progress) -> Vec<String> {
     let held = progress.services.iter().filter(|service| service.held);
     let way = |service: &ServiceProgress| {
         format!(
-            "{}: {}; continue with `minictl service promote {full}`, or roll back with `minictl service abort {full}`",
+            "{}: {}; continue with `minictl service approve {full}`, or roll back with `minictl service cancel {full}`",
             service.name,
             service.message,
             full = service.full,
@@ -253,7 +253,7 @@ mod tests {
         assert_eq!(
             assessment.reasons,
             [
-                "web: 1 of 3 tasks are of revision 2; continue with `minictl service promote shop_web`, or roll back with `minictl service abort shop_web`"
+                "web: 1 of 3 tasks are of revision 2; continue with `minictl service approve shop_web`, or roll back with `minictl service cancel shop_web`"
             ]
         );
         let assessment = assess(&Progress {

@@ -144,7 +144,7 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
         concerned: false,
         leaving: service.removing,
         rollout: rollout.as_ref().map(model::Rollout::state),
-        held: rollout.as_ref().is_some_and(Rollout::waits_to_be_promoted),
+        held: rollout.as_ref().is_some_and(Rollout::waits_for_approval),
         problems: problems.cloned().collect(),
         message: rollout.map_or_else(String::new, |rollout| rollout.message),
         reasons: view.reasons.iter().map(explain).collect(),

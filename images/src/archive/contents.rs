@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-
 use super::format::{DOCKER_INDEX_FILE, DockerImage, OCI_INDEX_FILE, blob_file, name_in};
 use crate::digest::Digest;
 use crate::error::{Error, Result};

@@ -1,6 +1,5 @@
 //! Checks manifests, indexes and configurations from `tests/fuzz`.
 
-
 use crate::manifest::{Document, Selection, parse, platforms, select};
 use crate::media_type::is_layer;
 use crate::platform::Platform;

@@ -4,7 +4,6 @@
 use std::cell::Cell;
 use std::io::Read;
 
-
 use crate::digest::Digest;
 use crate::error::{Error, Result};
 use crate::manifest::{Document, MAX_NESTING, Manifest, Selection, parse, platforms, select};
@@ -186,11 +185,10 @@ impl Resolver<'_> {
                 bytes
             }
         };
-        let config =
-            crate::configuration::parse(&bytes).map_err(|error| Error::Invalid {
-                object: object(),
-                reason: format!("is not valid: {}", sys::error::root(&error)),
-            })?;
+        let config = crate::configuration::parse(&bytes).map_err(|error| Error::Invalid {
+            object: object(),
+            reason: format!("is not valid: {}", sys::error::root(&error)),
+        })?;
         let platform = Platform::of_config(&config);
         if !is_selected && wanted.rank(&platform).is_none() {
             return Ok(Err(vec![platform]));

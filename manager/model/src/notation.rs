@@ -23,7 +23,7 @@ pub enum NotationError {
     #[error("unknown key {0:?}")]
     UnknownKey(String),
     /// Autoscaling has nothing to aim at.
-    #[error("a target is missing: add cpu, memory or requests_per_second")]
+    #[error("a target is missing: add cpu, memory or requests-per-second")]
     NoTarget,
     /// The most and the fewest replicas.
     #[error("max={0} is below min={1}")]
@@ -95,7 +95,7 @@ pub enum Scaling {
     On(Autoscale),
 }
 
-/// Reads `min=1,max=9,cpu=60%,memory=70%,rps=100,cooldown=1m`, or `none`.
+/// Reads `min=1,max=9,cpu=60%,memory=70%,requests-per-second=100,cooldown=1m`, or `none`.
 pub fn scaling(text: &str) -> Result<Scaling, SettingError> {
     if text == "none" {
         return Ok(Scaling::Off);
@@ -123,7 +123,7 @@ fn read(text: &str) -> Result<Autoscale, NotationError> {
             "max" => autoscale.max = number()?,
             "cpu" => autoscale.cpu = share(&value)?,
             "memory" => autoscale.memory = share(&value)?,
-            "rps" | "requests_per_second" => {
+            "requests-per-second" => {
                 autoscale.requests_per_second = value
                     .parse()
                     .ok()
@@ -228,7 +228,7 @@ impl fmt::Display for Autoscale {
         let targets = [
             ("cpu", self.cpu),
             ("memory", self.memory),
-            ("rps", self.requests_per_second),
+            ("requests-per-second", self.requests_per_second),
         ];
         for (key, target) in targets {
             if target > 0.0 {
@@ -297,7 +297,7 @@ mod tests {
         }
         check("min=2,max=10,cpu=60%", Ok((2, 10, 0.6)));
         check("max=3,memory=0.7,cooldown=30s", Ok((1, 3, 0.0)));
-        check("max=3,rps=100", Ok((1, 3, 0.0)));
+        check("max=3,requests-per-second=100", Ok((1, 3, 0.0)));
         check("max=3", Err("target is missing"));
         check("min=3,max=2,cpu=50%", Err("below"));
         check("cpu=50%", Err("below"));

@@ -32,7 +32,7 @@ pub struct Rollout {
     pub reason: String,
     /// Whether it has continued after its canaries.
     #[prost(bool, tag = "10")]
-    pub promoted: bool,
+    pub approved: bool,
     /// What `message` is about.
     #[prost(enumeration = "RolloutWait", tag = "11")]
     pub waits_for: i32,
@@ -49,8 +49,8 @@ pub enum RolloutWait {
     Other = 0,
     /// The rollout only waits for its tasks, which are replaced at the usual pace.
     Tasks = 1,
-    /// The rollout waits for a person to promote its canaries.
-    Promotion = 2,
+    /// The rollout waits for a person to approve its canaries.
+    Approval = 2,
 }
 
 impl Rollout {
@@ -59,11 +59,11 @@ impl Rollout {
         self.state().moves() && (self.message.is_empty() || self.waits_for() == RolloutWait::Tasks)
     }
 
-    /// Whether its canaries are running and a person has to promote them.
-    pub fn waits_to_be_promoted(&self) -> bool {
+    /// Whether its canaries are running and a person has to approve them.
+    pub fn waits_for_approval(&self) -> bool {
         self.state() == RolloutState::Updating
-            && !self.promoted
-            && self.waits_for() == RolloutWait::Promotion
+            && !self.approved
+            && self.waits_for() == RolloutWait::Approval
     }
 }
 

@@ -76,8 +76,8 @@ withPage(async (page, step) => {
     deploy("v2");
     await shows(page, "#headline", "shop_web updating 1/2");
     await click(page, "link", "shop_web");
-    await click(page, "button", "Promote");
-    await confirm("minictl service promote -d shop_web");
+    await click(page, "button", "Approve");
+    await confirm("minictl service approve -d shop_web");
     await shows(page, "#updates", /shop_web updated 2\/2 · [1-9][\d,]* requests, 0 failed/);
     await shows(page, "#headline", "0 failed requests in");
     await shows(page, "#plots", "Requests");
@@ -118,11 +118,11 @@ withPage(async (page, step) => {
     await eventually("two tasks", () => replicas() === "2/2");
   });
 
-  await step("a restart is aborted", async () => {
+  await step("a restart is cancelled", async () => {
     await click(page, "button", "Restart");
     await confirm("minictl service update -d --force shop_web");
-    await click(page, "button", "Abort");
-    await confirm("minictl service abort -d shop_web");
+    await click(page, "button", "Cancel");
+    await confirm("minictl service cancel -d shop_web");
     await shows(page, "#updates", "rolled back 2/2");
   });
 
@@ -161,7 +161,7 @@ withPage(async (page, step) => {
 
   await step("the rollback of a service shows what it will change, and a service without tasks is no problem", async () => {
     minictl("service update -d --env-add COLOR=red broken");
-    await click(page, "button", "Abort");
+    await click(page, "button", "Cancel");
     await shows(page, "#preview", "env: -COLOR");
     await click(page, "button", "Cancel");
     await shows(page, "#facts", "update paused");

@@ -28,7 +28,7 @@ fn write_project(host: &mut Host, service: &str, volumes: &[(&str, &str)]) {
          secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}\nvolumes:\n"
     );
     for (name, keys) in volumes {
-        text += &format!("  {name}: {{x-backup: {{to: {to}, secret: keys, {keys}}}}}\n");
+        text += &format!("  {name}: {{x-backup: {{repo: {to}, secret: keys, {keys}}}}}\n");
     }
     host.write_file("compose.yaml", text);
 }
@@ -469,7 +469,7 @@ fn a_bind_mount_is_backed_up_drilled_and_restored() {
     prepare(&mut host);
     let to = host.path("backups").display().to_string();
     let backup = format!(
-        "x-backup: {{to: {to}, schedule: '@yearly', secret: keys, drill: {{check: test -e /d/rows/1}}}}"
+        "x-backup: {{repo: {to}, schedule: '@yearly', secret: keys, drill: {{check: test -e /d/rows/1}}}}"
     );
     let mounts = |keys: &str| {
         format!("volumes: [{{type: bind, source: ./files, target: /d, {keys}}}, /d/rows]")

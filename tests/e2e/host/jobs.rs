@@ -15,7 +15,7 @@ fn one_command_runs_all_jobs_and_the_list_has_their_results() {
     host.write_file("compose.yaml", format!(
         "name: p
 services: {{db: {{image: '{image}', init: true, command: sleep 999, volumes: ['v:/d']}}}}
-volumes: {{v: {{x-backup: {{to: {to}, schedule: '@yearly', secret: keys, drill: {{schedule: '@yearly'}}}}}}}}
+volumes: {{v: {{x-backup: {{repo: {to}, schedule: '@yearly', secret: keys, drill: {{schedule: '@yearly'}}}}}}}}
 secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
 "
     ));

@@ -19,7 +19,9 @@ with_both_programs!(
     files_that_a_command_names_are_those_of_the_laptop,
     a_project_is_deployed_from_any_checkout_and_keeps_its_data,
     data_on_the_server_is_never_hidden_by_files_of_the_laptop,
-    the_server_uses_the_logins_of_the_laptop_without_storing_them
+    the_server_uses_the_logins_of_the_laptop_without_storing_them,
+    one_server_has_its_certificates_and_its_dashboard_on_the_laptop,
+    a_build_uses_the_ssh_agent_of_the_laptop
 );
 
 /// The start of a script in which `minictl` is this program.
@@ -209,6 +211,67 @@ fn the_server_uses_the_logins_of_the_laptop_without_storing_them(program: &str) 
     host.minictl("pull 127.0.0.1:5001/app").code(1);
 }
 
+fn one_server_has_its_certificates_and_its_dashboard_on_the_laptop(program: &str) {
+    on_laptop(
+        program,
+        r#"
+        export MINI_HOST=tester@prod
+        site() { echo "services: {web: {image: '$IMAGE', init: true, command: httpd -f, x-https: {host: shop.localhost, port: 80}}}"; }
+        minictl compose -f <(site) up -d
+        prints shop.localhost minictl certificate ls; prints shop.localhost minictl certificate ls --local
+        minictl certificate root >root.pem; curl -sS --cacert root.pem https://shop.localhost
+        minictl certificate renew shop.localhost
+        minictl certificate settings --directory https://acme.test/directory --ca-file root.pem >settings
+        grep 'For: *this host' settings; grep 'CA file: *set' settings
+        prints web minictl ui
+
+        minictl ui --web --listen 127.0.0.2:8700 >link &
+        eventually grep 'http://127.0.0.2:8700/#token=' link
+        prints '<title>' curl -sS http://127.0.0.2:8700/
+        refuses 'listen on 127.0.0.2:8700' minictl ui --web --listen 127.0.0.2:8700
+        kill $!; wait $!
+        minictl compose -f <(site) down"#,
+    );
+}
+
+fn a_build_uses_the_ssh_agent_of_the_laptop(program: &str) {
+    on_laptop(
+        program,
+        r#"
+        ssh-agent -D -a ~/agent >/dev/null & agent=$!
+        ssh-keygen -q -t ed25519 -N '' -C only-on-the-laptop -f ~/key; SSH_AUTH_SOCK=~/agent eventually ssh-add ~/key
+        cp $(command -v probe) .
+        printf '%s\n' "FROM $IMAGE" 'RUN --mount=type=ssh,required --mount=source=probe,target=/probe /probe keys $SSH_AUTH_SOCK | grep only-on-the-laptop' >Dockerfile
+        build='minictl build --no-cache --network none'
+        refuses --ssh $build .
+        refuses 'not set on your machine' $build --ssh default .
+        SSH_AUTH_SOCK=~/agent $build --ssh default .
+        $build --ssh default=$HOME/agent .
+        echo 'services: {web: {build: {context: ., network: none, ssh: [default]}}}' | SSH_AUTH_SOCK=~/agent minictl compose -f - build --no-cache
+        kill $agent; wait $agent || true"#,
+    );
+}
+
+#[test]
+fn a_login_with_sudo_acts_as_root_unless_it_is_told_not_to() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    host.minictl(format!("create --name of-root {image}")).ok();
+    let sshd = Sshd::start(&host, "");
+    sshd.add_user("ubuntu", 61011, "ALL=(ALL) NOPASSWD: ALL");
+    sshd.add_user("guest", 61012, "ALL=(ALL) ALL");
+    let script = r#"
+        prints of-root minictl -H ubuntu@prod ps -a
+        refuses missing.deb minictl system install ubuntu@prod --package missing.deb
+        refuses 'sudo -n true' minictl system install guest@prod --package missing.deb
+        for ordinary in guest@prod 'ubuntu@prod?sudo=no'; do
+            minictl -H $ordinary ps -a >list 2>&1 || true; grep of-root list && exit 1
+            prints version minictl -H $ordinary version --format 'version'
+        done
+        minictl -H ubuntu@prod rm of-root"#;
+    sshd.laptop(script).wait_for(wait::timeout() * 2).ok();
+}
+
 #[test]
 fn servers_with_the_same_address_never_share_a_connection() {
     on_laptop(
@@ -240,7 +303,6 @@ fn the_client_says_what_it_needs() {
         refuses missing.deb minictl system install ssh://prod --package missing.deb
         minictl context create prod --endpoint ssh://prod; minictl context use prod
         echo 'services: {web: {image: $NAME}}' >compose.yaml; NAME=shop minictl compose config -o all; prints 'image: shop' cat all
-        refuses --web minictl ui --web
         { eventually grep -F '[?1049h' screen; printf q; eventually grep ended screen; } |
             TERM=xterm script -qc 'stty rows 40 cols 132; minictl ui; echo $? ended' /dev/null >screen
         prints '0 ended' cat screen"#,

@@ -327,7 +327,7 @@ fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
     let image = host.busybox();
     let backups = host.path("backups");
     let policy = format!(
-        "{{to: {}, schedule: '0 0 1 1 *', keep: {{last: 1}}, secret: keys}}",
+        "{{repo: {}, schedule: '0 0 1 1 *', keep: {{last: 1}}, secret: keys}}",
         backups.display()
     );
     host.write_file("compose.yaml", format!(

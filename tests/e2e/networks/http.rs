@@ -307,7 +307,7 @@ secrets:
 }
 
 fn replicas_are_scaled_by_the_number_of_requests(cluster: &ClusterWithClient) {
-    let scale = "--autoscale min=1,max=3,rps=20,cooldown=1s"
+    let scale = "--autoscale min=1,max=3,requests-per-second=20,cooldown=1s"
         .args()
         .join(" ");
     cluster.serve(

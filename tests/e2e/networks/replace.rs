@@ -57,7 +57,7 @@ fn no_request_fails_with_abrupt_servers_and_new_connections() {
 }
 
 #[test]
-fn an_update_waits_until_its_canaries_are_promoted_or_aborted() {
+fn an_update_waits_until_its_canaries_are_approved_or_cancelled() {
     let cluster = tests::cluster_with_client!(1, 2);
     cluster.serve(
         "web",
@@ -89,7 +89,7 @@ fn an_update_waits_until_its_canaries_are_promoted_or_aborted() {
     });
     std::thread::sleep(std::time::Duration::from_secs(1));
     assert_eq!(of_revision(" 2"), 1, "the others wait");
-    cluster.on("node1", "service promote web").ok();
+    cluster.on("node1", "service approve web").ok();
     cluster.eventually("all are of the second revision", || {
         (of_revision(" 2") == 3).then_some(())
     });
@@ -99,7 +99,7 @@ fn an_update_waits_until_its_canaries_are_promoted_or_aborted() {
     cluster.eventually("another canary runs", || {
         (of_revision(" 3") == 1).then_some(())
     });
-    cluster.on("node1", "service abort web").ok();
+    cluster.on("node1", "service cancel web").ok();
     cluster.eventually("all are of the second revision again", || {
         (of_revision(" 2") == 3).then_some(())
     });

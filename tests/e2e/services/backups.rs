@@ -24,7 +24,7 @@ volumes:
   cache:
   data:
     {volume}
-    x-backup: {{to: {to}, schedule: '@yearly', secret: keys, drill: {{check: test -e /d/rows/1}}}}
+    x-backup: {{repo: {to}, schedule: '@yearly', secret: keys, drill: {{check: test -e /d/rows/1}}}}
 secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
 "
     );

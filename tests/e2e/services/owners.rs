@@ -125,7 +125,7 @@ fn protection_ends_only_with_a_warning() {
     };
     let on_manager = |words: &str| cluster.on("node1", words);
     let backup = format!(
-        "x-backup: {{to: {}, schedule: '@yearly', secret: keys}}",
+        "x-backup: {{repo: {}, schedule: '@yearly', secret: keys}}",
         cluster.host().path("").display()
     );
     let all = format!("{FAILOVER}, {backup}");

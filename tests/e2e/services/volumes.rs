@@ -22,7 +22,7 @@ fn a_move_and_a_drain_lose_no_commit() {
     let second = lab.others().remove(0);
     lab.minictl("volume move s_data node1")
         .refused(1, &["node1 can't run s_db.1"]);
-    lab.minictl("volume promote s_data")
+    lab.minictl("volume failover s_data")
         .refused(1, &["is not down"]);
     lab.minictl(&format!("volume rm --node {first} s_data"))
         .refused(1, &["s_db.1 uses it"]);
@@ -115,7 +115,7 @@ fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
     };
     lab.deploy(
         "lmdb",
-        "x-replicate: {copies: 2, every: 1s, failover: {max-age: 1h}}",
+        "x-replicate: {extra-copies: 2, every: 1s, failover: {max-age: 1h}}",
         "",
     );
     let lost = lab.home();
@@ -125,7 +125,7 @@ fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
     lab.wait_for("the node is down", |row| {
         row["Status"] == "its node is down"
     });
-    // The last round may have reached only one node, and only the newest copy can be promoted.
+    // The last round may have reached only one node, and only the newest copy can take over.
     others.sort_by_cached_key(|node| {
         let info = format!(
             "cat {}/_replica-*/copy.json | grep -o 'taken_ms[^,]*'",
@@ -142,7 +142,7 @@ fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
         lab.volumes_of(&others[0]).display()
     );
     lab.cluster.host().sh(&damage).ok();
-    lab.minictl(&format!("volume promote s_data {}", others[0]))
+    lab.minictl(&format!("volume failover s_data {}", others[0]))
         .refused(1, &["damaged"]);
     lab.wait_for("it fails over", |row| row["Node"] == *others[1]);
     assert!(lab.check(true) > 0);
@@ -169,7 +169,7 @@ fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
 }
 
 #[test]
-fn a_person_promotes_a_copy_and_is_told_its_age() {
+fn a_person_fails_over_to_a_copy_and_is_told_its_age() {
     let Some(lab) = LedgerCluster::start(1, 2) else {
         return;
     };
@@ -189,8 +189,9 @@ fn a_person_promotes_a_copy_and_is_told_its_age() {
     lab.wait_for("the node is down", |row| {
         row["Status"] == "its node is down"
     });
-    lab.minictl("why s_db").has("minictl volume promote s_data");
-    lab.minictl("volume promote s_data")
+    lab.minictl("why s_db")
+        .has("minictl volume failover s_data");
+    lab.minictl("volume failover s_data")
         .refused(0, &["still runs there"])
         .has("old: changes after");
     lab.minictl("service exec s_db ls /other")
@@ -230,7 +231,7 @@ fn a_new_cluster_restores_from_s3_with_the_compose_file_and_the_password() {
     const SECRET: &str = "RESTIC_PASSWORD=word\nAWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=key";
     let policy = |schedule| {
         format!(
-            "x-backup: {{to: 's3:http://10.66.0.11:8333/backups', schedule: '{schedule}', secret: keys, without: [/other]}}"
+            "x-backup: {{repo: 's3:http://10.66.0.11:8333/backups', schedule: '{schedule}', secret: keys, without: [/other]}}"
         )
     };
     let Some(old) = LedgerCluster::start(1, 1) else {
@@ -314,7 +315,7 @@ fn a_backup_that_cannot_work_is_reported_before_it_is_due() {
     };
     let directory = lab.cluster.host().path("backups");
     let policy = format!(
-        "x-backup: {{to: {}, schedule: '@yearly', keep: {{daily: 1}}, secret: keys, without: [/other]}}",
+        "x-backup: {{repo: {}, schedule: '@yearly', keep: {{daily: 1}}, secret: keys, without: [/other]}}",
         directory.display()
     );
     lab.deploy("sqlite", &policy, "RESTIC_PASSWORD=word");

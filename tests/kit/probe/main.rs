@@ -13,6 +13,7 @@
 //! probe ignore            ignores SIGTERM and sleeps
 //! probe udp PORT          answers each datagram with the same bytes
 //! probe unix PATH         says `hello` to a Unix socket, prints the answer
+//! probe keys PATH         prints the answer of an SSH agent that is asked for its keys
 //! probe notify MESSAGE    sends a message to `NOTIFY_SOCKET`
 //! probe caller PORT       tells each caller its address
 //! probe serve PORT MANNER [WHO]   answers HTTP with `WHO CALLER PATH`; told to end it does so as MANNER says: graceful or abrupt
@@ -61,7 +62,8 @@ fn main() {
             rest.first().copied().unwrap_or("someone"),
         ),
         ["udp", port] => udp(port.parse().expect("a port")),
-        ["unix", path] => println!("{}", unix(path).expect("an answer")),
+        ["unix", path] => println!("{}", unix(path, b"hello").expect("an answer")),
+        ["keys", path] => println!("{}", unix(path, LIST_KEYS).expect("an answer")),
         ["notify", message] => {
             let path = std::env::var("NOTIFY_SOCKET").expect("NOTIFY_SOCKET");
             let socket = std::os::unix::net::UnixDatagram::unbound().expect("a socket");
@@ -267,9 +269,14 @@ fn udp(port: u16) {
     }
 }
 
-fn unix(path: &str) -> std::io::Result<String> {
+/// The message `SSH_AGENTC_REQUEST_IDENTITIES`, after its length.
+const LIST_KEYS: &[u8] = &[0, 0, 0, 1, 11];
+
+fn unix(path: &str, question: &[u8]) -> std::io::Result<String> {
     let mut stream = std::os::unix::net::UnixStream::connect(path)?;
-    stream.write_all(b"hello")?;
+    stream.write_all(question)?;
     stream.shutdown(std::net::Shutdown::Write)?;
-    std::io::read_to_string(stream)
+    let mut answer = Vec::new();
+    std::io::copy(&mut stream, &mut answer)?;
+    Ok(answer.escape_ascii().to_string())
 }

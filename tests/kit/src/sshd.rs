@@ -22,8 +22,8 @@ impl<'a> Sshd<'a> {
         let root = installation();
         host.script(&format!(r#"mkdir -p ssh /run/sshd; cd ssh
             ssh-keygen -q -t ed25519 -N '' -f key
-            printf '%s\n' "HostKey $PWD/key" "AuthorizedKeysFile $PWD/key.pub" 'StrictModes no' 'PidFile none' \
-                "SetEnv {environment} PATH=$PATH $(env | grep ^MINI_ | xargs)" >server
+            printf '%s\n' "HostKey $PWD/key" "AuthorizedKeysFile $PWD/key.pub /run/sshd/authorized" 'StrictModes no' 'PidFile none' \
+                "SetEnv {environment} PATH=/run/sshd/bin:$PATH $(env | grep ^MINI_ | xargs)" >server
             printf '%s\n' 'HostName 127.0.0.1' 'User tester' "IdentityFile $PWD/key" "UserKnownHostsFile $PWD/known" >client
             echo "* $(cat key.pub)" >known
             printf '#!/bin/sh\nexec /usr/bin/ssh -F %s "$@"' $PWD/client >ssh; chmod +x ssh
@@ -36,6 +36,24 @@ impl<'a> Sshd<'a> {
             host,
             _server: server,
         }
+    }
+
+    /// Adds an ordinary user, who logs in with the same key. `sudo_rule` is the rest of that user's
+    /// line in sudoers(5).
+    pub fn add_user(&self, name: &str, id: u32, sudo_rule: &str) {
+        let script = format!(
+            r#"cd ssh; echo '{name}:*:{id}:{id}::/:/bin/sh' >>passwd
+            if [ ! -e sudoers ]; then
+                echo 'Defaults !fqdn, !pam_session, !pam_setcred, env_keep += "MINI_*"' >sudoers; chmod 440 sudoers
+                mount --bind sudoers /etc/sudoers
+                # The directories of the test and of the programs are closed to these users.
+                programs=$(dirname $(command -v minictl))
+                mount -t tmpfs -o mode=755 users /run/sshd; mkdir /run/sshd/bin; mount --bind $programs /run/sshd/bin
+                cp key.pub /run/sshd/authorized
+            fi
+            echo '{name} {sudo_rule}' >>sudoers"#
+        );
+        self.host.script(&script).ok();
     }
 
     /// Starts a bash script in a directory that the server can't see. Its `minictl` acts on the
@@ -57,7 +75,8 @@ impl<'a> Sshd<'a> {
 
 impl Drop for Sshd<'_> {
     fn drop(&mut self) {
-        self.host.sh("umount --lazy /etc/passwd");
+        self.host
+            .sh("umount --lazy /etc/passwd /etc/sudoers /run/sshd");
     }
 }
 

@@ -21,9 +21,9 @@ pub enum Action {
     /// Return a stack to the deployment with this number.
     RollBackTo(u64),
     /// Let the other tasks of a service follow its canaries.
-    Promote,
-    /// Abort the update of a service.
-    Abort,
+    Approve,
+    /// Cancel the update of a service.
+    Cancel,
     /// Move the tasks of a node to other nodes.
     Drain,
     /// Let a node keep its tasks, and give it no new ones.
@@ -72,8 +72,8 @@ impl Action {
             Action::Scale(_) => "Scale",
             Action::Restart => "Restart",
             Action::RollBack | Action::RollBackTo(_) => "Roll back",
-            Action::Promote => "Promote",
-            Action::Abort => "Abort",
+            Action::Approve => "Approve",
+            Action::Cancel => "Cancel",
             Action::Drain => "Drain",
             Action::Pause => "Pause",
             Action::Activate => "Activate",
@@ -94,8 +94,8 @@ pub(crate) fn offers(objects: &Objects, subject: &Subject) -> Vec<Offer> {
         _ => None,
     };
     let actions = [
-        Promote,
-        Abort,
+        Approve,
+        Cancel,
         Scale(replicas.unwrap_or(0)),
         Restart,
         RollBack,
@@ -217,18 +217,18 @@ fn of_service(service: &ServiceSummary, action: Action) -> Option<Step> {
             "All of its tasks will be replaced.",
             None,
         ),
-        Action::RollBack if service.can_roll_back && !update.can_abort => {
+        Action::RollBack if service.can_roll_back && !update.can_cancel => {
             let warning = "Its last change will be reverted, which may replace all of its tasks.";
             step("service rollback -d", name, warning, Some(Action::RollBack))
         }
-        Action::Promote if update.can_promote => step(
-            "service promote -d",
+        Action::Approve if update.can_approve => step(
+            "service approve -d",
             name,
             "Its other tasks will be updated too.",
             None,
         ),
-        Action::Abort if update.can_abort => step(
-            "service abort -d",
+        Action::Cancel if update.can_cancel => step(
+            "service cancel -d",
             name,
             "Its updated tasks will be rolled back.",
             None,
@@ -340,8 +340,8 @@ mod tests {
             replicas,
             can_roll_back: true,
             update: Some(UpdateSummary {
-                can_promote: has_canaries,
-                can_abort: has_canaries,
+                can_approve: has_canaries,
+                can_cancel: has_canaries,
                 ..UpdateSummary::default()
             }),
             ..ServiceSummary::default()
@@ -391,8 +391,8 @@ mod tests {
         check(
             Service,
             "agent",
-            Abort,
-            "minictl service abort -d agent",
+            Cancel,
+            "minictl service cancel -d agent",
             None,
         );
         check(
@@ -439,7 +439,7 @@ mod tests {
         );
         assert_eq!(
             labels(Subject::Service("agent".to_owned())),
-            ["Promote", "Abort", "Restart"]
+            ["Approve", "Cancel", "Restart"]
         );
         assert_eq!(
             labels(Subject::Node("n1".to_owned())),

@@ -278,7 +278,7 @@ async fn preview(dashboard: &Dashboard, plan: &Plan) -> Result<Vec<String>> {
                 .map(printable)
                 .collect()
         }
-        (Subject::Service(_), Action::RollBack | Action::Abort) => {
+        (Subject::Service(_), Action::RollBack | Action::Cancel) => {
             let changes = dashboard.details(&plan.subject).await?.rollback;
             changes.iter().map(|line| printable(line)).collect()
         }

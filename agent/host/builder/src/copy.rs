@@ -15,8 +15,8 @@ use crate::archive::Archive;
 use crate::error::{Error, Result};
 use crate::files::{Query, Selected, Tree, Writer, hash_file, select};
 use crate::progress::Running;
-use crate::request::Request;
 use crate::remote;
+use crate::request::Request;
 use crate::session::Session;
 
 /// The sources of one instruction. Those that are not paths are fetched when they are first needed.
@@ -113,7 +113,12 @@ impl<'a> Sources<'a> {
             return Ok(fetched);
         }
         let workspace = self.session.engine.build_workspace()?;
-        let fetched = fetch(&self.copy.sources[index], workspace, self.session.request, self.step)?;
+        let fetched = fetch(
+            &self.copy.sources[index],
+            workspace,
+            self.session.request,
+            self.step,
+        )?;
         Ok(self.fetched[index].get_or_init(|| fetched))
     }
 }

@@ -110,14 +110,19 @@ pub(crate) fn verify(url: &str, actual: &str, expected: Option<&str>) -> Result<
 
 /// Checks out a commit, using the host's `git`. It has the host's credentials, and those among the
 /// secrets of the request.
-pub(crate) fn check_out(source: &GitSource, directory: &Path, request: &Request) -> Result<Checkout> {
+pub(crate) fn check_out(
+    source: &GitSource,
+    directory: &Path,
+    request: &Request,
+) -> Result<Checkout> {
     let failed = |why: String| Error::External {
         operation: format!("check out {}", without_password(&source.address)),
         why: without_password(&why),
     };
     let (address, settings) = git_settings(&source.address);
     let login = GitLogin::find(&address, request)?;
-    let git = |arguments: &[&str]| git(directory, &settings, login.as_ref(), arguments).map_err(failed);
+    let git =
+        |arguments: &[&str]| git(directory, &settings, login.as_ref(), arguments).map_err(failed);
     let whole_commit = source.checksum.as_deref().filter(|hash| hash.len() >= 40);
     let reference = source
         .reference
@@ -180,7 +185,12 @@ fn git_settings(address: &str) -> (String, Vec<String>) {
 }
 
 /// Runs `git`, and returns its output or its complaint.
-fn git(directory: &Path, settings: &[String], login: Option<&GitLogin>, arguments: &[&str]) -> Result<String, String> {
+fn git(
+    directory: &Path,
+    settings: &[String],
+    login: Option<&GitLogin>,
+    arguments: &[&str],
+) -> Result<String, String> {
     let mut command = Command::new("git");
     command.args(settings.iter().flat_map(|setting| ["-c", setting]));
     if let Some(GitLogin { setting, header }) = login {

@@ -232,7 +232,9 @@ impl Error {
             | Error::Time(_)
             | Error::Ambiguous { .. }
             | Error::Invalid(_) => ErrorKind::Invalid,
-            Error::NotFound { .. } | Error::NoImage(_) | Error::OtherPlatform { .. } => ErrorKind::NotFound,
+            Error::NotFound { .. } | Error::NoImage(_) | Error::OtherPlatform { .. } => {
+                ErrorKind::NotFound
+            }
             Error::NameTaken { .. } | Error::State { .. } => ErrorKind::Conflict,
             Error::Refused(_) => ErrorKind::Refused,
             Error::Environment(_)

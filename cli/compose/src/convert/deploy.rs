@@ -147,9 +147,7 @@ pub(super) fn placement<'a>(fields: &Fields<'a>, deploy: &Fields<'a>) -> Result<
         preferences: fields.or_default("preferences", preferences)?,
         max_replicas_per_node: fields.or_default("max_replicas_per_node", View::number)?,
         platforms: Vec::new(),
-        rebalance: fields
-            .maybe("x-rebalance", View::boolean)?
-            .unwrap_or(wide),
+        rebalance: fields.maybe("x-rebalance", View::boolean)?.unwrap_or(wide),
         stateless,
         at_most_one,
     };

@@ -13,7 +13,9 @@ fn either<'a>(fields: &Fields<'a>, deploy: &Fields<'a>, key: &'static str) -> Op
     let outer = fields.get(key);
     let inner = deploy.get(key);
     if let (Some(_), Some(inner)) = (&outer, &inner) {
-        inner.warn(format!("is ignored, because `{key}` is also set beside `image`"));
+        inner.warn(format!(
+            "is ignored, because `{key}` is also set beside `image`"
+        ));
     }
     outer.or(inner)
 }
@@ -70,7 +72,7 @@ pub(super) fn autoscale<'a>(
         max: keys.or_default("max", View::number)?,
         cpu: keys.or_default("cpu", part)?,
         memory: keys.or_default("memory", part)?,
-        requests_per_second: keys.or_default("requests_per_second", rate)?,
+        requests_per_second: keys.or_default("requests-per-second", rate)?,
         cooldown_ms: keys.or_default("cooldown", View::milliseconds)?,
     };
     keys.finish()?;
@@ -81,7 +83,7 @@ pub(super) fn autoscale<'a>(
         )));
     }
     if scale.cpu == 0.0 && scale.memory == 0.0 && scale.requests_per_second == 0.0 {
-        return Err(view.fault("must have a target: `cpu`, `memory` or `requests_per_second`"));
+        return Err(view.fault("must have a target: `cpu`, `memory` or `requests-per-second`"));
     }
     let written = fields.get("scale").or_else(|| deploy.get("replicas"));
     if let Some(written) = written

@@ -176,7 +176,7 @@ impl Volumes {
         };
         if Path::new(&directory.policy.to).starts_with(&directory.path) {
             return Err(view.fault(
-                "`to` is inside the directory, so a restore would replace its own backups",
+                "`repo` is inside the directory, so a restore would replace its own backups",
             ));
         }
         let name = full(&self.stack, &key);

@@ -71,7 +71,7 @@ fn replication(view: &View<'_>) -> Result<ReplicationPolicy> {
     };
     let fields = view.fields()?;
     let policy = ReplicationPolicy {
-        copies: fields.maybe("copies", View::number)?.unwrap_or(1),
+        copies: fields.maybe("extra-copies", View::number)?.unwrap_or(1),
         every_ms: fields
             .maybe("every", positive)?
             .unwrap_or(DEFAULT_INTERVAL_MS),
@@ -85,7 +85,7 @@ fn replication(view: &View<'_>) -> Result<ReplicationPolicy> {
 
 /// Reads the fields of an `x-backup`.
 pub(super) fn backup(fields: Fields<'_>, secrets: &mut Files<'_>) -> Result<BackupPolicy> {
-    let to = required(&fields, "to", "/mnt/backups");
+    let repository = required(&fields, "repo", "/mnt/backups");
     let schedule = required(&fields, "schedule", "\"0 3 * * *\"");
     let secret = required(
         &fields,
@@ -97,10 +97,10 @@ pub(super) fn backup(fields: Fields<'_>, secrets: &mut Files<'_>) -> Result<Back
     let without = fields.or_default("without", container_paths)?;
     let only_printed = fields.view.notes.only_printed;
     fields.finish()?;
-    let to = to?;
+    let repository = repository?;
     let schedule = schedule?;
     let secret = secret?;
-    let location = to.read(Location::parse)?;
+    let location = repository.read(Location::parse)?;
     schedule.read(Schedule::parse)?;
     let name = secrets.full_name(&secret, secret.text()?)?;
     if let Some(content) = secrets.content(&name).filter(|_| !only_printed) {
@@ -108,7 +108,7 @@ pub(super) fn backup(fields: Fields<'_>, secrets: &mut Files<'_>) -> Result<Back
             .map_err(|why| secret.fault(why))?;
     }
     Ok(BackupPolicy {
-        to: to.string()?,
+        to: repository.string()?,
         schedule: schedule.string()?,
         secret: name,
         keep,

@@ -99,7 +99,7 @@ services:
       cpu: 60%
       max: 10
       min: 2
-      requests_per_second: 100
+      requests-per-second: 100
     x-gate-timeout: 2m
     x-min-healthy: 2
 networks:

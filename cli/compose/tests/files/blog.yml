@@ -66,7 +66,7 @@ services:
         reservations: {cpus: 0.25, memory: 50M}
       labels:
         tier: web
-    x-autoscale: {min: 2, max: 10, cpu: 60%, requests_per_second: 100, cooldown: 30s}
+    x-autoscale: {min: 2, max: 10, cpu: 60%, requests-per-second: 100, cooldown: 30s}
 
   report:
     image: blog/report:1.4

@@ -32,19 +32,30 @@ use crate::commands::{completion, login, logout};
 use crate::commands::{internal::InternalCommand, lab::LabCommand};
 use crate::invocation::Global;
 
-/// The top of `minictl --help`: the verbs in the groups people look for them in.
+/// The top of `minictl --help`: the verbs of every day, then the others in groups.
 const HELP: &str = "\
 Run containers without a daemon, and manage clusters of hosts that run minid
 
 Usage: minictl [OPTIONS] COMMAND
 
-Compose files:
+Everyday commands:
   up          Create and start the services of a compose file on this host
   down        Stop and remove them
   compose     Manage them: ps, logs, exec, run, restart, watch and more
+  ps          List containers
+  logs        Show the logs of a container
+  exec        Run a command in a running container
+  run         Create a container from an image and start it
+  build       Build an image from a Dockerfile
+  why         Explain why a container, service or project is not running or not answering
+  doctor      Check this host and its cluster
+  ui          Show a live dashboard of the cluster, or of this host's containers
+  volume      Manage volumes, their snapshots and their backups
+  certificate Manage the HTTPS certificates of sites
+  stack       Manage stacks
+  node        Manage nodes
 
 Containers:
-  run         Create a container from an image and start it
   create      Create a container without starting it
   start       Start stopped containers
   stop        Stop running containers
@@ -55,9 +66,6 @@ Containers:
   rm          Remove containers
   rename      Rename a container
   update      Update the limits or the restart policy of containers
-  ps          List containers
-  logs        Show the logs of a container
-  exec        Run a command in a running container
   attach      Attach this terminal to a running container
   wait        Wait until containers exit, then print their exit codes
   inspect     Show details of containers, images, services and other objects
@@ -70,7 +78,6 @@ Containers:
   commit      Create an image from a container
 
 Images:
-  build       Build an image from a Dockerfile
   pull        Pull an image from a registry
   push        Push images to a registry, or to the cluster
   images      List images
@@ -86,27 +93,21 @@ Images:
 
 Cluster:
   cluster     Manage the cluster (also: swarm)
-  node        Manage nodes
-  stack       Manage stacks
   service     Manage services
   task        Manage tasks
   key         Manage deploy keys
   secret      Manage secrets
   config      Manage configs
-  certificate Manage the HTTPS certificates of sites
   context     Manage contexts, which are names for daemons on other hosts
   alert       Send problems to a webhook
   lab         Manage a cluster of several hosts on this machine, for tests
 
 Management commands (see minictl network --help):
-  container   image   builder   manifest   network   volume   system
+  container   image   builder   manifest   network   system
 
-Diagnosis and installation:
-  ui          Show a live dashboard of the cluster, or of this host's containers
-  why         Explain why a container, service or project is not running or not answering
+Other commands:
   events      Show events of this host and, on a manager, of the cluster
   info        Show information about this host
-  doctor      Check this host and its cluster
   version     Show version information
   completion  Generate the autocompletion script for a shell
   adopt       Move the containers of Docker, or the stacks of a Swarm, to mini

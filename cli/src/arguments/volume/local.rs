@@ -173,8 +173,8 @@ pub(crate) struct MoveArgs {
 /// lost node comes back, it keeps its data as a snapshot. No copy is used while a node that answers
 /// has a newer one.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl volume promote shop_pgdata")]
-pub(crate) struct PromoteArgs {
+#[command(after_help = "Example: minictl volume failover shop_pgdata")]
+pub(crate) struct FailoverArgs {
     /// Use the volume of this node, if several nodes have one with that name
     #[arg(long, value_name = "NODE", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) node: Option<String>,
@@ -186,7 +186,7 @@ pub(crate) struct PromoteArgs {
     pub(crate) to: Option<String>,
 }
 
-/// Cancel the backup, check, drill, move, promotion or restore of a volume
+/// Cancel the backup, check, drill, move, failover or restore of a volume
 ///
 /// On one host, a restore ends when you interrupt its command.
 #[derive(Debug, clap::Args)]

@@ -10,7 +10,7 @@ use backups::{
     BackupArgs, BackupsArgs, DrillArgs, ExtractArgs, FilesArgs, RestoreArgs, VerifyArgs,
 };
 use local::{
-    CancelArgs, CreateArgs, InspectArgs, LsArgs, MoveArgs, PromoteArgs, PruneArgs, RmArgs,
+    CancelArgs, CreateArgs, FailoverArgs, InspectArgs, LsArgs, MoveArgs, PruneArgs, RmArgs,
     RmSnapshotArgs, SnapshotArgs, SnapshotsArgs,
 };
 
@@ -35,6 +35,6 @@ pub(crate) enum VolumeCommand {
     Extract(ExtractArgs),
     Restore(RestoreArgs),
     Move(MoveArgs),
-    Promote(PromoteArgs),
+    Failover(FailoverArgs),
     Cancel(CancelArgs),
 }

@@ -12,7 +12,7 @@ use super::backups::{
     VerifyArgs,
 };
 use super::local::{
-    CancelArgs, CreateArgs, InspectArgs, LsArgs, MoveArgs, PromoteArgs, PruneArgs, RmArgs,
+    CancelArgs, CreateArgs, FailoverArgs, InspectArgs, LsArgs, MoveArgs, PruneArgs, RmArgs,
     RmSnapshotArgs, Scope, SnapshotArgs, SnapshotsArgs,
 };
 use crate::arguments::reach::Reach;
@@ -123,7 +123,7 @@ impl VolumeCommand {
                 volume: _,
                 to: _,
             }) => Reach::host_or_cluster(),
-            Self::Promote(PromoteArgs {
+            Self::Failover(FailoverArgs {
                 node: _,
                 volume: _,
                 to: _,

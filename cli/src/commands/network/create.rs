@@ -71,15 +71,16 @@ fn of_cluster(args: CreateArgs, invocation: &Invocation) -> Outcome {
         ));
     }
     // Containers without root can't join a network of the cluster.
-    let is_needed_here = args.attachable
-        && invocation.is_local()
-        && sys::user_namespace::ordinary_user().is_none();
+    let is_needed_here =
+        args.attachable && invocation.is_local() && sys::user_namespace::ordinary_user().is_none();
     let request = CreateNetworkRequest {
         spec: Some(spec_of_cluster(args)),
     };
     let reply = invocation.client()?.create_network(request)?;
     let id = reply.network.unwrap_or_default().id;
-    if is_needed_here && let Some(warning) = invocation.engine()?.networks().wait_for_overlay(&id)? {
+    if is_needed_here
+        && let Some(warning) = invocation.engine()?.networks().wait_for_overlay(&id)?
+    {
         console::warn(&warning);
     }
     print_id(&id, &format!("network {id} was created"))?;

@@ -1,13 +1,13 @@
 //! Services: one file per verb.
 
-mod abort;
+mod approve;
+mod cancel;
 mod create;
 mod exec;
 pub(crate) mod inspect;
 pub(crate) mod logs;
 mod ls;
 mod move_slot;
-mod promote;
 mod ps;
 mod requests;
 mod rm;
@@ -39,8 +39,8 @@ pub(crate) enum ServiceCommand {
     Scale(scale::Args),
     Move(move_slot::Args),
     Rollback(rollback::Args),
-    Promote(promote::Args),
-    Abort(abort::Args),
+    Approve(approve::Args),
+    Cancel(cancel::Args),
     #[command(visible_alias = "remove")]
     Rm(rm::Args),
     Exec(exec::Args),
@@ -60,8 +60,8 @@ impl ServiceCommand {
             | Self::Scale(_)
             | Self::Move(_)
             | Self::Rollback(_)
-            | Self::Promote(_)
-            | Self::Abort(_)
+            | Self::Approve(_)
+            | Self::Cancel(_)
             | Self::Rm(_)
             | Self::Exec(_) => Reach::cluster(),
         }
@@ -80,8 +80,8 @@ pub(crate) fn perform(command: ServiceCommand, invocation: &Invocation) -> Outco
         ServiceCommand::Scale(args) => scale::scale(&args, invocation),
         ServiceCommand::Move(args) => move_slot::move_slot(&args, invocation),
         ServiceCommand::Rollback(args) => rollback::roll_back(&args, invocation),
-        ServiceCommand::Promote(args) => promote::promote(&args, invocation),
-        ServiceCommand::Abort(args) => abort::abort(&args, invocation),
+        ServiceCommand::Approve(args) => approve::approve(&args, invocation),
+        ServiceCommand::Cancel(args) => cancel::cancel(&args, invocation),
         ServiceCommand::Rm(args) => rm::remove(&args, invocation),
         ServiceCommand::Exec(args) => exec::exec(args, invocation),
     }

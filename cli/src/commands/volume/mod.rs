@@ -7,10 +7,10 @@ mod cluster;
 pub(crate) mod create;
 mod drill;
 mod extract;
+mod failover;
 mod files;
 pub(crate) mod inspect;
 pub(crate) mod ls;
-mod promote;
 pub(crate) mod prune;
 mod relocate;
 mod repository;
@@ -43,7 +43,7 @@ pub(crate) fn perform(command: VolumeCommand, invocation: &Invocation) -> Outcom
         VolumeCommand::Extract(args) => extract::extract(&args, invocation),
         VolumeCommand::Restore(args) => restore::restore(&args, invocation),
         VolumeCommand::Move(args) => relocate::relocate(args, invocation),
-        VolumeCommand::Promote(args) => promote::promote(args, invocation),
+        VolumeCommand::Failover(args) => failover::fail_over(args, invocation),
         VolumeCommand::Cancel(args) => cancel::cancel(&args, invocation),
     }
 }

@@ -47,14 +47,14 @@ pub struct Volume {
     /// Why it stays on a node that is drained. Its tasks then keep running there.
     #[prost(string, tag = "12")]
     pub stay_reason: String,
-    /// When it was last moved, promoted or restored; `None` for never.
+    /// When it was last moved, failed over or restored; `None` for never.
     #[prost(int64, optional, tag = "13")]
     pub moved_ms: Option<i64>,
-    /// The instant that the volume went back to, if its last move, promotion or restore has
+    /// The instant that the volume went back to, if its last move, failover or restore has
     /// discarded later changes. Otherwise `None`.
     #[prost(int64, optional, tag = "14")]
     pub rewound_to_ms: Option<i64>,
-    /// The highest generation that the managers know of. Each move, promotion and restore begins a
+    /// The highest generation that the managers know of. Each move, failover and restore begins a
     /// higher one, and nodes store it with the files. A copy with a higher generation than this
     /// shows that the managers were restored from a backup, and have missed a relocation.
     #[prost(uint64, tag = "15")]

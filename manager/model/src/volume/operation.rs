@@ -121,7 +121,7 @@ pub enum OperationKind {
     /// Takes volumes and their tasks to another node.
     Move = 5,
     /// Makes replicas the volumes, because their node is lost.
-    Promote = 6,
+    Failover = 6,
     /// Replaces volumes by snapshots or backups.
     Restore = 7,
     /// Reads the backups of a volume back.
@@ -195,7 +195,7 @@ pub struct VolumeOperation {
     /// What the person should know.
     #[prost(string, repeated, tag = "14")]
     pub warnings: Vec<String>,
-    /// Whether a promotion uses the volumes that the target still has from before they left it, and
+    /// Whether a failover uses the volumes that the target still has from before they left it, and
     /// not replicas.
     #[prost(bool, tag = "15")]
     pub reuses_volumes: bool,
@@ -284,7 +284,7 @@ impl OperationKind {
 
     /// Whether it stops tasks, and starts them on other files.
     pub fn relocates(self) -> bool {
-        matches!(self, Self::Move | Self::Promote | Self::Restore)
+        matches!(self, Self::Move | Self::Failover | Self::Restore)
     }
 }
 

@@ -29,7 +29,7 @@ pub struct ReplicationPolicy {
     /// The time from one snapshot to the next.
     #[prost(uint64, tag = "2")]
     pub every_ms: u64,
-    /// The maximum age of a copy that the managers promote if the node is lost; 0 for no failover.
+    /// The maximum age of a copy that the managers fail over to if the node is lost; 0 for no failover.
     #[prost(uint64, tag = "3")]
     pub failover_age_ms: u64,
     /// The most bytes per second for each copy.
@@ -98,7 +98,7 @@ pub struct Retention {
 }
 
 impl VolumePolicy {
-    /// Whether the managers promote a copy by themselves if the volume's node is lost.
+    /// Whether the managers fail over to a copy by themselves if the volume's node is lost.
     pub fn fails_over(&self) -> bool {
         self.replication
             .is_some_and(|replication| replication.failover_age_ms > 0)

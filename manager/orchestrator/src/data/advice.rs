@@ -54,7 +54,7 @@ pub(super) fn with_data(view: &View, volume: &Volume) -> Option<String> {
             "let that node run it again, or take it elsewhere with `minictl volume move {name} NODE`"
         )
     } else if has_replica && can_move {
-        format!("bring that node back, or start it on a copy with `minictl volume promote {name}`")
+        format!("bring that node back, or start it on a copy with `minictl volume failover {name}`")
     } else if volume.inheritance() == Inheritance::AwaitsRestore {
         format!(
             "`minictl volume ls` says why {name} is not restored, and `minictl service move --without-data` gives it up"

@@ -10,7 +10,7 @@
 //!
 //! A slot is not done before its old task has been told to stop. While nodes need long to program
 //! the change, no other slot is updated. Canaries are the first slots. The others wait until the
-//! canaries have run for the requested time, or until a person promotes them.
+//! canaries have run for the requested time, or until a person approves them.
 
 pub mod errors;
 #[cfg(test)]
@@ -108,7 +108,7 @@ pub enum RolloutStep {
     /// Roll back, for this reason.
     RollBack(String),
     /// The canaries have run long enough, so update the other slots.
-    Promote,
+    Approve,
     /// Everything is of the new revision.
     Done,
 }
@@ -183,9 +183,9 @@ fn try_canaries(context: &RolloutContext<'_>, tally: &Tally<'_>, canary: Canary)
         (_, Some(slow)) => slow.to_owned(),
         _ if !is_watched => format!("{}, which are canaries", progress(context)),
         _ if canary.for_ms == 0 => {
-            kind = RolloutWait::Promotion;
+            kind = RolloutWait::Approval;
             format!(
-                "{}, which are canaries: it waits to be promoted or aborted",
+                "{}, which are canaries: it waits to be approved or cancelled",
                 progress(context)
             )
         }
@@ -194,7 +194,7 @@ fn try_canaries(context: &RolloutContext<'_>, tally: &Tally<'_>, canary: Canary)
             let since_ms = tally.running_since_ms.max(context.rollout.last_batch_ms());
             let due_ms = since_ms.saturating_add(for_ms.min(i64::MAX / 4));
             if due_ms <= context.now_ms {
-                return RolloutStep::Promote;
+                return RolloutStep::Approve;
             }
             until_ms = Some(until_ms.map_or(due_ms, |known| known.min(due_ms)));
             format!(

@@ -120,7 +120,7 @@ fn situation<'a>(
 fn wait(reason: &str, until_ms: Option<i64>) -> RolloutStep {
     let kind = match reason {
         _ if reason.ends_with("of revision 2") => RolloutWait::Tasks,
-        _ if reason.ends_with("promoted or aborted") => RolloutWait::Promotion,
+        _ if reason.ends_with("approved or cancelled") => RolloutWait::Approval,
         _ => RolloutWait::Other,
     };
     RolloutStep::Wait {
@@ -401,7 +401,7 @@ fn canaries() {
         of("1 of 2", Some(NOW + SLOW_ACK_MS)),
     );
     let asks =
-        "1 of 2 tasks are of revision 2, which are canaries: it waits to be promoted or aborted";
+        "1 of 2 tasks are of revision 2, which are canaries: it waits to be approved or cancelled";
     check(
         "until a person says so",
         (1, 0),
@@ -425,7 +425,7 @@ fn canaries() {
         0,
         open,
         &[Running(NOW - 30_000), OLD],
-        RolloutStep::Promote,
+        RolloutStep::Approve,
     );
     check(
         "all are",

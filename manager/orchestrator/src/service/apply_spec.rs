@@ -284,7 +284,7 @@ fn resume(service: &mut Service, now_ms: i64) -> bool {
     service.rollout = Some(Rollout {
         state: state.into(),
         reason: rollout.reason.clone(),
-        promoted: rollout.promoted,
+        approved: rollout.approved,
         ..new_rollout(rollout.from, rollout.to, now_ms)
     });
     true

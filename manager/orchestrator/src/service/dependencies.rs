@@ -31,7 +31,7 @@ pub(super) fn restart_with_dependency(draft: &mut Draft<'_, '_>) -> bool {
     let mut rollout = new_rollout(from, draft.service.revision, draft.now_ms);
     rollout.message = reason;
     // What they run is what ran before.
-    rollout.promoted = true;
+    rollout.approved = true;
     draft.service.rollout = Some(rollout);
     true
 }

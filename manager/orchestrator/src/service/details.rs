@@ -494,7 +494,7 @@ fn pacing(config: &Option<UpdateConfig>) -> String {
 fn canary(canary: &Option<Canary>) -> String {
     match canary {
         None => String::new(),
-        Some(canary) if canary.for_ms == 0 => format!("{} until promoted", canary.replicas),
+        Some(canary) if canary.for_ms == 0 => format!("{} until approved", canary.replicas),
         Some(canary) => format!("{} for {}", canary.replicas, time(canary.for_ms)),
     }
 }

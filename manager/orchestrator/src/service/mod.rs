@@ -19,12 +19,12 @@
 //! stopped.
 
 mod apply_spec;
+mod approve;
 mod dependencies;
 mod details;
 mod draft;
 mod global;
 mod job;
-mod promote;
 mod rebalance;
 mod removal;
 mod replicated;
@@ -51,11 +51,11 @@ use slots::Slots;
 
 pub(crate) use apply_spec::matches_spec;
 pub use apply_spec::{AppliedSpec, apply_spec, remove};
+pub use approve::{ApproveError, approve, holding};
 pub use details::{command_line, of_change as changes, resources};
-pub use promote::{PromoteError, holding, promote};
 pub(crate) use replicated::remaining_slots;
 pub(crate) use revision::is_of;
-pub use rollback::{RollbackError, abort, roll_back, unfinished};
+pub use rollback::{RollbackError, cancel, roll_back, unfinished};
 
 /// Plans the next steps of a service. Call it again when the service, one of its tasks, a node or a
 /// dependency has changed, at [`Plan::recheck_ms`], and when all nodes have programmed

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{RolloutState, Service, Task, TaskState};
 use store::View;
 
+use super::approve::holding;
 use super::draft::Draft;
-use super::promote::holding;
 use super::rebalance::rebalance;
 use super::rolling::{KeptSlot, continue_rollout};
 use super::rules::Rules;

@@ -18,11 +18,11 @@ pub enum RollbackError {
         "service `{0}` has no previous configuration: it has not been updated since it was created or rolled back"
     )]
     NoPrevious(String),
-    /// A rollback can't be aborted.
+    /// A rollback can't be cancelled.
     #[error("service `{0}` is already being rolled back")]
     RollingBack(String),
-    /// There is nothing to abort.
-    #[error("service `{0}` has no update in progress to abort")]
+    /// There is nothing to cancel.
+    #[error("service `{0}` has no update in progress to cancel")]
     NoUpdate(String),
 }
 
@@ -75,10 +75,10 @@ pub fn roll_back(
     Ok(changes)
 }
 
-/// Aborts an update, and rolls back to the specification before it.
+/// Cancels an update, and rolls back to the specification before it.
 ///
 /// Errors: no update is in progress or paused, or the service is being removed.
-pub fn abort(view: &View, service: &Service, now_ms: i64) -> Result<Vec<Change>, RollbackError> {
+pub fn cancel(view: &View, service: &Service, now_ms: i64) -> Result<Vec<Change>, RollbackError> {
     let name = &service.spec.name;
     match &service.rollout {
         Some(rollout) if rollout.state() == RolloutState::RollingBack => {
@@ -107,7 +107,7 @@ pub(super) fn roll_back_failed(draft: &mut Draft<'_, '_>, failed: &Rollout, reas
     return_to(&mut draft.service, spec, failed.from, draft.now_ms);
     draft.service.previous = None;
     if let Some(rollout) = &mut draft.service.rollout {
-        rollout.message = format!("rolling back to revision {}: {reason}", failed.from);
+        rollout.message = format!("revision {} has failed: {reason}", failed.to);
         reason.clone_into(&mut rollout.reason);
     }
 }

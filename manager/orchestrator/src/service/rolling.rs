@@ -6,8 +6,8 @@ use std::sync::Arc;
 use model::rollout::RolloutWait;
 use model::{RestartCondition, Rollout, RolloutState, ServiceMode, Task, TaskState};
 
+use super::approve::holding;
 use super::draft::Draft;
-use super::promote::holding;
 use super::revision::differ_only_in_placement;
 use super::rollback;
 use super::rules::{Rules, update_config};
@@ -85,8 +85,8 @@ pub(super) fn continue_rollout<'a>(
         (rollout::advance(&context), rollout::progress(&context))
     };
     let (mut step, progress) = decide(&rollout, canary);
-    if step == RolloutStep::Promote {
-        rollout.promoted = true;
+    if step == RolloutStep::Approve {
+        rollout.approved = true;
         step = decide(&rollout, None).0;
     }
     rollout.set_waits_for(match step {
@@ -104,8 +104,8 @@ pub(super) fn continue_rollout<'a>(
             rollout.message = rollout::progress_message(slots.len() - old, slots.len(), rollout.to);
             rollout.last_batch_ms = Some(now_ms);
         }
-        // Nothing is left to be promoted.
-        RolloutStep::Promote => {}
+        // Nothing is left to be approved.
+        RolloutStep::Approve => {}
         RolloutStep::Wait {
             reason, until_ms, ..
         } => {
@@ -194,7 +194,7 @@ fn moving_rollout<'a>(
     let from = kept.iter().find_map(is_old)?;
     draft.service.rollout = Some(Rollout {
         // A rollout to that revision has ended before.
-        promoted: true,
+        approved: true,
         ..new_rollout(from, rules.goal, draft.now_ms)
     });
     None

@@ -411,6 +411,8 @@ fn reasons(
         };
         reasons.push(match rollout.message.as_str() {
             "" => kind.with(what),
+            // That message begins with these words itself.
+            message if rollout.state() == RolloutState::RolledBack => kind.with(message),
             message => kind.with(format!("{what}: {message}")),
         });
     }

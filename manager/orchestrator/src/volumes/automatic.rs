@@ -26,7 +26,7 @@ const KEEP_MS: i64 = 10 * 60_000;
 /// How often the time limits of operations are checked.
 const TICK_MS: i64 = 1000;
 
-/// The pause after a promotion that has failed.
+/// The pause after a failover that has failed.
 const RETRY_MS: i64 = 5000;
 
 /// Plans one step, whose changes must be committed in one transaction. Call it again after every
@@ -81,14 +81,14 @@ fn next_operation(
     timers: &mut Plan,
 ) -> Option<VolumeOperation> {
     let mut replicated = policies.replicated.iter();
-    let promotion = replicated
+    let failed_over = replicated
         .find_map(|(group, policy)| failover(view, policies, group, policy, now_ms)?.ok());
     let drained = || {
         view.volumes()
             .iter()
             .find_map(|volume| evacuation(view, policies, volume, now_ms)?.ok())
     };
-    promotion
+    failed_over
         .or_else(drained)
         .or_else(|| recovery::next(view, policies, now_ms, timers))
         .or_else(|| duties::next(view, policies, now_ms, timers))
@@ -102,7 +102,7 @@ pub(super) fn request(kind: OperationKind, volume: &Volume) -> VolumeRequest {
     }
 }
 
-/// The promotion for a group whose node is lost, or why there is none; `None` if none is due.
+/// The failover for a group whose node is lost, or why there is none; `None` if none is due.
 pub(super) fn failover<'a>(
     view: &'a View,
     policies: &Policies<'_>,
@@ -116,10 +116,10 @@ pub(super) fn failover<'a>(
     if policy.failover_age_ms == 0 || !is_needed || group.relocation(view).is_some() {
         return None;
     }
-    let mut promotions =
-        operations_on(view, volume).filter(|operation| operation.kind() == OperationKind::Promote);
-    if let Some(failed) = promotions
-        .find(|promotion| !promotion.error.is_empty() && now_ms - promotion.phase_ms < RETRY_MS)
+    let mut failovers =
+        operations_on(view, volume).filter(|operation| operation.kind() == OperationKind::Failover);
+    if let Some(failed) =
+        failovers.find(|earlier| !earlier.error.is_empty() && now_ms - earlier.phase_ms < RETRY_MS)
     {
         return Some(Err(Obstacle::Earlier(failed.error.clone())));
     } else if volume.left_behind {
@@ -145,21 +145,21 @@ pub(super) fn failover<'a>(
         // A short outage must not cost data just because a move or an update had stopped the tasks.
         return Some(Err(Obstacle::NodeAwaited));
     }
-    let promotion = plan(
+    let planned = plan(
         view,
         policies,
         volume,
-        &request(OperationKind::Promote, volume),
+        &request(OperationKind::Failover, volume),
         now_ms,
     );
-    Some(promotion.and_then(|promotion| {
-        // Nothing was written after the leases had expired, so a late promotion loses no more.
+    Some(planned.and_then(|operation| {
+        // Nothing was written after the leases had expired, so a late failover loses no more.
         let last_write_ms = volume.lost_ms.map_or(now_ms, |lost_ms| {
             now_ms.min(lost_ms + LEASE_MS.cast_signed())
         });
-        let age_ms = last_write_ms - group.copy_ms(view, &promotion.to).unwrap_or_default();
+        let age_ms = last_write_ms - group.copy_ms(view, &operation.to).unwrap_or_default();
         if age_ms.unsigned_abs() <= policy.failover_age_ms {
-            Ok(promotion)
+            Ok(operation)
         } else {
             Err(Obstacle::CopyTooOld { age: rough(age_ms) })
         }

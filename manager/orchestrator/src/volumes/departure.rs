@@ -51,7 +51,7 @@ pub fn departure(view: &View, node: &Node, now_ms: i64) -> Departure {
             continue;
         } else if has_last_copy(view, volume, node) {
             format!(
-                "it has the newest copy, and {} is lost; `minictl volume promote {}` uses it",
+                "it has the newest copy, and {} is lost; `minictl volume failover {}` uses it",
                 volume.node_name, volume.name
             )
         } else if volume.node_id != node.id || !has_followers(view, volume) {
@@ -83,7 +83,7 @@ pub fn departure(view: &View, node: &Node, now_ms: i64) -> Departure {
 }
 
 /// Marks the volumes of a working node that is being removed. It takes their newest data along, so
-/// the managers must not promote an older copy by themselves.
+/// the managers must not fail over to an older copy by themselves.
 pub fn leave_behind(view: &View, node: &Node) -> Vec<Change> {
     if node.leaving_ms.is_none() && is_lost(view, &node.id) {
         return Vec::new();

@@ -1,7 +1,7 @@
 //! Says what an operation on volumes is doing.
 
 use model::OperationKind::{
-    Backup, Drill, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
+    Backup, Drill, Failover, ListBackups, Move, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
 };
 use model::OperationPhase::{Activate, Copy, Ended, Finish, Prepare, Start, Stop};
 use model::VolumeOperation;
@@ -25,7 +25,7 @@ pub fn describe(view: &View, operation: &VolumeOperation) -> String {
         RemoveSnapshot | Remove => return format!("deleting files on {to}"),
         Move if operation.is_moving_back() => format!("moving back to {to}"),
         Move => format!("moving to {to}"),
-        Promote => format!("promoting the copy on {to}"),
+        Failover => format!("failing over to the copy on {to}"),
         Restore => format!("restoring on {to}"),
     };
     let sizes = group

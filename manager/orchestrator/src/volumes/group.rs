@@ -201,7 +201,7 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Fails unless a move or a promotion can take its users elsewhere with all their data. Only a
+    /// Fails unless a move or a failover can take its users elsewhere with all their data. Only a
     /// restore writes to the directories of another node.
     pub(super) fn require_portable(&self, view: &View) -> Result<(), Obstacle> {
         self.require_complete(view)?;
@@ -308,7 +308,7 @@ pub(super) fn operations_on<'a>(
         .filter(|operation| operation.volume_ids.contains(&volume.id))
 }
 
-/// The move, promotion or restore of a volume that is under way.
+/// The move, failover or restore of a volume that is under way.
 pub fn relocation_of<'a>(view: &'a View, volume: &Volume) -> Option<&'a VolumeOperation> {
     operations_on(view, volume)
         .find(|operation| operation.kind().relocates() && !operation.has_ended())

@@ -35,7 +35,7 @@ pub fn may_lease_volume(view: &View, node_id: &str, volume_id: &str) -> bool {
     view.volumes().get(volume_id).is_some_and(|volume| {
         let relocation = relocation_of(view, volume);
         let is_taken_over = relocation.is_some_and(|operation| {
-            operation.kind() == OperationKind::Promote && operation.to != node_id
+            operation.kind() == OperationKind::Failover && operation.to != node_id
         });
         volume.node_id == node_id && is_up(view, node_id) && !is_taken_over
     })

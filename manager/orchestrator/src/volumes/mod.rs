@@ -2,7 +2,7 @@
 //!
 //! Nodes [`report`] what they have, and carry out the [`orders`] that follow from the state. Work
 //! that takes time is a [`VolumeOperation`](model::VolumeOperation): a person [`begin`]s it, or
-//! [`reconcile`] does for a drain, a lost node or a schedule. A move, a promotion and a restore are
+//! [`reconcile`] does for a drain, a lost node or a schedule. A move, a failover and a restore are
 //! *relocations*, and differ only in where the target's copy comes from:
 //!
 //! ```text
@@ -15,7 +15,7 @@
 //!   source. After it, a move whose tasks don't start is undone by moving back.
 //! - A node only gives a volume up when its new node has it, and deletes nothing that a container
 //!   has written since. A replica is only deleted while the volume is in good order.
-//! - No copy is promoted, overwritten or pruned while a node that answers has a newer one
+//! - No copy is activated, overwritten or pruned while a node that answers has a newer one
 //!   (`newest`). A node that leaves hands its volumes over first ([`departure`]).
 //! - A cluster that was restored without its nodes restores their volumes by itself ([`recover`]).
 //! - A task on a lost node counts as running until its lease has expired ([`Fences`]).

@@ -1,6 +1,6 @@
 //! Decides which copy of a volume has the newest data, from what the nodes report.
 //!
-//! Whatever promotes, overwrites, prunes or misses a copy asks [`newest`] first. The managers' own
+//! Whatever activates, overwrites, prunes or misses a copy asks [`newest`] first. The managers' own
 //! record is not enough: after a restore from a backup, it may name a node that the volume has
 //! left.
 

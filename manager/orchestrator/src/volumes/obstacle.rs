@@ -19,7 +19,7 @@ pub(super) enum Obstacle {
     TargetDown { node: String },
     #[error("it was just found on {node}; try again")]
     JustFound { node: String },
-    #[error("{node} {state}; see `minictl volume promote` and `minictl volume restore`")]
+    #[error("{node} {state}; see `minictl volume failover` and `minictl volume restore`")]
     Unavailable { node: String, state: &'static str },
     #[error(
         "no service has backups of {subject}; add `x-backup` to it in the compose file, and deploy that"
@@ -30,9 +30,9 @@ pub(super) enum Obstacle {
     #[error(
         "{node} has it and is not down; `minictl volume move` takes it elsewhere without losing anything"
     )]
-    NeedsNoPromotion { node: String },
+    NeedsNoFailover { node: String },
     #[error(
-        "{holder} has a newer copy, but can't use it; repair that node, or give up that copy with `minictl volume promote {volume} {target}`"
+        "{holder} has a newer copy, but can't use it; repair that node, or give up that copy with `minictl volume failover {volume} {target}`"
     )]
     StrandedCopy {
         holder: String,
@@ -84,13 +84,13 @@ pub(super) enum Obstacle {
     #[error("{why}; to go on without that, use `minictl service move --without-data` first")]
     Incomplete { why: Box<Obstacle> },
     #[error(
-        "{node} has left the cluster with newer data than any copy; join that host again, or give up those writes with `minictl volume promote {volume}`"
+        "{node} has left the cluster with newer data than any copy; join that host again, or give up those writes with `minictl volume failover {volume}`"
     )]
     LeftBehind { node: String, volume: String },
     #[error("{slot} has no lease, and may still be running")]
     Unfenced { slot: String },
     #[error(
-        "{node} was lost before `failover` was in force there, so containers may still run on it; switch it off, and run `minictl volume promote {volume}`"
+        "{node} was lost before `failover` was in force there, so containers may still run on it; switch it off, and run `minictl volume failover {volume}`"
     )]
     LostWithoutLeases { node: String, volume: String },
     #[error("the leases of its tasks have not expired yet")]

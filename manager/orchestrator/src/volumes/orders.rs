@@ -218,7 +218,7 @@ impl Orders<'_> {
 
     fn replication(&mut self, group: &Group<'_>, policy: ReplicationPolicy) {
         let view = self.view;
-        // After a restore or a promotion, the replicas stay as they are until the tasks work.
+        // After a restore or a failover, the replicas stay as they are until the tasks work.
         if !group.is_available(view)
             || group
                 .relocation(view)

@@ -1,7 +1,7 @@
 //! Takes an operation from one phase to the next.
 
 use super::obstacle::StepError;
-use model::OperationKind::{Backup, Move, Promote, Restore};
+use model::OperationKind::{Backup, Failover, Move, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
 use model::volume::{BackupHistory, Direction, FormerNode, Inheritance, SlotRef};
 use model::{DataClaim, Service, StepReport, Task, TaskState, Volume, VolumeOperation};
@@ -162,11 +162,11 @@ impl<'a> Step<'a> {
             {
                 StepError::NoLongerNeeded { node: from }
             }
-            (Promote, Prepare | Stop) if self.group.can_move(view) => {
+            (Failover, Prepare | Stop) if self.group.can_move(view) => {
                 StepError::SourceIsBack { node: from }
             }
             // If its copy is no longer complete, the node says why.
-            (Promote, Prepare | Stop) if self.group.freshness(view, &known.to).is_some() => {
+            (Failover, Prepare | Stop) if self.group.freshness(view, &known.to).is_some() => {
                 return Ok(self.group.require_newest(view, &known.to)?);
             }
             _ => return Ok(()),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::obstacle::Obstacle;
 use model::OperationKind::{
-    Backup, Drill, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
+    Backup, Drill, Failover, ListBackups, Move, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
 };
 use model::volume::BackupAccess;
 use model::{Node, Volume, VolumeOperation, VolumeRequest};
@@ -173,7 +173,7 @@ pub(super) fn plan<'a>(
             .map_or("", |(_, node)| node),
         Remove => removal(view, volume, &request.on)?,
         Move => &relocation(view, &group, &request.to, |_| true)?.id,
-        Promote => promotion(view, &group, &request.to)?,
+        Failover => failover_target(view, &group, &request.to)?,
         Restore => {
             let planned = restore(view, policies, &mut group, request)?;
             sources = planned.sources;
@@ -191,10 +191,10 @@ pub(super) fn plan<'a>(
         Backup | Drill => group
             .volumes
             .retain(|volume| policies.backup(volume).is_some()),
-        Promote | Restore => warnings.extend(split_warning(view, policies, &group)),
+        Failover | Restore => warnings.extend(split_warning(view, policies, &group)),
         Snapshot | Move => {}
     }
-    let reuses_volumes = kind == Promote && group.was_on(view, to);
+    let reuses_volumes = kind == Failover && group.was_on(view, to);
     Ok(VolumeOperation {
         reuses_volumes,
         source_ids: sources.iter().map(|source| source.id.clone()).collect(),
@@ -352,11 +352,11 @@ fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str
     }
 }
 
-fn promotion<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str, Obstacle> {
+fn failover_target<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str, Obstacle> {
     let has_copy =
         |node: &Node| (to.is_empty() || node.id == to) && group.copy_ms(view, &node.id).is_some();
     if group.can_move(view) {
-        Err(Obstacle::NeedsNoPromotion {
+        Err(Obstacle::NeedsNoFailover {
             node: node_name(view, group.node_id),
         })
     } else if view.nodes().iter().any(|node| has_copy(node)) {

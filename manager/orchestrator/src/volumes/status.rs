@@ -185,7 +185,7 @@ fn of_holding(
         && let Some(Err(why)) = evacuation(view, policies, volume, now_ms)
     {
         problems.push(if has_broken_disk(view, node_id) {
-            format!("volume {name} stays on {node}, whose disk is broken: {why}; try `minictl volume move {name} NODE`, or give up its last writes with `minictl volume promote {name} NODE`")
+            format!("volume {name} stays on {node}, whose disk is broken: {why}; try `minictl volume move {name} NODE`, or give up its last writes with `minictl volume failover {name} NODE`")
         } else {
             format!("volume {name} stays on {node}, which is drained: {why}; `minictl node drain {node}` tries again")
         });
@@ -197,7 +197,7 @@ fn of_holding(
         && data::has_user(view, name, &volume.node_id)
     {
         problems.push(format!(
-            "volume {name}: the copy on {node} is newer than what {} has; `minictl volume promote {name}` starts its tasks on that copy",
+            "volume {name}: the copy on {node} is newer than what {} has; `minictl volume failover {name}` starts its tasks on that copy",
             volume.node_name
         ));
     }

@@ -208,19 +208,19 @@ impl Service for Control {
             .map(Response::new)
     }
 
-    async fn promote_service(
+    async fn approve_service(
         &self,
-        request: Request<PromoteServiceRequest>,
+        request: Request<ApproveServiceRequest>,
     ) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
-        services::promote(&self.0, &id, &request.get_ref().service)
+        services::approve(&self.0, &id, &request.get_ref().service)
             .await
             .map(Response::new)
     }
 
-    async fn abort_service(&self, request: Request<AbortServiceRequest>) -> Answer<ServiceReply> {
+    async fn cancel_service(&self, request: Request<CancelServiceRequest>) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
-        services::abort(&self.0, &id, &request.get_ref().service)
+        services::cancel(&self.0, &id, &request.get_ref().service)
             .await
             .map(Response::new)
     }

@@ -98,7 +98,7 @@ pub(crate) async fn roll_back(
     reply(manager, &request.service, warnings)
 }
 
-pub(crate) async fn promote(
+pub(crate) async fn approve(
     manager: &Manager,
     request_id: &str,
     name_or_id: &str,
@@ -106,13 +106,13 @@ pub(crate) async fn promote(
     manager
         .change(request_id, |view| {
             let known = changeable(view, name_or_id)?;
-            service::promote(known).map_err(Status::failed_precondition)
+            service::approve(known).map_err(Status::failed_precondition)
         })
         .await?;
     reply(manager, name_or_id, Vec::new())
 }
 
-pub(crate) async fn abort(
+pub(crate) async fn cancel(
     manager: &Manager,
     request_id: &str,
     name_or_id: &str,
@@ -122,7 +122,7 @@ pub(crate) async fn abort(
         .change(request_id, |view| {
             let known = changeable(view, name_or_id)?;
             let changes =
-                service::abort(view, known, now_ms()).map_err(Status::failed_precondition)?;
+                service::cancel(view, known, now_ms()).map_err(Status::failed_precondition)?;
             warnings =
                 check::rollback(view, known, &changes).map_err(Status::failed_precondition)?;
             Ok(changes)
@@ -297,7 +297,7 @@ fn check_version(manager: &Manager, known: &Service, version: u64) -> Result<(),
     if version == 0 || version == known.meta.version || had_this_spec() {
         return Ok(());
     }
-    Err(Status::aborted(format!(
+    Err(Status::cancelled(format!(
         "service `{}` was changed in the meantime; check it and try again",
         known.spec.name
     )))

@@ -206,7 +206,7 @@ fn a_git_url_may_have_a_query_and_its_password_is_stored_nowhere() {
 import base64, http.server as h
 class Files(h.SimpleHTTPRequestHandler):
     def do_GET(self):
-        if self.headers['Authorization'] == 'Basic ' + base64.b64encode(b'ci:s3cret').decode():
+        if self.headers['Authorization'] in ['Basic ' + base64.b64encode(user + b':s3cret').decode() for user in [b'ci', b'x-access-token']]:
             return super().do_GET()
         self.send_response(401); self.send_header('WWW-Authenticate', 'Basic'); self.end_headers()
 h.test(Files, port=8000, bind='127.0.0.1')
@@ -230,6 +230,17 @@ h.test(Files, port=8000, bind='127.0.0.1')
     )
     .ok()
     .prints("tagged\ninner");
+    host.write_file(
+        "context/Dockerfile",
+        "FROM scratch\nADD --keep-git-dir http://127.0.0.1:8000/top.git /\n",
+    );
+    let with_token = |id| {
+        host.script(&format!("T=s3cret minictl build --secret id={id},env=T -o out/new context 2>>log; cat out/new/sub/f"))
+    };
+    with_token("GIT_AUTH_TOKEN.example.org").code(1);
+    with_token("GIT_AUTH_TOKEN.127.0.0.1:8000")
+        .ok()
+        .prints("inner");
     host.script("grep -rl s3cret out log $MINI_DATA_ROOT")
         .code(1);
     server.kill9();

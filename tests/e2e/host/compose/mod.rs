@@ -429,6 +429,13 @@ services:
     write("src/deep/new", "");
     std::fs::remove_file(shop.host.path("shop/src/old")).expect("remove a file");
     shows("find /app -type f", "/app/deep/new");
+    for target in ["deep/new", "elsewhere"] {
+        shop.host
+            .script(&format!("ln -sfn {target} shop/src/link"))
+            .ok();
+        shows("readlink /app/link", target);
+    }
+    shows("find /app -type f", "/app/deep/new");
     write("settings", "fast");
     logs("runs me 1");
     shows("cat /etc/app/settings", "fast");

@@ -167,6 +167,84 @@ services:
 }
 
 #[test]
+fn a_stop_hook_runs_to_its_end_when_up_is_interrupted() {
+    let shop = Shop::new(tests::host!());
+    shop.write(
+        r#"
+services:
+  db:
+    <<: *base
+    volumes: [./notes:/notes]
+    pre_stop: [{command: sh -c 'sleep 1; echo saved >>/notes/all'}]
+  tests: {<<: *base, command: "true", depends_on: [db], profiles: [tests]}
+"#,
+    );
+    let up = shop.spawn("up");
+    eventually("it runs", || up.stderr().contains("Started").then_some(()));
+    up.signal(libc::SIGINT);
+    up.wait().code(128 + libc::SIGINT);
+    shop.run("compose --profile tests up --abort-on-container-exit")
+        .ok();
+    shop.host
+        .script("cat shop/notes/all")
+        .prints("saved\nsaved");
+    shop.run("compose --profile tests down").ok();
+}
+
+#[test]
+fn a_service_needs_only_its_own_secrets_and_an_image_for_its_platform() {
+    let shop = Shop::new(tests::host!());
+    shop.write(
+        r#"
+services:
+  tests: {<<: *base}
+  foreign: {<<: *base, platform: linux/s390x}
+  api: {<<: *base, secrets: [key], env_file: missing.env}
+  web: {<<: *base, depends_on: [api]}
+secrets: {key: {environment: NOT_SET}}
+"#,
+    );
+    shop.run("compose run --rm tests echo passed")
+        .ok()
+        .prints("passed");
+    shop.run("compose run --rm web true")
+        .refused(1, &["missing.env"]);
+    shop.host.write_file("shop/missing.env", "");
+    shop.run("up -d web").refused(1, &["NOT_SET must be set"]);
+    let config = shop.run("compose config --format json").ok();
+    says(&config, "NOT_SET is not set");
+    assert_eq!(config.json()["networks"]["default"]["name"], "shop_default");
+
+    shop.run("up -d foreign").refused(1, &["s390x"]);
+    shop.run("up -d --pull never foreign")
+        .refused(1, &["not for linux/s390x"]);
+    shop.run(&format!(
+        "run --rm --platform linux/s390x {} true",
+        shop.image
+    ))
+    .refused(125, &["s390x"]);
+    assert_eq!(shop.containers(), "");
+    shop.run("down").ok();
+}
+
+#[test]
+fn compose_files_and_variables_may_come_from_pipes() {
+    let shop = Shop::new(tests::host!());
+    shop.write("services: {web: {<<: *base, volumes: ['./notes:/notes'], labels: [v=$V]}}");
+    let config = |options: &str| {
+        let line = format!("minictl compose {options} config");
+        shop.host.script(&format!("cd shop; bash -c '{line}'"))
+    };
+    config("-f <(cat compose.yaml) --env-file <(echo V=piped)")
+        .ok()
+        .has("name: shop")
+        .has("shop/notes")
+        .has("piped");
+    config("-f /dev/stdin <compose.yaml").ok().has("name: shop");
+    config("-f oci://example.org/shop").refused(1, &["is a URL"]);
+}
+
+#[test]
 fn env_files_count_wherever_a_variable_is_read() {
     let shop = Shop::new(tests::host!());
     let write = |name: &str, text: &str| shop.host.write_file(&format!("shop/{name}"), text);

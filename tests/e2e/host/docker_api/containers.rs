@@ -254,3 +254,41 @@ fn a_waiting_client_learns_that_the_monitor_was_killed() {
     });
     remove(&socket, "web");
 }
+
+#[test]
+fn a_container_has_what_its_client_has_asked_for() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let socket = DockerSocket::start(&host);
+    let plain = json!({ "Image": image, "Cmd": ["sleep", "1000"] });
+    socket
+        .post("/containers/create?platform=linux/s390x", &plain)
+        .refused(404, "`docker pull --platform linux/s390x");
+
+    let terminal = json!({ "Tty": true, "HostConfig": { "ConsoleSize": [40, 100] } });
+    create(&socket, &image, "sized", "stty size", terminal);
+    act(&socket, "sized/start", 204);
+    host.wait_for_log("sized", "40 100");
+    remove(&socket, "sized");
+
+    let with_devices = format!("run --rm --network none -v /dev:/dev:ro {image} ls /dev/null");
+    socket.docker(with_devices).ok();
+
+    socket.post("/containers/create?name=db", &plain).is(201);
+    act(&socket, "db/start", 204);
+    let linked = format!("create --name web --link db:store {image}");
+    socket.docker(linked).ok();
+    let listed = socket.get("/containers/json").is(200).json();
+    assert_eq!(listed[0]["Names"], json!(["/db", "/web/store"]));
+
+    // Watchtower creates a container again with the networks that it has seen.
+    let seen = socket.get("/v1.44/containers/db/json").is(200).json();
+    remove(&socket, "web");
+    remove(&socket, "db");
+    let mut again = plain;
+    again["NetworkingConfig"] = json!({ "EndpointsConfig": seen["NetworkSettings"]["Networks"] });
+    socket
+        .post("/v1.44/containers/create?name=db", &again)
+        .is(201);
+    remove(&socket, "db");
+}

@@ -135,6 +135,51 @@ fn minictl_shows_what_docker_shows() {
     minictl("rm -fv plain idle").ok();
 }
 
+#[test]
+fn a_whole_id_wins_over_a_name_and_a_new_network_can_be_used_at_once() {
+    let Some(cluster) = cluster(1, 0) else {
+        return;
+    };
+    let socket = DockerSocket::on_node(&cluster, "node1", &[]);
+    let minictl = |words: &str| cluster.on("node1", words).ok().text();
+    let docker = |words: &str| socket.docker(words).ok().text();
+
+    for kind in ["secrets", "configs"] {
+        let create = |name: &Value| {
+            let file = json!({ "Name": name, "Data": "eA==" });
+            socket
+                .post(&format!("/{kind}/create"), &file)
+                .is(201)
+                .json()["ID"]
+                .take()
+        };
+        let first = create(&json!("key"));
+        assert_ne!(create(&first), first, "{kind}");
+    }
+    let clients: [&dyn Fn(&str) -> String; 2] = [&minictl, &docker];
+    for (run, driver, other_driver) in [
+        (clients[0], "bridge", "bridge"),
+        (clients[0], "overlay", "bridge"),
+        (clients[1], "overlay", "bridge"),
+        (clients[1], "overlay", "overlay"),
+    ] {
+        let id = run(&format!("network create -d {driver} meant"));
+        let other = run(&format!("network create -d {other_driver} {id}"));
+        run(&format!("network rm {id}"));
+        let left = run("network ls --no-trunc --format {{.ID}}");
+        assert!(left.contains(&other) && !left.contains(&id), "{left}");
+        run(&format!("network rm {other}"));
+    }
+
+    minictl(&format!("pull {BUSYBOX}"));
+    for (number, run) in clients.into_iter().enumerate() {
+        run(&format!(
+            "network create -d overlay --attachable new{number}"
+        ));
+        run(&format!("run --rm --network new{number} {BUSYBOX} true"));
+    }
+}
+
 /// Adds each value of `docker` that is different in `ours`.
 fn compare(path: &str, docker: &Value, ours: &Value, differences: &mut Vec<String>) {
     match (docker, ours) {

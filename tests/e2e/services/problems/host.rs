@@ -67,7 +67,7 @@ pub(super) fn case(kind: Kind) -> Plan {
             why: "db",
             words: "its backup has failed",
             plant: r#"echo "services: {web: {image: '$IMAGE', init: true, command: sleep 999, volumes: ['data:/data']}}" >db.yml
-                echo "volumes: {data: {x-backup: {to: $PWD/backups, schedule: '0 0 1 1 *', secret: keys}}}" >>db.yml
+                echo "volumes: {data: {x-backup: {repo: $PWD/backups, schedule: '0 0 1 1 *', secret: keys}}}" >>db.yml
                 echo "secrets: {keys: {content: RESTIC_PASSWORD=a}}" >>db.yml
                 minictl compose -p db -f db.yml up -d
                 if minictl volume backup db_data; then exit 1; fi"#,

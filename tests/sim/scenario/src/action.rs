@@ -105,9 +105,9 @@ pub enum Action {
 pub enum VolumeAction {
     /// Moves it to a node.
     Move(Node),
-    /// Promotes the copy of a node, or the one that the managers choose.
-    Promote(Option<Node>),
-    /// Cancels its move, promotion or restore.
+    /// Fails over to the copy of a node, or the one that the managers choose.
+    Failover(Option<Node>),
+    /// Cancels its move, failover or restore.
     Cancel,
     /// Takes a snapshot with this name.
     Snapshot(String),

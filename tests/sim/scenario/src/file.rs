@@ -23,7 +23,7 @@ pub struct File {
     /// The name of the service with the volume.
     pub(crate) writer: &'static str,
     pub(crate) volume: VolumeKey,
-    /// The `copies` of `x-replicate`; 0 leaves that key out.
+    /// The `extra-copies` of `x-replicate`; 0 leaves that key out.
     pub(crate) copies: u32,
     pub(crate) failover: bool,
     pub(crate) backup: bool,
@@ -222,13 +222,13 @@ volumes:
                 ""
             };
             keys.push(format!(
-                "x-replicate: {{copies: {}, every: {}{failover}}}",
+                "x-replicate: {{extra-copies: {}, every: {}{failover}}}",
                 self.copies, settings.replicate_every
             ));
         }
         if self.backup {
             keys.push(format!(
-                "x-backup: {{to: {}, schedule: '0 3 1 1 *', secret: keys}}",
+                "x-backup: {{repo: {}, schedule: '0 3 1 1 *', secret: keys}}",
                 settings.backups
             ));
         }

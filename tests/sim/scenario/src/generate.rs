@@ -121,7 +121,7 @@ impl Generator {
             Verb::Backup | Verb::TakeOver => return self.file.backup,
             Verb::BreakSite => return self.file.site,
             Verb::Wait => &[Verb::PowerOff, Verb::CutOff],
-            Verb::Promote | Verb::PromoteOn => &[
+            Verb::Failover | Verb::FailoverOn => &[
                 Verb::PowerOff,
                 Verb::CutOff,
                 Verb::Leave,
@@ -134,7 +134,7 @@ impl Generator {
     }
 
     fn place(&mut self, verb: Verb) -> Place {
-        let is_destination = matches!(verb, Verb::Move | Verb::PromoteOn);
+        let is_destination = matches!(verb, Verb::Move | Verb::FailoverOn);
         match self.below(8) {
             0..4 if !is_destination && verb != Verb::Ssh => Place::Home,
             0 | 1 | 4 | 5 => Place::Copy,

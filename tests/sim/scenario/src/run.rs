@@ -152,8 +152,8 @@ impl Operator {
             }
             Verb::Tidy => Action::Tidy,
             Verb::Move => on_volume(VolumeAction::Move(node)),
-            Verb::Promote => on_volume(VolumeAction::Promote(None)),
-            Verb::PromoteOn => on_volume(VolumeAction::Promote(Some(node))),
+            Verb::Failover => on_volume(VolumeAction::Failover(None)),
+            Verb::FailoverOn => on_volume(VolumeAction::Failover(Some(node))),
             Verb::Cancel => on_volume(VolumeAction::Cancel),
             Verb::Snapshot => {
                 let snapshot = self.snapshot.insert(format!("line{line}"));

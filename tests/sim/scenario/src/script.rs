@@ -1,4 +1,4 @@
-//! Scripts, and their text: `up shop copies=1; power-off home; promote & return-first`.
+//! Scripts, and their text: `up shop copies=1; power-off home; failover & return-first`.
 
 use std::fmt;
 use std::str::FromStr;

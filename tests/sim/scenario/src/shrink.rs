@@ -83,20 +83,20 @@ mod tests {
     use super::*;
     use crate::script::line_text;
 
-    /// Fails at a `promote` that comes after an edit `copies=2`.
+    /// Fails at a `failover` that comes after an edit `copies=2`.
     fn fails(script: &Script) -> Option<usize> {
         let lines: Vec<String> = script.lines.iter().map(|line| line_text(line)).collect();
         let edited = lines.iter().position(|line| line.contains("copies=2"))?;
-        (edited + 1..lines.len()).find(|index| lines[*index].contains("promote"))
+        (edited + 1..lines.len()).find(|index| lines[*index].contains("failover"))
     }
 
     const LONG: &str = "up shop; wait; up shop backup=true copies=2 & drain home; snapshot; \
-                        move copy; cancel & promote; wait";
+                        move copy; cancel & failover; wait";
 
     #[test]
     fn only_what_the_failure_needs_is_left() {
         let shrunk = shrink(LONG.parse().unwrap(), usize::MAX, fails);
-        assert_eq!(shrunk.to_string(), "up shop copies=2; promote");
+        assert_eq!(shrunk.to_string(), "up shop copies=2; failover");
     }
 
     #[test]

@@ -34,7 +34,7 @@ pub enum Kind {
     TwoHostsWrite,
     /// A service runs on older rows than a node that answers had.
     OlderCopyWins,
-    /// A service runs on older rows, although nobody has asked for a promotion or allowed failover.
+    /// A service runs on older rows, although nobody has asked for a failover or allowed failover.
     WentBackSilently,
     /// A service runs on an empty volume that has the name of the one with its rows.
     VolumeEmptied,

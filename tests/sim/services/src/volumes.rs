@@ -120,11 +120,11 @@ impl NodeVolumes {
         target: Option<&mut NodeVolumes>,
         now_ms: i64,
     ) -> Option<i64> {
-        let is_promotion = order.request.kind() == OperationKind::Promote;
+        let is_failover = order.request.kind() == OperationKind::Failover;
         let keys = order
             .volumes
             .iter()
-            .map(|volume| key(if is_promotion { "" } else { &order.operation }, volume));
+            .map(|volume| key(if is_failover { "" } else { &order.operation }, volume));
         match order.phase() {
             _ if order.reuses_volumes => {
                 let mut volumes = order.volumes.iter();
@@ -132,7 +132,7 @@ impl NodeVolumes {
                 has_all.then_some(0)
             }
             OperationPhase::Finish if order.request.kind() != OperationKind::Move => Some(0),
-            OperationPhase::Prepare if is_promotion => {
+            OperationPhase::Prepare if is_failover => {
                 keys.map(|key| Some(self.copies.get(&key)?.1)).min()?
             }
             OperationPhase::Prepare => Some(now_ms),

@@ -226,24 +226,23 @@ impl<'a> Swarm<'a> {
     }
 
     fn connect(&self, node: &Node) -> Result<Session> {
-        let mut command = self.minictl.command();
-        if self.context.docker.info.node_id() != Some(&node.id) {
-            command = Command::new("ssh");
-            command.args([
-                "-T",
-                "-oBatchMode=yes",
-                "-oConnectTimeout=30",
-                "-oServerAliveInterval=15",
-            ]);
-            command.args([
-                "--",
-                &format!("root@{}", node.address()),
-                "minictl",
-                "--context=default",
-            ]);
+        if self.context.docker.info.node_id() == Some(&node.id) {
+            let mut command = self.minictl.command();
+            command.args(["adopt", "--node"]);
+            return Session::open(node.hostname(), command);
         }
-        command.args(["adopt", "--node"]);
-        Session::open(node.hostname(), command)
+        let mut ssh = Command::new("ssh");
+        ssh.args([
+            "-T",
+            "-oBatchMode=yes",
+            "-oConnectTimeout=30",
+            "-oServerAliveInterval=15",
+        ]);
+        // The user is root, as here, unless the configuration of ssh names one that has sudo.
+        let address = node.address();
+        let words = ["minictl", "--context=default", "adopt", "--node"];
+        ssh.args(["--", address, &client::ssh::shell_line(address, &words)]);
+        Session::open(node.hostname(), ssh)
     }
 
     fn peer(&self, name: &str) -> Result<&Peer> {

@@ -45,7 +45,10 @@ fn start_attached(
     let first = clients.next();
     let stdio = match first {
         // The engine takes the size from the container's `ConsoleSize`.
-        Some(_) => Stdio::Attached { rows: 0, columns: 0 },
+        Some(_) => Stdio::Attached {
+            rows: 0,
+            columns: 0,
+        },
         None => Stdio::Detached,
     };
     let started = engine.containers().start(id, stdio)?;

@@ -36,6 +36,25 @@ fn a_client_reads_back_what_it_has_created() {
 }
 
 #[test]
+fn an_object_that_was_left_out_is_not_shown_until_it_changes() {
+    let written = json!({"Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": "web"}}});
+    let mut spec = read(written, &names()).unwrap();
+    let shown = show(&spec, &names());
+    for pointer in [
+        "/EndpointSpec",
+        "/TaskTemplate/Placement",
+        "/TaskTemplate/Resources",
+    ] {
+        assert_eq!(shown.pointer(pointer), None, "{pointer}");
+    }
+    spec.task.placement.max_replicas_per_node = 2;
+    assert_eq!(
+        show(&spec, &names())["TaskTemplate"]["Placement"]["MaxReplicas"],
+        2
+    );
+}
+
+#[test]
 fn a_default_that_was_spelled_out_is_read_back_until_it_changes() {
     let task = json!({"ContainerSpec": {"Init": false}, "RestartPolicy": {"Delay": 5}, "LogDriver": {"Name": "local"}, "Resources": {"Limits": {}}});
     let mut spec = read(json!({ "TaskTemplate": task }), &names()).unwrap();

@@ -77,7 +77,7 @@ pub struct CopyInfo {
     pub damaged: bool,
     /// The generation that its volume had at that instant.
     pub generation: u64,
-    /// The generation of a live volume: the number of the move, promotion or restore by which a
+    /// The generation of a live volume: the number of the move, failover or restore by which a
     /// cluster has made these files the volume.
     pub live_generation: u64,
     pub(super) checksum: Option<String>,

@@ -9,7 +9,9 @@ pub(crate) mod transfer;
 pub(crate) mod upkeep;
 
 use dockerfile::Pattern;
-use images::{Image, ImageSummary, Platform, Progress, PullOptions, Reference, Removed, StoreError};
+use images::{
+    Image, ImageSummary, Platform, Progress, PullOptions, Reference, Removed, StoreError,
+};
 use oci_spec::image::Config as ImageConfig;
 use spec::mode::PullPolicy;
 

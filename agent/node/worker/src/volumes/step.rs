@@ -6,7 +6,7 @@ use std::time::Duration;
 use engine::Engine;
 use engine::copies::{Place, Sender, Taken};
 use model::OperationKind::{
-    Backup, Drill, ListBackups, Move, Promote, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
+    Backup, Drill, Failover, ListBackups, Move, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
 };
 use model::volume::StepOrder;
 use model::{OperationPhase, StepReport};
@@ -152,13 +152,13 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
         _ if order.phase() == OperationPhase::Finish => {
             engine.copies().require_unused(&volumes).map(|()| at(0))
         }
-        Promote if order.reuses_volumes => match order.phase() {
+        Failover if order.reuses_volumes => match order.phase() {
             OperationPhase::Activate => engine.copies().resume(&volumes, order.generation),
             _ => engine.copies().require_unused(&volumes),
         }
         .map(|()| at(0)),
         kind if order.phase() == OperationPhase::Activate => {
-            let from = if kind == Promote {
+            let from = if kind == Failover {
                 Place::Replica
             } else {
                 staged
@@ -175,7 +175,7 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
                 .map(|()| at(0))
         }
         Move => for_each(&|volume| engine.copies().expect_volume(volume, &staged)),
-        Promote => engine.copies().verify_replicas(&volumes).map(at),
+        Failover => engine.copies().verify_replicas(&volumes).map(at),
         Restore => {
             let sources = if request.source.is_empty() {
                 volumes.clone()

@@ -144,7 +144,7 @@ fn protection_that_would_not_work_is_refused() {
             "x-replicate: {}, driver_opts: {type: tmpfs}",
             "stored elsewhere",
         ),
-        ("x-backup: {to: /b, secret: key}", "must have `schedule`"),
+        ("x-backup: {repo: /b, secret: key}", "must have `schedule`"),
         (
             "x-backup: {drill: {schedule: 'TZ=Mars @daily'}}",
             "unknown time zone `Mars`",
@@ -154,7 +154,7 @@ fn protection_that_would_not_work_is_refused() {
             "must be the path of a mount",
         ),
         (
-            "x-backup: {to: /b, schedule: '@daily', secret: key}",
+            "x-backup: {repo: /b, schedule: '@daily', secret: key}",
             "RESTIC_PASSWORD",
         ),
     ] {
@@ -165,5 +165,43 @@ secrets: {{key: {{content: word}}}}"
         );
         let error = load(&request(&text)).expect_err(volume);
         assert!(error.message().contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn an_extension_is_never_ignored_silently() {
+    let refusal = |text: &str| load(&request(text)).expect_err(text).message().to_owned();
+    for text in [
+        "services: {web: {image: web, x-backup: {repo: /b}}}",
+        "services: {web: {image: web, deploy: {x-snapshot: {}}}}",
+        "services: {web: {image: web, deploy: {x-https: {}}}}",
+        "services: {web: {image: web, volumes: [{type: bind, source: /a, target: /a, x-replicate: {}}]}}",
+        "services: {web: {image: web}}\nvolumes: {data: , x-replicate: {}}",
+    ] {
+        assert!(refusal(text).contains("it belongs in a"), "{text}");
+    }
+    for (text, expected) in [
+        ("x-https: {}\nservices: {web: {image: web}}", "it belongs"),
+        (
+            "services: {web: {image: web, x-backups: {}}}",
+            "`x-backup`?",
+        ),
+        ("services: {web: {image: web, x-canary: }}", "is empty"),
+        (
+            "services: {web: {image: web, x-stateless: true, deploy: {x-stateless: false}}}",
+            "is also set",
+        ),
+        (
+            "x-canary: &slow {for: 1m}\nservices: {web: {image: web, x-canary: *slow, x-casaos: {}}}",
+            "",
+        ),
+    ] {
+        let warnings = deploy(text).1.concat();
+        assert!(warnings.contains(expected), "{text}: {warnings}");
+        assert_eq!(
+            warnings.is_empty(),
+            expected.is_empty(),
+            "{text}: {warnings}"
+        );
     }
 }

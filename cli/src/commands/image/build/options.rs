@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use builder::{Dockerfile, ExternalCache, Output, Request, Source, Target};
 use remote::Caller;
+use remote::build_inputs::agent;
 
 use crate::arguments::image::build::{BuildArgs, Privilege, ProgressMode};
 use crate::failure::Failure;
@@ -149,11 +150,4 @@ fn contexts(texts: &[String]) -> Result<BTreeMap<String, Source>, Failure> {
         ))),
     };
     texts.iter().map(context).collect()
-}
-
-fn agent(text: &str) -> (String, Option<PathBuf>) {
-    match text.split_once('=') {
-        Some((id, socket)) => (id.to_owned(), Some(socket.into())),
-        None => (text.to_owned(), None),
-    }
 }

@@ -310,7 +310,7 @@ fn endpoint(page: &mut Page, service: &Service, networks: &[Network]) {
     }
     if let Some(canary) = &service.spec.canary {
         let until = match canary.for_ms {
-            0 => "until promoted".to_owned(),
+            0 => "until approved".to_owned(),
             ms => format!("for {}", duration(ms)),
         };
         page.line("Canary", &format!("{} first, {until}", canary.replicas));

@@ -70,13 +70,13 @@ fn volume_policy(of: &model::VolumePolicy) -> Value {
     json!({
         "Source": of.source,
         "Replication": of.replication.map(|of| json!({
-            "Copies": of.copies,
+            "ExtraCopies": of.copies,
             "Every": of.every_ms.saturating_mul(NANOS),
             "FailoverAge": of.failover_age_ms.saturating_mul(NANOS),
             "Bandwidth": of.bandwidth,
         })),
         "Backup": of.backup.as_ref().map(|of| json!({
-            "To": of.to,
+            "Repo": of.to,
             "Schedule": of.schedule,
             "Secret": of.secret,
             "Keep": {

@@ -6,7 +6,7 @@ use model::{
 };
 
 use super::world::{BAD, World, web};
-use crate::service::{abort, promote};
+use crate::service::{approve, cancel};
 use crate::status;
 
 const MINUTE_MS: u64 = 60_000;
@@ -71,7 +71,7 @@ fn the_others_follow_when_its_time_is_over() {
             .service(&id)
             .rollout
             .as_ref()
-            .is_some_and(|rollout| rollout.promoted)
+            .is_some_and(|rollout| rollout.approved)
     );
 }
 
@@ -85,20 +85,20 @@ fn a_person_decides_where_no_time_is_given() {
         assert_eq!(
             reasons(&world, &id),
             [
-                "updating: 1 of 5 tasks are of revision 2, which are canaries: it waits to be promoted or aborted"
+                "updating: 1 of 5 tasks are of revision 2, which are canaries: it waits to be approved or cancelled"
             ]
         );
         (world, id)
     };
     let (mut world, id) = arrange();
-    let promoted = promote(world.service(&id)).expect("it waits for that");
-    world.commit(promoted);
+    let approved = approve(world.service(&id)).expect("it waits for that");
+    world.commit(approved);
     world.pass(10_000);
     assert_eq!(world.running(&id, 2), 5);
     assert_eq!(state(&world, &id), RolloutState::Completed);
     let (mut world, id) = arrange();
-    let aborted = abort(&world.state, world.service(&id), world.now_ms);
-    world.commit(aborted.expect("it can be"));
+    let cancelled = cancel(&world.state, world.service(&id), world.now_ms);
+    world.commit(cancelled.expect("it can be"));
     world.pass(10_000);
     assert_eq!(world.running(&id, 1), 5);
     assert_eq!(state(&world, &id), RolloutState::RolledBack);
@@ -161,8 +161,8 @@ fn what_changes_meanwhile_keeps_the_canaries_few() {
     world.pass(60_000);
     let mut asks = 0;
     while state(&world, &id) == RolloutState::Updating && asks < 1 {
-        let promoted = promote(world.service(&id)).expect("it waits for that");
-        world.commit(promoted);
+        let approved = approve(world.service(&id)).expect("it waits for that");
+        world.commit(approved);
         world.pass(10_000);
         asks += 1;
     }
@@ -187,15 +187,15 @@ fn there_must_be_something_to_decide() {
     let (mut world, id) = running(2, 1, 0);
     let refused = |world: &World| {
         let service = world.service(&id);
-        let promoted = promote(service).expect_err("nothing waits");
-        let aborted = abort(&world.state, service, world.now_ms).expect_err("nothing moves");
-        [promoted.to_string(), aborted.to_string()]
+        let approved = approve(service).expect_err("nothing waits");
+        let cancelled = cancel(&world.state, service, world.now_ms).expect_err("nothing moves");
+        [approved.to_string(), cancelled.to_string()]
     };
     assert_eq!(
         refused(&world),
         [
-            "service `web` has no canaries waiting to be promoted",
-            "service `web` has no update in progress to abort",
+            "service `web` has no canaries waiting to be approved",
+            "service `web` has no update in progress to cancel",
         ]
     );
     let mut spec = with_canary(BAD, 2, 1, 0);
@@ -204,15 +204,15 @@ fn there_must_be_something_to_decide() {
     world.pass(60_000);
     assert_eq!(state(&world, &id), RolloutState::Paused);
     assert_eq!(
-        promote(world.service(&id))
+        approve(world.service(&id))
             .expect_err("it is paused")
             .to_string(),
-        "the update of service `web` is paused; abort it, or update the service"
+        "the update of service `web` is paused; cancel it, or update the service"
     );
-    let aborted = abort(&world.state, world.service(&id), world.now_ms);
-    world.commit(aborted.expect("it can be"));
+    let cancelled = cancel(&world.state, world.service(&id), world.now_ms);
+    world.commit(cancelled.expect("it can be"));
     assert_eq!(
-        abort(&world.state, world.service(&id), world.now_ms)
+        cancel(&world.state, world.service(&id), world.now_ms)
             .expect_err("it is already")
             .to_string(),
         "service `web` is already being rolled back"

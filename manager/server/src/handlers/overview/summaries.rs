@@ -61,18 +61,18 @@ pub(super) fn service(
         Some(ServiceMode::Replicated(mode)) => Some(mode.replicas),
         _ => None,
     };
-    let can_abort = unfinished(service).is_some();
+    let can_cancel = unfinished(service).is_some();
     let update = service.rollout.as_ref().and_then(|rollout| {
         let in_progress = rollout.state().moves();
         let is_recent = rollout
             .completed_ms
             .is_some_and(|at_ms| now_ms - at_ms < FINISHED_UPDATE_MS);
-        (in_progress || can_abort || is_recent).then(|| UpdateSummary {
+        (in_progress || can_cancel || is_recent).then(|| UpdateSummary {
             state: progress_of(rollout.state()).to_owned(),
             updated: status.current,
             in_progress,
-            can_promote: holding(service).is_some(),
-            can_abort,
+            can_approve: holding(service).is_some(),
+            can_cancel,
             requests,
         })
     });

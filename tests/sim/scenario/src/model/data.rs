@@ -12,8 +12,8 @@ use crate::violation::{Kind, Violation};
 #[derive(Default)]
 pub(super) struct Data {
     volumes: BTreeMap<String, History>,
-    /// The volumes for which a file has ever allowed failover, or whose promotion was asked for.
-    promotable: BTreeSet<String>,
+    /// The volumes for which a file has ever allowed failover, or whose failover was asked for.
+    may_fail_over: BTreeSet<String>,
     /// The volume with rows that each service has last written to.
     mounts: BTreeMap<ServiceKey, String>,
     /// The rows of the backups that were called good, by their numbers.
@@ -31,7 +31,7 @@ struct History {
     /// The rows that the next task must find.
     rows: Vec<Row>,
     home: Node,
-    /// Every row that must be on some disk, even after a restore or a promotion.
+    /// Every row that must be on some disk, even after a restore or a failover.
     kept: BTreeSet<Row>,
     /// The rows of its last backup.
     backup: Option<Vec<Row>>,
@@ -56,12 +56,12 @@ impl Data {
             match action {
                 _ if reply.outcome == Outcome::Refused => {}
                 Action::Deploy { stack, file, .. } if file.failover => {
-                    self.promotable.insert(file.volume_name(stack));
+                    self.may_fail_over.insert(file.volume_name(stack));
                 }
                 Action::DeployEach(stack, files) => {
                     let failing_over = files.iter().filter(|file| file.failover);
                     let volumes = failing_over.map(|file| file.volume_name(stack));
-                    self.promotable.extend(volumes);
+                    self.may_fail_over.extend(volumes);
                 }
                 Action::Volume(volume, action) => self.note_operation(line, volume, action, reply),
                 Action::RemoveStack(stack) => {
@@ -91,8 +91,8 @@ impl Data {
         };
         let is_certain = reply.outcome == Outcome::Done && line.only_command().is_some();
         let restored = match action {
-            VolumeAction::Promote(_) => {
-                self.promotable.insert(volume.to_owned());
+            VolumeAction::Failover(_) => {
+                self.may_fail_over.insert(volume.to_owned());
                 return;
             }
             VolumeAction::Backup { number, .. } => {
@@ -200,7 +200,7 @@ impl Data {
         // A person gives up the copy on a read-only disk by naming another node.
         let mut actions = line.commands.iter().map(|(action, _)| action);
         let is_chosen = actions
-            .any(|action| matches!(action, Action::Volume(_, VolumeAction::Promote(Some(_)))));
+            .any(|action| matches!(action, Action::Volume(_, VolumeAction::Failover(Some(_)))));
         let mut answering = line.before.hosts.iter().filter(|other| {
             other.answers()
                 && now.host(other.node).answers()
@@ -218,17 +218,17 @@ impl Data {
         } else if let Some(other) = answering.find(has_more) {
             let detail = format!("{summary}, and {} had more", other.node);
             Some(Violation::new(Kind::OlderCopyWins, volume, detail))
-        } else if self.promotable.contains(volume) {
+        } else if self.may_fail_over.contains(volume) {
             None
         } else {
             Some(Violation::new(Kind::WentBackSilently, volume, summary))
         }
     }
 
-    /// Whether a host may have promoted a replica that was made before the first row.
+    /// Whether a host may have failed over to a replica that was made before the first row.
     fn had_empty_replica(&self, line: &Line, volume: &str, host: &Host) -> bool {
         let mut replicas = line.before.host(host.node).rows(volume, &Role::Replica);
-        self.promotable.contains(volume) && replicas.any(<[Row]>::is_empty)
+        self.may_fail_over.contains(volume) && replicas.any(<[Row]>::is_empty)
     }
 
     /// A mount never turns into a new, empty volume silently.

@@ -175,7 +175,7 @@ fn writers_on_two_hosts_are_found() {
 }
 
 #[test]
-fn only_the_newest_copy_that_answers_may_be_promoted() {
+fn only_the_newest_copy_that_answers_may_take_over() {
     for (link, expected) in [(Link::Up, &[Kind::OlderCopyWins][..]), (Link::Off, &[])] {
         let mut scene = Scene::new();
         scene.switch_home_off();
@@ -185,7 +185,7 @@ fn only_the_newest_copy_that_answers_may_be_promoted() {
         scene.store(SPARE, "shop_data", Role::Live, 1);
         scene.host(SPARE).containers.push(container(DB));
         scene.expect(
-            on_volume(VolumeAction::Promote(None)),
+            on_volume(VolumeAction::Failover(None)),
             Reply::done(),
             expected,
         );

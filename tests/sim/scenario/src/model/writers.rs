@@ -30,7 +30,7 @@ impl Writers {
                 }
                 Action::Volume(
                     _,
-                    VolumeAction::Promote(_)
+                    VolumeAction::Failover(_)
                     | VolumeAction::RestoreSnapshot(_)
                     | VolumeAction::RestoreBackup
                     | VolumeAction::RestoreById(_),

@@ -51,7 +51,7 @@ impl Chaos {
     fn ask_again(&mut self) {
         self.world.update("web", |spec| {
             "web:9".clone_into(&mut spec.task.container.image);
-            // Nobody is there to promote them.
+            // Nobody is there to approve them.
             spec.canary = None;
         });
         self.world.update("api", |spec| {

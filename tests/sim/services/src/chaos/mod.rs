@@ -80,8 +80,8 @@ enum Event {
     /// Update to an image that cannot be pulled.
     Misspell,
     RollBack,
-    Promote,
-    Abort,
+    Approve,
+    Cancel,
     RunAgain,
     Deploy(u64),
     RollBackStack,
@@ -167,8 +167,8 @@ impl Chaos {
             24 => Event::Load(rng.below(60), 1 + rng.below(24)),
             25 => Event::StopProgramming(node),
             26 => Event::Listen(node),
-            27 => Event::Promote,
-            28 => Event::Abort,
+            27 => Event::Approve,
+            28 => Event::Cancel,
             29 => Event::Pass(1 + i64::try_from(rng.below(400_000)).unwrap_or(0)),
             30 => Event::Pass(1 + i64::try_from(rng.below(40_000)).unwrap_or(0)),
             _ => Event::Pass(1 + i64::try_from(rng.below(500)).unwrap_or(0)),
@@ -223,10 +223,10 @@ impl Chaos {
             Event::Misspell => world.update("api", |spec| {
                 "missing".clone_into(&mut spec.task.container.image);
             }),
-            // There may be nothing to roll back, to promote or to abort.
+            // There may be nothing to roll back, to approve or to cancel.
             Event::RollBack => drop(world.roll_back("web")),
-            Event::Promote => drop(world.promote("web")),
-            Event::Abort => drop(world.abort("web")),
+            Event::Approve => drop(world.approve("web")),
+            Event::Cancel => drop(world.cancel("web")),
             Event::RunAgain => world.update("once", |spec| spec.task.force += 1),
             // It may be on its way out, or not be there.
             Event::Deploy(version) => drop(world.deploy(&services::shop(version))),

@@ -24,7 +24,7 @@ pub(super) const POLL_MS: i64 = 5000;
 /// How long a command waits for its result.
 const TIMEOUT_MS: i64 = 60_000;
 
-/// Enough time for a node to be marked as down, for its leases to expire, and for a promotion.
+/// Enough time for a node to be marked as down, for its leases to expire, and for a failover.
 const FAILOVER_MS: i64 = 60_000;
 
 /// A command that may still be running.
@@ -267,11 +267,11 @@ impl Simulation {
                 request.to = self.find_node(*node)?;
                 OperationKind::Move
             }
-            VolumeAction::Promote(node) => {
+            VolumeAction::Failover(node) => {
                 if let Some(node) = node {
                     request.to = self.find_node(*node)?;
                 }
-                OperationKind::Promote
+                OperationKind::Failover
             }
             VolumeAction::Snapshot(snapshot) => {
                 request.snapshot.clone_from(snapshot);

@@ -239,7 +239,7 @@ impl Simulation {
             }
             OperationPhase::Activate => {
                 let from = match order.request.kind() {
-                    OperationKind::Promote => Role::Replica,
+                    OperationKind::Failover => Role::Replica,
                     _ => Role::Staged(order.operation.clone()),
                 };
                 let disk = &mut self.hosts[index].disk;
@@ -267,8 +267,8 @@ impl Simulation {
         let snapshot = Role::Snapshot(order.request.snapshot.clone());
         match order.request.kind() {
             OperationKind::Move => disk.put(Directory::new(volume, staged, Vec::new(), 0))?,
-            OperationKind::Promote if order.reuses_volumes => {}
-            OperationKind::Promote => return Ok(Some(disk.get(volume, &Role::Replica)?.taken_ms)),
+            OperationKind::Failover if order.reuses_volumes => {}
+            OperationKind::Failover => return Ok(Some(disk.get(volume, &Role::Replica)?.taken_ms)),
             OperationKind::Restore if !order.request.uses_backups() => {
                 let copy = disk.get(volume, &snapshot)?;
                 let rows = copy.rows.clone();

@@ -233,16 +233,16 @@ impl World {
         Ok(())
     }
 
-    /// Promotes the canaries of a service.
-    pub fn promote(&mut self, name: &str) -> Result<(), Box<dyn Error>> {
-        let changes = service::promote(&self.service(name))?;
+    /// Approves the canaries of a service.
+    pub fn approve(&mut self, name: &str) -> Result<(), Box<dyn Error>> {
+        let changes = service::approve(&self.service(name))?;
         self.commit(changes);
         Ok(())
     }
 
-    /// Aborts the update of a service.
-    pub fn abort(&mut self, name: &str) -> Result<(), Box<dyn Error>> {
-        let changes = service::abort(&self.state, &self.service(name), self.now_ms)?;
+    /// Cancels the update of a service.
+    pub fn cancel(&mut self, name: &str) -> Result<(), Box<dyn Error>> {
+        let changes = service::cancel(&self.state, &self.service(name), self.now_ms)?;
         self.commit(changes);
         Ok(())
     }

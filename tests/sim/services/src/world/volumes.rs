@@ -13,13 +13,13 @@ use crate::volumes::{Content, NodeVolumes};
 const TICK_MS: i64 = 500;
 
 /// A world with volumes. It panics if a volume gets two writers, or if a task finds that a write is
-/// missing which is not later than a promoted copy.
+/// missing which is not later than the copy of a failover.
 pub struct VolumeWorld {
     world: World,
     nodes: BTreeMap<String, NodeVolumes>,
     /// A term, and the fences of its leader.
     fences: (u64, Fences),
-    /// The writes that must be there, and those that a promotion has left behind, by volume.
+    /// The writes that must be there, and those that a failover has left behind, by volume.
     written: BTreeMap<String, (Content, Content)>,
     /// How rarely steps fail: one in this many; 0 for none.
     pub failing: u64,
@@ -73,7 +73,7 @@ impl VolumeWorld {
     pub fn run_for(&mut self, ms: i64) {
         for _ in 0..ms / TICK_MS {
             self.world.run_for(TICK_MS);
-            self.note_promotions();
+            self.note_failovers();
             let world = &mut self.world;
             if self.fences.0 != world.term {
                 self.fences = (world.term, Fences::default());
@@ -92,7 +92,7 @@ impl VolumeWorld {
         }
     }
 
-    fn note_promotions(&mut self) {
+    fn note_failovers(&mut self) {
         for volume in self
             .world
             .state
@@ -222,7 +222,7 @@ impl VolumeWorld {
         ]
     }
 
-    /// The writes that promotions have left behind, and that are in no volume or snapshot.
+    /// The writes that failovers have left behind, and that are in no volume or snapshot.
     pub fn destroyed(&self, name: &str) -> Vec<i64> {
         let diverged = self
             .nodes

@@ -86,7 +86,7 @@ fn a_deployment_does_not_get_the_result_of_a_later_command() {
     let commands: [fn(&mut World); 5] = [
         |world| world.update("shop_web", |web| web.task.container.image = "web:2".into()),
         |world| world.scale("shop_web", 0),
-        |world| world.abort("shop_web").expect("it is being updated"),
+        |world| world.cancel("shop_web").expect("it is being updated"),
         |world| world.roll_back("shop_web").expect("it is being updated"),
         |world| world.remove("shop_web"),
     ];

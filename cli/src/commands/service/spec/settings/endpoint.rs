@@ -19,7 +19,7 @@ pub(crate) struct EndpointOptions {
     #[arg(long, value_name = "DURATION", value_parser = milliseconds)]
     drain_timeout: Option<u64>,
     /// Update some tasks first: replicas=1,for=30s, or none; without for=, the others wait for
-    /// 'service promote'
+    /// 'service approve'
     #[arg(long, value_name = "CANARY", value_parser = canary)]
     canary: Option<Canaries>,
 }

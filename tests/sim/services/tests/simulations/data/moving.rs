@@ -1,7 +1,7 @@
 //! Volumes move and fail over. The world checks at every tick that each has one writer, which finds
 //! all that it should.
 
-use model::OperationKind::{Move, Promote};
+use model::OperationKind::{Failover, Move};
 use model::volume::ReplicationPolicy;
 use model::{Availability, VolumePolicy};
 use orchestrator::volumes::{Policies, departure, status};
@@ -124,15 +124,15 @@ fn a_copy_that_is_too_old_waits_for_a_person() {
     others().for_each(|node| world.heal(node));
     world.run_for(LONG_MS);
     assert!(problems(&world).contains("more than `max-age`"));
-    assert_waits(&world, "db", "minictl volume promote");
+    assert_waits(&world, "db", "minictl volume failover");
 
-    world.begin(Promote, "tables", "").unwrap();
+    world.begin(Failover, "tables", "").unwrap();
     world.run_for(LONG_MS);
     assert!(world.status("db").converged);
 }
 
 #[test]
-fn a_promotion_that_has_failed_for_long_is_still_repeated() {
+fn a_failover_that_has_failed_for_long_is_still_repeated() {
     let (mut world, home) = shop(1, 2, 100_000);
     world.failing = 1;
     world.crash_node(&home);
@@ -144,7 +144,7 @@ fn a_promotion_that_has_failed_for_long_is_still_repeated() {
 }
 
 #[test]
-fn no_copy_is_promoted_while_a_node_that_answers_has_a_newer_one() {
+fn no_failover_happens_while_a_node_that_answers_has_a_newer_one() {
     let (mut world, home) = shop(1, 2, 3_600_000);
     let others: Vec<&str> = NODES.into_iter().filter(|node| *node != home).collect();
     let older = others[0];
@@ -156,7 +156,7 @@ fn no_copy_is_promoted_while_a_node_that_answers_has_a_newer_one() {
     world.heal(older);
     world.run_for(LONG_MS);
     let refusal = world
-        .begin(Promote, "tables", older)
+        .begin(Failover, "tables", older)
         .unwrap_err()
         .to_string();
     for text in [refusal, problems(&world)] {
@@ -209,7 +209,7 @@ fn apply(world: &mut VolumeWorld, event: u8, node: &str) {
         2 => world.availability(node, Availability::Drain),
         3 => world.kill_leader_after(2),
         4 => world.update("db", |spec| spec.task.force += 1),
-        5 => drop(world.begin(Promote, "log", "")),
+        5 => drop(world.begin(Failover, "log", "")),
         6..=8 => drop(world.begin(Move, "tables", node)),
         _ => repair(world, node),
     }

@@ -1,6 +1,6 @@
-//! `minictl service promote`.
+//! `minictl service approve`.
 
-use api::v1::PromoteServiceRequest;
+use api::v1::ApproveServiceRequest;
 use console::warn;
 use waiting::report;
 
@@ -8,12 +8,12 @@ use super::requests::{ChangedService, WaitArgs};
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
-/// Continue an update after its canary tasks
+/// Approve the canary tasks of an update, so that it continues
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Example:
   minictl service update -d --canary replicas=1 --image blog-app:v2 web
-  minictl service promote web")]
+  minictl service approve web")]
 pub(crate) struct Args {
     #[command(flatten)]
     wait: WaitArgs,
@@ -22,13 +22,13 @@ pub(crate) struct Args {
     service: String,
 }
 
-/// Promotes the canaries and waits for the other tasks.
-pub(crate) fn promote(args: &Args, invocation: &Invocation) -> Outcome {
+/// Approves the canaries and waits for the other tasks.
+pub(crate) fn approve(args: &Args, invocation: &Invocation) -> Outcome {
     let client = invocation.client()?;
-    let request = PromoteServiceRequest {
+    let request = ApproveServiceRequest {
         service: args.service.clone(),
     };
-    let reply = client.promote_service(request)?;
+    let reply = client.approve_service(request)?;
     reply.warnings.iter().for_each(|warning| warn(warning));
     print(&format!("{}\n", args.service))?;
     let view = reply.service.unwrap_or_default();

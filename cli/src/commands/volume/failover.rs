@@ -1,23 +1,23 @@
-//! `minictl volume promote`.
+//! `minictl volume failover`.
 
 use console::instant::{age, time};
 use model::{OperationKind, VolumeRequest};
 
 use super::cluster;
-use crate::arguments::volume::local::PromoteArgs;
+use crate::arguments::volume::local::FailoverArgs;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
-pub(crate) fn promote(args: PromoteArgs, invocation: &Invocation) -> Outcome {
+pub(crate) fn fail_over(args: FailoverArgs, invocation: &Invocation) -> Outcome {
     let request = VolumeRequest {
         to: args.to.unwrap_or_default(),
-        ..cluster::request(OperationKind::Promote, &args.volume, args.node.as_ref())
+        ..cluster::request(OperationKind::Failover, &args.volume, args.node.as_ref())
     };
     let done = cluster::run(&invocation.client()?, &request)?;
     let names = done.volumes.join(", ");
     let taken_ms = done.operation.taken_ms;
     print(&format!(
-        "Promoted the copy of {names} on {}. It is {} old: changes after {} are missing.\n",
+        "Failed over to the copy of {names} on {}. It is {} old: changes after {} are missing.\n",
         done.node,
         age(taken_ms),
         time(taken_ms)

@@ -1,15 +1,15 @@
-//! `minictl service abort`.
+//! `minictl service cancel`.
 
-use api::v1::AbortServiceRequest;
+use api::v1::CancelServiceRequest;
 
 use super::requests::WaitArgs;
 use super::rollback;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
-/// Abort the current update of a service and roll it back
+/// Cancel the current update of a service and roll it back
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl service abort web")]
+#[command(after_help = "Example: minictl service cancel web")]
 pub(crate) struct Args {
     #[command(flatten)]
     wait: WaitArgs,
@@ -19,11 +19,11 @@ pub(crate) struct Args {
 }
 
 /// Begins it, and stays until it is done.
-pub(crate) fn abort(args: &Args, invocation: &Invocation) -> Outcome {
+pub(crate) fn cancel(args: &Args, invocation: &Invocation) -> Outcome {
     let client = invocation.client()?;
-    let request = AbortServiceRequest {
+    let request = CancelServiceRequest {
         service: args.service.clone(),
     };
-    let reply = client.abort_service(request)?;
+    let reply = client.cancel_service(request)?;
     rollback::stay_until_returned(&client, &args.service, reply, args.wait)
 }
