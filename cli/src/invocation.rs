@@ -95,6 +95,9 @@ pub(crate) trait ThisHost: std::fmt::Debug + Sync {
         invocation: &Invocation,
     ) -> Result<(), Failure>;
 
+    /// Returns the directory of this host to which the files of an application are sent.
+    fn uploads(&self, application: &str, invocation: &Invocation) -> Result<PathBuf, Failure>;
+
     /// Asks the registries for all of these images at once.
     fn look_up(
         &self,

@@ -22,7 +22,7 @@ use crate::invocation::Invocation;
 pub(crate) struct RegistryArgs {
     /// Send your registry credentials (see minictl login) to the nodes
     #[arg(long)]
-    with_registry_auth: bool,
+    pub(crate) with_registry_auth: bool,
 }
 
 /// Whether a name is replaced by what it stands for now.

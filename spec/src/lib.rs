@@ -76,3 +76,6 @@ into_message!(
 
 /// The default directory for the state of running containers, and for the socket of `minid`.
 pub const RUN_ROOT: &str = "/run/mini";
+
+/// The directory in an image that has the files of a project, which the image carries to nodes.
+pub const PROJECT_FILES_DIRECTORY: &str = "files";

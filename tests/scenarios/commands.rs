@@ -127,7 +127,7 @@ impl Lab {
 
     fn compose(&self, name: &str, node: Node, file: &File, verb: &str) -> Reply {
         let path = self.write_file(file, Owner::Project(name.to_owned()));
-        let compose = format!("compose -p {name} -f {path}");
+        let compose = format!("compose --local -p {name} -f {path}");
         let down = format!("{compose} down --remove-orphans -t 0");
         self.state().tidying.push((node, down));
         reply(&self.run(

@@ -133,6 +133,28 @@ impl Connection {
         })
         .await
     }
+
+    /// Runs a command in a new task with the settings of a service. The first message describes it.
+    pub async fn run(
+        &self,
+        input: impl Stream<Item = v1::ExecInput> + Send + 'static,
+    ) -> Result<Streaming<v1::ExecOutput>, Status> {
+        self.once(input, |channel, request| async move {
+            api::control(channel).run(request).await
+        })
+        .await
+    }
+
+    /// Reaches into a task's container without starting a process. The first message says how.
+    pub async fn access_task(
+        &self,
+        input: impl Stream<Item = v1::ExecInput> + Send + 'static,
+    ) -> Result<Streaming<v1::ExecOutput>, Status> {
+        self.once(input, |channel, request| async move {
+            api::control(channel).access_task(request).await
+        })
+        .await
+    }
 }
 
 impl Client {

@@ -63,8 +63,8 @@ use tree::Node;
 pub struct Loaded {
     /// The stack. `prune` and `allow_dip` are not set, because they are not part of files.
     pub stack: StackSpec,
-    /// What is needed to build images: the directory, and the services with their `build` if they
-    /// have no `image`.
+    /// What is needed to build images and to send files: the directory, the sources of bind mounts,
+    /// and the services with their `build` if they have no `image`.
     pub sources: Project,
     /// Ignored or surprising settings, in file order.
     pub warnings: Vec<Warning>,
@@ -174,6 +174,7 @@ impl Resolved {
             name: stack.to_owned(),
             directory: self.directory.clone(),
             services,
+            bind_sources: notes.bind_sources.take(),
             ..Project::default()
         };
         Ok((spec, sources))

@@ -14,6 +14,7 @@ use registries::auth::CredentialSource;
 use crate::Error;
 use crate::answer::{self, Destination, Offers, Source};
 use crate::link::Link;
+use crate::tree::{self, Listing};
 use crate::wire::{self, Ask, Recording};
 
 /// The name under which standard input is recorded.
@@ -152,6 +153,30 @@ impl Caller {
         match self.link() {
             Some(link) => link.write(path, write).map(drop),
             None => console::file::replace(path, write),
+        }
+    }
+
+    /// Lists a tree that the command line names. With `follow`, it may be a link to the tree;
+    /// another machine has decided that when it offered the tree.
+    pub fn list(&self, root: &Path, follow: bool) -> io::Result<Listing> {
+        match self.link() {
+            Some(link) => link.list(root, Vec::new()),
+            None => tree::list(root, follow, |_, _| true),
+        }
+    }
+
+    /// Copies the archive of a container's `source` to a `target` that the command line names, by
+    /// the rules of `docker cp`. Returns the bytes of all files.
+    pub fn receive_copy(
+        &self,
+        mut archive: impl Read,
+        source: &Path,
+        target: &Path,
+        keep_owners: bool,
+    ) -> io::Result<u64> {
+        match self.link() {
+            Some(link) => link.write(target, |out| io::copy(&mut archive, out).map(drop)),
+            None => crate::unpack::unpack(archive, source, target, keep_owners),
         }
     }
 

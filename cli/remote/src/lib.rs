@@ -18,6 +18,7 @@
 
 mod agent;
 mod answer;
+pub mod archive;
 pub mod binds;
 #[cfg(target_os = "linux")]
 pub mod build;

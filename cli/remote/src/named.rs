@@ -90,7 +90,7 @@ pub enum ProjectUse {
     Read,
     /// It builds their images.
     Build,
-    /// It builds their images and creates their containers.
+    /// It builds their images, and creates their containers or deploys them as a stack.
     Start,
     /// It builds their images and deploys them as a stack.
     Deploy,
@@ -212,11 +212,13 @@ impl ProjectFiles {
             ..found
         };
         if self.purpose == ProjectUse::Deploy {
-            offer_stack(request, caller);
-            return Ok(());
+            return offer_stack(request, caller);
         }
-        let Ok((project, _)) = compose::load_project(&request) else {
-            return Ok(());
+        let project = match compose::load_project(&request) {
+            Ok((project, _)) => project,
+            // The server may deploy it as a stack, which can have other settings.
+            Err(_) if self.purpose == ProjectUse::Start => return offer_stack(request, caller),
+            Err(_) => return Ok(()),
         };
         if matches!(self.purpose, ProjectUse::Build | ProjectUse::Start) {
             build_inputs::offer_project(&project, caller);
@@ -224,28 +226,25 @@ impl ProjectFiles {
         if self.purpose == ProjectUse::Start {
             attach_files(&project, caller)?;
             // The server also looks for writable mounts in the other profiles.
-            let everything = compose::load_project(&Request {
-                profiles: vec!["*".to_owned()],
-                services: Vec::new(),
-                only_printed: true,
-                only_outline: true,
-                ..request
-            });
-            if let Ok((everything, _)) = everything {
-                binds::offer(&everything, caller)?;
-            }
+            let mounts = binds::of_all_profiles(&request);
+            binds::offer(&mounts.iter().collect::<Vec<_>>(), caller)?;
         }
         Ok(())
     }
 }
 
-fn offer_stack(mut request: Request, caller: &Caller) {
+fn offer_stack(mut request: Request, caller: &Caller) -> Result<(), Error> {
     if let Ok(name) = compose::project_name(&request) {
         request.stack = name;
     }
-    if let Ok(loaded) = compose::load(&request) {
-        build_inputs::offer_project(&loaded.sources, caller);
-    }
+    let Ok(loaded) = compose::load(&request) else {
+        return Ok(());
+    };
+    build_inputs::offer_project(&loaded.sources, caller);
+    let others = binds::of_all_profiles(&request);
+    let mut mounts = binds::of_stack(&loaded.stack, &loaded.sources);
+    mounts.extend(&others);
+    binds::offer(&mounts, caller)
 }
 
 fn attach_files(project: &Project, caller: &Caller) -> Result<(), Error> {

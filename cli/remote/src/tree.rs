@@ -146,11 +146,12 @@ pub fn checksum(mut from: impl Read, mut to: impl Write) -> io::Result<String> {
         hash.update(&buffer[..length]);
         to.write_all(&buffer[..length])?;
     }
-    Ok(hash
-        .finalize()
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect())
+    Ok(hexadecimal(hash))
+}
+
+pub(crate) fn hexadecimal(hash: Sha256) -> String {
+    let bytes = hash.finalize();
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// The path of an entry. Unlike `join`, it adds no slash to a root that is a file.

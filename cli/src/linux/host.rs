@@ -1,6 +1,7 @@
 //! Opens the engine of this host for a command.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use api::v1::{CertificatesReply, CertificatesRequest};
 use compose::Project;
@@ -89,6 +90,11 @@ impl ThisHost for Linux {
         invocation: &Invocation,
     ) -> Result<(), Failure> {
         stack::build::build(project, stack, is_plan, invocation)
+    }
+
+    fn uploads(&self, application: &str, invocation: &Invocation) -> Result<PathBuf, Failure> {
+        let data_root = std::path::absolute(invocation.config()?.data_root)?;
+        Ok(engine::uploads::directory(&data_root, application))
     }
 
     fn look_up(

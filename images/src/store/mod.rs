@@ -172,6 +172,12 @@ impl Store {
         self.layer_path(chain).join("meta").exists()
     }
 
+    /// The directory with the unpacked files of a layer. They are not trusted, and must not be
+    /// changed.
+    pub fn layer_files(&self, chain: &Digest) -> PathBuf {
+        self.layer_path(chain).join("fs")
+    }
+
     pub(crate) fn blob_path(&self, digest: &Digest) -> PathBuf {
         self.root.join("blobs/sha256").join(digest.hex())
     }

@@ -42,8 +42,8 @@ pub use cluster::{
 };
 pub use config::{Config, ConfigSpec};
 pub use container::{
-    CommandLine, ContainerError, ContainerSpec, FileError, FileKind, FileReference, HealthCheck,
-    MountKind, MountSpec, MountedFile, RegistryAuth,
+    CommandLine, ContainerError, ContainerSpec, FileError, FileKind, FileReference, FilesContent,
+    HealthCheck, MountKind, MountSpec, MountedFile, ProjectFiles, RegistryAuth,
 };
 pub use endpoint::{
     Endpoint, EndpointAddress, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
@@ -66,7 +66,7 @@ pub use rollout::{Rollout, RolloutState};
 pub use secret::{Secret, SecretSpec};
 pub use service::{
     Autoscale, Autoscaled, Canary, Dependency, DependencyCondition, EndpointMode, EndpointSpec,
-    FailureAction, GateSpec, Global, GlobalJob, NetworkAttachment, Placement, PortProtocol,
+    FailureAction, GateSpec, Global, GlobalJob, NetworkAttachment, OneOff, Placement, PortProtocol,
     PortSpec, PublishMode, Replicated, ReplicatedJob, ResourceSpec, RestartCondition,
     RestartPolicy, Revision, Service, ServiceAllocation, ServiceMode, ServiceSpec,
     SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder, VirtualAddress,

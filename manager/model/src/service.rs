@@ -189,6 +189,24 @@ pub struct TaskSpec {
     /// Incremented to replace the tasks without another change (`service update --force`).
     #[prost(uint64, tag = "6")]
     pub force: u64,
+    /// Set if the task is a single command that `compose run` has asked for.
+    #[prost(message, optional, tag = "7")]
+    pub one_off: Option<OneOff>,
+}
+
+/// A command that runs once, with the settings of a service. It is the only task of a job, which
+/// is removed afterwards.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+pub struct OneOff {
+    /// Whether its node keeps its streams for the caller.
+    #[prost(bool, tag = "1")]
+    pub attached: bool,
+    /// The rows of its terminal at the start; 0 for the default.
+    #[prost(uint32, tag = "2")]
+    pub rows: u32,
+    /// The columns of its terminal at the start; 0 for the default.
+    #[prost(uint32, tag = "3")]
+    pub columns: u32,
 }
 
 /// What tasks of a service run. It never changes. Tasks refer to it by service and number.
@@ -320,6 +338,11 @@ impl ServiceSpec {
     /// Whether its tasks run to completion.
     pub fn is_job(&self) -> bool {
         self.mode.as_ref().is_some_and(ServiceMode::is_job)
+    }
+
+    /// Whether it only exists for one command: see [`OneOff`].
+    pub fn is_one_off(&self) -> bool {
+        self.task.one_off.is_some()
     }
 
     /// Whether it has one task on each node.

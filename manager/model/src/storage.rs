@@ -1,5 +1,7 @@
 //! The volumes and paths that a node has.
 
+use std::collections::BTreeMap;
+
 use crate::Node;
 use crate::volume::VolumeWriter;
 
@@ -22,6 +24,12 @@ pub struct NodeStorage {
     /// The services of its own projects that were writing to volumes when the managers last asked.
     #[prost(message, repeated, tag = "5")]
     pub project_writers: Vec<VolumeWriter>,
+    /// The names of its own projects that had containers when the managers last asked.
+    #[prost(string, repeated, tag = "6")]
+    pub projects: Vec<String>,
+    /// The directories in which projects that were deployed over ssh keep data, by project.
+    #[prost(btree_map = "string, string", tag = "7")]
+    pub uploaded_data: BTreeMap<String, String>,
 }
 
 impl NodeStorage {

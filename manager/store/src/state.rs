@@ -111,6 +111,12 @@ impl State {
         self.services.in_group(BY_OWNER, stack_id)
     }
 
+    /// The services of a stack without those of one-off commands, which no deployment knows.
+    pub fn deployed_services_of(&self, stack_id: &str) -> impl Iterator<Item = &Arc<Service>> {
+        let services = self.services_of(stack_id);
+        services.filter(|service| !service.spec.is_one_off())
+    }
+
     /// The revisions of services.
     pub fn revisions(&self) -> &Table<Revision> {
         &self.revisions

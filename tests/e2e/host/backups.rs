@@ -94,7 +94,7 @@ services:
 volumes:
   v:
     x-backup:
-      to: {to}
+      repo: {to}
       schedule: '@yearly'
       secret: keys
       drill: {{check: "psql -U postgres -c 'select 1/count(*) from orders'"}}

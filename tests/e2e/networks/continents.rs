@@ -95,7 +95,7 @@ fn a_site_gets_its_certificate(cluster: &Cluster, typed: &dyn Fn(&str) -> tests:
     let keys = "x-https: {host: shop.test, port: 80}, deploy: {replicas: 3}";
     let image = tests::cluster_registry::BUSYBOX;
     host.write_file("compose.yaml", tests::acme::site(image, "shop", keys));
-    typed("minictl stack up shop");
+    typed("minictl up -d -p shop");
     for (_, address) in SERVERS {
         let visit = format!("{} --connect-to ::{address}: https://shop.test", acme.curl);
         typed(&visit).has("shop");

@@ -4,6 +4,7 @@
 
 mod adopt;
 mod alerts;
+mod applications;
 mod backups;
 mod bad_nodes;
 mod contexts;

@@ -64,11 +64,14 @@ volumes: {{data: }}"
         )
     };
     compose("up -d db").ok();
-    deploy(&cluster, "notes", "db", "").refused(1, &["` on node2", "db of project notes"]);
+    deploy(&cluster, "notes", "db", "").refused(1, &["`notes` is a project on node2"]);
+    let volume = "name: notes_data";
+    deploy(&cluster, "other", "db", volume).refused(1, &["` on node2", "db of project notes"]);
 
     compose("stop").ok();
-    deploy(&cluster, "notes", "db", "").ok();
-    let other = &["notes_db of stack notes"];
+    deploy(&cluster, "notes", "db", "").refused(1, &["`notes` is a project on node2"]);
+    deploy(&cluster, "other", "db", volume).ok();
+    let other = &["other_db of stack other"];
     compose("run --rm web true").refused(1, other);
     compose("start db").refused(1, other);
     cluster.on("node2", "start notes-db-1").refused(1, other);

@@ -45,7 +45,7 @@ impl Servers {
     /// Deploys a file on `node1`. `BACKUP` in it stands for the usual keys of `x-backup`.
     #[track_caller]
     fn deploy(&self, stack: &str, text: &str) -> Output {
-        let backup = format!("to: '{}', schedule: '@yearly', secret: keys", self.to);
+        let backup = format!("repo: '{}', schedule: '@yearly', secret: keys", self.to);
         let text = text.replace("BACKUP", &backup) + "\nsecrets: {keys: {file: ./keys}}\n";
         let file = self.cluster.host().write_file("compose.yml", text);
         self.on("node1", &format!("stack up -c {} {stack}", file.display()))
@@ -367,11 +367,13 @@ fn a_bind_mount_is_restored_in_place_and_on_a_new_server() {
     };
     let host = servers.cluster.host();
     servers.on("node1", "cluster init").ok();
-    let mount = "{type: bind, source: ./files, target: /d, x-backup: {BACKUP, drill: {check: test -e /d/1}}}";
+    let files = host.path("files").display().to_string();
+    let backup = "{BACKUP, drill: {check: test -e /d/1}}";
+    let mount = format!("{{type: bind, source: {files}, target: /d, x-backup: {backup}}}");
     let text = format!(
         "services: {{db: {}, reader: {}}}",
-        idle(mount),
-        idle("'./files:/d:ro'")
+        idle(&mount),
+        idle(&format!("'{files}:/d:ro'"))
     );
     servers.deploy("s", &text);
     host.script("touch files/1").ok();

@@ -140,6 +140,7 @@ mod run;
 mod session;
 mod sites;
 mod state;
+pub mod uploads;
 mod volume;
 mod workspace;
 
@@ -147,7 +148,9 @@ pub use config::Config;
 pub use container::attach::AttachClient;
 pub use container::exec::TrackedExec;
 pub use container::files::writable_layer::ContainerSize;
-pub use container::files::{ContainerFiles, CopyOptions, FileInfo, archive_directory};
+pub use container::files::{
+    ContainerFiles, CopyOptions, FileInfo, archive_directory, extract_directory,
+};
 pub use container::lifecycle::start::Started;
 pub use container::logs::{LogCursor, LogEntry, LogProgress, LogStream};
 pub use container::stats::{InterfaceStats, ProcessTable, Stats};

@@ -1,6 +1,7 @@
 //! Finds the volumes and paths of this host for the managers. A thread of its own does that, so
 //! that a file server that hangs doesn't stop the heartbeats.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -75,11 +76,12 @@ fn answer(
     let mut last: Option<NodeStorage> = None;
     let mut is_answered = false;
     // Finding them takes reading all containers, and they only matter for a new deployment.
-    let mut writers = project_writers(config);
+    let mut projects = find_projects(config);
     loop {
         let storage = match scan(&config.data_root, &query.paths) {
             Ok(storage) => Some(NodeStorage {
-                project_writers: writers.clone(),
+                project_writers: projects.writers.clone(),
+                projects: projects.names.iter().cloned().collect(),
                 ..storage
             }),
             // An empty report would mean that the volumes were removed.
@@ -104,7 +106,7 @@ fn answer(
             Ok(next) => {
                 query = queries.try_iter().last().unwrap_or(next);
                 is_answered = false;
-                writers = project_writers(config);
+                projects = find_projects(config);
             }
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
@@ -117,19 +119,38 @@ fn is_disk_failure(error: &engine::Error) -> bool {
     cause.and_then(io::Error::raw_os_error) == Some(nix::errno::Errno::EIO as i32)
 }
 
-/// The services of this host's projects that write to volumes. If they can't be listed, a plan
-/// misses them, but the engine still refuses to start a task beside them.
-fn project_writers(config: &Config) -> Vec<VolumeWriter> {
-    let active = Engine::open(config.clone()).and_then(|engine| engine.volumes().active_writers());
-    let active = active.unwrap_or_else(|error| {
-        tracing::debug!(%error, "can't find the projects that write to volumes");
-        Vec::new()
-    });
-    active
-        .into_iter()
-        .filter(|active| matches!(active.writer.owner, Owner::Project(_)))
-        .map(|active| VolumeWriter::new(active.volume, active.writer))
-        .collect()
+/// The projects of this host.
+#[derive(Default)]
+struct Projects {
+    /// The names of those that have containers.
+    names: BTreeSet<String>,
+    /// Their services that write to volumes.
+    writers: Vec<VolumeWriter>,
+}
+
+/// If the projects can't be listed, a plan misses them, but the engine still refuses to start a
+/// task that writes to their volumes.
+fn find_projects(config: &Config) -> Projects {
+    let find = || -> engine::Result<Projects> {
+        let engine = Engine::open(config.clone())?;
+        let containers = engine.containers().list(true)?.into_iter();
+        let names = containers.filter_map(|mut container| {
+            let labels = &mut container.record.spec.container.labels;
+            labels.remove(engine::COMPOSE_PROJECT_LABEL)
+        });
+        let active = engine.volumes().active_writers()?.into_iter();
+        let writers = active
+            .filter(|active| matches!(active.writer.owner, Owner::Project(_)))
+            .map(|active| VolumeWriter::new(active.volume, active.writer));
+        Ok(Projects {
+            names: names.collect(),
+            writers: writers.collect(),
+        })
+    };
+    find().unwrap_or_else(|error| {
+        tracing::debug!(%error, "can't find the projects of this host");
+        Projects::default()
+    })
 }
 
 fn scan(data_root: &Path, paths: &[String]) -> engine::Result<NodeStorage> {
@@ -150,6 +171,10 @@ fn scan(data_root: &Path, paths: &[String]) -> engine::Result<NodeStorage> {
             // A path that can't be read may have data.
             Ok(false) | Err(_) => storage.local.push(path.clone()),
         }
+    }
+    for (project, directory) in engine::uploads::with_data(data_root)? {
+        let directory = directory.display().to_string();
+        storage.uploaded_data.insert(project, directory);
     }
     if let Some(fault) = engine::disk_fault(data_root) {
         storage.fault = fault.to_owned();

@@ -1,5 +1,5 @@
-//! One-off requests from a manager: read a log or health results, run a process in a container, or
-//! dial the Docker Engine API.
+//! One-off requests from a manager: read a log or health results, run a process in a container or
+//! reach into it, or dial the Docker Engine API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -78,6 +78,18 @@ impl Errands {
                     let spec = request.spec.unwrap_or_default();
                     let run = |input, output| async move {
                         executor.exec(&container?, &spec, input, output).await
+                    };
+                    call_back(dispatcher, &errand, run).await;
+                    errand
+                })
+            }
+            Some(What::Access(request)) => {
+                let Some(what) = request.what else { return };
+                let errand = id.clone();
+                self.jobs.spawn(async move {
+                    let container = worker.container_of(&request.task).await;
+                    let run = |input, output| async move {
+                        executor.access(&container?, what, input, output).await
                     };
                     call_back(dispatcher, &errand, run).await;
                     errand

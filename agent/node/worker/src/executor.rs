@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::v1::task_access::What;
 use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec, Problem, TaskSockets};
 use bytes::Bytes;
 use model::TaskAddress;
@@ -135,6 +136,19 @@ pub trait Executor: Send + Sync + 'static {
         input: mpsc::Receiver<ExecInput>,
         output: mpsc::Sender<ExecOutput>,
     ) -> Result<(), Failure>;
+
+    /// Reaches into a container without starting a process: see `TaskAccess` in `control.proto`.
+    async fn access(
+        &self,
+        container: &str,
+        _what: What,
+        _input: mpsc::Receiver<ExecInput>,
+        _output: mpsc::Sender<ExecOutput>,
+    ) -> Result<(), Failure> {
+        Err(Failure::Invalid(format!(
+            "this node can't reach into container {container}"
+        )))
+    }
 
     /// Replaces the state of this node's kernel, resolver and proxy, and returns when it is
     /// applied. Withdrawn tasks stay withdrawn.

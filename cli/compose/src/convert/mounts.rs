@@ -246,6 +246,7 @@ impl Volumes {
             // Only the key `tmpfs` of a service has them.
             tmpfs_options: Vec::new(),
             directory_volume: None,
+            files: None,
         };
         fields.get("x-backup");
         fields.maybe("bind", |view| bind(view, &mut mount))?;
@@ -261,8 +262,8 @@ impl Volumes {
         };
         mount.kind = kind as i32;
         match (kind, source) {
-            (MountKind::Bind, Some(source)) => mount.source = source.string()?,
-            (MountKind::Bind, None) => {
+            (MountKind::Bind | MountKind::Files, Some(source)) => mount.source = source.string()?,
+            (MountKind::Bind | MountKind::Files, None) => {
                 return Err(view.fault("must have `source`, the path on the node"));
             }
             (MountKind::Volume, Some(source)) => self.name(&source, &mut mount)?,

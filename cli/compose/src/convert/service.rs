@@ -114,6 +114,7 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
             placement,
             networks,
             force: 0,
+            one_off: None,
         },
         mode: Some(mode),
         update,

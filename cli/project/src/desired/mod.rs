@@ -246,6 +246,7 @@ impl Template<'_> {
             // Only for a cluster.
             placement: _,
             force: _,
+            one_off: _,
         } = &self.service.spec.task;
         let HostOptions {
             restart,

@@ -5,7 +5,7 @@ use crate::arguments::compose::project::{ImageArgs, ProjectArgs, Style, Timeout}
 /// The options with which no logs are shown.
 const DETACHED: [&str; 3] = ["detach", "wait", "no_start"];
 
-/// Create and start the services of a compose file on this host
+/// Create or update the application of a compose file
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub(crate) struct TopLevelUp {
@@ -15,11 +15,13 @@ pub(crate) struct TopLevelUp {
     pub(crate) project: ProjectArgs,
 }
 
-/// Create and start the services of a compose file on this host
+/// Create or update the application of a compose file
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Without -d, it shows their logs, and Ctrl-C stops them. Run it again after a change: \
     only what has changed is replaced.\n\n\
+    An application is a project of one host or a stack of a cluster, and stays what it is. A new one becomes a \
+    stack on a manager, unless you use --local. Ctrl-C leaves a stack running.\n\n\
     Examples:\n  minictl up\n  minictl up -d --build --wait\n  minictl up -d --scale worker=3 worker\n  \
     minictl up --exit-code-from tests"
 )]
@@ -33,6 +35,9 @@ pub(crate) struct UpArgs {
     /// Fail if a container is not ready after this many seconds
     #[arg(long, value_name = "SECONDS")]
     pub(crate) wait_timeout: Option<u64>,
+    /// Send your registry credentials to the nodes of a stack; a project always uses them
+    #[arg(long)]
+    pub(crate) with_registry_auth: bool,
     #[command(flatten)]
     pub(crate) create: CreateOptions,
     /// Don't start the services that the named ones depend on

@@ -21,7 +21,7 @@ use lifecycle::{
 };
 use project::{ProjectArgs, Settings};
 
-/// Run the services of compose files on this host
+/// Manage the application of compose files, on one host or in a cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl compose -f shop.yaml logs -f web")]
 pub(crate) struct ComposeArgs {

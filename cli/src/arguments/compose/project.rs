@@ -31,6 +31,9 @@ pub(crate) struct ProjectArgs {
     /// Name containers as Compose 1 did: shop_web_1
     #[arg(long)]
     pub(crate) compatibility: bool,
+    /// Run a new application on this host alone, even if it is a manager of a cluster
+    #[arg(long, global = true)]
+    pub(crate) local: bool,
     /// Only show what would be done, or fail if that is not known
     #[arg(long, global = true)]
     pub(crate) dry_run: bool,

@@ -49,13 +49,17 @@ impl ComposeCommand {
         let using = |purpose, services: &[String]| {
             Reach::host().naming([Named::Project(project.files(purpose, services))])
         };
-        let selecting = || using(ProjectUse::Select, &[]);
-        let starting = |services: &[String]| using(ProjectUse::Start, services).with_logins();
+        let on_application = |files| Reach::host_or_cluster().naming([Named::Project(files)]);
+        let selecting = || on_application(project.files(ProjectUse::Select, &[]));
+        let starting = |services: &[String]| {
+            on_application(project.files(ProjectUse::Start, services)).with_logins()
+        };
         match self {
             Self::Up(UpArgs {
                 detach: _,
                 wait: _,
                 wait_timeout: _,
+                with_registry_auth: _,
                 create:
                     CreateOptions {
                         images:
@@ -189,10 +193,7 @@ impl ComposeCommand {
                     container_env_files: env_from_file.clone(),
                     ..project.files(ProjectUse::Start, &service_and_command[..1])
                 };
-                Reach::host()
-                    .with_logins()
-                    .on_hangup(Hangup::Kill)
-                    .naming([Named::Project(files)])
+                on_application(files).with_logins().on_hangup(Hangup::Kill)
             }
             Self::Restart(RestartArgs {
                 no_deps: _,
@@ -416,6 +417,7 @@ impl ProjectArgs {
             project_directory,
             all_resources,
             compatibility: _,
+            local: _,
             dry_run: _,
         } = self;
         ProjectFiles {

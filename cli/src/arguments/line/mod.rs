@@ -39,9 +39,9 @@ Run containers without a daemon, and manage clusters of hosts that run minid
 Usage: minictl [OPTIONS] COMMAND
 
 Everyday commands:
-  up          Create and start the services of a compose file on this host
-  down        Stop and remove them
-  compose     Manage them: ps, logs, exec, run, restart, watch and more
+  up          Create or update the application of a compose file, on one host or in a cluster
+  down        Stop and remove it
+  compose     Manage it: ps, logs, exec, run, restart, watch and more
   ps          List containers
   logs        Show the logs of a container
   exec        Run a command in a running container

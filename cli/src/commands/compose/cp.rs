@@ -1,5 +1,7 @@
 //! `minictl compose cp`.
 
+use std::path::Path;
+
 use project::labels;
 use remote::Place;
 
@@ -8,16 +10,24 @@ use crate::commands::compose::source::ProjectSource;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 
+impl CpArgs {
+    /// Returns the service that is copied from or to, and the path in it.
+    pub(super) fn in_service(&self) -> Result<(&str, &Path), Failure> {
+        match (Place::of(&self.source), Place::of(&self.target)) {
+            (Place::Container(service, path), _) | (_, Place::Container(service, path)) => {
+                Ok((service, path))
+            }
+            _ => Err(Failure::new(
+                "either the source or the target must be in a service; write it as SERVICE:PATH",
+            )),
+        }
+    }
+}
+
 pub(super) fn copy(args: &CpArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
     let source = Place::of(&args.source);
     let target = Place::of(&args.target);
-    let ((Place::Container(service, path), _) | (_, Place::Container(service, path))) =
-        (source, target)
-    else {
-        return Err(Failure::new(
-            "either the source or the target must be in a service; write it as SERVICE:PATH",
-        ));
-    };
+    let (service, path) = args.in_service()?;
     let opened = project.open(invocation)?;
     let mut containers = opened.runner().containers()?;
     project.check(&[service.to_owned()], &containers)?;

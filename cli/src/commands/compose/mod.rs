@@ -1,5 +1,7 @@
-//! Projects, the services of compose files on this host: one file per verb.
+//! The application of compose files. A project of this host has one file for each verb here, and
+//! `stack/` has the same verbs for a stack.
 
+mod application;
 mod attach;
 mod build;
 mod commit;
@@ -28,6 +30,7 @@ mod run;
 mod scale;
 mod settings;
 mod source;
+mod stack;
 mod start;
 mod stats;
 mod stop;
@@ -44,6 +47,7 @@ use crate::arguments::compose::project::Progress;
 use crate::arguments::compose::{ComposeArgs, ComposeCommand};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
+use application::{Application, IfMissing};
 use source::ProjectSource;
 
 impl ComposeCommand {
@@ -57,6 +61,18 @@ impl ComposeCommand {
             Self::Version(_) => true,
             Self::Config(args) => args.output.is_none(),
             _ => false,
+        }
+    }
+
+    /// Returns `None` for a verb that acts on files and images, and on no application.
+    fn if_missing(&self) -> Option<IfMissing> {
+        match self {
+            Self::Build(_) | Self::Pull(_) | Self::Push(_) => None,
+            Self::Config(_) | Self::Ls(_) | Self::Version(_) => None,
+            Self::Up(_) | Self::Create(_) | Self::Run(_) | Self::Scale(_) | Self::Watch(_) => {
+                Some(IfMissing::Creates)
+            }
+            _ => Some(IfMissing::FindsNothing),
         }
     }
 }
@@ -76,6 +92,11 @@ pub(crate) fn perform(mut args: ComposeArgs, invocation: &Invocation) -> Outcome
         _ => {}
     }
     args.settings.apply();
+    if let Some(if_missing) = args.command.if_missing()
+        && let Application::Stack(stack) = application::find(project, if_missing, invocation)?
+    {
+        return stack::perform(args.command, &stack, project, invocation);
+    }
     match args.command {
         ComposeCommand::Up(args) => up::up(args, project, invocation),
         ComposeCommand::Down(args) => down::down(args, project, invocation),

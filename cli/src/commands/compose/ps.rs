@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 use crate::arguments::compose::information::{PsArgs, STATES};
 use crate::commands::compose::source::ProjectSource;
 use crate::commands::container::view;
-use crate::failure::{Outcome, print};
+use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::filter;
 use crate::output::format::{Columns, listing};
 
-const COLUMNS: Columns = Columns {
+pub(super) const COLUMNS: Columns = Columns {
     all: &[
         ("ID", "CONTAINER ID"),
         ("Name", "NAME"),
@@ -33,6 +33,7 @@ const COLUMNS: Columns = Columns {
         ("Labels", "LABELS"),
         ("Mounts", "MOUNTS"),
         ("Networks", "NETWORKS"),
+        ("Node", "NODE"),
     ],
     shown: &[
         "Name",
@@ -46,10 +47,7 @@ const COLUMNS: Columns = Columns {
 };
 
 pub(super) fn list(mut args: PsArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
-    let filters = filter::parse_all(&args.filters, &["status"])?;
-    filter::check_values(&filters, "status", &STATES)?;
-    args.status
-        .extend(filters.into_iter().map(|filter| filter.value));
+    args.read_filters()?;
     let mut containers = project.open(invocation)?.runner().containers()?;
     project.check(&args.services, &containers)?;
     containers.retain(|container| args.shows(container));
@@ -84,6 +82,15 @@ pub(super) fn list(mut args: PsArgs, project: &ProjectSource, invocation: &Invoc
 }
 
 impl PsArgs {
+    /// Adds the states of `--filter` to those of `--status`.
+    pub(super) fn read_filters(&mut self) -> Result<(), Failure> {
+        let filters = filter::parse_all(&self.filters, &["status"])?;
+        filter::check_values(&filters, "status", &STATES)?;
+        let states = filters.into_iter().map(|filter| filter.value);
+        self.status.extend(states);
+        Ok(())
+    }
+
     fn shows(&self, container: &Container) -> bool {
         let service = labels::service(container);
         let is_named = self.services.is_empty() || self.services.iter().any(|one| one == service);
@@ -107,6 +114,7 @@ fn row(container: &Container, full: bool, now: Timestamp) -> Value {
             .map(|health| health.status.to_string())
             .unwrap_or_default()
     );
+    row["Node"] = json!("");
     row["ExitCode"] = json!(container.state.exit_code.unwrap_or(0));
     row
 }

@@ -17,11 +17,7 @@ use crate::output::pairs;
 
 /// The exit code is that of the container, if it was waited for.
 pub(super) fn run(mut args: RunArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
-    source.fill_in(&mut args.process.env)?;
-    let read = compose::read_env_files(&args.env_from_file, source.found()?);
-    for (name, value) in read.map_err(|error| Failure::of(&error))? {
-        args.process.env.insert(0, format!("{name}={value}"));
-    }
+    args.read_variables(source)?;
     let name = &args.service_and_command[..1];
     let (project, uploads) = super::images::load_to_run(source, name, invocation)?;
     let service = project::select(&project, name, false)?[0];
@@ -75,6 +71,16 @@ pub(super) fn run(mut args: RunArgs, source: &ProjectSource, invocation: &Invoca
 }
 
 impl RunArgs {
+    /// Gives the variables of `--env` their values, and adds those of `--env-from-file`.
+    pub(super) fn read_variables(&mut self, source: &ProjectSource) -> Result<(), Failure> {
+        source.fill_in(&mut self.process.env)?;
+        let read = compose::read_env_files(&self.env_from_file, source.found()?);
+        for (name, value) in read.map_err(|error| Failure::of(&error))? {
+            self.process.env.insert(0, format!("{name}={value}"));
+        }
+        Ok(())
+    }
+
     fn mounts(&self, caller: &Caller) -> Result<Vec<MountSpec>, Failure> {
         caller.mounts(|here| {
             let mounts = self

@@ -157,6 +157,14 @@ impl ProjectSource {
     /// Opens the project for a command on the containers that it has. With `--project-name`, that
     /// needs no files.
     pub(super) fn open(&self, invocation: &Invocation) -> Result<Opened, Failure> {
+        Ok(Opened {
+            name: self.name()?,
+            engine: invocation.engine()?,
+        })
+    }
+
+    /// Returns the name of the application.
+    pub(super) fn name(&self) -> Result<String, Failure> {
         let request = match self.name_alone()? {
             Some(name) => Request {
                 stack: name.to_owned(),
@@ -164,10 +172,7 @@ impl ProjectSource {
             },
             None => self.request(&[])?,
         };
-        Ok(Opened {
-            name: compose::project_name(&request).map_err(|error| Failure::of(&error))?,
-            engine: invocation.engine()?,
-        })
+        compose::project_name(&request).map_err(|error| Failure::of(&error))
     }
 
     /// Refuses names of services that have no container and are not in the files.
@@ -244,7 +249,8 @@ impl ProjectSource {
     }
 }
 
-fn outline(request: Request) -> Result<Project, Failure> {
+/// Loads as much of the files as is needed to select services.
+pub(super) fn outline(request: Request) -> Result<Project, Failure> {
     let loaded = compose::load_project(&Request {
         only_printed: true,
         only_outline: true,

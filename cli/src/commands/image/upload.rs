@@ -1,24 +1,16 @@
 //! Pushes images of this host to the cluster.
 
 use std::thread;
-use std::time::{Duration, Instant};
 
-use api::v1::{ImageView, Layers, UploadRequest};
-use client::Client;
+use api::v1::{Layers, UploadRequest};
 use console::warn;
 use engine::{Engine, Image, Reference};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::cluster_images::list;
+use crate::cluster_images::wait_for_managers;
 use crate::failure::{Failure, print};
 use crate::invocation::Invocation;
-
-/// How often to ask which managers have a pushed image.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// How long to wait for a majority while no manager is fetching the image. They may be connecting
-/// to a new leader, or about to retry.
-const MAJORITY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Adds an image of this host to the cluster, and waits until the managers have it.
 pub(crate) fn push(
@@ -85,26 +77,6 @@ fn upload(
     }
     reply?;
     Ok(count.saturating_sub(known.chain_ids.len()))
-}
-
-/// Waits until every manager has an image or can't get it now. Fails unless most of them have it.
-fn wait_for_managers(client: &Client, id: &str) -> Result<ImageView, Failure> {
-    let mut last_progress = Instant::now();
-    loop {
-        let found = list(client, id)?.pop();
-        let found = found.ok_or_else(|| format!("image {id} was removed during the push"))?;
-        if found.is_spreading {
-            last_progress = Instant::now();
-        } else if found.has_majority {
-            return Ok(found);
-        } else if last_progress.elapsed() > MAJORITY_TIMEOUT {
-            return Err(Failure::new(format!(
-                "most managers don't have image {id} yet, and keep trying to get it: {}",
-                found.problems.join("; ")
-            )));
-        }
-        thread::sleep(POLL_INTERVAL);
-    }
 }
 
 fn is_broken_pipe(error: &engine::Error) -> bool {

@@ -4,12 +4,13 @@ use std::io::{self, Read, Write, stdin};
 use std::os::fd::AsFd;
 use std::thread;
 
-use api::v1::{ExecInput, ExecOutput, ExecSpec, TerminalSize};
+use api::v1::{ExecInput, ExecOutput, ExecSpec, RunOptions, TerminalSize};
 use client::Client;
 use console::raw::{RawMode, stdin_is_terminal};
 use console::signals::{SignalStream, Signals};
 use console::size;
 use nix::sys::signal::Signal;
+use remote::Caller;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -92,9 +93,7 @@ pub(crate) fn exec(mut args: Args, invocation: &Invocation) -> Outcome {
         privileged: args.privileged,
         size: window().filter(|_| args.tty),
     };
-    let client = invocation.client()?;
-    let raw = args.interactive && args.tty && stdin_is_terminal();
-    run_session(&client, spec, raw)
+    run_session(&invocation.client()?, spec, None, &invocation.caller)
 }
 
 /// Adds our own value if none is given; `None` if the variable isn't set.
@@ -106,7 +105,8 @@ fn with_value(entry: String) -> Option<String> {
     Some(format!("{entry}={value}"))
 }
 
-fn window() -> Option<TerminalSize> {
+/// Returns the size of this terminal, if there is one.
+pub(crate) fn window() -> Option<TerminalSize> {
     let size = size::of(stdin().as_fd()).or_else(|| size::of(io::stdout().as_fd()))?;
     Some(TerminalSize {
         rows: size.rows.into(),
@@ -114,30 +114,46 @@ fn window() -> Option<TerminalSize> {
     })
 }
 
-/// Everything from the first message to the exit code.
-fn run_session(client: &Client, spec: ExecSpec, raw: bool) -> Outcome {
+/// Runs a command and stays with it, from the first message to the exit code. With `run`, the
+/// command gets a new task.
+pub(crate) fn run_session(
+    client: &Client,
+    spec: ExecSpec,
+    run: Option<RunOptions>,
+    caller: &Caller,
+) -> Outcome {
     let tty = spec.tty;
     let typing = spec.stdin;
+    let raw = typing && tty && stdin_is_terminal();
+    let is_new_task = run.is_some();
     let (to, messages) = mpsc::channel::<ExecInput>(QUEUE);
     let signals = Signals::watch()?;
     let first = ExecInput {
         spec: Some(spec),
+        run,
         ..ExecInput::default()
     };
     client.run(async {
         let mut incoming = signals.stream()?;
         let closed = || Failure::new("the connection to the cluster was closed");
         to.send(first).await.map_err(|_| closed())?;
-        if typing {
-            read_stdin(to.clone());
-        }
-        let mut stream = tokio::select! {
-            reply = client.connection().exec(ReceiverStream::new(messages)) => {
-                reply.map_err(|status| client.error(&status))?
+        let messages = ReceiverStream::new(messages);
+        let call = async {
+            if is_new_task {
+                client.connection().run(messages).await
+            } else {
+                client.connection().exec(messages).await
             }
+        };
+        let mut stream = tokio::select! {
+            reply = call => reply.map_err(|status| client.error(&status))?,
             signal = leaving(&mut incoming) => return Ok(128 + signal? as i32),
         };
         let mode = raw.then(RawMode::enter).transpose()?;
+        if typing {
+            caller.open_input(raw)?;
+            read_stdin(to.clone());
+        }
         let mut interrupts = 0;
         let mut code = None;
         loop {

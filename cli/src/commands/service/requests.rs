@@ -4,9 +4,9 @@ use api::v1::{GetServiceRequest, ServiceReply, ServiceView, UpdateServiceRequest
 use client::Client;
 use console::warn;
 use model::{Service, ServiceSpec};
-use waiting::{Target, WaitOptions, WaitOutcome, wait_for};
+use waiting::{Target, WaitOptions, WaitOutcome, report, wait_for};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, Outcome};
 
 pub(super) fn get(client: &Client, name: &str) -> Result<(Service, ServiceView), Failure> {
     let view = get_reply(client, name)?.service.unwrap_or_default();
@@ -23,14 +23,14 @@ pub(super) fn get_reply(client: &Client, name: &str) -> Result<ServiceReply, Fai
 
 /// A service as it was made or changed.
 #[derive(Debug)]
-pub(super) struct ChangedService {
+pub(crate) struct ChangedService {
     pub(super) service: Service,
     /// When the rollout began that it had before.
     pub(super) before: Option<i64>,
 }
 
 /// Changes the spec of a service. Repeats that if another client has changed it meanwhile.
-pub(super) fn change(
+pub(crate) fn change(
     client: &Client,
     name: &str,
     change: impl Fn(&mut ServiceSpec) -> Result<(), Failure>,
@@ -57,8 +57,8 @@ pub(super) fn change(
 }
 
 /// Whether a verb stays until it is done.
-#[derive(Debug, Clone, Copy, clap::Args)]
-pub(super) struct WaitArgs {
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
+pub(crate) struct WaitArgs {
     /// Exit immediately instead of waiting for the service to converge
     #[arg(short, long, num_args = 0..=1, default_missing_value = "true", default_value = "false", hide_default_value = true, require_equals = true, value_name = "BOOL")]
     detach: bool,
@@ -81,6 +81,20 @@ impl WaitArgs {
             generation: changed.service.generation,
         };
         self.until(client, &target)
+    }
+
+    /// Waits for each of these services, and reports those that don't converge.
+    pub(crate) fn with_each(self, client: &Client, services: &[ChangedService]) -> Outcome {
+        let mut code = 0;
+        for changed in services {
+            let ended = self.with(client, changed)?;
+            let name = &changed.service.spec.name;
+            code = code.max(report(&format!("service {name}"), "the service", &ended));
+            if matches!(ended, WaitOutcome::Interrupted) {
+                break;
+            }
+        }
+        Ok(code)
     }
 
     pub(super) fn until(self, client: &Client, target: &Target) -> Result<WaitOutcome, Failure> {

@@ -1,7 +1,7 @@
 //! `minictl service scale`.
 
+use client::Client;
 use model::{ServiceMode, ServiceSpec};
-use waiting::{WaitOutcome, report};
 
 use super::requests::{WaitArgs, change};
 use crate::failure::{Failure, Outcome, for_each, print};
@@ -31,29 +31,25 @@ fn target(text: &str) -> Result<(String, u64), Failure> {
     }
 }
 
-/// Scales all services, then waits for each.
 pub(crate) fn scale(args: &Args, invocation: &Invocation) -> Outcome {
-    let client = invocation.client()?;
-    let mut scaled = Vec::new();
-    let names: Vec<String> = args.targets.iter().map(|(name, _)| name.clone()).collect();
-    let mut targets = args.targets.iter();
-    let mut code = for_each(&names, |name| {
-        let number = targets.next().map_or(0, |(_, number)| *number);
-        scaled.push(change(&client, name, |spec| set(spec, number))?);
-        print(&format!("{name} scaled to {number}\n"))
-    })?;
-    for changed in &scaled {
-        let ended = args.wait.with(&client, changed)?;
-        let name = &changed.service.spec.name;
-        code = code.max(report(&format!("service {name}"), "the service", &ended));
-        if matches!(ended, WaitOutcome::Interrupted) {
-            break;
-        }
-    }
-    Ok(code)
+    scale_all(&invocation.client()?, &args.targets, args.wait)
 }
 
-fn set(spec: &mut ServiceSpec, number: u64) -> Result<(), Failure> {
+/// Scales all services, then waits for each.
+pub(crate) fn scale_all(client: &Client, targets: &[(String, u64)], wait: WaitArgs) -> Outcome {
+    let mut scaled = Vec::new();
+    let names: Vec<String> = targets.iter().map(|(name, _)| name.clone()).collect();
+    let mut targets = targets.iter();
+    let code = for_each(&names, |name| {
+        let number = targets.next().map_or(0, |(_, number)| *number);
+        scaled.push(change(client, name, |spec| set(spec, number))?);
+        print(&format!("{name} scaled to {number}\n"))
+    })?;
+    Ok(code.max(wait.with_each(client, &scaled)?))
+}
+
+/// Sets the number of tasks of a service.
+pub(crate) fn set(spec: &mut ServiceSpec, number: u64) -> Result<(), Failure> {
     match spec
         .mode
         .get_or_insert(ServiceMode::Replicated(model::Replicated::default()))

@@ -1,6 +1,7 @@
 //! `minictl stack down`.
 
 use api::v1::RemoveStackRequest;
+use client::Client;
 use console::warn;
 use waiting::{Target, WaitOptions, WaitOutcome, report_stack, wait_for};
 
@@ -24,11 +25,14 @@ pub(crate) struct Args {
     stacks: Vec<String>,
 }
 
-/// Removes all stacks, then waits until they are gone.
 pub(crate) fn down(args: &Args, invocation: &Invocation) -> Outcome {
-    let client = invocation.client()?;
+    remove(&invocation.client()?, &args.stacks, args.wait)
+}
+
+/// Removes all stacks, then waits until they are gone.
+pub(crate) fn remove(client: &Client, stacks: &[String], wait: WaitArgs) -> Outcome {
     let mut going = Vec::new();
-    let mut code = for_each(&args.stacks, |name| {
+    let mut code = for_each(stacks, |name| {
         let request = RemoveStackRequest {
             stack: name.to_owned(),
         };
@@ -37,15 +41,15 @@ pub(crate) fn down(args: &Args, invocation: &Invocation) -> Outcome {
         going.push(name.to_owned());
         print(&format!("{name}\n"))
     })?;
-    if args.wait.detach {
+    if wait.detach {
         return Ok(code);
     }
     for name in going {
         let options = WaitOptions {
-            limit: args.wait.wait_timeout,
-            quiet: args.wait.quiet,
+            limit: wait.wait_timeout,
+            quiet: wait.quiet,
         };
-        let ended = wait_for(&client, &Target::StackRemoval(name.clone()), options)?;
+        let ended = wait_for(client, &Target::StackRemoval(name.clone()), options)?;
         let what = format!("removal of stack {name}");
         code = code.max(report_stack(&what, "the removal", &ended));
         if matches!(ended, WaitOutcome::Interrupted) {

@@ -16,5 +16,5 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn logs(args: &Args, invocation: &Invocation) -> Outcome {
-    of_stack(&invocation.client()?, &args.stack, &args.options)
+    of_stack(&invocation.client()?, &args.stack, &args.options, &Some)
 }

@@ -3,7 +3,8 @@
 #[cfg(target_os = "linux")]
 pub(crate) mod build;
 mod config;
-mod down;
+pub(crate) mod down;
+mod files;
 mod history;
 mod logs;
 mod ls;
@@ -12,8 +13,8 @@ mod ps;
 mod requests;
 mod rollback;
 mod services;
-mod source;
-mod up;
+pub(crate) mod source;
+pub(crate) mod up;
 
 use api::v1::{GetStackRequest, StackView};
 use clap::Subcommand;

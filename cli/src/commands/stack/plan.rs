@@ -3,9 +3,10 @@
 use api::v1::PlannedChange;
 use api::v1::planned_change::What;
 
-use super::source::{DeployArgs, deploy};
+use super::source::DeployArgs;
+use super::up::show_plan;
 use crate::arguments::reach::Reach;
-use crate::failure::{Outcome, print};
+use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
 /// Show what 'stack up' would change
@@ -32,9 +33,7 @@ impl Args {
 pub(crate) fn plan(args: &Args, invocation: &Invocation) -> Outcome {
     let client = invocation.client()?;
     let spec = args.deploy.spec(&client, true, invocation)?;
-    let reply = deploy(&client, spec, true)?;
-    print(&text(&reply.changes))?;
-    Ok(exit_code(&reply.changes))
+    show_plan(&client, spec)
 }
 
 /// 0 when nothing changes.

@@ -10,6 +10,7 @@ use model::{ServiceSpec, StackSpec};
 use remote::{Caller, Named, ProjectFiles, ProjectUse, compose_files};
 use tonic::Code;
 
+use super::files::Sender;
 use crate::arguments::reach::Reach;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
@@ -45,17 +46,24 @@ pub(super) struct FileArgs {
 pub(super) struct DeployArgs {
     #[command(flatten)]
     files: FileArgs,
+    #[command(flatten)]
+    options: DeployOptions,
+}
+
+/// The options of a deployment that are not in its files.
+#[derive(Debug, clap::Args)]
+pub(crate) struct DeployOptions {
     /// Remove services that are no longer in the files
     #[arg(long)]
-    prune: bool,
+    pub(crate) prune: bool,
     /// Resolve images to digests: always, changed or never
     #[arg(long, value_name = "WHEN", default_value = "always", value_parser = resolve)]
-    resolve_image: Resolve,
+    pub(crate) resolve_image: Resolve,
     #[command(flatten)]
-    registry: RegistryArgs,
+    pub(crate) registry: RegistryArgs,
     /// Stop old tasks first where old and new ones can't run at the same time
     #[arg(long)]
-    allow_dip: bool,
+    pub(crate) allow_dip: bool,
 }
 
 impl FileArgs {
@@ -90,10 +98,13 @@ impl DeployArgs {
     pub(super) fn reach(&self) -> Reach {
         let DeployArgs {
             files,
-            prune: _,
-            resolve_image: _,
-            registry: _,
-            allow_dip: _,
+            options:
+                DeployOptions {
+                    prune: _,
+                    resolve_image: _,
+                    registry: _,
+                    allow_dip: _,
+                },
         } = self;
         let FileArgs {
             compose_files,
@@ -114,15 +125,29 @@ impl DeployArgs {
             })])
     }
 
-    /// The complete spec for the managers. Images are built, and pushed to the cluster unless this
-    /// is for a plan.
+    /// Returns [the spec](DeployOptions::spec) of the files that the command line names.
     pub(super) fn spec(
         &self,
         client: &Client,
         is_plan: bool,
         invocation: &Invocation,
     ) -> Result<StackSpec, Failure> {
-        let loaded = load(&self.files.request(&invocation.caller)?)?;
+        let request = self.files.request(&invocation.caller)?;
+        self.options.spec(&request, client, is_plan, invocation)
+    }
+}
+
+impl DeployOptions {
+    /// The complete spec for the managers. Images are built. They and the files of the project are
+    /// pushed to the cluster, unless this is for a plan.
+    pub(crate) fn spec(
+        &self,
+        request: &Request,
+        client: &Client,
+        is_plan: bool,
+        invocation: &Invocation,
+    ) -> Result<StackSpec, Failure> {
+        let loaded = load(request)?;
         let mut spec = loaded.stack;
         if let Some(built) = loaded
             .sources
@@ -139,6 +164,13 @@ impl DeployArgs {
         let services = &mut spec.services;
         self.registry
             .prepare(services, &running, self.resolve_image, invocation)?;
+        let sender = Sender {
+            client,
+            invocation,
+            running: &running,
+            is_plan,
+        };
+        sender.send(&mut spec, &loaded.sources, request)?;
         Ok(spec)
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use api::v1::planned_change::What;
 use api::v1::{CountRequestsReply, DeployStackReply};
 use client::Client;
+use model::StackSpec;
 use model::http::Site;
 use remote::Hangup;
 use waiting::{OwnDeployment, Target, WaitOptions, WaitOutcome, report_stack, wait_for};
@@ -42,16 +43,16 @@ pub(crate) struct Args {
 
 /// Flags of verbs that stay with a stack.
 #[derive(Debug, Clone, Copy, clap::Args)]
-pub(super) struct WaitArgs {
+pub(crate) struct WaitArgs {
     /// Exit immediately instead of waiting for the services to converge
     #[arg(short, long, num_args = 0..=1, default_missing_value = "true", default_value = "false", hide_default_value = true, require_equals = true, value_name = "BOOL")]
-    pub(super) detach: bool,
+    pub(crate) detach: bool,
     /// Wait at most this long: 120 (seconds) or 2m
     #[arg(long, value_name = "DURATION", value_parser = limit)]
-    pub(super) wait_timeout: Option<Duration>,
+    pub(crate) wait_timeout: Option<Duration>,
     /// Don't show progress
     #[arg(short, long)]
-    pub(super) quiet: bool,
+    pub(crate) quiet: bool,
 }
 
 fn limit(text: &str) -> Result<Duration, Failure> {
@@ -79,26 +80,34 @@ impl Args {
 pub(crate) fn up(args: &Args, invocation: &Invocation) -> Outcome {
     let client = invocation.client()?;
     let spec = args.deploy.spec(&client, args.dry_run, invocation)?;
+    if args.dry_run {
+        return show_plan(&client, spec);
+    }
+    deploy_and_wait(&client, spec, args.wait)
+}
+
+/// Prints what a deployment would change. The exit code says whether there is anything.
+pub(crate) fn show_plan(client: &Client, spec: StackSpec) -> Outcome {
+    let reply = deploy(client, spec, true)?;
+    print(&text(&reply.changes))?;
+    Ok(exit_code(&reply.changes))
+}
+
+/// Deploys a stack, and waits for its services and their certificates.
+pub(crate) fn deploy_and_wait(client: &Client, spec: StackSpec, wait: WaitArgs) -> Outcome {
     let name = spec.name.clone();
-    let is_watched =
-        !args.dry_run && !args.wait.detach && spec.services.iter().any(Site::is_served);
+    let is_watched = !wait.detach && spec.services.iter().any(Site::is_served);
     let hosts = scope::names(&spec.services);
     let began = Instant::now();
-    let before = is_watched
-        .then(|| requests::count(&client, &name))
-        .flatten();
-    let reply = deploy(&client, spec, args.dry_run)?;
-    if args.dry_run {
-        print(&text(&reply.changes))?;
-        return Ok(exit_code(&reply.changes));
-    }
-    let code = follow(&client, &name, &reply, args.wait, before)?;
+    let before = is_watched.then(|| requests::count(client, &name)).flatten();
+    let reply = deploy(client, spec, false)?;
+    let code = follow(client, &name, &reply, wait, before)?;
     if !is_watched || code != 0 {
         return Ok(code);
     }
-    let limit = args.wait.wait_timeout;
+    let limit = wait.wait_timeout;
     let time_left = limit.map(|limit| limit.saturating_sub(began.elapsed()));
-    Scope::Cluster(&client).wait_for(&hosts, false, time_left)
+    Scope::Cluster(client).wait_for(&hosts, false, time_left)
 }
 
 /// Waits for the result of a deployment and prints it, with the requests that have failed since

@@ -52,13 +52,13 @@ pub(crate) const OF_NODES: Columns = Columns {
 pub(crate) struct StatsArgs {
     /// Print the current numbers once
     #[arg(long)]
-    no_stream: bool,
+    pub(crate) no_stream: bool,
     /// Don't truncate IDs
     #[arg(long)]
-    no_trunc: bool,
+    pub(crate) no_trunc: bool,
     /// Format the output: table, json, or a template such as '{{.Name}} {{.CPUPerc}}'
     #[arg(long, value_name = "FORMAT")]
-    format: Option<String>,
+    pub(crate) format: Option<String>,
 }
 
 /// Prints the rows again and again until interrupted, or once.

@@ -202,7 +202,8 @@ impl HealthCheck {
 }
 
 impl MountSpec {
-    /// Converts a mount, or says which options conflict.
+    /// Converts a mount, or says which options conflict. One of the kind [`MountKind::Files`] is
+    /// empty here, because only a node knows where its copy of the files is.
     pub fn config(&self) -> Result<mount::MountSpec, ContainerError> {
         let MountSpec {
             source,
@@ -222,21 +223,24 @@ impl MountSpec {
             // It says who creates the volume, not how it is mounted.
             external: _,
             directory_volume,
+            files,
         } = self;
+        let is_copy = self.kind() == MountKind::Files;
+        let subpath = files.as_ref().and_then(|files| files.subpath.as_ref());
         let keys = MountKeys {
             kind: match self.kind() {
                 MountKind::Bind => mount::MountKind::Bind,
                 MountKind::Volume => mount::MountKind::Volume,
-                MountKind::Tmpfs => mount::MountKind::Tmpfs,
+                MountKind::Tmpfs | MountKind::Files => mount::MountKind::Tmpfs,
             },
-            source: some(source),
+            source: some(source).filter(|_| !is_copy),
             target: target.clone(),
             read_only: *read_only,
             propagation: some(propagation),
             not_recursive: *not_recursive,
             create: *create_source,
             nocopy: *no_copy,
-            subpath: None,
+            subpath: subpath.filter(|_| !is_copy).map(Into::into),
             labels: match directory_volume {
                 Some(_) => Default::default(),
                 None => labels.clone(),

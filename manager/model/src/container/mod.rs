@@ -2,6 +2,7 @@
 
 mod config;
 mod file;
+mod project_files;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,6 +14,7 @@ use spec::volume::{VolumeOptions, VolumeSpec};
 
 pub use config::ContainerError;
 pub use file::{FileError, FileKind, MountedFile};
+pub use project_files::{FilesContent, ProjectFiles};
 
 /// A container. Fields that are empty or 0 use the default of the image or the engine.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -155,8 +157,16 @@ impl ContainerSpec {
         self.mounts.iter().find(|mount| match mount.kind() {
             MountKind::Bind => !mount.read_only && !mount.source.ends_with(".sock"),
             MountKind::Volume => !mount.read_only && !mount.source.is_empty(),
-            MountKind::Tmpfs => false,
+            MountKind::Tmpfs | MountKind::Files => false,
         })
+    }
+
+    /// Returns the images that a node needs for the container: its own, and those that carry the
+    /// files of its project.
+    pub fn images(&self) -> impl Iterator<Item = &str> {
+        let of_files = self.mounts.iter();
+        let of_files = of_files.filter_map(|mount| mount.files.as_ref()?.image());
+        std::iter::once(self.image.as_str()).chain(of_files)
     }
 }
 
@@ -234,6 +244,9 @@ pub struct MountSpec {
     /// gets the `labels`.
     #[prost(string, optional, tag = "15")]
     pub directory_volume: Option<String>,
+    /// The files of the project that it shows, or with which its volume starts.
+    #[prost(message, optional, tag = "16")]
+    pub files: Option<ProjectFiles>,
 }
 
 impl MountSpec {
@@ -251,14 +264,15 @@ impl MountSpec {
     }
 
     /// The name of the volume, or the path, if the mount has data that only one node has. `None`
-    /// for memory, network file systems, system paths and anonymous volumes.
+    /// for memory, network file systems, system paths, anonymous volumes, and what every node can
+    /// fetch.
     pub fn local_source(&self) -> Option<String> {
         let path = |path: &str| {
             let path = normal(Path::new(path));
             (!is_system_path(&path)).then(|| path.display().to_string())
         };
         match self.kind() {
-            MountKind::Tmpfs => None,
+            MountKind::Tmpfs | MountKind::Files => None,
             MountKind::Bind => path(&self.source),
             MountKind::Volume => {
                 // Invalid options are refused when the service is checked.
@@ -283,6 +297,8 @@ pub enum MountKind {
     Volume = 1,
     /// A file system in memory.
     Tmpfs = 2,
+    /// Read-only [files of the project](MountSpec::files), of which each node gets a copy.
+    Files = 3,
 }
 
 /// A health check, as in Docker. Fields that are 0 use the default.

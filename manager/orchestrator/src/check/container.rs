@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::mistake::Mistake;
-use model::{ContainerSpec, FileKind, FileReference, ResourceSpec, ServiceSpec};
+use model::image::CLUSTER_PREFIX;
+use model::{ContainerSpec, FileKind, FileReference, MountKind, ResourceSpec, ServiceSpec};
 use spec::resources::MIN_MEMORY;
 use store::View;
 
@@ -105,6 +106,31 @@ pub(super) fn resources(resources: &ResourceSpec) -> Result<(), Mistake> {
     }
     if resources.pids < 0 {
         return Err(Mistake::NegativeProcessLimit);
+    }
+    Ok(())
+}
+
+/// Checks that files of a project come from an image of the cluster, and that only a volume lets a
+/// container write to them.
+pub(super) fn project_files(container: &ContainerSpec) -> Result<(), Mistake> {
+    let is_of_cluster = |image: &str| image.starts_with(CLUSTER_PREFIX) && image.contains('@');
+    for mount in &container.mounts {
+        let is_valid = match (mount.kind(), &mount.files) {
+            (MountKind::Files, Some(files)) => {
+                mount.read_only && files.image().is_some_and(is_of_cluster)
+            }
+            (MountKind::Volume, Some(files)) => {
+                !mount.source.is_empty()
+                    && !mount.external
+                    && mount.driver_options.is_empty()
+                    && files.image().is_none_or(is_of_cluster)
+            }
+            (MountKind::Bind | MountKind::Tmpfs, Some(_)) | (MountKind::Files, None) => false,
+            (MountKind::Bind | MountKind::Tmpfs | MountKind::Volume, None) => true,
+        };
+        if !is_valid {
+            return Err(Mistake::ProjectFiles(mount.target.clone()));
+        }
     }
     Ok(())
 }

@@ -21,6 +21,12 @@ pub(super) enum Mistake {
     #[error("a service needs a name")]
     NoName,
     #[error(
+        "it is a one-off command, which only `minictl compose run` creates, and nothing changes"
+    )]
+    OneOff,
+    #[error("the mount on `{0}` does not describe files of a project; deploy it with `minictl up`")]
+    ProjectFiles(String),
+    #[error(
         "its name must have only letters, digits and _ . -, and begin with a letter or a digit"
     )]
     InvalidName,

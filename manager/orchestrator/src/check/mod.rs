@@ -81,6 +81,10 @@ fn named(service: &str, text: &str) -> String {
 fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), Mistake> {
     name(&spec.name)?;
     mode(spec)?;
+    if spec.is_one_off() {
+        return Err(Mistake::OneOff);
+    }
+    container::project_files(&spec.task.container)?;
     container::resources(&spec.task.resources)?;
     spec.task.container.config(&spec.task.resources)?;
     container::files_of(view, &spec.task.container)?;

@@ -23,6 +23,7 @@ pub(crate) fn check(
 ) -> Result<(), DataError> {
     let service = with_spec(view, spec);
     check_owner(view, spec)?;
+    super::project_files::check(view, spec)?;
     missing_sources(view, &service, warnings)?;
     doubtful_start(view, &service)?;
     warnings.extend(left_behind(view, spec));

@@ -136,7 +136,8 @@ pub(crate) fn put(view: &View, mut claim: DataClaim) -> Change {
 /// Updates the claims of a service from what its tasks have reported.
 pub(crate) fn record(view: &View, service: &Service, slots: &Slots<'_>) -> Vec<Change> {
     let known = view.claims_of(&service.spec.name);
-    if service.spec.task.placement.stateless {
+    // The name of a one-off command is never used again.
+    if service.spec.task.placement.stateless || (service.spec.is_one_off() && service.removing) {
         return known.map(|claim| Change::remove(&**claim)).collect();
     }
     let mut changes = Vec::new();

@@ -19,6 +19,23 @@ pub(crate) enum DataError {
         "each replica would get its own {data}, and its node could no longer take over the replicated one; keep one replica, or put {{{{.Task.Slot}}}} in the name of the volume"
     )]
     SeparateCopies { data: String },
+    #[error(
+        "{path} has changed, but its copy in volume `{volume}` is not replaced, because a container can write to it; if it is code or configuration, add :ro to its mounts, and to all mounts above and below it; if it is data, deploy without these local files"
+    )]
+    FilesChanged { path: String, volume: String },
+    #[error(
+        "it has data in {data}, and would get a new copy of {path} instead; write the source that you want in the compose file"
+    )]
+    HidesData { data: String, path: String },
+    #[error(
+        "{path} would become a new volume, and the data of {old_path} in volume `{volume}` would not be mounted; if they are the same, go on writing {old_path}; if not, first deploy without {path}, and run `minictl volume rm --node {node} {volume}`"
+    )]
+    UnmountedData {
+        path: String,
+        old_path: String,
+        volume: String,
+        node: String,
+    },
     #[error("volume `{volume}`: {why}")]
     OtherWriter { volume: String, why: String },
     #[error("volume `{volume}` on {node}: {why}")]

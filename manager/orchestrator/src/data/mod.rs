@@ -12,6 +12,7 @@
 //! - `storage` handles the nodes' reports, which find data that has no claim yet.
 //! - `users` finds the slots that a relocation of volumes concerns.
 //! - `writers` decides which services may write to one volume.
+//! - `project_files` guards the volumes that start with files of a project.
 //! - `moves` has what a person can do, and `check` what a person is told before a deployment.
 //!
 //! A claim doesn't say that a task has written anything, only that it could have. The tests are in
@@ -23,6 +24,7 @@ mod claims;
 mod error;
 mod location;
 mod moves;
+mod project_files;
 mod storage;
 mod users;
 mod writers;
@@ -46,12 +48,14 @@ pub(crate) use error::DataError;
 pub use location::{DataWait, kept_by_drain, wait_of};
 pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, is_relocated};
 pub use moves::{MoveError, Moved, move_slot};
+pub(crate) use project_files::check_renamed;
 pub(crate) use storage::sources;
-pub use storage::{mounted_paths, new_sources, report};
+pub use storage::{has_unreported_volume, mounted_paths, new_sources, report};
 pub(crate) use users::{
     User, global_restore_wait, has_future_user, has_user, ignores_drain, must_stop, users_on,
 };
-pub(crate) use writers::{check_orphans, check_owner, is_going, other_writer, writes_of};
+pub use writers::is_going;
+pub(crate) use writers::{check_orphans, check_owner, other_writer, writes_of};
 
 use crate::constraint::Constraint;
 use crate::service::slots::{NodeCondition, node_condition};

@@ -23,6 +23,12 @@ pub fn new_sources(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
     &sources(&with_spec(view, spec)) - &known.map(|old| sources(old)).unwrap_or_default()
 }
 
+/// Whether a service mounts a volume that no node has reported. A task may just have created it.
+pub fn has_unreported_volume(view: &View, service: &Service) -> bool {
+    let mut all = sources(service).into_iter();
+    all.any(|source| !is_path(&source) && holders(view, &source).is_empty())
+}
+
 /// The volumes and paths that the slots of a service mount.
 pub(crate) fn sources(service: &Service) -> BTreeSet<String> {
     let mounts = service.spec.task.container.mounts.iter();

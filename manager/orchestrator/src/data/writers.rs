@@ -130,7 +130,7 @@ pub(crate) fn check_orphans<'a>(
 }
 
 /// Whether a service or its stack is being removed.
-pub(crate) fn is_going(view: &View, service: &Service) -> bool {
+pub fn is_going(view: &View, service: &Service) -> bool {
     let stack = view.stacks().get(&service.stack_id);
     service.removing || stack.is_some_and(|stack| stack.removing)
 }

@@ -90,7 +90,8 @@ pub fn services_of<'v>(
 ) -> impl Iterator<Item = &'v Arc<Service>> {
     let services = view.services().iter();
     services.filter(|service| {
-        !service.removing && image.is_meant_by(&service.spec.task.container.image)
+        let mut named = service.spec.task.container.images();
+        !service.removing && named.any(|name| image.is_meant_by(name))
     })
 }
 
@@ -253,7 +254,7 @@ pub fn references(view: &View) -> impl Iterator<Item = (&str, ImageUse)> {
             .map(move |spec| (&spec.task, why))
     });
     let tasks = current.chain(revisions).chain(deployed);
-    tasks.map(|(task, why)| (task.container.image.as_str(), why))
+    tasks.flat_map(|(task, why)| task.container.images().map(move |name| (name, why)))
 }
 
 /// Decides what a node fetches and removes next. Images of rollouts come first, because those wait
@@ -293,7 +294,7 @@ fn may_have(view: &View, node: &Node, image: &ClusterImage) -> bool {
 fn task_images<'v>(view: &'v View, node: &'v Node) -> impl Iterator<Item = &'v str> {
     view.tasks_on(&node.id)
         .filter_map(|task| view.revision(&task.service_id, task.revision))
-        .map(|revision| revision.task.container.image.as_str())
+        .flat_map(|revision| revision.task.container.images())
         .chain(crate::volumes::upcoming_images(view, &node.id))
 }
 

@@ -13,7 +13,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use model::key::Resource;
-use model::{DeployKey, StackSpec};
+use model::{DeployKey, ServiceSpec, StackSpec};
 use store::View;
 
 use crate::stack::{self, StackError};
@@ -24,6 +24,9 @@ const KINDS: [&str; 18] = [
     "backup", "bind", "bind-ro", "cap", "config", "device", "host", "image", "label", "network",
     "option", "port", "push", "registry", "secret", "service", "subnet", "volume",
 ];
+
+/// How many one-off commands a stack may have before a key can't start another.
+const MAX_ONE_OFFS: usize = 10;
 
 /// Why a deploy key can't be created, or may not do something.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -62,6 +65,11 @@ pub enum KeyError {
     /// This service has no limit for a resource for which the key has a quota.
     #[error("this deploy key has a quota of {name}, so service {0} needs `deploy.resources.limits.{name}`", name = .1.name())]
     Unlimited(String, Resource),
+    /// The stack has as many one-off commands as a key may run at once.
+    #[error(
+        "the stack runs {MAX_ONE_OFFS} one-off commands, which is the most for a deploy key; wait until one has ended"
+    )]
+    TooManyOneOffs,
     /// This service has too many settings.
     #[error(
         "service {0} is too large for a deploy key: it may have {kib} KiB of settings, and {entries} mounts, secrets or other entries of one kind",
@@ -171,6 +179,39 @@ fn check_quotas(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), Ke
     Err(KeyError::Quotas(exceeded, missing.unwrap_or_default()))
 }
 
+/// Checks whether a key may run the one-off `job`, which has the settings of a `service` of its
+/// stack.
+pub fn check_run(
+    view: &View,
+    key: &DeployKey,
+    service: &ServiceSpec,
+    job: &ServiceSpec,
+) -> Result<(), KeyError> {
+    const ALLOWANCE: &str = "option=run";
+    check_stack(key, &key.stack, true)?;
+    let stack_with = |spec: &ServiceSpec| StackSpec {
+        name: key.stack.clone(),
+        services: vec![spec.clone()],
+        ..StackSpec::default()
+    };
+    check_quotas(view, key, &stack_with(job))?;
+    // Somebody with more rights may have deployed the service.
+    let spec = stack_with(service);
+    let mut missing = missing(view, key, &spec);
+    if !allows(key, ALLOWANCE) {
+        missing.insert(ALLOWANCE.to_owned(), "`compose run`".to_owned());
+    }
+    if !missing.is_empty() {
+        return Err(KeyError::Missing(missing));
+    }
+    let stack = view.stacks().named(&key.stack).into_iter();
+    let services = stack.flat_map(|stack| view.services_of(&stack.id));
+    if services.filter(|other| other.spec.is_one_off()).count() >= MAX_ONE_OFFS {
+        return Err(KeyError::TooManyOneOffs);
+    }
+    Ok(())
+}
+
 /// Checks whether a key may push an image with this name to the cluster.
 pub fn check_push(view: &View, key: &DeployKey, image: &str) -> Result<(), KeyError> {
     check_stack(key, &key.stack, true)?;
@@ -194,7 +235,7 @@ pub fn may_use_image(view: &View, key: &DeployKey, image: &str) -> bool {
 /// The allowances that a key lacks to deploy the services that its stack has now.
 pub fn missing_now(view: &View, key: &DeployKey) -> Vec<String> {
     let stack = view.stacks().named(&key.stack).into_iter();
-    let services = stack.flat_map(|stack| view.services_of(&stack.id));
+    let services = stack.flat_map(|stack| view.deployed_services_of(&stack.id));
     let spec = StackSpec {
         name: key.stack.clone(),
         services: services.map(|service| service.spec.clone()).collect(),

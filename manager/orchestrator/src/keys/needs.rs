@@ -10,8 +10,8 @@ use model::http::{self, PLAIN_PORT, RouteOptions, TLS_PORT};
 use model::volume::BackupPolicy;
 use model::{
     ConfigSpec, ContainerSpec, Dependency, EndpointSpec, FileReference, HttpRules, MountKind,
-    MountSpec, NetworkAttachment, NetworkSpec, PortProtocol, PortSpec, PublishMode, STACK_LABEL,
-    SecretSpec, ServiceSpec, StackSpec, TaskSpec, VolumePolicy,
+    MountSpec, NetworkAttachment, NetworkSpec, PortProtocol, PortSpec, ProjectFiles, PublishMode,
+    STACK_LABEL, SecretSpec, ServiceSpec, StackSpec, TaskSpec, VolumePolicy,
 };
 use store::View;
 
@@ -156,6 +156,8 @@ impl Needs<'_> {
             restart: _,
             placement: _,
             force: _,
+            // It is refused for every caller.
+            one_off: _,
         } = task;
         self.object("service", name, self.stack.has_service(name), labels);
         for volume in self.stack.foreign_volumes_of(name) {
@@ -446,7 +448,12 @@ impl Needs<'_> {
             create_source: _,
             not_recursive: _,
             directory_volume,
+            files,
         } = mount;
+        if let Some(image) = files.as_ref().and_then(ProjectFiles::image) {
+            let image = repository(image);
+            self.add_unless(self.stack.may_run(&image), "image", &image);
+        }
         if let Some(name) = directory_volume {
             self.add_unless(self.stack.has_directory_volume(name), "volume", name);
             // A restore writes to the path.
@@ -460,7 +467,7 @@ impl Needs<'_> {
                     !external && driver_options.is_empty() && self.stack.has_volume(source);
                 self.add_unless(source.is_empty() || is_own, "volume", source);
             }
-            MountKind::Tmpfs => {}
+            MountKind::Tmpfs | MountKind::Files => {}
         }
         self.labels(labels, Some("mini.snapshot."));
         self.add_unless(driver_options.is_empty(), "option", "driver_opts");

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{
     Canary, CommandLine, ContainerSpec, Dependency, DependencyCondition, EndpointSpec,
     FailureAction, FileReference, HealthCheck, MountSpec, NetworkAttachment, Placement,
-    PortProtocol, PortSpec, PublishMode, ResourceSpec, RestartCondition, RestartPolicy,
-    ServiceMode, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder,
+    PortProtocol, PortSpec, ProjectFiles, PublishMode, ResourceSpec, RestartCondition,
+    RestartPolicy, ServiceMode, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder,
 };
 
 /// The words that, in the name of a variable, make its value hidden.
@@ -234,6 +234,8 @@ impl Lines {
             placement,
             networks,
             force,
+            // Such a service is never updated.
+            one_off: _,
         } = new;
         self.container(&old.container, container);
         self.described("resources", &old.resources, resources, self::resources);
@@ -359,7 +361,13 @@ fn mounts(mounts: &[MountSpec]) -> Vec<String> {
             };
             let volume = mount.directory_volume.as_ref();
             let volume = volume.map_or(String::new(), |name| format!(" (as volume {name})"));
-            format!("{}:{}{mode}{device}{volume}", mount.source, mount.target)
+            let checksum = mount.files.as_ref().and_then(ProjectFiles::checksum);
+            let files =
+                checksum.map_or(String::new(), |checksum| format!(" (files {checksum:.12})"));
+            format!(
+                "{}:{}{mode}{device}{volume}{files}",
+                mount.source, mount.target
+            )
         })
         .collect()
 }

@@ -10,6 +10,7 @@
 //!   for all of them.
 //! - Before a task that receives requests is stopped, it drains (`drain`). The reason is not stored
 //!   but computed each time. If it no longer applies, the task stays.
+//! - [`one_off`] has the jobs of `compose run`.
 //! - `rebalance` moves tasks to new nodes, if that is requested.
 //! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier
 //!   revision.
@@ -25,6 +26,7 @@ mod details;
 mod draft;
 mod global;
 mod job;
+pub mod one_off;
 mod rebalance;
 mod removal;
 mod replicated;
@@ -69,6 +71,10 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now_ms: i64, ids: I
     draft.claim(data::record(view, known, &slots));
     if known.removing {
         removal::carry_on(&mut draft, &slots);
+        return draft.plan();
+    }
+    if known.spec.is_one_off() {
+        one_off::reconcile(&mut draft, &slots);
         return draft.plan();
     }
     if dependencies::restart_with_dependency(&mut draft) {

@@ -60,6 +60,9 @@ pub(super) fn run(
     if known.is_some_and(|stack| stack.removing) {
         return Err(removing("stack", &spec.name));
     }
+    if known.is_none() {
+        check_no_project(view, &spec.name)?;
+    }
     let waves = waves::of(&spec.services).map_err(|error| shortened(error, &spec.name))?;
     let mut draft = Draft {
         view,
@@ -83,10 +86,11 @@ pub(super) fn run(
         !service.removing && stays(name) && spec.services.iter().all(|named| named.name != *name)
     };
     let orphans = view
-        .services_of(&draft.stack_id)
+        .deployed_services_of(&draft.stack_id)
         .map(Arc::as_ref)
         .filter(is_orphan);
     data::check_orphans(view, &spec.services, orphans)
+        .and_then(|()| data::check_renamed(view, &spec))
         .map_err(|why| StackError::Service(why.to_string()))?;
     objects::networks(&mut draft, &spec)?;
     let by_name = matches!(origin, Origin::Kept { .. });
@@ -359,11 +363,25 @@ fn no_longer_named(
         Origin::Asked => false,
         Origin::Kept { later } => later.contains(name),
     };
-    view.services_of(stack_id)
+    view.deployed_services_of(stack_id)
         .map(|service| &service.spec.name)
         .filter(|name| !named.contains(name.as_str()) && goes(name))
         .cloned()
         .collect()
+}
+
+/// Refuses a new stack with the name of a project that a node runs by itself.
+fn check_no_project(view: &View, name: &str) -> Result<(), StackError> {
+    for node in view.nodes().iter() {
+        let mut projects = node.storage.iter().flat_map(|storage| &storage.projects);
+        if node.status.gets_traffic() && projects.any(|project| project == name) {
+            return Err(StackError::IsProject {
+                name: name.to_owned(),
+                node: node.description.hostname.clone(),
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Refuses an invalid name for a stack, and one that overlaps with the stack of a deploy key.

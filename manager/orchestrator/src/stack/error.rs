@@ -13,6 +13,16 @@ pub enum StackError {
         "a deploy key can't keep the stacks `{0}` and `{1}` apart, because their objects can have the same names; use `-` instead of `_` in the longer name"
     )]
     Overlap(String, String),
+    /// A node has a project with the name of a new stack.
+    #[error(
+        "`{name}` is a project on {node}, and an application can't run as a project and as a stack; update it there with `minictl up`, or first run `minictl compose -p {name} down` there"
+    )]
+    IsProject {
+        /// The name of the application.
+        name: String,
+        /// The name of the node.
+        node: String,
+    },
     /// A name is used twice.
     #[error("{noun} `{name}` is in the stack twice")]
     Twice {

@@ -99,7 +99,7 @@ pub fn roll_back(
         .is_some_and(|next| next.number > target.number + 1)
     {
         let added = view
-            .services_of(&stack.id)
+            .deployed_services_of(&stack.id)
             .filter(|service| service.meta.created_ms > target.meta.created_ms);
         later.extend(added.map(|service| service.spec.name.clone()));
     }

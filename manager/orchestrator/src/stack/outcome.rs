@@ -196,7 +196,7 @@ fn of_tasks(
     let all_work = states.iter().all(|state| *state == ServiceState::Works);
     let ending = failure(&states).or_else(|| all_work.then(Ending::success))?;
     let is_stopping = view
-        .services_of(&stack.id)
+        .deployed_services_of(&stack.id)
         .filter(|known| known.removing || deployment.generations.contains_key(&known.spec.name))
         .any(|known| status_of(known).stopping > 0 || has_tasks_to_remove(view, known));
     (!is_stopping).then_some(ending)

@@ -38,7 +38,7 @@ pub fn name_secrets(view: &View, spec: &mut StackSpec, contents: Contents) {
         .named(&spec.name)
         .filter(|_| contents == Contents::Ignored)
     {
-        for service in view.services_of(&stack.id) {
+        for service in view.deployed_services_of(&stack.id) {
             in_use.extend(references(&mut service.spec.clone()).map(|name| name.clone()));
         }
     }

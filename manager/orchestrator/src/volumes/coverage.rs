@@ -68,10 +68,14 @@ pub(super) fn declared_mounts(mounts: &[MountSpec]) -> Vec<WrittenMount> {
             _ if let Some(name) = &mount.directory_volume => Content::Named(name.clone()),
             _ => mount.local_source().map(|_| Content::HostPath)?,
         };
+        let subpath = mount
+            .files
+            .as_ref()
+            .and_then(|files| files.subpath.as_ref());
         Some(WrittenMount {
             target: normal(Path::new(&mount.target)),
             content,
-            subpath: PathBuf::new(),
+            subpath: subpath.map_or_else(PathBuf::new, PathBuf::from),
         })
     };
     mounts.iter().filter_map(written).collect()

@@ -1,11 +1,12 @@
-//! Runs another process in a task's container or dials a node's Docker Engine API, and connects the
-//! streams of caller and node.
+//! Runs another process in a task's container, reaches into it, or dials a node's Docker Engine
+//! API, and connects the streams of caller and node.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use api::v1::{
-    DockerErrand, ExecErrand, ExecInput, ExecOutput, ExecSpec, HealthResult, HealthResults, errand,
+    DockerErrand, ExecErrand, ExecInput, ExecOutput, ExecSpec, HealthResult, HealthResults,
+    TaskAccess, errand, task_access,
 };
 use model::{Node, NodeState, Task};
 use prost::Message;
@@ -49,6 +50,36 @@ pub(crate) async fn exec(
     });
     let node = view.nodes().get(&task.node_id);
     node.and_then(|node| connect(manager, node, what, typed))
+        .ok_or_else(|| Status::unavailable(format!("the node of task {} is down", task.id)))
+}
+
+/// Does what the first message asks for with the container of a running task.
+pub(crate) async fn access_task(
+    manager: &Manager,
+    mut sent: impl Stream<Item = Result<ExecInput, Status>> + Send + Unpin + 'static,
+) -> Result<ReceiverStream<Result<ExecOutput, Status>>, Status> {
+    let first = sent.next().await.transpose()?.unwrap_or_default();
+    let TaskAccess { task, what } = first.access.unwrap_or_default();
+    let what =
+        what.ok_or_else(|| Status::invalid_argument("the first message asks for nothing"))?;
+    let task = running_task(&manager.read().await?, &task)?;
+    access(manager, &task, what, sent)
+}
+
+/// Asks the node of a task to do something with its container, and returns the output.
+pub(crate) fn access(
+    manager: &Manager,
+    task: &Task,
+    what: task_access::What,
+    sent: impl Stream<Item = Result<ExecInput, Status>> + Send + Unpin + 'static,
+) -> Result<ReceiverStream<Result<ExecOutput, Status>>, Status> {
+    let what = errand::What::Access(TaskAccess {
+        task: task.id.clone(),
+        what: Some(what),
+    });
+    let view = manager.replica().view();
+    let node = view.nodes().get(&task.node_id);
+    node.and_then(|node| connect(manager, node, what, sent))
         .ok_or_else(|| Status::unavailable(format!("the node of task {} is down", task.id)))
 }
 

@@ -24,6 +24,7 @@ fn heard(streams: &SessionStreams) -> Vec<&'static str> {
             Some(errand::What::Docker(_)) => "docker",
             Some(errand::What::Cancel(_)) => "cancel",
             Some(errand::What::Health(_)) => "health",
+            Some(errand::What::Access(_)) => "access",
             None => "nothing",
         })
         .collect()

@@ -29,6 +29,8 @@ impl Service for Control {
     type WatchOverviewStream = Pin<Box<dyn Stream<Item = Result<Overview, Status>> + Send>>;
     type LogsStream = Pin<Box<dyn Stream<Item = Result<LogsReply, Status>> + Send>>;
     type ExecStream = Pin<Box<dyn Stream<Item = Result<ExecOutput, Status>> + Send>>;
+    type RunStream = Self::ExecStream;
+    type AccessTaskStream = Self::ExecStream;
     type DialDockerStream = Self::ExecStream;
 
     async fn get_cluster(&self, _: Request<GetClusterRequest>) -> Answer<ClusterView> {
@@ -311,6 +313,21 @@ impl Service for Control {
 
     async fn exec(&self, request: Request<Streaming<ExecInput>>) -> Answer<Self::ExecStream> {
         let stream = exec::exec(&self.0, request.into_inner()).await?;
+        Ok(Response::new(Box::pin(stream)))
+    }
+
+    async fn run(&self, request: Request<Streaming<ExecInput>>) -> Answer<Self::ExecStream> {
+        let mut input = request.into_inner();
+        let first = input.message().await?.unwrap_or_default();
+        let stream = super::run::run(&self.0, None, first, input).await?;
+        Ok(Response::new(Box::pin(while_leading(&self.0, stream))))
+    }
+
+    async fn access_task(
+        &self,
+        request: Request<Streaming<ExecInput>>,
+    ) -> Answer<Self::ExecStream> {
+        let stream = exec::access_task(&self.0, request.into_inner()).await?;
         Ok(Response::new(Box::pin(stream)))
     }
 

@@ -17,14 +17,14 @@ use prost::Message;
 use store::View;
 use tonic::body::Body;
 use tonic::server::Grpc;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 use tower::{ServiceExt, service_fn};
 
 use super::find::find;
 use super::keys::{status, valid};
 use super::request::request_id;
 use super::while_leading::while_leading;
-use super::{certificates, diagnose, images, services, stacks, strip, tasks};
+use super::{certificates, diagnose, images, run, services, stacks, strip, tasks};
 use crate::access::not_for_keys;
 use crate::actor;
 use crate::budget::{Budget, Work};
@@ -88,6 +88,14 @@ impl KeyApi {
                 Grpc::new(SmallCodec::default())
                     .max_decoding_message_size(MAX_QUESTION_BYTES)
                     .server_streaming(logs, request)
+                    .await
+            }
+            "Control/Run" => {
+                let run =
+                    service_fn(move |request| self.clone().run(request).map_ok(Response::new));
+                Grpc::new(SmallCodec::default())
+                    .max_decoding_message_size(MAX_QUESTION_BYTES)
+                    .streaming(run, request)
                     .await
             }
             "ImageUpload/FindLayers" | "ImageUpload/Upload" => self.upload(request).await?,
@@ -304,6 +312,33 @@ impl KeyApi {
         let id = self.key.id;
         let replies = while_leading(&manager, logs::logs(&manager, request).await?);
         Ok(replies.map(move |reply| valid(&manager.replica().view(), &id).and(reply)))
+    }
+
+    async fn run(
+        self,
+        request: Request<Streaming<ExecInput>>,
+    ) -> Result<impl Stream<Item = Result<ExecOutput, Status>>, Status> {
+        let mut input = request.into_inner();
+        let mut first = input.message().await?.unwrap_or_default();
+        if let Some(spec) = &mut first.spec {
+            spec.task = match self.service_id(&spec.task)? {
+                id if id.is_empty() => return Err(Status::invalid_argument("no service given")),
+                id => id,
+            };
+        }
+        let manager = self.manager;
+        let id = self.key.id;
+        drop(self.budget.turn(Work::Deployment).await);
+        let is_valid = {
+            let manager = manager.clone();
+            let id = id.clone();
+            move || valid(&manager.replica().view(), &id).map(drop)
+        };
+        // A key that is revoked can neither type nor read any more.
+        let may_type = is_valid.clone();
+        let input = input.map(move |message| may_type().and(message));
+        let replies = run::run(&manager, Some(&id), first, input).await?;
+        Ok(while_leading(&manager, replies).map(move |reply| is_valid().and(reply)))
     }
 
     async fn upload(

@@ -103,6 +103,7 @@ pub(super) fn status(error: KeyError) -> Status {
             Code::InvalidArgument
         }
         KeyError::Revoked | KeyError::Expired(_) => Code::Unauthenticated,
+        KeyError::TooManyOneOffs => Code::ResourceExhausted,
         KeyError::ReadOnly(_)
         | KeyError::OtherStack(_)
         | KeyError::Missing(_)

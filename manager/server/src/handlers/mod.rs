@@ -29,6 +29,7 @@ mod periodic;
 mod problems;
 mod raft;
 mod request;
+mod run;
 mod secrets;
 mod services;
 mod stacks;

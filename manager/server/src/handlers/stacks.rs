@@ -53,7 +53,7 @@ pub(crate) async fn deploy(
         // A request that is refused anyway must not make the nodes work.
         checked(&manager.read().await?)?;
     }
-    super::storage::refresh_for(manager, &spec.services).await?;
+    super::storage::refresh_for_stack(manager, &spec).await?;
     carry_out(manager, request_id, request.plan, &spec.name, |view| {
         let (spec, contents) = checked(view)?;
         let mut plan = stack::deploy(view, &spec, "stack up", now_ms(), &mut identity::new_id)
@@ -286,7 +286,7 @@ fn with_auth(view: &View, mut spec: StackSpec) -> StackSpec {
 
 fn show(view: &View, stack: &Stack, now_ms: i64, problems: &Problems) -> StackView {
     let services: Vec<_> = view
-        .services_of(&stack.id)
+        .deployed_services_of(&stack.id)
         .map(|service| services::show(view, service, now_ms, problems))
         .collect();
     StackView {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use api::v1::StorageReport;
-use model::{Availability, Node, ServiceSpec};
+use model::{Availability, Node, ServiceSpec, StackSpec};
 use orchestrator::data;
 use prost::Message;
 use store::View;
@@ -60,6 +60,25 @@ pub(super) async fn refresh_for(manager: &Manager, specs: &[ServiceSpec]) -> Res
             .collect(),
     )
     .await
+}
+
+/// Works like [`refresh_for`]. For a new stack, it also asks whether a project has its name.
+///
+/// # Errors
+/// As [`refresh`], but only if the stack mounts something new.
+pub(super) async fn refresh_for_stack(manager: &Manager, spec: &StackSpec) -> Result<(), Status> {
+    let view = manager.replica().view();
+    let mounts_new_data = |service| !data::new_sources(&view, service).is_empty();
+    if spec.services.iter().any(mounts_new_data) {
+        return refresh_for(manager, &spec.services).await;
+    }
+    if view.stacks().named(&spec.name).is_none()
+        && let Err(status) = refresh(manager, Vec::new()).await
+    {
+        // No data is at stake, so the last reports are good enough.
+        tracing::debug!(reason = status.message(), "projects may be missed");
+    }
+    Ok(())
 }
 
 /// Asks the nodes for their storage, also for these paths, and waits until the answers are stored.

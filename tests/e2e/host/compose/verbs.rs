@@ -180,7 +180,7 @@ services:
 "#,
     );
     let up = shop.spawn("up");
-    eventually("it runs", || up.stderr().contains("Started").then_some(()));
+    tests::eventually("it runs", || up.stderr().contains("Started").then_some(()));
     up.signal(libc::SIGINT);
     up.wait().code(128 + libc::SIGINT);
     shop.run("compose --profile tests up --abort-on-container-exit")

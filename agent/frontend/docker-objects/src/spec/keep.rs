@@ -26,6 +26,7 @@ pub(super) fn unchanged(requested: &mut ServiceSpec, seen: &ServiceSpec, current
         as_sent: mode, prefer_local, balance_evenly, drain_ms;
     }
     keep! { TaskSpec.task;
+        value: one_off;
         items: networks;
         as_sent: container, placement, resources, restart, force;
     }

@@ -43,6 +43,7 @@ pub(super) fn read(mount: docker::Mount) -> Result<MountSpec> {
     let tmpfs_options = tmpfs.options.into_iter().flatten();
     Ok(MountSpec {
         directory_volume: None,
+        files: None,
         external: false,
         kind: kind.into(),
         source: mount.source.unwrap_or_default(),
@@ -71,7 +72,7 @@ pub(super) fn show(mount: &MountSpec) -> docker::Mount {
     let split = |option: &String| option.splitn(2, '=').map(str::to_owned).collect();
     docker::Mount {
         typ: Some(match mount.kind() {
-            MountKind::Bind => docker::MountType::BIND,
+            MountKind::Bind | MountKind::Files => docker::MountType::BIND,
             MountKind::Volume => docker::MountType::VOLUME,
             MountKind::Tmpfs => docker::MountType::TMPFS,
         }),

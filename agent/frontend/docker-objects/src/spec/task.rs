@@ -50,6 +50,7 @@ pub(super) fn read(task: docker::TaskSpec, names: &Names) -> Result<TaskSpec> {
             .map(|network| read_network(network, names))
             .collect::<Result<_>>()?,
         force: task.force_update.unwrap_or_default(),
+        one_off: None,
     })
 }
 

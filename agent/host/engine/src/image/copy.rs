@@ -4,8 +4,11 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use images::layer::{Extractor, Owner};
 use images::store::BlobStatus;
 use images::{Digest, Image, LoadOptions, Reference};
 
@@ -102,6 +105,31 @@ impl Images<'_> {
             ingest.commit()?;
         }
         self.assemble_from_blobs(manifest, name)
+    }
+
+    /// Copies the files of a project out of the image that carries them, into an empty directory,
+    /// and syncs them. The image is not trusted.
+    pub fn copy_project_files(&self, name: &str, directory: &Path) -> Result<()> {
+        let store = self.base.store()?;
+        let lease = store.lease(&format!("files of {name}"))?;
+        let image = self.get(name)?;
+        lease.add(&image.layers)?;
+        let [layer] = image.layers.as_slice() else {
+            let why = format!("image {name} does not carry the files of a project");
+            return Err(Error::Invalid(why));
+        };
+        let path = store.layer_files(layer).join(spec::PROJECT_FILES_DIRECTORY);
+        let files = File::options()
+            .read(true)
+            .custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW)
+            .open(&path)
+            .map_err(Error::io("open", &path))?;
+        let root = File::open(directory).map_err(Error::io("open", directory))?;
+        let extractor = Extractor::new(root.as_fd(), Path::new("/"), Owner::Original);
+        Ok(extractor
+            .without_devices()
+            .durable()
+            .mirror(files.as_fd())?)
     }
 
     /// Unpacks an image whose blobs this host has, and gives it a name.

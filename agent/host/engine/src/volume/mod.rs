@@ -136,6 +136,18 @@ pub(crate) fn create(
     spec: &VolumeSpec,
     anonymous_of: Option<&str>,
 ) -> Result<Volume> {
+    create_filled(volumes, name, spec, anonymous_of, |_| Ok(()))
+}
+
+/// Works like [`create`], and lets `fill` write to the directory of a new volume before that gets
+/// its name.
+pub(crate) fn create_filled(
+    volumes: &Path,
+    name: Option<&str>,
+    spec: &VolumeSpec,
+    anonymous_of: Option<&str>,
+    fill: impl FnOnce(&Path) -> Result<()>,
+) -> Result<Volume> {
     let name = match name {
         Some(name) => {
             volume_name(name).map_err(|why| ParseError::new("volume name", name, why, "data"))?
@@ -159,6 +171,7 @@ pub(crate) fn create(
         // Independent of the caller's umask: processes of any user may need access.
         .and_then(|()| fs::set_permissions(beside.join("_data"), fs::Permissions::from_mode(0o755)))
         .map_err(Error::io("make", &beside))
+        .and_then(|()| fill(&beside.join("_data")))
         .and_then(|()| json::write(&beside.join("volume.json"), &volume, Durable::Yes))
         .and_then(|()| {
             let target = volumes.join(&volume.name);

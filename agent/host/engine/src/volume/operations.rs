@@ -1,16 +1,20 @@
 //! Volumes as a person handles them.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use nix::fcntl::OFlag;
 use spec::volume::VolumeSpec;
-use sys::files::Durable;
+use sys::files::{Durable, if_there};
 
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
 use crate::host::disk::Disk;
+use crate::image::Images;
 use crate::record::records;
+use crate::rootfs::in_root;
 use crate::state::{json, layout};
 use crate::volume::{self, Volume, Volumes};
 
@@ -80,6 +84,40 @@ impl Volumes<'_> {
         }
         let volume = self.ensure(name, &spec, None)?;
         volume.check_options(&spec.options)?;
+        Ok(volume)
+    }
+
+    /// Creates a volume with the files of a project that `image` carries, unless the volume exists.
+    /// If it has nothing at `subpath`, that is created as a directory.
+    pub fn ensure_with_files(
+        &self,
+        name: &str,
+        spec: &VolumeSpec,
+        image: Option<&str>,
+        subpath: Option<&Path>,
+    ) -> Result<Volume> {
+        let volumes = self.base.layout.volumes();
+        let is_new = volume::get(&volumes, name)?.is_none();
+        let fill = |directory: &Path| match image {
+            Some(image) => Images::new(self.base).copy_project_files(image, directory),
+            None => Ok(()),
+        };
+        let volume = volume::create_filled(&volumes, Some(name), spec, None, fill)?;
+        if is_new {
+            events::record(self.base, Event::volume("create", name));
+        }
+        let Some(subpath) = subpath else {
+            return Ok(volume);
+        };
+        let root = File::open(&volume.path).map_err(Error::io("open", &volume.path))?;
+        let subpath = Path::new("/").join(subpath);
+        let failed = || Error::io("create", format!("{} in volume {name}", subpath.display()));
+        if if_there(in_root::open(&root, &subpath, OFlag::O_PATH))
+            .map_err(failed())?
+            .is_none()
+        {
+            in_root::create_directories(&root, &subpath).map_err(failed())?;
+        }
         Ok(volume)
     }
 

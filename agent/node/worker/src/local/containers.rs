@@ -84,6 +84,7 @@ impl Inner {
             result.insert(task.clone(), found);
         }
         self.files.sweep(|task| result.contains_key(task))?;
+        self.copies.retain(|task| result.contains_key(task))?;
         self.networks.sweep(&self.engine)?;
         Ok(result)
     }
@@ -111,6 +112,7 @@ impl Inner {
         with_template_values(assigned, &node, |values| {
             data::require_existing(&self.engine, mounts, assigned, values)
         })?;
+        self.copies.provide(&self.engine, assigned, mounts)?;
         let requested = assigned.revision.task.container.mounts.iter();
         for (name, volume) in requested.filter_map(model::MountSpec::volume_for_directory) {
             self.engine.volumes().ensure_for_directory(name, &volume)?;

@@ -1,6 +1,7 @@
 //! The executor that runs containers, with the engine of this node. Blocking work uses a few
 //! threads.
 
+mod access;
 mod containers;
 mod data;
 #[cfg(test)]
@@ -17,12 +18,14 @@ mod observe;
 mod programmer;
 #[cfg(test)]
 mod programmer_tests;
+mod project_files;
 mod proxy;
 pub(crate) mod pull;
 mod reservations;
 mod run_spec;
 #[cfg(test)]
 mod run_spec_tests;
+mod streams;
 mod tunnel;
 mod watch;
 
@@ -32,8 +35,10 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use api::v1::task_access::What;
 use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec};
 use engine::{Config, Engine, Status, Stdio, TASK_LABEL};
+use spec::mode::PullPolicy;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 
@@ -50,8 +55,10 @@ use networks::Networks;
 use node_info::NodeInfoSource;
 use observe::observed;
 use programmer::NetworkProgrammer;
+use project_files::FileCopies;
 use proxy::Proxy;
 use pull::Pulls;
+use streams::{Streams, WaitingStreams};
 use watch::{Process, Replacements};
 
 pub use host_network::{open_node_ports, used_ranges};
@@ -73,6 +80,8 @@ struct Inner {
     engine: Arc<Engine>,
     node: NodeInfoSource,
     files: MemoryFiles,
+    copies: FileCopies,
+    streams: WaitingStreams,
     networks: Networks,
     pulls: Arc<Pulls>,
     volumes: Arc<Volumes>,
@@ -109,6 +118,7 @@ impl EngineExecutor {
         let secrets = config.run_root.join("secrets");
         let socket = config.run_root.join("ingress").join("ingress.sock");
         let docker_socket = config.run_root.join(api::DOCKER_SOCKET);
+        let copies = config.data_root.join("project-files");
         let engine = Engine::open(config)?;
         match engine.heal() {
             Ok(report) => report
@@ -132,6 +142,8 @@ impl EngineExecutor {
             engine,
             node: NodeInfoSource(Box::new(node)),
             files: MemoryFiles::at(secrets),
+            copies: FileCopies::at(copies),
+            streams: WaitingStreams::default(),
             networks: Networks::default(),
             replacements: Replacements::default(),
             turns: Semaphore::new(AT_ONCE),
@@ -219,6 +231,19 @@ impl EngineExecutor {
             .transpose()
     }
 
+    /// Keeps the streams of a one-off command for a while, so that its caller can ask for them.
+    fn keep_streams(&self, container: &str, streams: Streams) {
+        self.0.streams.add(container, streams);
+        let inner = Arc::downgrade(&self.0);
+        let container = container.to_owned();
+        tokio::spawn(async move {
+            tokio::time::sleep(streams::PATIENCE).await;
+            if let Some(inner) = inner.upgrade() {
+                drop(inner.streams.take(&container));
+            }
+        });
+    }
+
     /// Waits until a container's exit is recorded, and returns its state.
     async fn end_of(&self, container: &str) -> Result<Container, Failure> {
         let id = container.to_owned();
@@ -228,6 +253,18 @@ impl EngineExecutor {
             inner.look(&id)
         };
         self.blocking("waiting for a container", wait).await
+    }
+}
+
+/// Returns what a task's streams are connected to at its start.
+fn stdio(assigned: &AssignedTask) -> Stdio {
+    let size = |number: u32| u16::try_from(number).unwrap_or(u16::MAX);
+    match assigned.revision.task.one_off {
+        Some(one_off) if one_off.attached => Stdio::Attached {
+            rows: size(one_off.rows),
+            columns: size(one_off.columns),
+        },
+        _ => Stdio::Detached,
     }
 }
 
@@ -256,7 +293,15 @@ impl Executor for EngineExecutor {
     async fn pull(&self, assigned: &AssignedTask) -> Result<(), Failure> {
         let container = &assigned.revision.task.container;
         let policy = container.pull_policy().map_err(engine::Error::from)?;
-        self.0.pulls.pull(container, policy).await
+        self.0.pulls.pull(container, policy).await?;
+        for image in project_files::needed_images(&self.0.engine, assigned) {
+            let carrier = model::ContainerSpec {
+                image,
+                ..model::ContainerSpec::default()
+            };
+            self.0.pulls.pull(&carrier, PullPolicy::Missing).await?;
+        }
+        Ok(())
     }
 
     async fn prepare(&self, assigned: &AssignedTask) -> Result<Container, Failure> {
@@ -274,19 +319,28 @@ impl Executor for EngineExecutor {
         if assigned.needs_lease() {
             self.0.volumes.acquire_lease(&assigned.task.id).await?;
         }
+        let has_terminal = assigned.revision.task.container.tty;
         let assigned = assigned.clone();
         let id = container.to_owned();
         let start = move |inner: &Inner| {
             inner.stopping().remove(&id);
             // They are gone after a reboot.
             inner.files.write(&assigned)?;
-            let started = inner.engine.containers().start(&id, Stdio::Detached)?;
+            let started = inner.engine.containers().start(&id, stdio(&assigned))?;
             for warning in started.warnings {
                 tracing::warn!(task = assigned.task.id, warning, "a task was started");
             }
-            inner.settled(observed(&started.container))
+            Ok((inner.settled(observed(&started.container))?, started.attach))
         };
-        self.blocking("starting a container", start).await
+        let (started, attached) = self.blocking("starting a container", start).await?;
+        if let Some(client) = attached {
+            let streams = Streams::new(client, has_terminal);
+            self.keep_streams(
+                container,
+                streams.map_err(Failure::io("attach to", container))?,
+            );
+        }
+        Ok(started)
     }
 
     async fn next(&self, container: &str, before: &Observed) -> Result<Container, Failure> {
@@ -365,6 +419,7 @@ impl Executor for EngineExecutor {
             }
             inner.volumes.drop_lease(&task)?;
             inner.files.remove(&task)?;
+            inner.copies.retain(|other| other != task)?;
             inner.networks.release(&inner.engine, &task)
         };
         self.blocking("removing a container", remove).await
@@ -420,6 +475,30 @@ impl Executor for EngineExecutor {
         let command = self.blocking("starting a process", command).await?;
         let terminal = spec.tty.then(|| spec.size.unwrap_or_default());
         exec::run(command, terminal, takes_input, input, output).await
+    }
+
+    async fn access(
+        &self,
+        container: &str,
+        what: What,
+        input: mpsc::Receiver<ExecInput>,
+        output: mpsc::Sender<ExecOutput>,
+    ) -> Result<(), Failure> {
+        let engine = self.0.engine.clone();
+        let id = container.to_owned();
+        match what {
+            What::Processes(_) => access::processes(engine, id, output).await,
+            What::CopyFrom(request) => access::copy_from(engine, id, request, output).await,
+            What::CopyTo(request) => access::copy_to(engine, id, request, input, output).await,
+            What::Streams(_) => {
+                let streams = self.0.streams.take(container).ok_or_else(|| {
+                    Failure::Invalid("the streams of the command are gone".to_owned())
+                })?;
+                // The container may exit meanwhile.
+                let signal = |name: String| drop(engine.containers().kill(&id, Some(&name)));
+                streams.relay(input, output, signal).await
+            }
+        }
     }
 
     async fn program(

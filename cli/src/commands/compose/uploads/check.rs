@@ -83,7 +83,7 @@ impl Uploads {
     fn unmounted_data(&self, sent: &Listing) -> io::Result<Option<PathBuf>> {
         let tops = files::names(&self.base)?
             .into_iter()
-            .filter(|name| name == "files" || name.starts_with("parent-"));
+            .filter(|name| engine::uploads::is_writable(name));
         let mut pending: Vec<_> = tops.map(PathBuf::from).collect();
         while let Some(name) = pending.pop() {
             let path = self.base.join(&name);

@@ -79,9 +79,8 @@ impl Uploads {
         args: &ProjectSource,
         invocation: &Invocation,
     ) -> Result<Uploads, Failure> {
-        let base = std::path::absolute(invocation.config()?.data_root)?
-            .join("uploads")
-            .join(&project.name);
+        let data_root = std::path::absolute(invocation.config()?.data_root)?;
+        let base = engine::uploads::directory(&data_root, &project.name);
         let mut uploads = Uploads {
             base,
             trees: Vec::new(),

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 
 use compose::Project;
 use remote::Caller;
-use remote::binds::{binds, is_relative, overlap};
-use remote::tree;
+use remote::binds::{binds, copy_name, is_relative, overlap};
 
 use crate::failure::Failure;
 
@@ -108,21 +107,6 @@ fn refuse_ambiguous(project: &Path, written: &str, caller: &Caller) -> Result<()
         )));
     }
     Ok(())
-}
-
-/// The place for a source below the base. It is the same for every checkout of the project.
-fn copy_name(project: &Path, source: &Path) -> Option<PathBuf> {
-    project.ancestors().enumerate().find_map(|(levels, top)| {
-        let name = if levels == 0 {
-            "files".to_owned()
-        } else {
-            format!("parent-{levels}")
-        };
-        Some(tree::below(
-            Path::new(&name),
-            source.strip_prefix(top).ok()?,
-        ))
-    })
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use builder::{Dockerfile, ExternalCache, Output, Request, Source, Target};
 use remote::Caller;

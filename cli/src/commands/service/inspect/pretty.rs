@@ -237,6 +237,7 @@ fn container(page: &mut Page, of: &ContainerSpec) {
                 MountKind::Bind => "bind",
                 MountKind::Volume => "volume",
                 MountKind::Tmpfs => "tmpfs",
+                MountKind::Files => "files",
             };
             let mode = if mount.read_only { ":ro" } else { "" };
             format!("{kind}:{}:{}{mode}", mount.source, mount.target)

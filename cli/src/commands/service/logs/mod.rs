@@ -4,7 +4,7 @@ mod lines;
 
 use std::io::{self, IsTerminal, Write};
 
-use api::v1::{LogsReply, LogsRequest};
+use api::v1::{LogLine, LogsReply, LogsRequest};
 use client::Client;
 use console::warn;
 use jiff::{Timestamp, Zoned};
@@ -36,7 +36,7 @@ pub(crate) struct Args {
 pub(crate) struct LogOptions {
     /// Follow the output
     #[arg(short, long)]
-    follow: bool,
+    pub(crate) follow: bool,
     /// Show only this many lines from the end of each task's log
     #[arg(
         short = 'n',
@@ -45,25 +45,28 @@ pub(crate) struct LogOptions {
         default_value = "all",
         allow_hyphen_values = true
     )]
-    tail: String,
+    pub(crate) tail: String,
     /// Show logs since a time (2026-01-02T15:04:05Z) or an age (10m), also of removed tasks
     #[arg(long, value_name = "TIME")]
-    since: Option<String>,
+    pub(crate) since: Option<String>,
     /// Show logs before a time (2026-01-02T15:04:05Z) or an age (10m), also of removed tasks
     #[arg(long, value_name = "TIME")]
-    until: Option<String>,
+    pub(crate) until: Option<String>,
     /// Show timestamps
     #[arg(short, long)]
-    timestamps: bool,
+    pub(crate) timestamps: bool,
     /// Don't truncate task IDs
     #[arg(long)]
-    no_trunc: bool,
+    pub(crate) no_trunc: bool,
     /// Don't show task IDs
     #[arg(long)]
-    no_task_ids: bool,
+    pub(crate) no_task_ids: bool,
     /// Show only the output of the tasks, without their names
     #[arg(long)]
-    raw: bool,
+    pub(crate) raw: bool,
+    /// Whether names have no colours even on a terminal.
+    #[arg(skip)]
+    pub(crate) no_color: bool,
 }
 
 /// Prints the log until it ends or the command is interrupted.
@@ -73,14 +76,14 @@ pub(crate) fn logs(args: &Args, invocation: &Invocation) -> Outcome {
         service: args.of.clone(),
         ..args.options.request()?
     };
-    match show(&client, service, &args.options) {
+    match show(&client, service, &args.options, &Some) {
         Err(status) if status.code() == Code::NotFound => {
             // No service has that name: perhaps a task has.
             let task = LogsRequest {
                 task: task(&client, &args.of)?,
                 ..args.options.request()?
             };
-            let shown = show(&client, task, &args.options)
+            let shown = show(&client, task, &args.options, &Some)
                 .map_err(|_| Failure::from(client.error(&status)));
             shown.map_err(suggest_container_command(invocation, &args.of, "logs {}"))
         }
@@ -98,13 +101,21 @@ fn task(client: &Client, name: &str) -> Result<String, Failure> {
     Ok(matters.map_or_else(|| name.to_owned(), |task| task.id))
 }
 
-/// The same for all services of a stack.
-pub(crate) fn of_stack(client: &Client, stack: &str, options: &LogOptions) -> Outcome {
+/// Changes a line before it is shown, or returns `None` to hide it.
+pub(crate) type Select<'a> = &'a dyn Fn(LogLine) -> Option<LogLine>;
+
+/// Prints the logs of all services of a stack.
+pub(crate) fn of_stack(
+    client: &Client,
+    stack: &str,
+    options: &LogOptions,
+    select: Select<'_>,
+) -> Outcome {
     let request = LogsRequest {
         stack: stack.to_owned(),
         ..options.request()?
     };
-    show(client, request, options).map_err(|status| Failure::from(client.error(&status)))
+    show(client, request, options, select).map_err(|status| Failure::from(client.error(&status)))
 }
 
 impl LogOptions {
@@ -139,20 +150,25 @@ fn tail(text: &str) -> Result<Option<u64>, Failure> {
     Ok(u64::try_from(number).ok())
 }
 
-fn show(client: &Client, request: LogsRequest, options: &LogOptions) -> Result<i32, Status> {
+fn show(
+    client: &Client,
+    request: LogsRequest,
+    options: &LogOptions,
+    select: Select<'_>,
+) -> Result<i32, Status> {
     let mut lines = LineJoiner::new(Style {
         timestamps: options.timestamps,
         no_trunc: options.no_trunc,
         no_task_ids: options.no_task_ids,
         raw: options.raw,
-        colour: io::stdout().is_terminal(),
+        colour: !options.no_color && io::stdout().is_terminal(),
     });
     client.run(async {
         let mut stream = client.connection().logs(request).await?;
         loop {
             let reply = stream.message().await?;
             let written = match &reply {
-                Some(reply) => write(&mut lines, reply),
+                Some(reply) => write(&mut lines, reply, select),
                 None => lines.rest().iter().try_for_each(put),
             };
             match (written, reply) {
@@ -168,12 +184,12 @@ fn show(client: &Client, request: LogsRequest, options: &LogOptions) -> Result<i
     })
 }
 
-fn write(lines: &mut LineJoiner, reply: &LogsReply) -> io::Result<()> {
+fn write(lines: &mut LineJoiner, reply: &LogsReply, select: Select<'_>) -> io::Result<()> {
     if !reply.warning.is_empty() {
         warn(&reply.warning);
     }
-    for line in &reply.lines {
-        if let Some(line) = lines.take(line) {
+    for line in reply.lines.iter().cloned().filter_map(select) {
+        if let Some(line) = lines.take(&line) {
             put(&line)?;
         }
     }

@@ -280,6 +280,17 @@ pub fn archive_directory(path: &Path, out: impl Write) -> Result<()> {
     Ok(write_tar_of(directory.as_fd(), here, here, None, out)?)
 }
 
+/// Extracts a tar archive to a directory of the host, outside of which it can't write.
+///
+/// # Errors
+/// The archive is damaged or has a device, or I/O errors.
+pub fn extract_directory(archive: impl Read + Send, path: &Path) -> Result<()> {
+    let root = File::open(path).map_err(Error::io("open", path))?;
+    let extractor = Extractor::new(root.as_fd(), Path::new("/"), Owner::Original);
+    extractor.without_devices().extract(archive)?;
+    Ok(())
+}
+
 fn copy_to_host(
     source: &Source,
     target: &Path,

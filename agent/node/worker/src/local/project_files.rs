@@ -1,0 +1,160 @@
+//! This node's copies of the files that stacks have brought from their projects.
+//!
+//! Tasks that only read the same files share a copy, which is removed with the last of them.
+//!
+//! ```text
+//! project-files/IMAGE-ID/content      the copy; it gets this name when it is complete
+//! project-files/IMAGE-ID/users/TASK   an empty file for each task that mounts it
+//! ```
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use engine::Engine;
+use model::{MountKind, ProjectFiles};
+use spec::mount::{MountSource, MountSpec};
+use sys::files::{create_private_directory, names, remove_tree};
+
+use crate::assigned_task::AssignedTask;
+use crate::failure::Failure;
+
+const CONTENT: &str = "content";
+const USERS: &str = "users";
+
+/// The read-only copies of all tasks of this node.
+#[derive(Debug)]
+pub(super) struct FileCopies {
+    root: PathBuf,
+    changing: Mutex<()>,
+}
+
+impl FileCopies {
+    pub(super) fn at(root: PathBuf) -> Self {
+        FileCopies {
+            root,
+            changing: Mutex::default(),
+        }
+    }
+
+    /// Creates the copies and the volumes with the files of a task, and points its `mounts` to
+    /// them. These are in the order of the task's specification.
+    pub(super) fn provide(
+        &self,
+        engine: &Engine,
+        assigned: &AssignedTask,
+        mounts: &mut [MountSpec],
+    ) -> Result<(), Failure> {
+        for (requested, mount) in assigned.revision.task.container.mounts.iter().zip(mounts) {
+            let Some(files) = &requested.files else {
+                continue;
+            };
+            if requested.kind() == MountKind::Files {
+                mount.source = MountSource::Bind {
+                    source: self.copy(engine, &assigned.task.id, files)?,
+                    create: false,
+                    recursive: false,
+                };
+            } else if let MountSource::Volume {
+                name: Some(name),
+                made,
+                ..
+            } = &mount.source
+            {
+                let mut spec = made.clone();
+                spec.labels.extend(files.volume_labels());
+                let subpath = mount.subpath.as_deref();
+                let volumes = engine.volumes();
+                let volume = volumes.ensure_with_files(name, &spec, files.image(), subpath)?;
+                if let Some(file) = volume.labels.get(ProjectFiles::FILE_LABEL) {
+                    *mount = (mount.clone().with_subpath(file.into()))
+                        .map_err(|why| Failure::Invalid(why.to_string()))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Forgets the tasks that `keep` rejects, and removes the copies that no task needs.
+    pub(super) fn retain(&self, keep: impl Fn(&str) -> bool) -> Result<(), Failure> {
+        let _changing = self.change();
+        let sweep = || -> io::Result<()> {
+            for id in names(&self.root)? {
+                let directory = self.root.join(id);
+                let users = directory.join(USERS);
+                for task in names(&users)?.iter().filter(|task| !keep(task)) {
+                    fs::remove_file(users.join(task))?;
+                }
+                if names(&users)?.is_empty() {
+                    // Half a copy must not keep its name.
+                    let content = directory.join(CONTENT);
+                    if content.try_exists()? {
+                        remove_tree(&directory.join("draft"))?;
+                        fs::rename(content, directory.join("draft"))?;
+                    }
+                    remove_tree(&directory)?;
+                }
+            }
+            Ok(())
+        };
+        sweep().map_err(Failure::io("remove files in", self.root.display()))
+    }
+
+    /// Returns the path of the file or directory that a task mounts.
+    fn copy(&self, engine: &Engine, task: &str, files: &ProjectFiles) -> Result<PathBuf, Failure> {
+        let invalid = || Failure::Invalid(format!("the files of {} are damaged", files.path));
+        let image = files.image().ok_or_else(invalid)?;
+        let directory = self.root.join(engine.images().get(image)?.id.hex());
+        let content = directory.join(CONTENT);
+        let failed = || Failure::io("copy files to", directory.display());
+
+        let _changing = self.change();
+        add_user(&directory.join(USERS), task).map_err(failed())?;
+        if !content.try_exists().map_err(failed())? {
+            let draft = directory.join("draft");
+            remove_tree(&draft)
+                .and_then(|()| fs::create_dir(&draft))
+                .map_err(failed())?;
+            engine.images().copy_project_files(image, &draft)?;
+            fs::rename(&draft, &content)
+                .and_then(|()| File::open(&directory)?.sync_all())
+                .map_err(failed())?;
+        }
+
+        let Some(name) = files.file_name() else {
+            return Ok(content);
+        };
+        // A link or a path could lead to anything on the node.
+        let file = content.join(name);
+        let is_plain_name = Path::new(name).file_name() == Some(name.as_ref());
+        if is_plain_name && file.symlink_metadata().is_ok_and(|found| found.is_file()) {
+            Ok(file)
+        } else {
+            Err(invalid())
+        }
+    }
+
+    fn change(&self) -> MutexGuard<'_, ()> {
+        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn add_user(users: &Path, task: &str) -> io::Result<()> {
+    create_private_directory(users)?;
+    File::create(users.join(task))?;
+    File::open(users)?.sync_all()
+}
+
+/// Returns the images with files that a task needs. A volume that exists is not filled again.
+pub(super) fn needed_images(engine: &Engine, assigned: &AssignedTask) -> Vec<String> {
+    let mounts = assigned.revision.task.container.mounts.iter();
+    mounts
+        .filter(|mount| {
+            mount.files.is_some()
+                && (mount.kind() == MountKind::Files
+                    || engine.volumes().get(&mount.source).is_err())
+        })
+        .filter_map(|mount| Some(mount.files.as_ref()?.image()?.to_owned()))
+        .collect()
+}

@@ -1,0 +1,287 @@
+//! Takes the files of a project to the cluster, for the bind mounts with relative sources.
+//!
+//! Each file or directory travels in an image of the cluster, so it reaches the nodes as layers do,
+//! and stays as long as a rollback may need it. A tree whose checksum the stack has already is not
+//! sent again.
+
+mod trees;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use api::v1::UploadRequest;
+use client::Client;
+use compose::{Project, Request};
+use console::{print_stderr, warn};
+use model::image::CLUSTER_PREFIX;
+use model::{FilesContent, MountKind, MountSpec, ServiceSpec, StackSpec, VolumePolicy};
+use remote::tree::{self, Content, Listing};
+use remote::{archive, binds};
+use sys::error::at;
+use sys::lock::{self, Lock};
+
+use crate::cluster_images::{list, wait_for_managers};
+use crate::failure::Failure;
+use crate::invocation::Invocation;
+use trees::Tree;
+
+/// The bytes of an archive that one message carries.
+const PIECE: u64 = 256 << 10;
+
+/// Sends the files of a stack.
+pub(super) struct Sender<'a> {
+    pub(super) client: &'a Client,
+    pub(super) invocation: &'a Invocation,
+    /// The services of the stack as they are now.
+    pub(super) running: &'a [ServiceSpec],
+    /// Whether nothing is sent, because the stack is only planned.
+    pub(super) is_plan: bool,
+}
+
+impl Sender<'_> {
+    /// Sends what the services of a stack mount from their project, and replaces these mounts.
+    /// `request` has loaded the stack and its `sources`.
+    pub(super) fn send(
+        &self,
+        stack: &mut StackSpec,
+        sources: &Project,
+        request: &Request,
+    ) -> Result<(), Failure> {
+        self.check_paths_of_nodes(stack, sources)?;
+        let original = stack.clone();
+        let mut relative = binds::of_stack(&original, sources);
+        if relative.is_empty() {
+            return Ok(());
+        }
+        // What is data must not depend on the profiles that are active.
+        let of_all_profiles = binds::of_all_profiles(request);
+        relative.extend(&of_all_profiles);
+        if self.invocation.caller.link().is_none() {
+            binds::check_links(&relative)?;
+        }
+        let reusable = self.reusable()?;
+
+        let mut sent: BTreeMap<Tree, Option<FilesContent>> = BTreeMap::new();
+        for service in &mut stack.services {
+            for mount in &mut service.task.container.mounts {
+                if mount.kind() != MountKind::Bind || !binds::is_relative(sources, &mount.source) {
+                    continue;
+                }
+                let tree = Tree::of(mount, &relative, &sources.directory)?;
+                if !sent.contains_key(&tree) {
+                    let content = self
+                        .send_tree(&tree, &original.name, &reusable)
+                        .map_err(|failure| format!("send {}: {failure}", tree.path))?;
+                    sent.insert(tree.clone(), content);
+                }
+                back_up_as_volume(mount, &tree, &original.name, &mut service.volumes)?;
+                *mount = tree.mount(mount, &original.name, sent[&tree].clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the mounts of the stack as it is now.
+    fn deployed(&self) -> impl Iterator<Item = &MountSpec> {
+        let services = self.running.iter();
+        services.flat_map(|service| &service.task.container.mounts)
+    }
+
+    /// Returns the contents that the stack has now, except those that the cluster has lost, as it
+    /// does when it is restored without its images.
+    fn reusable(&self) -> Result<Vec<&FilesContent>, Failure> {
+        let mounts = self.deployed();
+        let mut contents: Vec<&FilesContent> = mounts
+            .filter_map(|mount| mount.files.as_ref()?.content.as_ref())
+            .collect();
+        if !contents.is_empty() {
+            let images = list(self.client, "")?.into_iter();
+            let images: Vec<_> = images.filter_map(|view| view.image).collect();
+            contents.retain(|content| {
+                let mut images = images.iter();
+                images.any(|image| image.id == content.image && !image.nodes.is_empty())
+            });
+        }
+        Ok(contents)
+    }
+
+    /// Returns what the cluster has of a tree after it was sent; `None` for data that starts empty.
+    fn send_tree(
+        &self,
+        tree: &Tree,
+        stack: &str,
+        reusable: &[&FilesContent],
+    ) -> Result<Option<FilesContent>, Failure> {
+        let listing = self.invocation.caller.list(&tree.source, true)?;
+        let Some(top) = listing.get(Path::new("")) else {
+            if !tree.is_data {
+                return Err(Failure::new(
+                    "the source of this read-only mount doesn't exist; create it",
+                ));
+            }
+            // Data that this checkout doesn't have stays as it is.
+            let volume = tree.volume(stack);
+            let known = self.deployed().find(|mount| mount.source == volume);
+            return Ok(known.and_then(|mount| mount.files.clone()?.content));
+        };
+        let checksum = checksum(tree, &listing)?;
+        if let Some(&known) = reusable.iter().find(|known| known.checksum == checksum) {
+            return Ok(Some(known.clone()));
+        }
+        let file_name = tree.source.file_name();
+        let file_name = file_name.filter(|_| top.content != Content::Directory);
+        let file_name = file_name.map(|name| name.to_string_lossy().into_owned());
+        Ok(Some(FilesContent {
+            checksum,
+            image: self.push(tree, &listing, file_name.as_deref(), stack)?,
+            file_name,
+        }))
+    }
+
+    /// Pushes the image that carries a tree, and returns its name with its ID.
+    fn push(
+        &self,
+        tree: &Tree,
+        listing: &Listing,
+        file_name: Option<&str>,
+        stack: &str,
+    ) -> Result<String, Failure> {
+        let pack = |root: &Path| archive::write_image(root, listing, file_name);
+        let (image, id) = match self.fetch(tree, listing, stack)? {
+            Some((copy, _lock)) if tree.is_data => {
+                let packed = pack(&copy);
+                sys::files::remove_tree(&copy).map_err(at(&copy))?;
+                packed?
+            }
+            Some((copy, _lock)) => pack(&copy)?,
+            None => pack(&tree.source)?,
+        };
+        let repository = compose::built_image(stack, "project-files");
+        let name = format!("{CLUSTER_PREFIX}{repository}:{}", tree.key);
+        let reference = format!("{name}@{id}");
+        if !self.is_plan {
+            self.client
+                .upload(tokio_stream::iter(requests(name, image)))?;
+            for problem in wait_for_managers(self.client, &reference)?.problems {
+                warn(&format!("a manager will get the files later: {problem}"));
+            }
+            print_stderr(&format!(" Files {}  Sent\n", tree.path));
+        }
+        Ok(reference)
+    }
+
+    /// If the caller is another machine, brings this host's copy of a tree up to date. Returns its
+    /// path, and the lock that keeps other commands from changing it.
+    fn fetch(
+        &self,
+        tree: &Tree,
+        listing: &Listing,
+        stack: &str,
+    ) -> Result<Option<(PathBuf, Lock)>, Failure> {
+        let invocation = self.invocation;
+        let (Some(link), Some(host)) = (invocation.caller.link(), invocation.this_host) else {
+            return Ok(None);
+        };
+        let base = host.uploads(stack, invocation)?;
+        let copies = base.join("stack");
+        sys::files::create_private_directory(&copies).map_err(at(&copies))?;
+        let lock = Lock::wait(lock::open(&base.join("lock"))?)?;
+        let copy = copies.join(&tree.key);
+        link.update(&tree.source, listing, &copy)?;
+        Ok(Some((copy, lock)))
+    }
+
+    /// Refuses paths that are sent nowhere although they were meant on the caller's machine, and
+    /// keeps nodes from creating those that may have been.
+    fn check_paths_of_nodes(
+        &self,
+        stack: &mut StackSpec,
+        sources: &Project,
+    ) -> Result<(), Failure> {
+        let caller = &self.invocation.caller;
+        if self.invocation.is_local() && caller.link().is_none() {
+            return Ok(());
+        }
+        let home = caller.variable("HOME").map(PathBuf::from);
+        let callers: Vec<&Path> = home
+            .iter()
+            .map(PathBuf::as_path)
+            .chain([sources.directory.as_path()])
+            .filter(|path| path.parent().is_some())
+            .collect();
+        let services = stack.services.iter_mut();
+        for mount in services.flat_map(|service| &mut service.task.container.mounts) {
+            let device = mount.driver_options.get("device");
+            let written = sources.bind_sources.get(device.unwrap_or(&mount.source));
+            let Some(written) = written else {
+                continue;
+            };
+            let is_bind = mount.kind() == MountKind::Bind;
+            if written.starts_with('~') || !(is_bind || written.starts_with('/')) {
+                return Err(Failure::new(format!(
+                    "the path {written} could mean your machine or the nodes; use a bind mount with a relative path for files to send, or an absolute path of the nodes"
+                )));
+            }
+            if callers
+                .iter()
+                .any(|root| Path::new(written).starts_with(root))
+            {
+                mount.create_source = false;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Makes the `x-backup` of a bind mount apply to the volume that its directory becomes.
+fn back_up_as_volume(
+    bind: &MountSpec,
+    tree: &Tree,
+    stack: &str,
+    policies: &mut [VolumePolicy],
+) -> Result<(), Failure> {
+    let Some(name) = &bind.directory_volume else {
+        return Ok(());
+    };
+    let volume = tree.volume(stack);
+    if Path::new(&bind.source) != tree.source {
+        return Err(Failure::new(format!(
+            "the mount on {} has `x-backup`, but is part of volume {volume}; move `x-backup` to a mount that writes to {}",
+            bind.target, tree.path
+        )));
+    }
+    for policy in policies.iter_mut().filter(|policy| policy.source == *name) {
+        policy.source.clone_from(&volume);
+    }
+    Ok(())
+}
+
+/// Returns a checksum of all that tells two versions of a tree apart.
+fn checksum(tree: &Tree, listing: &Listing) -> io::Result<String> {
+    let entries = listing.iter().map(|(path, entry)| {
+        let (content, mode, owner) = entry.identity();
+        // Data is sent only once, so a checkout with another umask must not count as a change.
+        (path, content, (!tree.is_data).then_some((mode, owner)))
+    });
+    let described = serde_json::to_vec(&(&tree.key, entries.collect::<Vec<_>>()))?;
+    tree::checksum(&described[..], io::sink())
+}
+
+/// Returns the messages that upload an archive. If it can't be read, the manager finds it cut off.
+fn requests(name: String, archive: File) -> impl Iterator<Item = UploadRequest> {
+    let first = UploadRequest {
+        name,
+        ..UploadRequest::default()
+    };
+    let pieces = std::iter::from_fn(move || {
+        let mut data = Vec::new();
+        (&archive).take(PIECE).read_to_end(&mut data).ok()?;
+        (!data.is_empty()).then(|| UploadRequest {
+            name: String::new(),
+            data: data.into(),
+        })
+    });
+    std::iter::once(first).chain(pieces)
+}

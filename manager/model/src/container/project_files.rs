@@ -1,0 +1,69 @@
+//! Files of a compose project that a stack takes to its nodes.
+
+/// A file or directory of a project that a mount shows.
+///
+/// What is only read is a mount of the kind [`Files`](super::MountKind::Files). What a service can
+/// write to is a volume, which starts with these files and is never filled again.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct ProjectFiles {
+    /// The path from the directory of the project, for people: `./html`.
+    #[prost(string, tag = "1")]
+    pub path: String,
+    /// The part of a directory that is mounted; `None` for all of it.
+    #[prost(string, optional, tag = "2")]
+    pub subpath: Option<String>,
+    /// The content; `None` if the project has nothing at this path.
+    #[prost(message, optional, tag = "3")]
+    pub content: Option<FilesContent>,
+}
+
+/// One version of a file or directory of a project.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct FilesContent {
+    /// The SHA-256 of its names and contents, which is the same for every checkout.
+    #[prost(string, tag = "1")]
+    pub checksum: String,
+    /// The image of the cluster that carries it, with its ID. The image has one layer, whose
+    /// directory `files` has the content of a directory, or a single file under its own name.
+    #[prost(string, tag = "2")]
+    pub image: String,
+    /// Its name, if it is a single file.
+    #[prost(string, optional, tag = "3")]
+    pub file_name: Option<String>,
+}
+
+impl ProjectFiles {
+    /// The label of a volume that has the [`checksum`](Self::checksum) of what it was filled with.
+    pub const CHECKSUM_LABEL: &str = "mini.files.checksum";
+    /// The label of a volume that has the [`path`](Self::path) for which it was created.
+    pub const PATH_LABEL: &str = "mini.files.path";
+    /// The label of a volume that has the name of the single file for which it was created. A later
+    /// checkout may not have that file.
+    pub const FILE_LABEL: &str = "mini.files.file";
+
+    /// Returns the labels of a volume that starts with these files.
+    pub fn volume_labels(&self) -> impl Iterator<Item = (String, String)> {
+        let labels = [
+            (Self::PATH_LABEL, Some(self.path.as_str())),
+            (Self::CHECKSUM_LABEL, self.checksum()),
+            (Self::FILE_LABEL, self.file_name()),
+        ];
+        let labels = labels.into_iter();
+        labels.filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned())))
+    }
+
+    /// Returns the name of the content, if that is a single file.
+    pub fn file_name(&self) -> Option<&str> {
+        self.content.as_ref()?.file_name.as_deref()
+    }
+
+    /// Returns the checksum of the content; `None` if there is no content.
+    pub fn checksum(&self) -> Option<&str> {
+        Some(&self.content.as_ref()?.checksum)
+    }
+
+    /// Returns the image that carries the content; `None` if there is no content.
+    pub fn image(&self) -> Option<&str> {
+        Some(&self.content.as_ref()?.image)
+    }
+}

@@ -1,0 +1,153 @@
+//! One-off commands, as `compose run` asks for them.
+//!
+//! Each is a job of its stack with the settings of another service, so that it is placed with its
+//! data and gets its image, secrets and networks like any task. It never gets a second task,
+//! because a command such as a migration may not be safe to repeat.
+//!
+//! The manager that serves the caller removes the job when the command has ended. If either of them
+//! is lost, [`reconcile`] does that a little later.
+
+use model::{
+    CommandLine, EndpointMode, EndpointSpec, HealthCheck, OneOff, ReplicatedJob, Resources,
+    RestartCondition, RestartPolicy, STACK_LABEL, Service, ServiceMode, ServiceSpec, Task,
+    TaskState,
+};
+
+use super::draft::Draft;
+use super::slots::{NodeCondition, Slots, has_ended, node_condition, node_name};
+use crate::allocator::INGRESS;
+use crate::data;
+
+/// How long a command waits for a node, and how long it stays after its end, in milliseconds.
+const PATIENCE_MS: i64 = 60_000;
+
+/// A command, and how it differs from its service.
+#[derive(Clone, Debug, Default)]
+pub struct Command {
+    /// Replaces the entrypoint, and with it the command.
+    pub entrypoint: Option<CommandLine>,
+    /// Replaces the command, unless it is empty.
+    pub words: Vec<String>,
+    /// Further variables, as `NAME=VALUE`.
+    pub env: Vec<String>,
+    /// Replaces the user.
+    pub user: Option<String>,
+    /// Replaces the working directory.
+    pub directory: Option<String>,
+    /// Whether it has a terminal.
+    pub tty: bool,
+    /// Whether it gets the caller's input.
+    pub stdin: bool,
+    /// What its node needs to know.
+    pub one_off: OneOff,
+}
+
+/// Returns the job that runs a command with the settings of a service. `suffix` makes its name
+/// unique.
+pub fn spec(service: &Service, command: Command, suffix: &str) -> ServiceSpec {
+    let mut task = service.spec.task.clone();
+    task.one_off = Some(command.one_off);
+    task.restart = RestartPolicy {
+        condition: RestartCondition::None.into(),
+        ..RestartPolicy::default()
+    };
+    // It has to run where the data is, even if that node is full.
+    task.resources.reservations = Resources::default();
+    task.placement.rebalance = false;
+    task.placement.at_most_one = false;
+    // Requests for the service must not reach it.
+    task.networks.retain(|attached| attached.network != INGRESS);
+    for attached in &mut task.networks {
+        attached.aliases.clear();
+    }
+
+    let container = &mut task.container;
+    if !command.words.is_empty() || command.entrypoint.is_some() {
+        let words = command.words;
+        container.command = Some(CommandLine { words });
+    }
+    container.entrypoint = command.entrypoint.or(container.entrypoint.take());
+    container.env.extend(command.env);
+    if let Some(user) = command.user {
+        container.user = user;
+    }
+    if let Some(directory) = command.directory {
+        container.dir = directory;
+    }
+    container.tty = command.tty;
+    container.open_stdin = command.stdin;
+    container.healthcheck = Some(HealthCheck {
+        test: vec!["NONE".to_owned()],
+        ..HealthCheck::default()
+    });
+    // Placeholders stand for the first replica of the service, not for this job.
+    for mount in &mut container.mounts {
+        let options = mount.driver_options.values_mut();
+        for text in options.chain([&mut mount.source]) {
+            if let Some(expanded) = data::expand(text, service, 1) {
+                *text = expanded;
+            }
+        }
+    }
+
+    let mut labels = service.spec.labels.clone();
+    labels.retain(|name, _| name == STACK_LABEL);
+    ServiceSpec {
+        name: format!("{}-run-{suffix}", service.spec.name),
+        labels,
+        task,
+        mode: Some(ServiceMode::ReplicatedJob(ReplicatedJob {
+            completions: 1,
+            concurrent: 1,
+        })),
+        endpoint: EndpointSpec {
+            mode: EndpointMode::Dnsrr.into(),
+            ..EndpointSpec::default()
+        },
+        ..ServiceSpec::default()
+    }
+}
+
+/// Creates the task of a command, and removes a command that nobody waits for any more.
+pub(super) fn reconcile<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
+    let Some(&task) = slots.tasks().first() else {
+        draft.add(Task {
+            slot: 1,
+            revision: draft.service.revision,
+            job_iteration: draft.service.job_iteration,
+            desired_state: TaskState::Running.into(),
+            ..Task::default()
+        });
+        return;
+    };
+    if !has_ended(task) {
+        end_with_node(draft, task);
+    }
+    let since_ms = if has_ended(task) {
+        task.meta.updated_ms
+    } else if task.status.state() < TaskState::Assigned {
+        task.meta.created_ms
+    } else {
+        return;
+    };
+    if since_ms + PATIENCE_MS <= draft.now_ms {
+        draft.service.removing = true;
+    } else {
+        draft.recheck_at(since_ms + PATIENCE_MS);
+    }
+}
+
+/// Stops a command whose node is lost or drained, so that its data can go elsewhere.
+fn end_with_node<'a>(draft: &mut Draft<'a, '_>, task: &'a Task) {
+    let view = draft.view;
+    match node_condition(view, &task.node_id) {
+        NodeCondition::Down | NodeCondition::Gone if task.is_wanted() => draft.give_up(task),
+        NodeCondition::Down | NodeCondition::Gone => draft.wait_for_end(task),
+        NodeCondition::Draining if data::ignores_drain(view, &draft.service, task) => {}
+        NodeCondition::Draining | NodeCondition::Leaving => {
+            let reason = format!("node {} is drained", node_name(view, &task.node_id));
+            draft.end(task, TaskState::Shutdown, &reason);
+        }
+        NodeCondition::Active | NodeCondition::Paused => {}
+    }
+}
