@@ -8,9 +8,11 @@ use std::path::Path;
 
 use console::file;
 use engine::Engine;
-use remote::Caller;
+use remote::tree::Listing;
+use remote::{Caller, archive};
 
 use crate::failure::Failure;
+use crate::invocation::Invocation;
 
 /// Lets `write` write an archive to `path`, or to standard output without one or with `-`. A
 /// regular file is replaced only when the archive is complete, and only its owner may read it.
@@ -70,4 +72,26 @@ pub(crate) fn complete_input(
     io::copy(&mut input, &mut copy).map_err(|error| format!("receive the archive: {error}"))?;
     copy.rewind()?;
     Ok(Box::new(copy))
+}
+
+/// Returns a temporary archive of the caller's file or directory, which has this `listing`. `name`
+/// is its name in the archive; if that is empty, the archive has the content of a directory.
+pub(crate) fn pack(
+    source: &Path,
+    listing: &Listing,
+    name: &Path,
+    invocation: &Invocation,
+) -> Result<File, Failure> {
+    let file = tempfile::tempfile()?;
+    match invocation.caller.link() {
+        Some(link) => {
+            let engine = invocation.engine()?;
+            let workspace = engine.build_workspace()?;
+            let copy = workspace.directory().join("copy");
+            link.update(source, listing, &copy)?;
+            archive::write_tree(&copy, listing, name, &file)?;
+        }
+        None => archive::write_tree(source, listing, name, &file)?,
+    }
+    Ok(file)
 }

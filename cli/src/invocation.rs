@@ -63,8 +63,8 @@ pub(crate) struct Global {
         help_heading = "Global options"
     )]
     pub(crate) insecure_registries: Vec<String>,
-    /// Act on this host: USER@HOST[:PORT] or ssh://HOST, or unix:///PATH for the cluster of a daemon
-    /// [env: MINI_HOST=]
+    /// Act on this host: USER@HOST[:PORT] or ssh://HOST, or unix:///PATH for the cluster of a
+    /// daemon [env: MINI_HOST=]
     #[arg(
         short = 'H',
         long,

@@ -80,6 +80,7 @@ fn attack(cluster: &Cluster) -> Running {
         let is_allowed = spec.services.len() == 50;
         let key = if is_allowed { "accepted" } else { "refused" };
         let message = DeployStackRequest {
+            adoption: None,
             spec: Some(spec),
             plan: false,
         }

@@ -4,6 +4,7 @@
 //! `MINI_BENCH_DIVISOR` has made the rows smaller than the limits expect. Goals are only printed.
 
 mod adopt;
+mod applications;
 mod backups;
 mod cluster;
 mod distance;
@@ -33,6 +34,7 @@ fn main() -> ExitCode {
         &volumes::ROWS.map(|row| row.0),
         &backups::ROWS.map(|row| row.0),
         &distance::ROWS.map(|row| row.0),
+        &applications::ROWS.map(|row| row.0),
         &[
             "adopt",
             "hostile-key",
@@ -59,7 +61,13 @@ fn main() -> ExitCode {
     for (name, measure) in network::ROWS {
         report.add(name, measure);
     }
-    for (name, measure) in [&volumes::ROWS[..], &backups::ROWS, &distance::ROWS].concat() {
+    let others = [
+        &volumes::ROWS[..],
+        &backups::ROWS,
+        &distance::ROWS,
+        &applications::ROWS,
+    ];
+    for (name, measure) in others.concat() {
         report.add(name, || row::table(name, measure()));
     }
     report.add("adopt", || row::table("adopt", adopt::rows()));

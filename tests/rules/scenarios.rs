@@ -16,7 +16,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "container, create, start, stop, restart, kill, pause, unpause, rename, update, exec, cp, \
-         compose create, compose start, compose stop, compose restart, compose kill, \
+         compose create, compose start, compose stop, compose kill, \
          compose pause, compose unpause, compose rm, compose scale, compose exec, compose cp, \
          compose watch, network",
         "they act on containers and networks of one host, and `make differential` types them",
@@ -47,6 +47,10 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "cluster upgrade, node add, system install, system start-containers, \
          system stop-containers, adopt",
         "they need machines with systemd: see tests/vm",
+    ),
+    (
+        "compose adopt",
+        "it needs a project on a manager, and the operator's manager runs no containers",
     ),
     (
         "system jobs",

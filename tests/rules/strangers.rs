@@ -63,6 +63,7 @@ fn few_files_know_on_which_side_of_ssh_they_run() {
         "cli/src/archive_file.rs",
         "cli/src/commands/compose/uploads/mod.rs",
         "cli/src/commands/container/cp.rs",
+        "cli/src/commands/stack/files/mod.rs",
         "cli/src/commands/volume/extract.rs",
     ];
     let questions = ["caller.link()", "require_same_machine("];

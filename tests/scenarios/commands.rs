@@ -40,6 +40,13 @@ impl Lab {
             Action::ProjectRun(name, node, file) => {
                 self.compose(name, *node, file, "run --rm -T tool")
             }
+            Action::ProjectRollback(name, node, file) => {
+                self.compose(name, *node, file, "rollback --wait-timeout 10")
+            }
+            Action::StackRun { stack, service } => {
+                self.manage_briefly(&format!("compose -p {stack} run -T {service} true"))
+            }
+            Action::Restart(stack) => self.manage_briefly(&format!("compose -p {stack} restart")),
             Action::Run(node, volume) => {
                 let name = format!("shell{}", self.next_serial());
                 self.state().tidying.push((*node, format!("rm -f {name}")));

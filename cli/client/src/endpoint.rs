@@ -41,7 +41,8 @@ pub struct TlsFiles {
 }
 
 impl Endpoint {
-    /// Parses `unix://PATH`, a path, `ssh://[USER@]HOST[:PORT]`, `USER@HOST[:PORT]` or `tcp://HOST:PORT`.
+    /// Parses `unix://PATH`, a path, `ssh://[USER@]HOST[:PORT]`, `USER@HOST[:PORT]` or
+    /// `tcp://HOST:PORT`.
     pub fn parse(text: &str, tls: Option<&TlsFiles>) -> Result<Self, Error> {
         if let Some(path) = text.strip_prefix("unix://") {
             return Ok(Endpoint::Unix(path.into()));

@@ -1,5 +1,6 @@
 //! Finds the compose files if the command line names none, as Docker Compose does.
 
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use crate::environment::unreadable_file;
@@ -67,6 +68,8 @@ fn open(source: &Source, request: &Request) -> Result<Source, Error> {
     }
     match request.file_system.read_to_string(&full) {
         Ok(text) => Ok(Source::Pipe { name, text }),
+        // Only a command that loads the files fails on a broken link.
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(source.clone()),
         Err(error) => Err(unreadable_file(path, None, error).into_error(&Notes::new(request))),
     }
 }

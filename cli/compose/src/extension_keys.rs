@@ -4,15 +4,13 @@
 use spec::suggest::nearest;
 
 const IN_SERVICE: &str = "in a service, beside `image` or under `deploy`";
+const IN_VOLUME: &str = "in a volume under the top-level `volumes`, or in a bind mount";
 
 /// Each key, and where it belongs.
 const KEYS: [(&str, &str); 18] = [
     ("x-at-most-one", IN_SERVICE),
     ("x-autoscale", IN_SERVICE),
-    (
-        "x-backup",
-        "in a volume under the top-level `volumes`, or in a bind mount",
-    ),
+    ("x-backup", IN_VOLUME),
     ("x-balance-evenly", IN_SERVICE),
     ("x-canary", IN_SERVICE),
     ("x-drain-timeout", IN_SERVICE),
@@ -24,7 +22,7 @@ const KEYS: [(&str, &str); 18] = [
     ("x-mode", "in an item of `ports`"),
     ("x-prefer-local", IN_SERVICE),
     ("x-rebalance", IN_SERVICE),
-    ("x-replicate", "in a volume under the top-level `volumes`"),
+    ("x-replicate", IN_VOLUME),
     ("x-schedule", IN_SERVICE),
     ("x-snapshot", "in a service, beside `image`"),
     ("x-stateless", IN_SERVICE),

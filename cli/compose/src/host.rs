@@ -19,8 +19,12 @@ use spec::size::ByteSize;
 use spec::subnet::Subnet;
 use spec::volume::VolumeSpec;
 
-/// The services of compose files, and what they use.
-#[derive(Clone, Debug, Default)]
+use crate::encoded;
+
+/// The services of compose files, and what they use. Its serialized form has all that is needed to
+/// run them, also the content of secrets, but not how their images are built.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Project {
     /// The prefix of the names of its containers, networks and volumes.
     pub name: String,
@@ -40,8 +44,10 @@ pub struct Project {
     pub volumes: Vec<Volume>,
     /// The secrets that services use, except external ones. Their names end with a digest of the
     /// content.
+    #[serde(with = "encoded::list")]
     pub secrets: Vec<SecretSpec>,
     /// The configs that services use, likewise.
+    #[serde(with = "encoded::list")]
     pub configs: Vec<ConfigSpec>,
     /// Whether it also has, creates and removes the networks and volumes that no service uses.
     pub all_resources: bool,
@@ -110,18 +116,21 @@ pub fn built_image(project: &str, service: &str) -> String {
 }
 
 /// A service of a project.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Service {
     /// Its name in the files.
     pub name: String,
     /// What it has in common with a service of a cluster.
+    #[serde(with = "encoded::one")]
     pub spec: ServiceSpec,
     /// The settings that only apply on one host.
     pub host: HostOptions,
 }
 
 /// The settings of a service that a cluster doesn't have, or has in another form.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct HostOptions {
     /// The name of its only container.
     pub container_name: Option<String>,
@@ -169,6 +178,7 @@ pub struct HostOptions {
     /// Whether `up` leaves out its output (`attach: false`).
     pub is_detached: bool,
     /// How its image is built.
+    #[serde(skip)]
     pub build: Option<Build>,
     /// Commands that run in containers of their own before the service starts.
     pub pre_start: Vec<Hook>,
@@ -177,6 +187,7 @@ pub struct HostOptions {
     /// Commands that run before a container is stopped.
     pub pre_stop: Vec<Hook>,
     /// What `compose watch` does when files change.
+    #[serde(skip)]
     pub watch: Vec<WatchRule>,
 }
 
@@ -216,7 +227,7 @@ pub struct Hook {
 }
 
 /// A container that shares a namespace or its volumes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Owner {
     /// The first container of this service of the project.
     Service(String),
@@ -236,7 +247,8 @@ impl Owner {
 }
 
 /// A network of a project.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Network {
     /// Its key in the files.
     pub key: String,
@@ -259,7 +271,8 @@ pub struct Network {
 }
 
 /// A named volume of a project.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Volume {
     /// Its key in the files.
     pub key: String,
@@ -270,6 +283,7 @@ pub struct Volume {
     /// Its labels and options.
     pub spec: VolumeSpec,
     /// The backup policy of the volume. Its secret is among those of the project.
+    #[serde(with = "encoded::optional")]
     pub backup: Option<model::volume::BackupPolicy>,
 }
 

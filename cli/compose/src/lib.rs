@@ -12,6 +12,7 @@ mod convert;
 mod discover;
 mod document;
 mod dotenv;
+mod encoded;
 mod environment;
 mod error;
 mod extends;

@@ -36,7 +36,8 @@ pub(crate) fn read(text: &str, file: FileId) -> Result<Vec<Node>> {
             event => documents.push(reader.node(event, span, 0)?.node),
         }
     }
-    // A fragment has done its job once it is copied, so any name will do, also that of an extension.
+    // A fragment has done its job once it is copied, so any name will do, also that of an
+    // extension.
     for document in documents.iter_mut().filter_map(Node::as_map_mut) {
         document.0.retain(|(key, value)| {
             !(key.text.starts_with("x-") && contains_any(value, &reader.repeated))

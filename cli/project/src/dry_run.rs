@@ -13,13 +13,19 @@ use crate::up::{Recreate, UpOptions, of_service};
 use crate::{desired, labels, resources};
 
 impl Runner<'_> {
-    /// Reports what [`Runner::up`] would do with the images that this host has now.
+    /// Reports what [`Runner::up`] would do with the images that this host has now. Returns whether
+    /// it would change anything.
     pub fn dry_up(
         &self,
         project: &Project,
         services: &[&Service],
         options: &UpOptions,
-    ) -> Result<()> {
+    ) -> Result<bool> {
+        let mut has_changes = false;
+        let mut change = |kind: &str, name: &str, text: &str| {
+            has_changes = true;
+            self.tell(kind, name, text);
+        };
         self.check(project, services, options)?;
         self.outdated_writers(project, services, options)?;
         let networks = self.engine.networks().list()?;
@@ -36,21 +42,29 @@ impl Runner<'_> {
             if external {
                 return Err(resources::missing(&kind.to_lowercase(), name));
             }
-            self.tell(kind, name, "Would be created");
+            change(kind, name, "Would be created");
         }
         for orphan in self.orphans(project, &self.containers()?, options.remove_orphans) {
-            self.tell("Container", orphan.name(), "Would be removed");
+            change("Container", orphan.name(), "Would be removed");
         }
         for (network, _) in self.changed_networks(project, services, options)? {
             let text = "Would be created again, and its containers restarted";
-            self.tell("Network", &network.name, text);
+            change("Network", &network.name, text);
         }
-        services
-            .iter()
-            .try_for_each(|service| self.dry_service(project, service, options))
+        for service in services {
+            self.dry_service(project, service, options, &mut change)?;
+        }
+        Ok(has_changes)
     }
 
-    fn dry_service(&self, project: &Project, service: &Service, options: &UpOptions) -> Result<()> {
+    /// Calls `change` with the kind and the name of each object that would change, and how.
+    fn dry_service(
+        &self,
+        project: &Project,
+        service: &Service,
+        options: &UpOptions,
+        change: &mut impl FnMut(&str, &str, &str),
+    ) -> Result<()> {
         let all = self.replicas(&[])?;
         let directory = self.directory();
         let template =
@@ -77,14 +91,17 @@ impl Runner<'_> {
             let text = match labels::number(container) {
                 number if !numbers.contains(&number) => "Would be removed",
                 number if outdated[&number] => "Would be replaced",
-                _ if is_active(container) || options.no_start => "Up to date",
+                _ if is_active(container) || options.no_start => {
+                    self.tell("Container", container.name(), "Up to date");
+                    continue;
+                }
                 _ => "Would be started",
             };
-            self.tell("Container", container.name(), text);
+            change("Container", container.name(), text);
         }
         for number in numbers.iter().filter(|one| !outdated.contains_key(one)) {
             let name = desired::container_name(project, service, *number);
-            self.tell("Container", &name, "Would be created");
+            change("Container", &name, "Would be created");
         }
         Ok(())
     }

@@ -1,9 +1,9 @@
 #![forbid(unsafe_code)]
 //! Runs the services of compose files as containers of one host, without a daemon.
 //!
-//! A project has no record of its own. Its containers, networks and volumes have Docker Compose's
-//! names and labels, and they are all its state. So a command that is killed leaves nothing that
-//! the next one can't read.
+//! The containers, networks and volumes of a project have Docker Compose's names and labels, and
+//! they are all its state. So a command that is killed leaves nothing that the next one can't read.
+//! Only a rollback needs more: the `history` of its deployments.
 //!
 //! Pure functions decide: what a command acts on (`scope`), what a container should be (`desired`),
 //! the next step for one replica (`step`), and whether something is ready (`readiness`). A
@@ -15,7 +15,9 @@ mod desired;
 mod dry_run;
 mod error;
 mod handover;
+mod history;
 mod hooks;
+mod inherit;
 pub mod labels;
 mod lifecycle;
 mod networks;
@@ -34,7 +36,8 @@ mod writers;
 
 pub use desired::{build_order, replicas, select};
 pub use error::{Error, Result};
-pub use lifecycle::DownOptions;
+pub use history::{Deployment, Rollback, Version, Versions, images_in_history};
+pub use lifecycle::{DownOptions, is_on, own_volumes};
 pub use runner::{Event, Runner, is_active};
 pub use scope::{RemoveImages, Selection, Verb};
 pub use up::{Recreate, UpOptions};

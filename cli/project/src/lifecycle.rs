@@ -63,6 +63,7 @@ impl Runner<'_> {
         self.remove_all(&orphans, false)?;
         self.remove_all(&own, options.volumes)?;
         self.remove_unused_files()?;
+        self.forget_history_if_gone()?;
         self.remove_networks(&scope, &options.external)?;
         if options.volumes {
             self.remove_volumes(&scope, &options.external)?;
@@ -335,7 +336,7 @@ impl Runner<'_> {
 }
 
 /// Whether a container is on a network, or will be at its next start.
-pub(crate) fn is_on(container: &Container, network: &str) -> bool {
+pub fn is_on(container: &Container, network: &str) -> bool {
     let mut attached = container.record.spec.networks.iter();
     attached.any(|attach| matches!(attach, NetworkAttach::Network(on) if on.network == network))
 }
@@ -374,7 +375,7 @@ pub(crate) fn waves<'c>(graph: &Graph, containers: &'c [Container]) -> Vec<Vec<&
 
 /// The anonymous volumes that were created for a container or its predecessors. Volumes that it
 /// mounts by name are left out.
-pub(crate) fn own_volumes(container: &Container) -> impl Iterator<Item = &str> {
+pub fn own_volumes(container: &Container) -> impl Iterator<Item = &str> {
     let created = container
         .record
         .mounts

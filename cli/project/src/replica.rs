@@ -1,16 +1,16 @@
 //! Carries out the steps for one replica of a service.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use engine::{Container, MountKind, NAME_TTL_SECONDS, RunSpec};
 use spec::mount::{MountSource, MountSpec};
 use spec::port::Protocol;
-use spec::volume::VolumeSpec;
 
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
+use crate::inherit::{Inherited, same_volume};
 use crate::labels;
 use crate::pre_start::PreStart;
 use crate::readiness::{self, Expectation, Verdict};
@@ -43,6 +43,8 @@ pub(crate) struct Rules<'a> {
     pub(crate) pre_start: PreStart,
     pub(crate) start: bool,
     pub(crate) keeps_anonymous_volumes: bool,
+    /// The anonymous volumes that a rollback gives back, by the number of the replica.
+    pub(crate) earlier_volumes: Option<&'a BTreeMap<u64, Vec<Inherited>>>,
     /// Seconds between the stop signal and SIGKILL; `None` for those of the container.
     pub(crate) stop_timeout: Option<i64>,
 }
@@ -53,6 +55,8 @@ pub(crate) struct Replica<'a> {
     rules: &'a Rules<'a>,
     spec: RunSpec,
     name: String,
+    /// The anonymous volumes that a rollback gives back to it.
+    earlier_volumes: Vec<Inherited>,
     /// Its containers, the oldest first.
     containers: Vec<Container>,
     /// Whether this command has started it. A container that exits at once is not started twice.
@@ -77,9 +81,11 @@ impl<'a> Replica<'a> {
         {
             std::mem::swap(first, second);
         }
+        let earlier = rules.earlier_volumes.and_then(|all| all.get(&number));
         Ok(Replica {
             runner,
             rules,
+            earlier_volumes: earlier.cloned().unwrap_or_default(),
             name: spec.name.clone().unwrap_or_default(),
             spec,
             containers,
@@ -184,8 +190,12 @@ impl<'a> Replica<'a> {
         let id = first.as_deref().unwrap_or_default();
         match step {
             Step::Create => {
+                let mut spec = self.spec.clone();
+                if !self.earlier_volumes.is_empty() {
+                    self.runner.inherit(&mut spec, self.earlier_volumes.clone());
+                }
                 self.containers
-                    .push(sites::create(engine, self.runner.name, &self.spec)?);
+                    .push(sites::create(engine, self.runner.name, &spec)?);
                 self.tell("Created");
             }
             Step::CreateSuccessor { on_standby } => self.create_successor(on_standby)?,
@@ -246,15 +256,7 @@ impl<'a> Replica<'a> {
             labels::REPLACES_ACTIVE.to_owned(),
             is_active(old).to_string(),
         );
-        let (mut names, inherited): (Vec<_>, Vec<_>) =
-            self.inherited_volumes(old).into_iter().unzip();
-        names.retain(|name| self.runner.is_anonymous(name));
-        labels.insert(labels::INHERITED.to_owned(), names.join(","));
-        for inherited in inherited {
-            let mounts = &mut spec.container.mounts;
-            mounts.retain(|mount| mount.target != inherited.target);
-            mounts.push(inherited);
-        }
+        self.runner.inherit(&mut spec, self.inherited_volumes(old));
         let new = sites::create(self.runner.engine, self.runner.name, &spec)?;
         self.runner
             .engine
@@ -305,11 +307,12 @@ impl<'a> Replica<'a> {
     }
 
     /// The volumes of the old container for whose paths the new one would get empty anonymous ones.
-    fn inherited_volumes(&self, old: &Container) -> Vec<(String, MountSpec)> {
+    /// In a rollback, those that the replica had then come first.
+    fn inherited_volumes(&self, old: &Container) -> Vec<Inherited> {
         if !self.rules.keeps_anonymous_volumes {
             return Vec::new();
         }
-        let inherited = |(name, mount): (String, MountSpec)| {
+        let inherited = |(name, mount): Inherited| {
             let mut wanted = self.spec.container.mounts.iter();
             let Some(wanted) = wanted.find(|wanted| wanted.target == mount.target) else {
                 return self
@@ -323,7 +326,13 @@ impl<'a> Replica<'a> {
                 .then_some((name, MountSpec { read_only, ..mount }))
         };
         let volumes = old.record.mounts.iter().filter_map(same_volume);
-        volumes.filter_map(inherited).collect()
+        let mut all = self.earlier_volumes.clone();
+        for (name, mount) in volumes.filter_map(inherited) {
+            if all.iter().all(|(_, known)| known.target != mount.target) {
+                all.push((name, mount));
+            }
+        }
+        all
     }
 
     fn switch(&mut self) -> Result<()> {
@@ -577,24 +586,4 @@ impl<'a> Replica<'a> {
     fn tell(&self, text: &str) {
         self.runner.tell("Container", &self.name, text);
     }
-}
-
-/// Returns the name of a mount's volume, and how another container mounts it in the same way.
-/// Returns `None` for other mounts.
-fn same_volume(mount: &engine::Mount) -> Option<(String, MountSpec)> {
-    let MountKind::Volume { name, .. } = &mount.kind else {
-        return None;
-    };
-    let spec = MountSpec {
-        source: MountSource::Volume {
-            name: Some(name.clone()),
-            nocopy: false,
-            made: VolumeSpec::default(),
-        },
-        target: mount.target.clone(),
-        read_only: mount.read_only,
-        propagation: None,
-        subpath: mount.subpath.clone(),
-    };
-    Some((name.clone(), spec))
 }

@@ -17,6 +17,7 @@ use sys::parallel::in_parallel;
 
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
+use crate::history::Versions;
 use crate::pre_start::PreStart;
 use crate::readiness;
 use crate::replica::{Replica, Rules};
@@ -26,6 +27,8 @@ use crate::{labels, scope, site};
 /// Options of [`Runner::up`].
 #[derive(Clone, Debug, Default)]
 pub struct UpOptions {
+    /// The command, as the history shows it; `None` if this is not recorded as a deployment.
+    pub reason: Option<String>,
     /// Numbers of replicas that replace those in the files, by service.
     pub scale: BTreeMap<String, u64>,
     /// Leave the other services as many replicas as they have, if they have any.
@@ -38,6 +41,8 @@ pub struct UpOptions {
     pub no_start: bool,
     /// Give new containers empty anonymous volumes, not those of their predecessors.
     pub renew_anonymous_volumes: bool,
+    /// The versions that a rollback returns to. New containers get their anonymous volumes.
+    pub earlier: Versions,
     /// Remove the containers of services that are not in the files.
     pub remove_orphans: bool,
     /// Return only when all containers are healthy, run without a health check, or have exited
@@ -89,6 +94,10 @@ impl Runner<'_> {
         };
         let mut results = in_parallel(services, |service| run.service(service));
         results.push(self.remove_unused_files());
+        let recorded = options.reason.as_ref().and_then(|reason| {
+            let error = results.iter().find_map(|result| result.as_ref().err());
+            self.warn_if_unrecorded(self.record(project, services, reason, error))?
+        });
         drop(lock);
         for service in services {
             if let Some(container) = run.containers_of(&service.name).first() {
@@ -103,6 +112,10 @@ impl Runner<'_> {
                     options.wait_timeout,
                 )
             });
+            let error = results.iter().find_map(|result| result.as_ref().err());
+            if let (Some(deployment), Some(error)) = (recorded, error) {
+                self.warn_if_unrecorded(self.record_failure(deployment, error));
+            }
         }
         let errors: Vec<Error> = results.into_iter().filter_map(Result::err).collect();
         if errors.is_empty() {
@@ -111,6 +124,15 @@ impl Runner<'_> {
         } else {
             Err(errors)
         }
+    }
+
+    /// The containers are as they are, whether the history says so or not.
+    fn warn_if_unrecorded<T>(&self, recorded: Result<T>) -> Option<T> {
+        let warn = |error: &Error| {
+            let why = sys::error::chain(error);
+            self.warn(&format!("the history lacks this deployment: {why}"));
+        };
+        recorded.inspect_err(warn).ok()
     }
 
     /// Checks the request, deals with orphans, and creates networks, volumes and files. Returns the
@@ -123,6 +145,7 @@ impl Runner<'_> {
     ) -> Result<Vec<Container>> {
         self.check(project, services, options)?;
         let outdated = self.outdated_writers(project, services, options)?;
+        self.forget_history_if_gone()?;
         // This comes first, so that nothing is removed if an external volume is missing.
         self.prepare(project, services)?;
         let existing = self.containers()?;
@@ -366,6 +389,7 @@ impl Run<'_> {
             }
             Ok(())
         };
+        let earlier = options.earlier.get(&service.name);
         let rules = Rules {
             template,
             image_volumes,
@@ -375,6 +399,7 @@ impl Run<'_> {
             pre_start: PreStart::default(),
             start: !options.no_start,
             keeps_anonymous_volumes: !options.renew_anonymous_volumes,
+            earlier_volumes: earlier.map(|version| &version.anonymous_volumes),
             stop_timeout: options.stop_timeout,
         };
         let keeps_scale = options.keep_other_scales && !options.scale.contains_key(&service.name);

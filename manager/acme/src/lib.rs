@@ -14,6 +14,7 @@
 mod client;
 mod dns;
 mod error;
+mod inherit;
 mod keys;
 mod maintain;
 mod order;
@@ -24,7 +25,7 @@ mod store;
 mod summary;
 
 pub use error::Error;
+pub use inherit::Inherited;
 pub use maintain::maintain;
-
 pub use store::{State, Store};
 pub use summary::{certificate_secrets, check_secrets, of_secret};

@@ -90,7 +90,12 @@ mod tests {
 
     fn encoded(spec: StackSpec) -> Vec<u8> {
         let spec = Some(spec);
-        DeployStackRequest { spec, plan: true }.encode_to_vec()
+        let request = DeployStackRequest {
+            spec,
+            plan: true,
+            adoption: None,
+        };
+        request.encode_to_vec()
     }
 
     fn services(count: usize, mounts: usize) -> Vec<u8> {

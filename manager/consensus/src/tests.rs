@@ -284,7 +284,11 @@ async fn a_group_elects_replicates_hands_over_and_catches_up_by_snapshot() {
             .all(|node| node.status().leadership.leader == Some(2))
     })
     .await;
-    second.propose("after".into()).await.expect("decided");
+    // A new leader takes no proposal until a majority has answered it.
+    while let Err(error) = second.propose("after".into()).await {
+        assert!(matches!(error, ProposeError::NotLeader(None)), "{error:?}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
     until("all have it", || {
         [&seen_first, &seen_second, &seen_third]
             .iter()

@@ -59,21 +59,21 @@ pub use node::{
     NodeSpec, NodeState, NodeStatus, Platform, Resources,
 };
 pub use periodic::PeriodicJob;
-pub use port::HostIpError;
+pub use port::{HostIpError, PortProtocol, PortSpec, PublishMode};
 pub use reason::{Reason, ReasonKind};
 pub use retention::DiskRetention;
 pub use rollout::{Rollout, RolloutState};
 pub use secret::{Secret, SecretSpec};
 pub use service::{
     Autoscale, Autoscaled, Canary, Dependency, DependencyCondition, EndpointMode, EndpointSpec,
-    FailureAction, GateSpec, Global, GlobalJob, NetworkAttachment, OneOff, Placement, PortProtocol,
-    PortSpec, PublishMode, Replicated, ReplicatedJob, ResourceSpec, RestartCondition,
-    RestartPolicy, Revision, Service, ServiceAllocation, ServiceMode, ServiceSpec,
-    SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder, VirtualAddress,
+    FailureAction, GateSpec, Global, GlobalJob, NetworkAttachment, OneOff, Placement, Replicated,
+    ReplicatedJob, ResourceSpec, RestartCondition, RestartPolicy, Revision, Service,
+    ServiceAllocation, ServiceMode, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig,
+    UpdateOrder, VirtualAddress,
 };
-pub use site::{AcmeSettings, CertificateSummary, SiteCertificate};
+pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
 pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec};
-pub use storage::NodeStorage;
+pub use storage::{NodeStorage, ProjectSite};
 pub use task::{Cause, Health, Task, TaskAddress, TaskState, TaskStatus};
 pub use volume::{
     BackupAccess, BackupConsent, BackupResult, OperationKind, OperationPhase, StepReport,

@@ -2,7 +2,53 @@
 
 use spec::port::{self, PublishedPorts};
 
-use crate::{PortProtocol, PortSpec, PublishMode};
+/// A published port.
+#[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Message)]
+pub struct PortSpec {
+    /// A name for people.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// The protocol of the port.
+    #[prost(enumeration = "PortProtocol", tag = "2")]
+    pub protocol: i32,
+    /// Port of the container.
+    #[prost(uint32, tag = "3")]
+    pub target: u32,
+    /// Port of the nodes; 0 for one that the managers choose.
+    #[prost(uint32, tag = "4")]
+    pub published: u32,
+    /// Whether the port is published on every node, or where the task is.
+    #[prost(enumeration = "PublishMode", tag = "5")]
+    pub mode: i32,
+    /// The only address of the nodes on which the port is published; empty for all. With mode
+    /// `ingress` it must be a loopback address, and each node only answers itself.
+    #[prost(string, tag = "6")]
+    pub host_ip: String,
+}
+
+/// Protocol of a port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum PortProtocol {
+    /// TCP.
+    Tcp = 0,
+    /// UDP.
+    Udp = 1,
+    /// SCTP.
+    Sctp = 2,
+}
+
+/// Where a port is published.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum PublishMode {
+    /// The port is published on every node.
+    Ingress = 0,
+    /// The port is published on the node of each task.
+    Host = 1,
+    /// The port is published on every node, by a proxy that understands HTTP.
+    Http = 2,
+}
 
 /// An address that a port can't be published on.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -24,6 +24,7 @@ pub(crate) async fn rows() -> Vec<Row> {
     for number in 0..FIRST + STACKS.get() {
         let name = format!("g{number}");
         let asked = DeployStackRequest {
+            adoption: None,
             spec: Some(gated(&name)),
             plan: false,
         };

@@ -122,7 +122,7 @@ fn projects_share_an_ingress_that_returns_after_kills_and_reboots() {
 
     let kill = |socket: &str| {
         host.script(&format!(
-            r"kill -9 $(ss -Hxlp | sed -n '/sites.{socket}/s/.*pid=\([0-9]*\).*/\1/p')"
+            r"kill -9 $(ss -Hxlp | sed -n '/{socket}.sock/s/.*pid=\([0-9]*\).*/\1/p')"
         ))
         .ok()
     };

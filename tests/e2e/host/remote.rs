@@ -151,7 +151,8 @@ END
         echo B >web.conf; rm ../shared/c; echo C >../shared/new; minictl up -d; prints 'a B C d e f orders' shown
         echo A >app/code; minictl up -d --build; prints 'A B C d e f orders' shown
 
-        [ $(ls $SERVER_DATA/uploads/shop/versions | wc -l) = 2 ]
+        minictl compose rollback --to 1; prints 'a b c d e f orders' shown
+        minictl compose rollback; prints 'A B C d e f orders' shown
         echo other >web.conf; prints other minictl compose run --rm web cat /web.conf; echo B >web.conf
         minictl compose restart; prints 'A B C d e f orders' shown; prints shop-web-1 minictl why
 

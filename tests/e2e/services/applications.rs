@@ -7,7 +7,7 @@ use tests::images::repository;
 use tests::sshd::SshLab;
 use tests::{Cluster, Running, wait};
 
-use crate::services::kit::{address, cluster};
+use crate::services::kit::{address, cluster, wait_for_copy};
 
 /// `web` runs on the worker, and `db` has its data there.
 const SHOP: &str = "
@@ -32,8 +32,8 @@ services:
 secrets: {password: {content: swordfish}}
 ";
 
-/// Writes the project, and returns the command that runs a script in its folder.
-fn shop_script(cluster: &Cluster, script: &str) -> String {
+/// Writes the project unless its folder exists, and returns the command that runs a script there.
+pub(super) fn shop_script(cluster: &Cluster, script: &str) -> String {
     let host = cluster.host();
     if !host.path("shop").exists() {
         host.write_file("shop/compose.yaml", SHOP);
@@ -47,6 +47,7 @@ fn shop_script(cluster: &Cluster, script: &str) -> String {
     let script = format!(
         ". {checks:?}; cd {:?}; set -x
         code() {{ local status=0; \"${{@:2}}\" || status=$?; [ $status = $1 ]; }}
+        with_stderr() {{ \"$@\" 2>&1; }}
         {script}",
         host.path("shop")
     );
@@ -56,7 +57,7 @@ fn shop_script(cluster: &Cluster, script: &str) -> String {
 
 /// Runs a script in the folder of the project, on a node.
 #[track_caller]
-fn in_shop(cluster: &Cluster, node: &str, script: &str) {
+pub(super) fn in_shop(cluster: &Cluster, node: &str, script: &str) {
     let mut command = cluster.command(node, "sh");
     command.args(["-ec", &shop_script(cluster, script)]);
     Running::start(command).wait_for(wait::timeout() * 4).ok();
@@ -105,6 +106,9 @@ const EVERY_DAY: &str = r#"
     minictl compose exec web test ! -e /copy
     echo second >html/index.html; minictl up -d
     prints second minictl compose exec web cat /srv/index.html
+    prints 'nothing would change' minictl compose plan
+    minictl compose rollback; prints first minictl compose exec web cat /srv/index.html
+    prints 'rollback to 1' minictl compose history; code 2 minictl compose plan
     minictl down
     prints 'NAME' minictl service ls; [ -z "$(minictl service ls -q)" ]"#;
 
@@ -175,6 +179,94 @@ fn files_are_versioned_and_data_is_sent_only_once() {
         refuses 'the data of ./data' minictl up -d -f renamed.yaml
         minictl up -d; prints row on db cat /data/rows; prints cache=1 on db cat /etc/db.conf
         minictl down"#,
+    );
+}
+
+#[test]
+fn the_data_of_a_bind_mount_is_replicated_and_outlasts_down_with_volumes() {
+    let Some(cluster) = cluster(1, 1) else {
+        return;
+    };
+    let file = format!(
+        "services:
+  db:
+    image: {BUSYBOX}
+    init: true
+    command: sleep 9999
+    volumes:
+      - {{type: bind, source: ./data, target: /data, x-replicate: {{every: 1s}}}}
+      - named:/named
+      - /anonymous
+    deploy: {{update_config: {{monitor: 100ms}}}}
+volumes: {{named: {{x-replicate: {{every: 1s}}}}}}"
+    );
+    cluster.host().write_file("shop/compose.yaml", file);
+    in_shop(&cluster, "node1", "minictl up -d");
+    wait_for_copy(&cluster, "shop_files.data");
+    wait_for_copy(&cluster, "shop_named");
+    in_shop(
+        &cluster,
+        "node1",
+        r#"
+        left() { [ "$(minictl volume ls --cluster --format '{{.Name}}' | xargs)" = "$1" ]; }
+        eventually prints shop_db.1.anonymous minictl volume ls --cluster
+        minictl compose --dry-run down -v; prints shop minictl stack ls
+        minictl down -v; eventually left shop_files.data
+
+        minictl up -d; eventually prints shop_db.1.anonymous minictl volume ls --cluster
+        minictl down; minictl down -v; eventually left shop_files.data"#,
+    );
+}
+
+#[test]
+fn a_container_sees_the_same_in_a_project_and_in_a_stack() {
+    let Some(cluster) = cluster(1, 0) else {
+        return;
+    };
+    let file = format!(
+        "services:
+  web:
+    image: {BUSYBOX}
+    command: sleep 9999
+    init: true
+    environment: {{A: b}}
+    working_dir: /tmp
+    user: '7:8'
+    group_add: ['9']
+    hostname: web
+    domainname: example.org
+    read_only: true
+    tmpfs: ['/scratch:size=1m']
+    volumes: ['./app.conf:/etc/app.conf:ro']
+    networks: {{default: {{aliases: [www]}}}}
+    secrets: [{{source: key, mode: 0440, uid: '7'}}]
+    configs: [{{source: settings, target: /etc/settings}}]
+    cap_drop: [CHOWN]
+    cap_add: [NET_ADMIN]
+    security_opt: [no-new-privileges]
+    sysctls: {{net.core.somaxconn: 99}}
+    ulimits: {{nofile: 99}}
+    shm_size: 2m
+    oom_score_adj: 7
+    dns_search: example.org
+    extra_hosts: ['other:192.0.2.1']
+    deploy: {{update_config: {{monitor: 100ms}}}}
+secrets: {{key: {{content: swordfish}}}}
+configs: {{settings: {{content: verbose}}}}"
+    );
+    cluster.host().write_file("shop/compose.yaml", file);
+    cluster.host().write_file("shop/app.conf", "workers=1");
+    in_shop(
+        &cluster,
+        "node1",
+        r#"
+        look='echo $A; pwd; id; hostname; ulimit -n; cat /etc/app.conf /etc/settings /run/secrets/key /proc/1/oom_score_adj
+            cat /proc/sys/kernel/domainname /proc/sys/net/core/somaxconn; stat -c "%u %a" /run/secrets/key /etc/settings
+            grep -E "^(Cap|NoNewPrivs|Seccomp:)" /proc/1/status; df -k /scratch /dev/shm | awk "{print \$2, \$6}"
+            grep search /etc/resolv.conf; grep other /etc/hosts; nslookup -type=a www. >/dev/null && echo www; touch /new 2>&1'
+        minictl up -d --local; minictl compose exec web sh -c "$look; echo end" >../project; minictl down
+        minictl up -d; minictl compose exec web sh -c "$look; echo end" >../stack; prints shop minictl stack ls
+        diff ../project ../stack; grep swordfish ../stack"#,
     );
 }
 
@@ -314,7 +406,7 @@ fn the_table_has_all_that_a_stack_refuses() {
     let verbs = verbs.filter(|line| !line.starts_with("   "));
     for verb in verbs.filter_map(|line| line.split_whitespace().next()) {
         let arguments = match verb {
-            "help" | "down" | "restart" | "pull" | "push" => continue,
+            "help" | "down" | "restart" | "rollback" | "pull" | "push" => continue,
             "up" => "-d",
             "stats" => "--no-stream",
             "exec" | "run" => "web true",

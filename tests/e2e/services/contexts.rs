@@ -13,7 +13,7 @@ fn commands_for_another_host_see_its_cluster_and_nothing_of_this_host() {
     let minictl = program("minictl");
     // Both ends have one home, so the server's current context is another host too.
     let ssh = format!(
-        "#!/bin/sh\nfor line; do :; done\nexec {minictl} lab exec --name {} node1 -- env -u MINI_HOST {minictl} ${{line#minictl}}\n",
+        "#!/bin/sh\nfor line; do :; done\nexec {minictl} lab exec --name {} node1 -- env -u MINI_HOST PATH=\"$(dirname {minictl}):$PATH\" sh -c \"$line\"\n",
         cluster.lab_name()
     );
     laptop.write_file("home/ssh", ssh);

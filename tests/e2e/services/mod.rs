@@ -13,6 +13,7 @@ mod docker_api;
 mod events;
 mod examples;
 mod files;
+mod growing;
 mod jobs;
 mod keys;
 mod kit;

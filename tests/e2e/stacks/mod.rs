@@ -7,6 +7,7 @@
 mod conditions;
 mod faults;
 mod gates;
+mod guides;
 mod life;
 mod results;
 mod secrets;

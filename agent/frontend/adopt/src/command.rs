@@ -11,11 +11,11 @@ use sys::lock::Lock;
 
 use crate::error::{Error, Result, fail};
 use crate::host::Host;
-use crate::journal::{self, Journal, Phase};
 use crate::mover::{Context, Mover, Options};
 use crate::plan::{Plan, check_room, list};
 use crate::say;
 use crate::swarm::{self, Swarm};
+use engine::journal::{self, Journal, Phase};
 
 /// Runs the program `mini-adopt`. Its only argument is the options of `minictl adopt`, as JSON.
 pub fn main() -> ExitCode {
@@ -249,10 +249,10 @@ fn undo<M: Mover>(mover: &M, journal: &mut Journal<M::Group>) -> Result<()> {
     if let Err(error) = journal.save()
         && journal.phase >= Phase::Starting
     {
-        return Err(error);
+        return Err(error.into());
     }
     mover.undo(journal)?;
-    journal.remove()
+    Ok(journal.remove()?)
 }
 
 /// Says whether Docker's side has come up after an undo. The journal is gone by now, so a container

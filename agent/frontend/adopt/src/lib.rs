@@ -24,7 +24,6 @@ mod docker;
 mod error;
 mod files;
 mod host;
-mod journal;
 mod json;
 mod mover;
 mod object;

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::docker::Docker;
 use crate::error::{Result, fail};
-use crate::journal::Journal;
 use crate::plan::{DockerPaths, Loss, Plan};
+use engine::journal::Journal;
 
 /// Everything must stay ready for this long before a move counts as successful.
 pub(crate) const SETTLING: Duration = Duration::from_secs(3);

@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
-use engine::{Container, Engine, MountKind};
+use engine::{Container, Engine, MountKind, changed_since};
 use jiff::Timestamp;
 use mirror::{Mirror, Pass};
 use rustix::fs::syncfs;
@@ -292,38 +291,4 @@ pub(crate) fn describe_kept(volume: &engine::Volume, time: Timestamp) -> Result<
         "Docker mounts the same files".to_owned()
     };
     Ok(format!("mini keeps its volume {}; {written}", volume.name))
-}
-
-/// Lists what has changed in a tree, and how large these files are.
-struct Changes {
-    paths: Vec<String>,
-    bytes: u64,
-}
-
-/// Finds what has changed in a tree since a time. A removal shows as a change of its directory.
-fn changed_since(root: &Path, since: Timestamp) -> Result<Changes> {
-    let mut paths = Vec::new();
-    let mut bytes = 0;
-    let mut left = vec![PathBuf::new()];
-    while let Some(path) = left.pop() {
-        let full = root.join(&path);
-        let mut visit = || -> io::Result<()> {
-            let status = full.symlink_metadata()?;
-            if (status.ctime(), status.ctime_nsec())
-                > (since.as_second(), since.subsec_nanosecond().into())
-            {
-                paths.push(format!("/{}", path.display()));
-                bytes += status.blocks() * 512;
-            }
-            if status.is_dir() {
-                for entry in fs::read_dir(&full)? {
-                    left.push(path.join(entry?.file_name()));
-                }
-            }
-            Ok(())
-        };
-        if_there(visit()).map_err(Error::io("read", full.display()))?;
-    }
-    paths.sort();
-    Ok(Changes { paths, bytes })
 }

@@ -76,13 +76,7 @@ pub fn show(network: &Network, part: Option<&Value>) -> Value {
     if spec.encrypted {
         options.insert(ENCRYPTED.to_owned(), String::new());
     }
-    // Each node is the gateway of its own containers.
-    let mut ranges = ranges(network);
-    let gateway = part.map(|part| &part["IPAM"]["Config"][0]["Gateway"]);
-    if let (Some(range), Some(gateway @ Value::String(_))) = (ranges.get_mut(0), gateway) {
-        range["Gateway"] = gateway.clone();
-    }
-    json!({
+    let mut shown = json!({
         "Name": spec.name,
         "Id": network.id,
         "Created": time(network.meta.created_ms),
@@ -90,7 +84,7 @@ pub fn show(network: &Network, part: Option<&Value>) -> Value {
         "Driver": "overlay",
         "EnableIPv4": true,
         "EnableIPv6": spec.ipv6,
-        "IPAM": { "Driver": "default", "Options": null, "Config": ranges },
+        "IPAM": { "Driver": "default", "Options": null, "Config": ranges(network) },
         "Internal": spec.internal,
         "Attachable": spec.attachable,
         "Ingress": spec.name == INGRESS,
@@ -99,7 +93,21 @@ pub fn show(network: &Network, part: Option<&Value>) -> Value {
         "Containers": part.map_or(json!({}), |part| part["Containers"].clone()),
         "Options": options,
         "Labels": spec.labels,
-    })
+    });
+    if let Some(part) = part {
+        add_gateway(&mut shown, part);
+    }
+    shown
+}
+
+/// Gives a network the gateway of one host's `part`: each node is the gateway of its own
+/// containers.
+pub fn add_gateway(network: &mut Value, part: &Value) {
+    if let Some(range) = network.pointer_mut("/IPAM/Config/0")
+        && let Some(gateway) = part.pointer("/IPAM/Config/0/Gateway")
+    {
+        range["Gateway"] = gateway.clone();
+    }
 }
 
 /// Returns a network with the nodes that have a part of it, as `network inspect` shows it.

@@ -36,6 +36,11 @@ struct Registries {
 }
 
 impl Config {
+    /// Returns the file with the certificates of this host's sites, and their authorities.
+    pub fn certificates_file(&self) -> PathBuf {
+        self.data_root.join("sites/certificates")
+    }
+
     /// The usual run root of root, which also has the socket of `minid`.
     pub const RUN_ROOT: &str = spec::RUN_ROOT;
 

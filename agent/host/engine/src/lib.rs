@@ -74,6 +74,8 @@
 //!   volumes/<name>/_data              empty for a volume with options: it is mounted in containers only
 //!   volumes/_*                        snapshots and replicas: see `copies`
 //!   projects/<name>/                  secrets and configs of `minictl up`
+//!   deployments/<name>/               the last deployments of `minictl up`, for a rollback
+//!   adopt/                            the journals of moves from Docker, and of projects that become stacks
 //!   sites/certificates                the ACME account, and the certificates of this host's sites
 //!   ui-token-key                      signs the tokens of `minid --ui`
 //!   cluster/                          what `minid` keeps of its cluster: see docs/operations/cluster.md
@@ -85,7 +87,8 @@
 //!   network/                          endpoints, leases; lingering: endpoints of ended containers whose connections still deliver data
 //!   projects/<name>.lock              held by the command that changes a project
 //!   secrets/<task>/                   secrets and configs of the node's tasks, in a tmpfs that exists while one needs it
-//!   sites/                            the sockets and the access log of this host's ingress
+//!   sites/                            the socket of the controller of this host's sites
+//!   ingress/                          the socket and the access log of the ingress
 //!   volume-leases/<id>                until when containers may write to a volume that fails over
 //!   minid.sock                        where `minid` answers `minictl`
 //! ```
@@ -129,6 +132,7 @@ mod heal;
 mod host;
 mod image;
 mod isolation;
+pub mod journal;
 mod networking;
 mod oci;
 mod prune;
@@ -198,6 +202,8 @@ pub use runtime::detach::reset_inherited;
 pub use runtime::monitor::attach as attach_packet;
 pub use sites::{Sites, site_subject};
 pub use state::private::private_directory;
+pub use volume::changes::{TreeChanges, changed_since};
+pub use volume::draft::VolumeDraft;
 pub use volume::operations::{disk_fault, named_volumes, needed_volumes};
 pub use volume::writers::ActiveWriter;
 pub use volume::{Volume, Volumes, size as size_of_tree};
@@ -213,6 +219,9 @@ pub const ADOPTED_LABEL: &str = "mini.adopted";
 /// The label with which Docker Compose and `minictl up` name the project of a container, a network
 /// or a volume.
 pub const COMPOSE_PROJECT_LABEL: &str = "com.docker.compose.project";
+
+/// The label with the name of an object's stack.
+const STACK_LABEL: &str = "com.docker.stack.namespace";
 /// The label with which they name the service of a container.
 pub const COMPOSE_SERVICE_LABEL: &str = "com.docker.compose.service";
 /// The label with the directory of a container's project.

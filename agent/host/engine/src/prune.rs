@@ -15,6 +15,7 @@ use crate::prune_condition::PruneCondition;
 use crate::record::{Status, records};
 use crate::state::layout::Layout;
 use crate::volume::{self, Volumes};
+use crate::{COMPOSE_PROJECT_LABEL, STACK_LABEL, journal};
 
 /// The kinds of objects that a prune removes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -93,6 +94,7 @@ fn containers(base: &Base, spec: &PruneSpec, report: &mut PruneReport) -> Result
         if !matches!(state.status, Status::Created | Status::Exited)
             || record.spec.build_step
             || spec.keeps(record.created, &record.labels)
+            || is_moving(base, &record.labels)?
         {
             continue;
         }
@@ -158,6 +160,7 @@ fn volumes(base: &Base, spec: &PruneSpec, report: &mut PruneReport) -> Result<()
             || !(spec.all_volumes || volume.is_anonymous())
             || spec.keeps(volume.created, &volume.labels)
             || belongs_to_new_container(base, &volume)
+            || is_moving(base, &volume.labels)?
             || Volumes::new(base).needed()?.contains(&volume.id())
         {
             continue;
@@ -179,4 +182,16 @@ fn belongs_to_new_container(base: &Base, volume: &volume::Volume) -> bool {
         .anonymous_of
         .as_deref()
         .is_some_and(|id| base.layout.container(id).exists())
+}
+
+/// Whether an object belongs to a project that is becoming a stack. The way back needs its stopped
+/// containers, and what the stack has written.
+fn is_moving(base: &Base, labels: &BTreeMap<String, String>) -> Result<bool> {
+    let Some(name) = labels
+        .get(COMPOSE_PROJECT_LABEL)
+        .or(labels.get(STACK_LABEL))
+    else {
+        return Ok(false);
+    };
+    Ok(journal::moving_projects(&base.config.data_root)?.contains(name))
 }

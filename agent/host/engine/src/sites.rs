@@ -79,6 +79,11 @@ impl Sites<'_> {
         self.base.config.run_root.join("sites/control.sock")
     }
 
+    /// The control socket of the host's ingress, which a node of a cluster uses too.
+    pub fn ingress_socket(&self) -> PathBuf {
+        self.base.config.run_root.join("ingress/ingress.sock")
+    }
+
     /// While this file is locked, a container on standby gets the requests of its site, in place of
     /// its predecessor. The file is removed with the container.
     pub fn trial_lock(&self, id: &str) -> PathBuf {

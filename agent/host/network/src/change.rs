@@ -1,10 +1,11 @@
-//! Changes to the endpoints of a running owner: renaming it, and leaving a network.
+//! Changes to the endpoints of a running owner: renaming it or its network, and leaving a network.
 
 use std::os::fd::OwnedFd;
 
 use crate::direct;
-use crate::error::Result;
-use crate::model::{Driver, Endpoint, PortMapping};
+use crate::error::{Error, Result};
+use crate::model::{Driver, Endpoint, Network, PortMapping};
+use crate::names;
 use crate::netlink::Route;
 use crate::networks::Networks;
 
@@ -17,6 +18,36 @@ impl Networks {
             self.state.record(&endpoint)?;
         }
         Ok(())
+    }
+
+    /// Renames a network that was created on this host. Its ID, its bridge and its endpoints stay.
+    /// If this is interrupted, the same call completes it, and so does the opposite one.
+    pub fn rename_network(&self, old: &str, new: &str) -> Result<()> {
+        names::check_network_name(new)?;
+        let _lock = self.state.lock()?;
+        let (defined, _) = self.state.defined()?;
+        let named = |name: &str| defined.iter().find(|network| network.name == name);
+        let Some(network) = named(old) else {
+            return Ok(());
+        };
+        let is_taken = named(new).is_some_and(|other| other.id != network.id);
+        if is_taken || self.state.overlay(new)?.is_some() {
+            return Err(Error::NameTaken(new.to_owned()));
+        }
+        self.state.define(&Network {
+            name: new.to_owned(),
+            ..network.clone()
+        })?;
+        for endpoint in self.state.endpoints()? {
+            if endpoint.network == old {
+                self.state.record(&Endpoint {
+                    network: new.to_owned(),
+                    ..endpoint.clone()
+                })?;
+                self.state.forget(&endpoint)?;
+            }
+        }
+        self.state.undefine_here(old)
     }
 
     /// Disconnects a running id from one of its networks. Its published ports and default route

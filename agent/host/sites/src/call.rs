@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use diagnosis::Problem;
-use ingress::Client;
+use ingress::{Client, Source};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
@@ -51,7 +51,7 @@ impl Call {
 
 /// Waits until a container has no requests.
 async fn drain(proxy_socket: &Path, id: &str) -> ingress::Result<()> {
-    let mut client = Client::connect(proxy_socket).await?;
+    let mut client = Client::connect(proxy_socket, Source::Projects).await?;
     loop {
         let stats = client.stats().await?;
         let mut backends = stats.services.iter().flat_map(|service| &service.backends);

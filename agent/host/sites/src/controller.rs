@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
-use std::path::PathBuf;
 use std::time::Duration;
 
 use diagnosis::{Kind, Problem};
 use engine::{Container, Engine, Event, EventKind, Status, site_subject};
-use ingress::{Client, Config, Service};
+use ingress::{Client, Config, Service, Source};
 use model::site::{Issuer, SiteKeys};
 use model::{SiteCertificate, http};
 use sys::lock::Lock;
@@ -127,8 +126,8 @@ struct Controller<'a> {
 }
 
 impl Controller<'_> {
-    /// Follows the containers until none needs the ingress. Returns a pidfd of the proxy, which is
-    /// finishing its requests.
+    /// Follows the containers until none needs the ingress. Returns a pidfd of the proxy, if that
+    /// is finishing its requests.
     async fn run(mut self, listener: UnixListener) -> Result<Option<OwnedFd>, Error> {
         let engine = self.shared.engine;
         let mut events = engine.events(false)?;
@@ -158,7 +157,7 @@ impl Controller<'_> {
             let problems = outcome.unwrap_or_else(|error| self.of_all(&sys::error::chain(&error)));
             self.shared.applied.send_replace(());
             if let Some(call) = call {
-                tokio::spawn(call.drain_and_reply(proxy_socket(engine), problems));
+                tokio::spawn(call.drain_and_reply(engine.sites().ingress_socket(), problems));
             }
         }
     }
@@ -273,25 +272,26 @@ impl Controller<'_> {
         }
         self.served = None;
         let program = sys::program::find("mini-ingress").unwrap_or_else(|| "mini-ingress".into());
-        let mut client = Client::ensure(
-            &self.shared.engine.launcher(),
-            &program,
-            &proxy_socket(self.shared.engine),
-        )
-        .await?;
+        let launcher = self.shared.engine.launcher();
+        let socket = self.shared.engine.sites().ingress_socket();
+        engine::private_directory(&socket.with_file_name(""))?;
+        let mut client = Client::ensure(&launcher, &program, &socket, Source::Projects).await?;
         let problems = client.apply(config).await?.problems;
         self.requests.record(&client.stats().await?);
         self.served = Some((client, config.clone()));
         Ok(problems)
     }
 
-    /// Stops the proxy, closes its ports, and answers the last call.
+    /// Takes the sites out of the proxy, closes their ports, and answers the last call.
     async fn finish(&self, call: Option<Call>) -> Result<Option<OwnedFd>, Error> {
         let mut proxy = None;
-        if let Ok(mut client) = Client::connect(&proxy_socket(self.shared.engine)).await {
+        let socket = self.shared.engine.sites().ingress_socket();
+        if let Ok(mut client) = Client::connect(&socket, Source::Projects).await {
             client.apply(&Config::default()).await?;
-            proxy = sys::process::pidfd(client.pid().await?.cast_signed()).ok();
-            client.stop().await?;
+            let process = sys::process::pidfd(client.pid().await?.cast_signed());
+            if client.withdraw().await? {
+                proxy = process.ok();
+            }
         }
         self.shared.engine.sites().open_ports(&BTreeSet::new())?;
         files::remove(&self.shared.engine.sites().socket())?;
@@ -300,11 +300,6 @@ impl Controller<'_> {
         }
         Ok(proxy)
     }
-}
-
-/// Returns the path of the proxy's control socket.
-pub(crate) fn proxy_socket(engine: &Engine) -> PathBuf {
-    engine.sites().socket().with_file_name("ingress.sock")
 }
 
 fn affects_sites(event: &Event) -> bool {

@@ -4,11 +4,13 @@
 //!
 //! The engine starts a *controller* with the first container that has a site, also at boot. That
 //! computes the configuration of `mini-ingress` from the containers' records, keeps that process
-//! running, and renews certificates. Both end when no such container is left.
+//! running, and renews certificates. It ends when no such container is left, and so does the
+//! ingress, unless the host is a node that serves stacks with it.
 
 mod call;
 mod controller;
 mod error;
+mod proxy;
 mod requests;
 mod services;
 mod store;

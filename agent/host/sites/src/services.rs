@@ -5,12 +5,14 @@ use std::fs::File;
 
 use engine::docker::REPLACES_LABEL;
 use engine::{COMPOSE_PROJECT_LABEL, Container, Engine, HealthStatus, HttpSite, RunSpec, Status};
-use ingress::Task;
+use ingress::{Config, Service, Task};
 use jiff::Timestamp;
 use model::http::{self, Site};
+use model::site::SiteKeys;
 use sys::lock::Lock;
 
 use crate::error::Error;
+use crate::proxy;
 
 /// One run of a container. A container that is started again has a new one.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -96,8 +98,8 @@ pub(crate) fn tasks(
     serving.filter_map(task).collect()
 }
 
-/// Refuses the sites of a service that can't be served beside those of other projects, or whose
-/// secrets, which `read` returns, are unusable.
+/// Refuses the sites of a service that can't be served beside those of other projects and of the
+/// cluster, or whose secrets, which `read` returns, are unusable.
 ///
 /// # Errors
 /// Why, without the name of the service.
@@ -115,7 +117,31 @@ pub fn check<'a>(
     for site in wanted {
         acme::check_secrets(&site.rules, &read, crate::now_ms())?;
     }
-    check_conflicts(engine, project, wanted)
+    check_conflicts(engine, project, wanted)?;
+    check_cluster(engine, project, wanted)
+}
+
+/// Refuses sites that the ingress of this host serves for its cluster.
+fn check_cluster(engine: &Engine, project: &str, wanted: &[Site]) -> Result<(), Error> {
+    let ports = wanted.iter().flat_map(|site| &site.ports);
+    let service = Service {
+        name: project,
+        sites: wanted.iter().map(|site| site.rules.clone()).collect(),
+        ports: ports.map(|port| (*port, *port)).collect(),
+        tasks: Vec::new(),
+        keys: SiteKeys::default(),
+    };
+    let mut config = Config::default();
+    // Its routes are there even without its secrets.
+    config.add(service, |_| None);
+    let conflicts = proxy::ask(engine, async |client| client.conflicts(&config).await)?;
+    match conflicts.unwrap_or_default().first() {
+        Some(conflict) => Err(Error::Refused(format!(
+            "{}; change one of the two",
+            conflict.text
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Creates a container of a project. If it has a site, no other project can take that between the

@@ -49,6 +49,17 @@ impl Certificates<'_> {
         Ok(self.write(&content)?)
     }
 
+    /// Returns the authorities and all certificates with their keys, for a cluster to take over.
+    ///
+    /// # Errors
+    /// The file can't be read, or is damaged.
+    pub fn export(self) -> Result<(Issuer, Vec<SiteCertificate>), Error> {
+        let content = self.read()?;
+        let named = |(id, certificate)| SiteCertificate { id, ..certificate };
+        let certificates = content.certificates.into_iter().map(named);
+        Ok((content.issuer, certificates.collect()))
+    }
+
     /// The certificates that are served, the settings without keys, and the internal root in PEM
     /// format.
     pub fn show(self) -> Result<(Vec<CertificateSummary>, AcmeSettings, String), Error> {
@@ -132,7 +143,7 @@ impl Certificates<'_> {
     }
 
     fn path(self) -> PathBuf {
-        self.0.config().data_root.join("sites/certificates")
+        self.0.config().certificates_file()
     }
 
     fn lock(self) -> io::Result<(Lock, Content)> {

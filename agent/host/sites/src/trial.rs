@@ -1,17 +1,13 @@
 //! What an update needs to compare a new container with the one that it replaces.
 
 use std::io;
-use std::time::Duration;
 
 use engine::{Container, Engine};
-use ingress::{Client, ServiceStats};
+use ingress::ServiceStats;
 use sys::lock::Lock;
 
-use crate::controller::proxy_socket;
 use crate::error::Error;
-
-/// How long the proxy may take to report its counters.
-const TIMEOUT: Duration = Duration::from_secs(5);
+use crate::proxy;
 
 /// Sends the requests of a site to a container on standby, before that takes over. The trial lasts
 /// no longer than this value and its process, so a killed update leaves the old container serving.
@@ -43,26 +39,7 @@ pub(crate) fn is_on_trial(engine: &Engine, container: &Container) -> io::Result<
 /// # Errors
 /// The ingress runs, but doesn't answer.
 pub fn counters(engine: &Engine, service: &str) -> Result<Option<ServiceStats>, Error> {
-    let ask = async {
-        let mut client = match Client::connect(&proxy_socket(engine)).await {
-            Ok(client) => client,
-            Err(ingress::Error::Talk { source, .. }) if nobody_listens(&source) => return Ok(None),
-            Err(error) => return Err(Error::from(error)),
-        };
-        let mut services = client.stats().await?.services.into_iter();
-        Ok(services.find(|stats| stats.service == service))
-    };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    runtime
-        .block_on(async { tokio::time::timeout(TIMEOUT, ask).await })
-        .map_err(io::Error::from)?
-}
-
-fn nobody_listens(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused
-    )
+    let stats = proxy::ask(engine, async |client| client.stats().await)?;
+    let mut services = stats.into_iter().flat_map(|stats| stats.services);
+    Ok(services.find(|stats| stats.service == service))
 }

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::config::{Config, Problem};
 use crate::control_socket;
 use crate::protocol::{Applied, Identity, Reply, Request, receive, send, send_sockets};
+use crate::sources::Source;
 use crate::stats::Stats;
 
 /// Why a request to an ingress failed.
@@ -53,6 +54,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub struct Client {
     socket: PathBuf,
     stream: UnixStream,
+    source: Source,
     /// Why an older program still runs.
     older: Option<String>,
     /// The ports of the configuration that was applied. The process gets sockets for no others,
@@ -62,6 +64,8 @@ pub struct Client {
 
 /// How long an answer may take.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a process that has the lock of the socket needs to listen at it.
+const OTHER_START: Duration = Duration::from_millis(50);
 /// How many connections may wait to be accepted.
 const BACKLOG: i32 = 4096;
 
@@ -71,15 +75,26 @@ impl Client {
     /// a new process replaces the running one; no connection is refused or lost. If that fails, the
     /// old one keeps serving, and [`Applied::problems`] says why. `launcher` is a command that is
     /// given the program and its arguments; it may be empty.
-    pub async fn ensure(launcher: &[OsString], binary: &Path, socket: &Path) -> Result<Self> {
-        let running = match Self::connect(socket).await {
-            Ok(mut client) => client.hello().await.ok().map(|identity| (client, identity)),
-            Err(_) => None,
+    pub async fn ensure(
+        launcher: &[OsString],
+        binary: &Path,
+        socket: &Path,
+        source: Source,
+    ) -> Result<Self> {
+        let Some((mut client, identity)) = Self::find(socket, source).await else {
+            let Err(error) = start(launcher, binary, socket, false).await else {
+                return Self::wait(socket, source).await;
+            };
+            // The other source may have started one at the same time.
+            sleep(OTHER_START).await;
+            let found = Self::find(socket, source).await;
+            return found.map(|(client, _)| client).ok_or(error);
         };
-        let Some((mut client, identity)) = running else {
-            start(launcher, binary, socket, false).await?;
-            return Self::wait(socket).await;
-        };
+        // If both sources could replace the process, and had different programs, they would do so
+        // in turns for ever.
+        if source == Source::Projects && identity.serves_cluster {
+            return Ok(client);
+        }
         let installed = std::fs::metadata(binary).map_err(|error| Error::Start {
             binary: binary.to_owned(),
             reason: error.to_string(),
@@ -90,7 +105,7 @@ impl Client {
             Err(error) => Err(error),
         };
         match outcome {
-            Ok(()) => Self::wait(socket).await,
+            Ok(()) => Self::wait(socket, source).await,
             Err(error) => {
                 client.older = Some(format!("an older ingress serves on: {error}"));
                 Ok(client)
@@ -98,8 +113,8 @@ impl Client {
         }
     }
 
-    /// Connects to a running ingress.
-    pub async fn connect(socket: &Path) -> Result<Self> {
+    /// Connects to a running ingress, to configure and observe the sites of one source.
+    pub async fn connect(socket: &Path, source: Source) -> Result<Self> {
         let stream = control_socket::connect(socket)
             .await
             .map_err(|source| Error::Talk {
@@ -109,15 +124,23 @@ impl Client {
         Ok(Self {
             socket: socket.to_owned(),
             stream,
+            source,
             older: None,
             ports: BTreeSet::new(),
         })
     }
 
-    async fn wait(socket: &Path) -> Result<Self> {
+    /// Returns `None` if no process answers.
+    async fn find(socket: &Path, source: Source) -> Option<(Self, Identity)> {
+        let mut client = Self::connect(socket, source).await.ok()?;
+        let identity = client.hello().await.ok()?;
+        Some((client, identity))
+    }
+
+    async fn wait(socket: &Path, source: Source) -> Result<Self> {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            match Self::connect(socket).await {
+            match Self::connect(socket, source).await {
                 Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(5)).await,
                 connected => return connected,
             }
@@ -144,7 +167,7 @@ impl Client {
             .iter()
             .map(|listener| listener.port)
             .collect();
-        let mut applied = match self.ask(&Request::Configure(config)).await? {
+        let mut applied = match self.ask(&Request::Configure(self.source, config)).await? {
             Reply::Applied(applied) => applied,
             other => return Err(unexpected(&other)),
         };
@@ -158,6 +181,15 @@ impl Client {
         Ok(applied)
     }
 
+    /// Returns the conflicts that these sites of projects would have with those of the cluster.
+    /// Nothing is changed.
+    pub async fn conflicts(&mut self, config: &Config) -> Result<Vec<Problem>> {
+        match self.ask(&Request::Check(Box::new(config.clone()))).await? {
+            Reply::Conflicts(conflicts) => Ok(conflicts),
+            other => Err(unexpected(&other)),
+        }
+    }
+
     /// Returns its statistics. Ports that could not be bound for [`Client::apply`] are tried again.
     pub async fn stats(&mut self) -> Result<Stats> {
         let stats = self.ask_for_stats().await?;
@@ -168,7 +200,7 @@ impl Client {
     }
 
     async fn ask_for_stats(&mut self) -> Result<Stats> {
-        match self.ask(&Request::Stats).await? {
+        match self.ask(&Request::Stats(self.source)).await? {
             Reply::Stats(stats) => Ok(*stats),
             other => Err(unexpected(&other)),
         }
@@ -199,17 +231,21 @@ impl Client {
         Ok(!ports.is_empty())
     }
 
-    /// Stops the ingress. It accepts no more connections, and requests in flight get up to 30
-    /// seconds to finish.
-    pub async fn stop(mut self) -> Result<()> {
-        // Now, because a new process may have these names as soon as this one has stopped.
-        control_socket::names(&self.socket)
-            .and_then(|names| names.iter().try_for_each(|name| sys::files::remove(name)))
-            .map_err(|source| self.cannot_talk(source))?;
-        match self.ask(&Request::Stop).await? {
-            Reply::Stopping => Ok(()),
-            other => Err(unexpected(&other)),
+    /// Removes the sites of this source. If the ingress has no others, it stops, and this returns
+    /// true: it accepts no more connections, and requests in flight get up to 30 seconds to finish.
+    pub async fn withdraw(mut self) -> Result<bool> {
+        // A process that starts later has a name of its own, by which its clients find it.
+        let names =
+            control_socket::names(&self.socket).map_err(|source| self.cannot_talk(source))?;
+        match self.ask(&Request::Withdraw(self.source)).await? {
+            Reply::Noted => return Ok(false),
+            Reply::Stopping => {}
+            other => return Err(unexpected(&other)),
         }
+        for name in names {
+            sys::files::remove(&name).map_err(|source| self.cannot_talk(source))?;
+        }
+        Ok(true)
     }
 
     async fn ask(&mut self, request: &Request) -> Result<Reply> {

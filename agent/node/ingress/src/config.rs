@@ -8,7 +8,7 @@ use model::HttpRules;
 use model::http::{HttpProtocol, RouteOptions};
 use serde::{Deserialize, Serialize};
 
-/// The full configuration of an ingress. It replaces the previous one.
+/// All that one [`Source`](crate::Source) asks of an ingress. It replaces the previous one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
     /// Comes back in [`Applied`](crate::Applied) and in [`Stats`](crate::Stats): the version that
@@ -92,6 +92,9 @@ pub struct Route {
     /// The thumbprint of the ACME account whose HTTP-01 challenges it answers; empty for none.
     #[serde(default)]
     pub thumbprint: String,
+    /// Whether another route gets its new requests. Its tasks still finish those that they have.
+    #[serde(skip)]
+    pub is_standby: bool,
 }
 
 impl Route {
@@ -108,6 +111,7 @@ impl Route {
             users: BTreeMap::new(),
             tls_port: None,
             thumbprint: String::new(),
+            is_standby: false,
             protocol: match rules.protocol {
                 HttpProtocol::Http1 => Protocol::Http1,
                 HttpProtocol::H2c => Protocol::H2c,

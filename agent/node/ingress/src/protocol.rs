@@ -14,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest};
 use tokio::net::UnixStream;
 
 use crate::config::{Config, Problem};
+use crate::sources::{Source, Sources};
 use crate::stats::Stats;
 
 /// A request to an ingress.
@@ -22,16 +23,19 @@ use crate::stats::Stats;
 pub(crate) enum Request {
     /// Get the identity of the ingress.
     Hello,
-    /// Apply this configuration.
-    Configure(Box<Config>),
+    /// Apply this configuration of a source.
+    Configure(Source, Box<Config>),
+    /// Get the conflicts that this configuration of the host's projects would have.
+    Check(Box<Config>),
     /// Accept connections for this port on the listening socket that follows the message.
     Listen(u16),
     /// This port can't be listened on, for this reason.
     CannotListen(u16, String),
-    /// Get the statistics of the ingress.
-    Stats,
-    /// Stop accepting connections, finish the open ones, and exit.
-    Stop,
+    /// Get the statistics of a source's sites.
+    Stats(Source),
+    /// Remove the configuration of a source. If no other is left, stop accepting connections,
+    /// finish the open ones, and exit.
+    Withdraw(Source),
     /// Pass the listening sockets to the caller.
     TakeOver,
     /// The new process is serving, so the old one may stop.
@@ -46,11 +50,13 @@ pub(crate) enum Reply {
     Hello(Identity),
     /// The reply to `Configure`.
     Applied(Applied),
-    /// The reply to `Listen` and `CannotListen`.
+    /// The reply to `Check`.
+    Conflicts(Vec<Problem>),
+    /// The reply to `Listen` and `CannotListen`, and to `Withdraw` if the process goes on.
     Noted,
     /// The reply to `Stats`.
     Stats(Box<Stats>),
-    /// The reply to `Stop` and `Serving`.
+    /// The reply to `Serving`, and to the last `Withdraw`.
     Stopping,
     /// The reply to `TakeOver`: the configuration, and the ports whose sockets follow in batches of
     /// [`SOCKETS_PER_MESSAGE`].
@@ -65,7 +71,7 @@ pub(crate) const SOCKETS_PER_MESSAGE: usize = 128;
 /// The state that a process passes to its successor.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct HandoverState {
-    pub(crate) config: Config,
+    pub(crate) sources: Sources,
     pub(crate) ports: Vec<u16>,
 }
 
@@ -77,6 +83,9 @@ pub(crate) struct Identity {
     pub(crate) executable: (u64, u64),
     #[serde(default)]
     pub(crate) feature_level: u32,
+    /// Whether it has a configuration of the cluster.
+    #[serde(default)]
+    pub(crate) serves_cluster: bool,
 }
 
 /// The answer to a configuration.

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use api::v1::{StorageQuery, StorageReport};
 use engine::{Config, Engine};
-use model::NodeStorage;
 use model::volume::VolumeWriter;
+use model::{NodeStorage, ProjectSite};
 use spec::writer::Owner;
 use tokio::sync::watch;
 
@@ -82,6 +82,7 @@ fn answer(
             Ok(storage) => Some(NodeStorage {
                 project_writers: projects.writers.clone(),
                 projects: projects.names.iter().cloned().collect(),
+                project_sites: projects.sites.clone(),
                 ..storage
             }),
             // An empty report would mean that the volumes were removed.
@@ -126,6 +127,8 @@ struct Projects {
     names: BTreeSet<String>,
     /// Their services that write to volumes.
     writers: Vec<VolumeWriter>,
+    /// Their services that the ingress serves.
+    sites: Vec<ProjectSite>,
 }
 
 /// If the projects can't be listed, a plan misses them, but the engine still refuses to start a
@@ -133,18 +136,31 @@ struct Projects {
 fn find_projects(config: &Config) -> Projects {
     let find = || -> engine::Result<Projects> {
         let engine = Engine::open(config.clone())?;
-        let containers = engine.containers().list(true)?.into_iter();
-        let names = containers.filter_map(|mut container| {
-            let labels = &mut container.record.spec.container.labels;
-            labels.remove(engine::COMPOSE_PROJECT_LABEL)
-        });
+        let mut names = BTreeSet::new();
+        let mut sites = Vec::new();
+        for container in engine.containers().list(true)? {
+            let Some(project) = container.own_label(engine::COMPOSE_PROJECT_LABEL) else {
+                continue;
+            };
+            names.insert(project.to_owned());
+            let site = container.record.spec.http.as_ref().map(|http| ProjectSite {
+                project: project.to_owned(),
+                service: http.service.clone(),
+                ports: http.ports.iter().map(|(port, _)| (*port).into()).collect(),
+                labels: http.labels.clone(),
+            });
+            if let Some(site) = site.filter(|site| !sites.contains(site)) {
+                sites.push(site);
+            }
+        }
         let active = engine.volumes().active_writers()?.into_iter();
         let writers = active
             .filter(|active| matches!(active.writer.owner, Owner::Project(_)))
             .map(|active| VolumeWriter::new(active.volume, active.writer));
         Ok(Projects {
-            names: names.collect(),
+            names,
             writers: writers.collect(),
+            sites,
         })
     };
     find().unwrap_or_else(|error| {

@@ -127,7 +127,7 @@ pub(super) fn adapt(
 }
 
 fn warn_of_cluster_keys(fields: &Fields<'_>, deploy: &Fields<'_>) {
-    const IGNORED: &str = "has no effect on one host; only `stack up` follows it";
+    const IGNORED: &str = "has no effect on one host; only a stack follows it";
     const SCHEDULE: &str = "only a cluster runs jobs on a schedule: this one is not started; `compose run` runs it once";
     let extensions = [
         ("x-autoscale", IGNORED),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use model::volume::BackupPolicy;
+use model::volume::{BackupPolicy, ReplicationPolicy};
 use model::{MountKind, MountSpec, StackSpec, VolumePolicy};
 use spec::suggest::did_you_mean;
 use spec::volume::{VolumeOptions, VolumeSpec};
@@ -14,20 +14,21 @@ use super::protection;
 use crate::error::{Fault, Result};
 use crate::host;
 use crate::location::Notes;
-use crate::view::{ValueLocation, View};
+use crate::view::{Fields, ValueLocation, View};
 
 pub(super) struct Volumes {
     stack: String,
     /// The top-level ones, by their keys.
     declared: BTreeMap<String, Volume>,
-    /// The volumes that stand for bind mounts with `x-backup`, by their names.
+    /// The volumes that stand for bind mounts with `x-backup` or `x-replicate`, by their names.
     directories: BTreeMap<String, Directory>,
 }
 
 #[derive(PartialEq)]
 struct Directory {
     path: String,
-    policy: BackupPolicy,
+    backup: Option<BackupPolicy>,
+    replication: Option<ReplicationPolicy>,
 }
 
 struct Volume {
@@ -102,10 +103,11 @@ impl Volumes {
     pub(super) fn policies(&self, mounts: &[MountSpec]) -> Vec<VolumePolicy> {
         let of_directory = |mount: &MountSpec| {
             let name = mount.directory_volume.clone()?;
+            let directory = self.directories.get(&name)?;
             Some(VolumePolicy {
-                backup: Some(self.directories.get(&name)?.policy.clone()),
                 source: name,
-                replication: None,
+                backup: directory.backup.clone(),
+                replication: directory.replication,
             })
         };
         let mounted = self
@@ -144,21 +146,25 @@ impl Volumes {
         let mut mounts = Vec::new();
         for item in view.items()? {
             let mut mount = self.mount(&item)?;
-            if let Some(backup) = protection::given(&item.fields()?, "x-backup")? {
-                self.back_up_directory(&backup, &mut mount, secrets)?;
-            }
+            self.protect_directory(&item.fields()?, &mut mount, secrets)?;
             mounts.push(mount);
         }
         Ok(mounts)
     }
 
-    /// Gives a bind mount the volume that stands for its directory.
-    fn back_up_directory(
+    /// Gives a bind mount with `x-backup` or `x-replicate` the volume that stands for its
+    /// directory.
+    fn protect_directory(
         &mut self,
-        view: &View<'_>,
+        item: &Fields<'_>,
         mount: &mut MountSpec,
         secrets: &mut Files<'_>,
     ) -> Result<()> {
+        let back_up = protection::given(item, "x-backup")?;
+        let replicate = protection::given(item, "x-replicate")?;
+        let Some(view) = back_up.as_ref().or(replicate.as_ref()) else {
+            return Ok(());
+        };
         if mount.kind() != MountKind::Bind {
             return Err(
                 view.fault("is for bind mounts; a volume has it under the top-level `volumes`")
@@ -166,18 +172,36 @@ impl Volumes {
         } else if mount.read_only {
             return Err(view.fault("belongs to a mount that writes to the directory"));
         }
-        let fields = view.fields()?;
-        let last = Path::new(&mount.source).file_name().unwrap_or_default();
-        let key = fields.maybe("volume", View::string)?;
-        let key = key.unwrap_or_else(|| last.to_string_lossy().into_owned());
-        let directory = Directory {
+        let mut directory = Directory {
             path: mount.source.clone(),
-            policy: protection::backup(fields, secrets)?,
+            backup: None,
+            replication: None,
         };
-        if Path::new(&directory.policy.to).starts_with(&directory.path) {
-            return Err(view.fault(
-                "`repo` is inside the directory, so a restore would replace its own backups",
-            ));
+        if let Some(view) = &replicate {
+            let policy = protection::replication(view)?;
+            let sources = view.notes.bind_sources.borrow();
+            let written = sources.get(&mount.source);
+            if written.is_some_and(|written| written.starts_with(['/', '~'])) {
+                return Err(view.fault(
+                    "a path of the node stays on that node; use a relative path or a volume",
+                ));
+            }
+            directory.replication = Some(policy).filter(|_| !view.on_host());
+        }
+        let last = Path::new(&mount.source).file_name().unwrap_or_default();
+        let mut key = last.to_string_lossy().into_owned();
+        if let Some(view) = &back_up {
+            let fields = view.fields()?;
+            key = fields.maybe("volume", View::string)?.unwrap_or(key);
+            let policy = protection::backup(fields, secrets)?;
+            if Path::new(&policy.to).starts_with(&directory.path) {
+                return Err(view.fault(
+                    "`repo` is inside the directory, so a restore would replace its own backups",
+                ));
+            }
+            directory.backup = Some(policy);
+        } else if view.on_host() {
+            return Ok(());
         }
         let name = full(&self.stack, &key);
         let is_taken = self.declared.values().any(|volume| volume.name == name)
@@ -249,6 +273,7 @@ impl Volumes {
             files: None,
         };
         fields.get("x-backup");
+        fields.get("x-replicate");
         fields.maybe("bind", |view| bind(view, &mut mount))?;
         fields.maybe("volume", |view| options(view, &mut mount))?;
         fields.maybe("tmpfs", |view| memory(view, &mut mount))?;

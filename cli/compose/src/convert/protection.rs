@@ -60,7 +60,8 @@ fn positive(view: &View<'_>) -> Result<u64> {
         .ok_or_else(|| view.fault("must be longer than 0"))
 }
 
-fn replication(view: &View<'_>) -> Result<ReplicationPolicy> {
+/// Reads an `x-replicate`.
+pub(super) fn replication(view: &View<'_>) -> Result<ReplicationPolicy> {
     if view.on_host() {
         view.warn("is ignored: only a cluster has other nodes for copies");
     }
@@ -180,23 +181,24 @@ pub(super) fn require_leases(mut services: Vec<&mut ServiceSpec>) {
             .is_some_and(|replication| replication.failover_age_ms > 0)
     });
     let mut volumes: BTreeSet<String> = failing_over.map(|policy| policy.source.clone()).collect();
-    while let Some(at) = services.iter().position(|service| {
-        service
-            .task
-            .container
-            .mounts
-            .iter()
-            .any(|mount| volumes.contains(&mount.source))
-    }) {
+    let mounts_one = |service: &ServiceSpec, volumes: &BTreeSet<String>| {
+        let mounts = service.task.container.mounts.iter();
+        let mut names =
+            mounts.flat_map(|mount| [&mount.source].into_iter().chain(&mount.directory_volume));
+        names.any(|name| volumes.contains(name))
+    };
+    while let Some(at) = services
+        .iter()
+        .position(|service| mounts_one(service, &volumes))
+    {
         let task = &mut services.swap_remove(at).task;
-        for mount in task
-            .container
-            .mounts
-            .iter()
-            .filter(|mount| mount.kind() == model::MountKind::Volume)
-        {
-            task.placement.at_most_one |= !mount.read_only;
-            volumes.extend(mount.local_source());
+        for mount in &task.container.mounts {
+            let directory = mount.directory_volume.as_ref();
+            let fails_over = directory.is_some_and(|name| volumes.contains(name));
+            if mount.kind() == model::MountKind::Volume || fails_over {
+                task.placement.at_most_one |= !mount.read_only;
+                volumes.extend(mount.local_source());
+            }
         }
     }
 }

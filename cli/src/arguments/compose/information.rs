@@ -139,7 +139,9 @@ pub(crate) struct VolumesArgs {
 
 /// List the projects on this host
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl compose ls -a")]
+#[command(
+    after_help = "`minictl stack ls` lists the stacks of a cluster.\n\nExample: minictl compose ls -a"
+)]
 pub(crate) struct LsArgs {
     /// Also show projects whose containers are all stopped
     #[arg(short, long)]

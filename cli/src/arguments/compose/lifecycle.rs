@@ -22,11 +22,11 @@ pub(crate) struct TopLevelUp {
     only what has changed is replaced.\n\n\
     An application is a project of one host or a stack of a cluster, and stays what it is. A new one becomes a \
     stack on a manager, unless you use --local. Ctrl-C leaves a stack running.\n\n\
-    Examples:\n  minictl up\n  minictl up -d --build --wait\n  minictl up -d --scale worker=3 worker\n  \
+    Examples:\n  minictl up\n  minictl up -d --build --wait\n  minictl up -d --scale worker=3\n  \
     minictl up --exit-code-from tests"
 )]
 pub(crate) struct UpArgs {
-    /// Return when the containers have started, and leave them running
+    /// Return when the containers have started, or the update of a stack has ended
     #[arg(short, long)]
     pub(crate) detach: bool,
     /// Like --detach, but return only when the containers are healthy
@@ -159,7 +159,7 @@ pub(crate) struct TopLevelDown {
     Examples:\n  minictl down\n  minictl down -v --remove-orphans"
 )]
 pub(crate) struct DownArgs {
-    /// Also remove the volumes of the services, with their data
+    /// Also remove the volumes of the services, with their data; the data of bind mounts stays
     #[arg(short, long, alias = "volume")]
     pub(crate) volumes: bool,
     /// Also remove images: local for those that were built for a service without `image`, or all

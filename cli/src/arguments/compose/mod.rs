@@ -1,6 +1,7 @@
 //! The arguments of `minictl compose`.
 
 pub(crate) mod containers;
+pub(crate) mod deployments;
 pub(crate) mod images;
 pub(crate) mod information;
 pub(crate) mod lifecycle;
@@ -10,6 +11,7 @@ mod reach;
 use clap::Subcommand;
 
 use containers::{AttachArgs, CommitArgs, CpArgs, ExecArgs, ExportArgs, RunArgs};
+use deployments::{AdoptArgs, HistoryArgs, PlanArgs, RollbackArgs};
 use images::{BuildArgs, ImagesArgs, PullArgs, PushArgs};
 use information::{
     ConfigArgs, EventsArgs, LogsArgs, LsArgs, PortArgs, PsArgs, StatsArgs, TopArgs, VersionArgs,
@@ -43,6 +45,10 @@ pub(crate) enum ComposeCommand {
     Exec(ExecArgs),
     Run(RunArgs),
     Restart(RestartArgs),
+    Plan(PlanArgs),
+    History(HistoryArgs),
+    Rollback(RollbackArgs),
+    Adopt(AdoptArgs),
     Stop(StopArgs),
     Start(StartArgs),
     Create(CreateArgs),

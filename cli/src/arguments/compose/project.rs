@@ -6,7 +6,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{ColorChoice, ValueEnum};
 
 /// Options that say which project is meant.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub(crate) struct ProjectArgs {
     /// Read this compose file, or - for standard input; several files are merged (default:
     /// compose.yaml)
@@ -31,7 +31,7 @@ pub(crate) struct ProjectArgs {
     /// Name containers as Compose 1 did: shop_web_1
     #[arg(long)]
     pub(crate) compatibility: bool,
-    /// Run a new application on this host alone, even if it is a manager of a cluster
+    /// Act on a project of this host, even on a manager, where a new application would be a stack
     #[arg(long, global = true)]
     pub(crate) local: bool,
     /// Only show what would be done, or fail if that is not known

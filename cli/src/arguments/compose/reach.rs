@@ -7,6 +7,7 @@ use remote::{Hangup, Named, ProjectFiles, ProjectUse};
 use super::containers::{
     AttachArgs, CommitArgs, CpArgs, ExecArgs, ExportArgs, ProcessArgs, RunArgs,
 };
+use super::deployments::{AdoptArgs, HistoryArgs, PlanArgs, RollbackArgs};
 use super::images::{BuildArgs, ImagesArgs, PullArgs, PushArgs};
 use super::information::{
     ConfigArgs, EventsArgs, LogsArgs, LsArgs, PortArgs, PsArgs, StatsArgs, TopArgs, VersionArgs,
@@ -200,6 +201,21 @@ impl ComposeCommand {
                 timeout: Timeout { seconds: _ },
                 services: _,
             }) => selecting(),
+            Self::Plan(PlanArgs { remove_orphans: _ }) => starting(&[]),
+            Self::History(HistoryArgs { format: _ }) => selecting(),
+            Self::Rollback(RollbackArgs {
+                to: _,
+                wait_timeout: _,
+            }) => selecting().on_hangup(Hangup::Undo),
+            Self::Adopt(AdoptArgs {
+                apply: _,
+                undo: _,
+                stop_first: _,
+                wait_timeout: _,
+                with_registry_auth: _,
+            }) => using(ProjectUse::Start, &[])
+                .with_logins()
+                .on_hangup(Hangup::Undo),
             Self::Stop(StopArgs {
                 timeout: Timeout { seconds: _ },
                 services: _,

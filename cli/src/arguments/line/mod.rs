@@ -41,7 +41,7 @@ Usage: minictl [OPTIONS] COMMAND
 Everyday commands:
   up          Create or update the application of a compose file, on one host or in a cluster
   down        Stop and remove it
-  compose     Manage it: ps, logs, exec, run, restart, watch and more
+  compose     Manage it: ps, logs, exec, run, restart, plan, rollback and more
   ps          List containers
   logs        Show the logs of a container
   exec        Run a command in a running container

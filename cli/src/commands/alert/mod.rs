@@ -20,6 +20,7 @@ use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
 pub(crate) use check::check_host;
+pub(crate) use set::copy_to_cluster;
 
 pub(crate) fn perform(command: AlertCommand, invocation: &Invocation) -> Outcome {
     match command {

@@ -5,12 +5,15 @@ use std::process::Command;
 use console::warn;
 
 use super::store::{Document, Store};
+use super::tracker::Tracker;
 use super::webhook::SecretUrl;
 use crate::arguments::alert::SetArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
 const DEFAULT_AFTER_MS: i64 = 120_000;
+/// The name of a cluster in its messages, unless it is given one.
+const CLUSTER_NAME: &str = "cluster";
 
 pub(crate) fn set(args: &SetArgs, invocation: &Invocation) -> Outcome {
     let read = |option, value: Option<&str>| {
@@ -25,7 +28,7 @@ pub(crate) fn set(args: &SetArgs, invocation: &Invocation) -> Outcome {
     )?;
     let store = args.scope.open(invocation)?;
     let (subject, name) = match store {
-        Store::Cluster(_) => ("the cluster", "cluster".to_owned()),
+        Store::Cluster(_) => ("the cluster", CLUSTER_NAME.to_owned()),
         Store::Host { .. } => ("this host", engine::system::name()),
     };
     store.configure(|old| {
@@ -59,6 +62,24 @@ pub(crate) fn set(args: &SetArgs, invocation: &Invocation) -> Outcome {
         );
     }
     Ok(0)
+}
+
+/// Gives a cluster without alerts the settings of this host, which keeps them for its projects.
+/// Returns whether the host has any.
+pub(crate) fn copy_to_cluster(invocation: &Invocation) -> Result<bool, Failure> {
+    let Some(own) = Store::of_host(&invocation.on_this_host())?.load()? else {
+        return Ok(false);
+    };
+    let is_named = own.name != engine::system::name();
+    let new = Document {
+        name: if is_named { &own.name } else { CLUSTER_NAME }.to_owned(),
+        tracker: Tracker::default(),
+        error: None,
+        ..own
+    };
+    let store = Store::Cluster(Box::new(invocation.client()?));
+    store.configure(|old| Ok(old.unwrap_or_else(|| new.clone())))?;
+    Ok(true)
 }
 
 /// Whether the system's timer is known to check this data root.

@@ -23,8 +23,8 @@ pub(crate) struct Args {
 pub(crate) fn renew(args: &Args, invocation: &Invocation) -> Outcome {
     args.scope.with(invocation, |scope| {
         scope.ask(CertificatesRequest {
-            settings: None,
             renew: args.names.clone(),
+            ..CertificatesRequest::default()
         })?;
         scope.wait_for(&args.names, true, None)
     })

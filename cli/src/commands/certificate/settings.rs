@@ -106,7 +106,7 @@ pub(crate) fn settings(args: Args, invocation: &Invocation) -> Outcome {
     };
     let request = CertificatesRequest {
         settings: Some(changes).filter(|settings| *settings != AcmeSettings::default()),
-        renew: Vec::new(),
+        ..CertificatesRequest::default()
     };
     args.scope.with(invocation, |scope| {
         let now = scope.ask(request)?.settings.unwrap_or_default();

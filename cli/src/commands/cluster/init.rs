@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use api::v1::{InitReply, InitRequest};
 use client::Client;
-use console::print_error;
+use console::{print_error, warn};
 use model::{Availability, ClusterSpec};
 use provision::Server;
 
@@ -29,7 +29,8 @@ pub(crate) struct Args {
     /// Recover from the loss of most managers: continue with this one alone, and keep its state
     #[arg(long)]
     force_new_cluster: bool,
-    /// Check this server, and make it the first manager instead: USER@HOST[:PORT], as root or with sudo
+    /// Check this server, and make it the first manager instead: USER@HOST[:PORT], as root or with
+    /// sudo
     #[arg(long, value_name = "URL", conflicts_with = "force_new_cluster")]
     ssh: Option<Server>,
     /// Install this Debian package of mini (or the right one in this folder) on that server first
@@ -76,6 +77,7 @@ pub(crate) fn init(args: Args, invocation: &Invocation) -> Outcome {
         print(&format!(
             "Cluster initialized: {server} is now a manager. To add a node, run:\n\n    minictl -H {server} node add ssh://root@HOST --package FILE\n"
         ))?;
+        report_inherited(&made)?;
         if !made.unlock_key.is_empty() {
             print(&unlock_key_message(&made.unlock_key))?;
         }
@@ -89,10 +91,20 @@ pub(crate) fn init(args: Args, invocation: &Invocation) -> Outcome {
         args.force_new_cluster,
     )?;
     print(&init_message(&made))?;
+    report_inherited(&made)?;
     if args.force_new_cluster {
         print_error(OLD_TASKS_WARNING);
     }
     Ok(0)
+}
+
+/// Prints what the cluster has taken over from its first host.
+fn report_inherited(made: &InitReply) -> Result<(), Failure> {
+    made.warnings.iter().for_each(|warning| warn(warning));
+    if made.inherited.is_empty() {
+        return Ok(());
+    }
+    print(&format!("\n{}", made.inherited))
 }
 
 /// The warning after a cluster was forced or restored: other nodes may still run old tasks.

@@ -138,6 +138,7 @@ fn show(restored: RestoreReply) -> Result<(), Failure> {
         manager_token: restored.manager_token,
         address: restored.address,
         unlock_key: restored.unlock_key,
+        ..InitReply::default()
     }))?;
     for warning in &restored.warnings {
         warn(warning);

@@ -3,16 +3,25 @@
 //! An application is one or the other, never both, and one that exists stays what it is. A new one
 //! becomes a stack on a manager, unless `--local` is given.
 
+use std::time::Duration;
+
 use api::v1::{GetStackRequest, StackView};
 use client::Client;
-use model::{NodeRole, STACK_LABEL};
+use compose::Project;
+use console::warn;
+use model::{MountSpec, NodeRole, ProjectFiles, STACK_LABEL};
 use project::labels;
+use remote::binds::{binds, is_relative};
 use tonic::Code;
 
 use super::source::ProjectSource;
 use super::stack::Stack;
+use crate::cluster_volumes;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
+
+/// How long a project waits for the managers' list of volumes.
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a verb does if the application does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,10 +69,61 @@ pub(super) fn find(
             (Err(failure), _) => Known::Unanswered(failure.into_message()),
         },
     };
+    if if_missing == IfMissing::FindsNothing && !wants_project {
+        warn_if_unknown(&name, &known);
+    }
     Ok(match decide(&name, known, if_missing, wants_project)? {
         Kind::Project => Application::Project,
         Kind::Stack => Application::Stack(Stack::new(client, name, view).into()),
     })
+}
+
+/// In a cluster, a command that finds nothing may have been typed on the wrong node.
+fn warn_if_unknown(name: &str, known: &Known) {
+    let hint = match known {
+        Known::NothingOnManager => "it is no stack, and a project is only known to its own host",
+        Known::NothingOnWorker => "if it is a stack, run this command on a manager",
+        _ => return,
+    };
+    warn(&format!("this node has no containers of {name}; {hint}"));
+}
+
+/// Refuses a new project if a stack of its name has left the data of a relative bind mount in a
+/// volume. The project would start with the files as they were before that stack.
+pub(super) fn refuse_data_of_stack(
+    project: &Project,
+    invocation: &Invocation,
+) -> Result<(), Failure> {
+    let is_data = |mount: &MountSpec| !mount.read_only && is_relative(project, &mount.source);
+    if !binds(&project.services).any(is_data) {
+        return Ok(());
+    }
+    let name = &project.name;
+    let mut left = Vec::new();
+    for volume in invocation.engine_without_heal()?.volumes().list()? {
+        if volume.labels.get(STACK_LABEL) == Some(name)
+            && let Some(path) = volume.labels.get(ProjectFiles::PATH_LABEL)
+        {
+            left.push(format!("{path} in volume {}", volume.name));
+        }
+    }
+    if let Some(client) = invocation.manager()?
+        // A project doesn't depend on the managers, which may have no leader.
+        && let Ok(volumes) = cluster_volumes::list(&client.with_time_limit(Some(LIST_TIMEOUT)))
+    {
+        for volume in volumes.iter().filter(|volume| volume.stack == *name) {
+            let paths = volume.project_path.iter();
+            left.extend(paths.map(|path| format!("{path} in volume {}", volume.name)));
+        }
+    }
+    match left.first() {
+        Some(data) if !matches!(on_this_host(name, invocation)?, Traces::Containers) => {
+            Err(Failure::new(format!(
+                "stack {name} has left the data of {data}, and a project would not see it; mount that volume as an `external` one, or save what you need and remove it with `minictl volume rm`"
+            )))
+        }
+        _ => Ok(()),
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -153,7 +213,8 @@ fn ask(client: &Client, name: &str, view: &mut Option<StackView>) -> Result<Know
     })
 }
 
-fn get(client: &Client, name: &str) -> Result<Option<StackView>, Failure> {
+/// Returns the stack with exactly this name.
+pub(super) fn get(client: &Client, name: &str) -> Result<Option<StackView>, Failure> {
     let request = GetStackRequest {
         stack: name.to_owned(),
     };

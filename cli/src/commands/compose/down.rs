@@ -4,6 +4,7 @@ use console::warn;
 use project::DownOptions;
 
 use crate::arguments::compose::lifecycle::{DownArgs, RemoveImages};
+use crate::cluster_volumes;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
@@ -33,11 +34,24 @@ pub(crate) fn down(args: DownArgs, project: &ProjectSource, invocation: &Invocat
         stop_timeout: args.timeout.seconds,
     };
     let runner = opened.runner();
+    let mut code = 0;
+    // The application may have been a stack, which has left its volumes on the nodes.
+    if args.volumes
+        && args.services.is_empty()
+        && runner.containers()?.is_empty()
+        && !project.args.local
+        && invocation.is_member()
+        && let Some(client) = invocation.manager()?
+        && (cluster_volumes::list(&client)?.iter()).any(|volume| volume.stack == opened.name)
+    {
+        let files = project.with_all_profiles()?;
+        code = super::stack::volumes::remove(&client, &files, project.args.dry_run)?;
+    }
     if project.args.dry_run {
         runner.dry_down(&selection, &options)?
     } else {
         runner.down(&selection, &options)?
     }
     runner.check_stop_hooks()?;
-    Ok(0)
+    Ok(code)
 }

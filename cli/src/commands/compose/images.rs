@@ -120,6 +120,7 @@ pub(super) fn load_to_run(
     invocation: &Invocation,
 ) -> Result<(Project, Uploads), Failure> {
     let mut project = source.load(services)?;
+    super::application::refuse_data_of_stack(&project, invocation)?;
     let uploads = Uploads::plan(&mut project, source, invocation)?;
     Ok((project, uploads))
 }

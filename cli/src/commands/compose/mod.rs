@@ -1,6 +1,7 @@
 //! The application of compose files. A project of this host has one file for each verb here, and
 //! `stack/` has the same verbs for a stack.
 
+mod adopt;
 mod application;
 mod attach;
 mod build;
@@ -13,12 +14,14 @@ mod events;
 mod exec;
 mod export;
 mod follow;
+mod history;
 pub(crate) mod images;
 mod kill;
 mod list_images;
 mod logs;
 mod ls;
 mod pause;
+mod plan;
 mod port;
 mod printer;
 mod ps;
@@ -26,6 +29,7 @@ mod pull;
 mod push;
 mod restart;
 mod rm;
+mod rollback;
 mod run;
 mod scale;
 mod settings;
@@ -43,7 +47,7 @@ mod volumes;
 mod wait;
 mod watch;
 
-use crate::arguments::compose::project::Progress;
+use crate::arguments::compose::project::{Progress, ProjectArgs};
 use crate::arguments::compose::{ComposeArgs, ComposeCommand};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
@@ -55,10 +59,17 @@ impl ComposeCommand {
     fn has_dry_run(&self) -> bool {
         match self {
             Self::Up(_) | Self::Create(_) | Self::Down(_) | Self::Pull(_) | Self::Build(_) => true,
-            Self::Stop(_) | Self::Kill(_) | Self::Rm(_) => true,
+            Self::Stop(_) | Self::Kill(_) | Self::Rm(_) | Self::Rollback(_) => true,
+            _ => self.changes_nothing(),
+        }
+    }
+
+    fn changes_nothing(&self) -> bool {
+        match self {
             Self::Ps(_) | Self::Logs(_) | Self::Port(_) | Self::Top(_) | Self::Stats(_) => true,
             Self::Events(_) | Self::Images(_) | Self::Volumes(_) | Self::Ls(_) => true,
-            Self::Version(_) => true,
+            Self::Plan(_) | Self::History(_) | Self::Version(_) => true,
+            Self::Adopt(args) => !args.apply && !args.undo,
             Self::Config(args) => args.output.is_none(),
             _ => false,
         }
@@ -69,6 +80,9 @@ impl ComposeCommand {
         match self {
             Self::Build(_) | Self::Pull(_) | Self::Push(_) => None,
             Self::Config(_) | Self::Ls(_) | Self::Version(_) => None,
+            // For a while, its application is both a project and a stack.
+            Self::Adopt(_) => None,
+            Self::Plan(_) => Some(IfMissing::Creates),
             Self::Up(_) | Self::Create(_) | Self::Run(_) | Self::Scale(_) | Self::Watch(_) => {
                 Some(IfMissing::Creates)
             }
@@ -77,11 +91,20 @@ impl ComposeCommand {
     }
 }
 
+/// Returns the name of the application in the working directory if that is a stack.
+pub(crate) fn stack_here(invocation: &Invocation) -> Result<Option<String>, Failure> {
+    let source = ProjectSource::new(ProjectArgs::default(), &invocation.caller);
+    match application::find(&source, IfMissing::FindsNothing, invocation)? {
+        Application::Stack(_) => source.name().map(Some),
+        Application::Project => Ok(None),
+    }
+}
+
 pub(crate) fn perform(mut args: ComposeArgs, invocation: &Invocation) -> Outcome {
     let project = &ProjectSource::new(args.project, &invocation.caller);
     if project.args.dry_run && !args.command.has_dry_run() {
         return Err(Failure::new(
-            "this command can't be simulated, so nothing was done; --dry-run works with up, create, down, stop, kill, rm, pull and build",
+            "this command can't be simulated, so nothing was done; --dry-run works with up, create, down, stop, kill, rm, rollback, pull and build",
         ));
     }
     match &args.command {
@@ -92,10 +115,13 @@ pub(crate) fn perform(mut args: ComposeArgs, invocation: &Invocation) -> Outcome
         _ => {}
     }
     args.settings.apply();
-    if let Some(if_missing) = args.command.if_missing()
-        && let Application::Stack(stack) = application::find(project, if_missing, invocation)?
-    {
-        return stack::perform(args.command, &stack, project, invocation);
+    if let Some(if_missing) = args.command.if_missing() {
+        if !args.command.changes_nothing() {
+            adopt::refuse_unfinished(project, invocation)?;
+        }
+        if let Application::Stack(stack) = application::find(project, if_missing, invocation)? {
+            return stack::perform(args.command, &stack, project, invocation);
+        }
     }
     match args.command {
         ComposeCommand::Up(args) => up::up(args, project, invocation),
@@ -105,6 +131,10 @@ pub(crate) fn perform(mut args: ComposeArgs, invocation: &Invocation) -> Outcome
         ComposeCommand::Exec(args) => exec::exec(args, project, invocation),
         ComposeCommand::Run(args) => run::run(args, project, invocation),
         ComposeCommand::Restart(args) => restart::restart(&args, project, invocation),
+        ComposeCommand::Plan(args) => plan::plan(&args, project, invocation),
+        ComposeCommand::History(args) => history::list(&args, project, invocation),
+        ComposeCommand::Rollback(args) => rollback::roll_back(&args, project, invocation),
+        ComposeCommand::Adopt(args) => adopt::adopt(&args, project, invocation),
         ComposeCommand::Stop(args) => stop::stop(&args, project, invocation),
         ComposeCommand::Start(args) => start::start(&args, project, invocation),
         ComposeCommand::Create(args) => create::create(&args, project, invocation),

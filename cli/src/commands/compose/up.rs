@@ -98,7 +98,7 @@ impl CreateOptions {
     }
 }
 
-const STOP_SIGNALS: [i32; 3] = [libc::SIGINT, libc::SIGTERM, libc::SIGHUP];
+pub(super) const STOP_SIGNALS: [i32; 3] = [libc::SIGINT, libc::SIGTERM, libc::SIGHUP];
 
 /// The limit that `--wait-timeout` sets; 0 is none.
 pub(super) fn time_limit(seconds: Option<u64>) -> Option<Duration> {
@@ -219,6 +219,7 @@ impl UpArgs {
             }
         });
         UpOptions {
+            reason: (!self.no_start).then(|| "up".to_owned()),
             no_start: self.no_start,
             recreate_networks: !self.no_start && !self.create.no_recreate,
             renew_anonymous_volumes: self.renew_anon_volumes,

@@ -9,6 +9,7 @@ mod forwarded;
 mod guard_pause;
 mod heal;
 mod health;
+pub(crate) mod inherit;
 mod manual;
 mod resolver;
 mod sites;
@@ -32,6 +33,7 @@ pub(crate) enum InternalCommand {
     Firewall(firewall::Args),
     ForwardLog(forward_log::Args),
     Health(health::Args),
+    Inherit(inherit::Args),
     TidyNetworks(tidy_networks::Args),
     Uplink(uplink::Args),
     DialStdio(dial_stdio::Args),
@@ -53,6 +55,7 @@ pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outc
         InternalCommand::Firewall(args) => firewall::mend(args, invocation),
         InternalCommand::ForwardLog(args) => forward_log::forward(&args, invocation),
         InternalCommand::Health(args) => health::record(&args, invocation),
+        InternalCommand::Inherit(_) => inherit::inherit(invocation),
         InternalCommand::TidyNetworks(args) => tidy_networks::tidy(args, invocation),
         InternalCommand::Uplink(args) => uplink::uplink(args, invocation),
         InternalCommand::DialStdio(args) => dial_stdio::dial(&args, invocation),

@@ -62,6 +62,7 @@ fn joined(mut whole: Value, here: &Value) -> Value {
     for word in ["Bridge", "Containers", "MTU"] {
         whole[word] = here[word].clone();
     }
+    docker_objects::network::add_gateway(&mut whole, here);
     whole
 }
 

@@ -12,7 +12,8 @@ use crate::invocation::Invocation;
 use crate::output::age::{ago, moment_of};
 use crate::output::format::{Columns, listing};
 
-const COLUMNS: Columns = Columns {
+/// The columns of a history, also of a project's.
+pub(crate) const COLUMNS: Columns = Columns {
     all: &[
         ("Deployment", "DEPLOYMENT"),
         ("CreatedAt", "DEPLOYED"),
@@ -57,13 +58,18 @@ pub(crate) struct Args {
 
 pub(crate) fn history(args: &Args, invocation: &Invocation) -> Outcome {
     let view = get(&invocation.client()?, &args.stack)?;
-    let plain = args.format.is_none();
+    show(&view, args.format.as_deref())
+}
+
+/// Prints the deployments of a stack.
+pub(crate) fn show(view: &StackView, format: Option<&str>) -> Outcome {
+    let plain = format.is_none();
     let rows: Vec<Value> = view
         .deployments
         .iter()
-        .map(|deployment| row(deployment, &view, plain))
+        .map(|deployment| row(deployment, view, plain))
         .collect();
-    print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
+    print(&listing(&rows, &COLUMNS, format)?)?;
     Ok(0)
 }
 

@@ -4,14 +4,14 @@
 pub(crate) mod build;
 mod config;
 pub(crate) mod down;
-mod files;
-mod history;
+pub(crate) mod files;
+pub(crate) mod history;
 mod logs;
 mod ls;
-mod plan;
+pub(crate) mod plan;
 mod ps;
 mod requests;
-mod rollback;
+pub(crate) mod rollback;
 mod services;
 pub(crate) mod source;
 pub(crate) mod up;

@@ -21,7 +21,9 @@ pub(crate) struct Args {
 }
 
 /// The exit code of a plan that changes something.
-const CHANGES: i32 = 2;
+pub(crate) const CHANGES: i32 = 2;
+/// The text of a plan that changes nothing.
+pub(crate) const NO_CHANGES: &str = "nothing would change\n";
 
 impl Args {
     pub(super) fn reach(&self) -> Reach {
@@ -42,9 +44,9 @@ pub(super) fn exit_code(changes: &[PlannedChange]) -> i32 {
 }
 
 /// The changes, grouped by wave: first everything except services, last the removals.
-pub(super) fn text(changes: &[PlannedChange]) -> String {
+pub(crate) fn text(changes: &[PlannedChange]) -> String {
     if changes.is_empty() {
-        return "nothing would change\n".to_owned();
+        return NO_CHANGES.to_owned();
     }
     let (going, staying): (Vec<_>, Vec<_>) = changes
         .iter()

@@ -1,6 +1,7 @@
 //! `minictl stack rollback`.
 
 use api::v1::RollbackStackRequest;
+use client::Client;
 use console::warn;
 
 use super::plan::{exit_code, text};
@@ -38,23 +39,30 @@ pub(crate) struct Args {
     stack: String,
 }
 
-/// Deploys it again, and stays.
 pub(crate) fn roll_back(args: &Args, invocation: &Invocation) -> Outcome {
-    let client = invocation.client()?;
-    let is_watched = !args.dry_run && !args.wait.detach;
-    let before = is_watched
-        .then(|| requests::count(&client, &args.stack))
-        .flatten();
     let request = RollbackStackRequest {
         stack: args.stack.clone(),
         to: args.to,
         plan: args.dry_run,
     };
-    let reply = client.rollback_stack(request)?;
+    roll_back_and_wait(&invocation.client()?, &request, args.wait)
+}
+
+/// Deploys an earlier deployment again and waits for it, or prints the plan for that.
+pub(crate) fn roll_back_and_wait(
+    client: &Client,
+    request: &RollbackStackRequest,
+    wait: WaitArgs,
+) -> Outcome {
+    let is_watched = !request.plan && !wait.detach;
+    let before = is_watched
+        .then(|| requests::count(client, &request.stack))
+        .flatten();
+    let reply = client.rollback_stack(request.clone())?;
     reply.warnings.iter().for_each(|warning| warn(warning));
-    if args.dry_run {
+    if request.plan {
         print(&text(&reply.changes))?;
         return Ok(exit_code(&reply.changes));
     }
-    follow(&client, &args.stack, &reply, args.wait, before)
+    follow(client, &request.stack, &reply, wait, before)
 }

@@ -1,5 +1,6 @@
 //! Options that choose the compose files, and loading them.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use api::v1::{DeployStackReply, DeployStackRequest, GetStackRequest};
@@ -10,7 +11,7 @@ use model::{ServiceSpec, StackSpec};
 use remote::{Caller, Named, ProjectFiles, ProjectUse, compose_files};
 use tonic::Code;
 
-use super::files::Sender;
+use super::files::{DataFiles, Sender};
 use crate::arguments::reach::Reach;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
@@ -85,7 +86,7 @@ impl FileArgs {
 }
 
 /// Loads a stack from its files and prints warnings.
-pub(super) fn load(request: &Request) -> Result<compose::Loaded, Failure> {
+pub(crate) fn load(request: &Request) -> Result<compose::Loaded, Failure> {
     let loaded = compose::load(request).map_err(|error| Failure::of(&error))?;
     for warning in &loaded.warnings {
         warn(&warning.to_string());
@@ -147,31 +148,43 @@ impl DeployOptions {
         is_plan: bool,
         invocation: &Invocation,
     ) -> Result<StackSpec, Failure> {
-        let loaded = load(request)?;
-        let mut spec = loaded.stack;
-        if let Some(built) = loaded
-            .sources
-            .services
-            .iter()
-            .find(|service| service.host.build.is_some())
-        {
-            let host = invocation.this_host.ok_or_else(|| format!("service {}: this minictl builds only on a host with ssh://; use one, or set `image`", built.name))?;
-            host.build(&loaded.sources, &mut spec, is_plan, invocation)?;
-        }
+        let compose::Loaded {
+            stack: mut spec,
+            sources,
+            ..
+        } = load(request)?;
+        let running = running(client, &spec.name)?;
+        self.provide_images(&mut spec, &sources, &running, is_plan, invocation)?;
         spec.prune = self.prune;
         spec.allow_dip = self.allow_dip;
-        let running = running(client, &spec.name)?;
-        let services = &mut spec.services;
-        self.registry
-            .prepare(services, &running, self.resolve_image, invocation)?;
         let sender = Sender {
             client,
             invocation,
             running: &running,
             is_plan,
+            data: DataFiles::SentExcept(&BTreeSet::new()),
         };
-        sender.send(&mut spec, &loaded.sources, request)?;
+        sender.send(&mut spec, &sources, request)?;
         Ok(spec)
+    }
+
+    /// Builds images, or finds out what their names mean now, and puts the results into the spec.
+    pub(crate) fn provide_images(
+        &self,
+        spec: &mut StackSpec,
+        sources: &compose::Project,
+        running: &[ServiceSpec],
+        is_plan: bool,
+        invocation: &Invocation,
+    ) -> Result<(), Failure> {
+        let mut services = sources.services.iter();
+        if let Some(built) = services.find(|service| service.host.build.is_some()) {
+            let host = invocation.this_host.ok_or_else(|| format!("service {}: this minictl builds only on a host with ssh://; use one, or set `image`", built.name))?;
+            host.build(sources, spec, is_plan, invocation)?;
+        }
+        let services = &mut spec.services;
+        self.registry
+            .prepare(services, running, self.resolve_image, invocation)
     }
 }
 
@@ -200,6 +213,7 @@ pub(super) fn deploy(
     let request = DeployStackRequest {
         spec: Some(spec),
         plan,
+        adoption: None,
     };
     let reply = client.deploy_stack(request)?;
     reply.warnings.iter().for_each(|warning| warn(warning));

@@ -112,7 +112,7 @@ pub(crate) fn deploy_and_wait(client: &Client, spec: StackSpec, wait: WaitArgs) 
 
 /// Waits for the result of a deployment and prints it, with the requests that have failed since
 /// they were counted `before` it.
-pub(super) fn follow(
+pub(crate) fn follow(
     client: &Client,
     stack: &str,
     reply: &DeployStackReply,

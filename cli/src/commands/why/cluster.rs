@@ -7,7 +7,7 @@ use api::v1::{ListNodesRequest, ListServicesRequest, LogsRequest, ServiceView, T
 use client::Client;
 use diagnosis::{Kind, Object, Problem, Subject};
 use jiff::Timestamp;
-use model::{Task, TaskState};
+use model::{STACK_LABEL, Task, TaskState};
 use tonic::{Code, Status};
 
 use super::report::Report;
@@ -51,10 +51,13 @@ pub(super) fn services(
         tasks.retain(is_task);
         asked_task = Some(task);
     } else {
-        views = match services_of(name) {
-            Err(error) if error.is(Code::NotFound) => return Ok(Vec::new()),
-            other => other?,
-        };
+        match services_of(name) {
+            Err(error) if error.is(Code::NotFound) => views.retain(|view| is_in_files(view, name)),
+            other => views = other?,
+        }
+    }
+    if views.is_empty() {
+        return Ok(Vec::new());
     }
     let list = problems::of_cluster(client, false)?;
     let mut reports = Vec::new();
@@ -118,6 +121,14 @@ pub(super) fn nodes(client: &Client, name: &str) -> Result<Vec<Report>, Failure>
         .collect();
     reports.extend(Some(Report::of(Subject::Cluster, &list)).filter(|report| !report.is_well()));
     Ok(reports)
+}
+
+/// Whether a service has this name in the compose files of its stack.
+fn is_in_files(view: &ServiceView, name: &str) -> bool {
+    view.service.as_ref().is_some_and(|service| {
+        let stack = service.spec.labels.get(STACK_LABEL);
+        stack.is_some_and(|stack| service.spec.name == format!("{stack}_{name}"))
+    })
 }
 
 /// IDs are recognized in their short form, as lists show them, or longer.

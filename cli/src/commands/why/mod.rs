@@ -9,6 +9,7 @@ use diagnosis::Subject;
 use remote::compose_files;
 
 use crate::arguments::standalone::WhyArgs;
+use crate::commands::compose::stack_here;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::manager::not_in_cluster;
@@ -22,20 +23,22 @@ const LOG_LINES: u64 = 10;
 pub(crate) fn why(args: &WhyArgs, invocation: &Invocation) -> Outcome {
     let reports = match &args.name {
         Some(name) => reports(name, invocation)?,
-        None => of_this_project(invocation)?,
+        None => of_this_application(invocation)?,
     };
     let texts: Vec<String> = reports.iter().map(Report::to_string).collect();
     print(&texts.join("\n"))?;
     Ok(i32::from(!reports.iter().all(Report::is_well)))
 }
 
-/// Reports on the project in the working directory.
-fn of_this_project(invocation: &Invocation) -> Result<Vec<Report>, Failure> {
-    invocation.require_local()?;
+/// Reports on the project or stack in the working directory.
+fn of_this_application(invocation: &Invocation) -> Result<Vec<Report>, Failure> {
     let mut request = compose_files::request(&[], &[], None, &invocation.caller)?;
     compose_files::require(&request, "").map_err(|_| {
         Failure::new("there is no compose file here; name a container, project or service, such as `minictl why web`")
     })?;
+    if let Some(stack) = stack_here(invocation)? {
+        return reports(&stack, invocation);
+    }
     request.only_printed = true;
     let (project, _) = compose::load_project(&request).map_err(|error| Failure::of(&error))?;
     let here = problems::of_host(invocation)?;

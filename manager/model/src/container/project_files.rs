@@ -25,8 +25,9 @@ pub struct FilesContent {
     pub checksum: String,
     /// The image of the cluster that carries it, with its ID. The image has one layer, whose
     /// directory `files` has the content of a directory, or a single file under its own name.
-    #[prost(string, tag = "2")]
-    pub image: String,
+    /// `None` for data that a project has brought along when it became a stack.
+    #[prost(string, optional, tag = "2")]
+    pub image: Option<String>,
     /// Its name, if it is a single file.
     #[prost(string, optional, tag = "3")]
     pub file_name: Option<String>,
@@ -62,8 +63,8 @@ impl ProjectFiles {
         Some(&self.content.as_ref()?.checksum)
     }
 
-    /// Returns the image that carries the content; `None` if there is no content.
+    /// Returns the image that carries the content; `None` if there is nothing to fill in.
     pub fn image(&self) -> Option<&str> {
-        Some(&self.content.as_ref()?.image)
+        self.content.as_ref()?.image.as_deref()
     }
 }

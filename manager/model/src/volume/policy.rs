@@ -29,7 +29,8 @@ pub struct ReplicationPolicy {
     /// The time from one snapshot to the next.
     #[prost(uint64, tag = "2")]
     pub every_ms: u64,
-    /// The maximum age of a copy that the managers fail over to if the node is lost; 0 for no failover.
+    /// The maximum age of a copy that the managers fail over to if the node is lost; 0 for no
+    /// failover.
     #[prost(uint64, tag = "3")]
     pub failover_age_ms: u64,
     /// The most bytes per second for each copy.

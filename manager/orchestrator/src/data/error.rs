@@ -20,7 +20,7 @@ pub(crate) enum DataError {
     )]
     SeparateCopies { data: String },
     #[error(
-        "{path} has changed, but its copy in volume `{volume}` is not replaced, because a container can write to it; if it is code or configuration, add :ro to its mounts, and to all mounts above and below it; if it is data, deploy without these local files"
+        "{path} has changed, but its copy in volume `{volume}` is not replaced, because a container can write to it; if it is code or configuration, add :ro to its mounts, and to all mounts above and below it; if it is data, move these local files out of the project, and keep the mount"
     )]
     FilesChanged { path: String, volume: String },
     #[error(

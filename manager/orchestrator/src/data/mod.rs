@@ -12,12 +12,14 @@
 //! - `storage` handles the nodes' reports, which find data that has no claim yet.
 //! - `users` finds the slots that a relocation of volumes concerns.
 //! - `writers` decides which services may write to one volume.
-//! - `project_files` guards the volumes that start with files of a project.
+//! - `project_files` guards the volumes that start with files of a project, and `adoption` claims
+//!   the data of a project that becomes a stack.
 //! - `moves` has what a person can do, and `check` what a person is told before a deployment.
 //!
 //! A claim doesn't say that a task has written anything, only that it could have. The tests are in
 //! `tests/sim/services/tests/simulations`, where simulated nodes have disks.
 
+mod adoption;
 mod advice;
 mod check;
 mod claims;
@@ -42,6 +44,7 @@ use model::{
 use spec::mount::normal;
 use store::View;
 
+pub use adoption::{Adoption, AnonymousVolume};
 pub(crate) use check::{abandoned, check, left_behind};
 pub(crate) use claims::{claim_for, claim_on, put, record};
 pub(crate) use error::DataError;

@@ -79,7 +79,8 @@ fn is_hidden_by(old: &MountSpec, new: &MountSpec) -> bool {
 
 /// Whether a volume was filled with other files, or is about to be.
 fn has_changed(view: &View, before: &[MountSpec], volume: &str, files: &ProjectFiles) -> bool {
-    let Some(checksum) = files.checksum() else {
+    // Without an image, the files are those that the volume has got on its node.
+    let Some(checksum) = files.checksum().filter(|_| files.image().is_some()) else {
         return false;
     };
     let existing = view.volumes_named(volume).map(|existing| {

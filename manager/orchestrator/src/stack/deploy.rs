@@ -17,9 +17,11 @@ use crate::plan::Ids;
 use crate::{allocator, check, data, service, volumes};
 
 /// Where a specification comes from.
-pub(super) enum Origin {
+pub(super) enum Origin<'a> {
     /// A person: it is whole.
     Asked,
+    /// A person, who makes a stack of a project.
+    Adopted(&'a data::Adoption),
     /// An earlier deployment, of which secrets and configs are only known by name.
     Kept {
         /// Services that were added by later deployments, and are removed.
@@ -47,7 +49,7 @@ pub(super) struct Draft<'a, 'i> {
 pub(super) fn run(
     view: &View,
     spec: &StackSpec,
-    origin: &Origin,
+    origin: &Origin<'_>,
     reason: &str,
     now_ms: i64,
     ids: Ids<'_>,
@@ -100,7 +102,8 @@ pub(super) fn run(
     for (number, wave) in waves.iter().enumerate() {
         let number = u32::try_from(number).unwrap_or(u32::MAX).saturating_add(1);
         for place in wave {
-            deploy_service(&mut draft, &ahead, &spec, &spec.services[*place], number)?;
+            let requested = &spec.services[*place];
+            deploy_service(&mut draft, &ahead, &spec, requested, number, origin)?;
         }
     }
     draft.take_away(&gone, &spec);
@@ -281,6 +284,7 @@ fn deploy_service(
     stack: &StackSpec,
     requested: &ServiceSpec,
     wave: u32,
+    origin: &Origin<'_>,
 ) -> Result<(), StackError> {
     let known = draft.view.services().named(&requested.name);
     if let Some(known) = known {
@@ -335,6 +339,10 @@ fn deploy_service(
         });
     }
     draft.changes.extend(specified.changes);
+    if let Origin::Adopted(adoption) = origin {
+        let claims = adoption.claims(ahead, &specified.service);
+        draft.changes.extend(claims);
+    }
     draft.renewals += usize::from(specified.only_credentials);
     draft.planned.push(PlannedChange {
         kind,
@@ -351,7 +359,7 @@ fn no_longer_named(
     view: &View,
     stack_id: &str,
     spec: &StackSpec,
-    origin: &Origin,
+    origin: &Origin<'_>,
 ) -> BTreeSet<String> {
     let named: BTreeSet<&str> = spec
         .services
@@ -360,7 +368,7 @@ fn no_longer_named(
         .collect();
     let goes = |name: &str| match origin {
         _ if spec.prune => true,
-        Origin::Asked => false,
+        Origin::Asked | Origin::Adopted(_) => false,
         Origin::Kept { later } => later.contains(name),
     };
     view.deployed_services_of(stack_id)

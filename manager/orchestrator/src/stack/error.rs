@@ -15,7 +15,7 @@ pub enum StackError {
     Overlap(String, String),
     /// A node has a project with the name of a new stack.
     #[error(
-        "`{name}` is a project on {node}, and an application can't run as a project and as a stack; update it there with `minictl up`, or first run `minictl compose -p {name} down` there"
+        "`{name}` is a project on {node}, and an application can't run as a project and as a stack; update it there with `minictl up`, or make it a stack there with `minictl compose adopt`"
     )]
     IsProject {
         /// The name of the application.
@@ -23,6 +23,12 @@ pub enum StackError {
         /// The name of the node.
         node: String,
     },
+    /// A project is to become a stack, but one with its name exists.
+    #[error("there is a stack `{0}` already")]
+    Exists(String),
+    /// The node of a project that is to become a stack is unknown.
+    #[error("no such node: {0}")]
+    NoNode(String),
     /// A name is used twice.
     #[error("{noun} `{name}` is in the stack twice")]
     Twice {

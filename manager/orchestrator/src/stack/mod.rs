@@ -4,8 +4,8 @@
 //! in the order of their dependencies, and removes what is no longer listed. Rollouts and gates
 //! decide when tasks start, and the [`Judge`] decides how the deployment has ended.
 
-use model::{Deployment, ServiceSpec, Stack, StackSpec};
-use store::{Change, View};
+use model::{Deployment, Node, ServiceSpec, Stack, StackSpec};
+use store::{Change, Transaction, View};
 
 use crate::data;
 use crate::plan::{Ids, Plan};
@@ -50,6 +50,35 @@ pub fn deploy(
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
     deploy::run(view, spec, &deploy::Origin::Asked, reason, now_ms, ids)
+}
+
+/// The changes that make a stack of the project with its name. That project is no obstacle, and the
+/// stack gets its data. The engine of its node keeps both from writing at the same time.
+pub fn adopt(
+    view: &View,
+    spec: &StackSpec,
+    adoption: &data::Adoption,
+    now_ms: i64,
+    ids: Ids<'_>,
+) -> Result<DeploymentPlan, StackError> {
+    if view.stacks().named(&spec.name).is_some() {
+        return Err(StackError::Exists(spec.name.clone()));
+    }
+    let known = view.nodes().get(&adoption.node_id);
+    let known = known.ok_or_else(|| StackError::NoNode(adoption.node_id.clone()))?;
+    let storage = known.storage.clone();
+    let node = Node {
+        storage: storage.map(|storage| storage.without_project(&spec.name)),
+        ..Node::clone(known)
+    };
+    let mut afterwards = view.clone();
+    afterwards.apply(Transaction {
+        at_ms: now_ms,
+        changes: vec![Change::update(node)],
+        ..Transaction::default()
+    });
+    let origin = deploy::Origin::Adopted(adoption);
+    deploy::run(&afterwards, spec, &origin, "adopt", now_ms, ids)
 }
 
 /// The changes that return a stack to an earlier deployment, by default the last one that worked.
@@ -118,8 +147,13 @@ pub fn roll_back(
         }
     }
     let reason = format!("rollback to {}", target.number);
-    let origin = deploy::Origin::Kept { later };
     let mut spec = target.spec.clone();
+    for name in after.iter().flat_map(names) {
+        if !later.contains(&name) && view.services().named(&name).is_some() {
+            records::add_as_it_was(&mut spec, &name, &before);
+        }
+    }
+    let origin = deploy::Origin::Kept { later };
     let mut warnings = Vec::new();
     for service in &mut spec.services {
         if let Some(known) = view.services().named(&service.name)

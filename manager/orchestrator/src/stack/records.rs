@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use model::{Deployment, Stack};
+use model::{Deployment, Stack, StackSpec};
 use store::View;
 
 /// How many of the newest deployments of a stack are kept.
@@ -30,6 +30,34 @@ pub fn rollback_target<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployme
 pub fn fallback<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployment> {
     let newest = newest(view, &stack.id)?;
     rollback_target(view, stack).filter(|_| !newest.has_worked())
+}
+
+/// Adds a service that a deployment has left running without listing it, as it does with one whose
+/// profile is not enabled. It is taken from the last of the `earlier` deployments that lists it,
+/// with the objects that it needs. These are sorted by their numbers.
+pub(super) fn add_as_it_was(spec: &mut StackSpec, name: &str, earlier: &[&Deployment]) {
+    if spec.prune || spec.services.iter().any(|listed| listed.name == name) {
+        return;
+    }
+    let worked = earlier.iter().rev().filter(|one| one.has_worked());
+    let Some((then, service)) = worked.map(|one| &one.spec).find_map(|then| {
+        let service = then.services.iter().find(|listed| listed.name == name)?;
+        Some((then, service))
+    }) else {
+        return;
+    };
+    spec.services.push(service.clone());
+    add_missing(&mut spec.networks, &then.networks, |one| &one.name);
+    add_missing(&mut spec.secrets, &then.secrets, |one| &one.name);
+    add_missing(&mut spec.configs, &then.configs, |one| &one.name);
+}
+
+fn add_missing<T: Clone>(list: &mut Vec<T>, others: &[T], name: fn(&T) -> &String) {
+    for other in others {
+        if list.iter().all(|known| name(known) != name(other)) {
+            list.push(other.clone());
+        }
+    }
 }
 
 /// Splits the earlier deployments into those that are kept beside a new one, and those that are

@@ -312,11 +312,13 @@ fn what_a_person_must_look_after_has_failed() {
             rollout(RolloutState::RolledBack)(scene);
             scene.tasks("web", |task| task.revision = 1);
             scene.edit("web", |web| {
-                web.rollout.as_mut().expect("a rollout").reason = reason.into();
+                let rollout = web.rollout.as_mut().expect("a rollout");
+                rollout.reason = reason.into();
+                rollout.message = format!("rolled back from revision 2 to 1: {reason}");
             });
         }
     };
-    let told = "rolled back: 1 of 3 tasks failed";
+    let told = "rolled back from revision 2 to 1: 1 of 3 tasks failed";
     check(returned("1 of 3 tasks failed"), (3, 3, "failed"), &[told]);
     // A person asked for it: that is a success.
     check(returned(""), (3, 3, "converged"), &[]);

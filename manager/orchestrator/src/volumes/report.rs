@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::volume::{Holding, Inheritance};
-use model::{StepReport, Volume, VolumeOperation};
+use model::{STACK_LABEL, StepReport, Volume, VolumeOperation};
 use store::{Change, View};
 
 use crate::service::slots::node_name;
@@ -25,12 +25,20 @@ pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepRepor
     let mut reported: BTreeMap<&str, &Volume> = valid.map(|volume| (&*volume.id, volume)).collect();
     let mut changes = Vec::new();
     for known in view.volumes().iter() {
-        let now = reported.remove(&*known.id).and_then(holding);
+        let described = reported.remove(&*known.id);
+        let now = described.and_then(holding);
+        // The volumes of a project get this label when it becomes a stack.
+        let new_stack = described
+            .filter(|_| known.node_id == node_id && !known.labels.contains_key(STACK_LABEL))
+            .and_then(|volume| volume.labels.get(STACK_LABEL));
         // The volume itself is here, so this cluster has taken the place of the earlier one.
         let is_confirmed = known.inheritance() == Inheritance::Unconfirmed
             && now.as_ref().is_some_and(|holding| holding.live);
-        if known.on(node_id) != now.as_ref() || is_confirmed {
+        if known.on(node_id) != now.as_ref() || is_confirmed || new_stack.is_some() {
             let mut volume = Volume::clone(known);
+            if let Some(stack) = new_stack {
+                volume.labels.insert(STACK_LABEL.to_owned(), stack.clone());
+            }
             if is_confirmed {
                 volume.set_inheritance(Inheritance::None);
             }

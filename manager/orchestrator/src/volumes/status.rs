@@ -2,7 +2,7 @@
 
 use model::periodic::PeriodicJob;
 use model::volume::{BackupPolicy, Direction, Inheritance, ReplicationPolicy};
-use model::{Node, Service, Volume};
+use model::{Node, STACK_LABEL, Service, Volume};
 use spec::backup::{BackupOf, History};
 use spec::duration::rough;
 use store::View;
@@ -95,9 +95,19 @@ fn summary(view: &View, volume: &Volume, is_used: bool, has_problems: bool) -> S
         Newest::Unavailable => "missing",
         Newest::AtHome if has_problems => "needs attention",
         Newest::AtHome if is_used => "in use",
+        Newest::AtHome if let Some(project) = project_of(volume) => {
+            return format!("belongs to project {project}");
+        }
         Newest::AtHome => "no service uses it",
     };
     text.to_owned()
+}
+
+/// Returns the name of the project that has created a volume, unless that has become a stack. The
+/// managers don't know whether its containers use it.
+fn project_of(volume: &Volume) -> Option<&String> {
+    let project = volume.labels.get("com.docker.compose.project");
+    project.filter(|_| !volume.labels.contains_key(STACK_LABEL))
 }
 
 /// Lists the jobs that make and prove the backups of volumes.

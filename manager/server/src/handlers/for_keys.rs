@@ -140,7 +140,16 @@ impl KeyApi {
     ) -> Result<DeployStackReply, Status> {
         let id = request_id(&request)?;
         let request = request.into_inner();
-        let DeployStackRequest { spec, plan } = &request;
+        let DeployStackRequest {
+            spec,
+            plan,
+            adoption,
+        } = &request;
+        if adoption.is_some() {
+            return Err(Status::permission_denied(
+                "a deploy key can't make a stack of a project",
+            ));
+        }
         let name = spec.as_ref().map_or("", |spec| &spec.name);
         keys::check_stack(&self.key, name, !plan).map_err(status)?;
         let is_plan = *plan;

@@ -8,6 +8,7 @@ use api::v1::{
     RollbackStackRequest, StackView,
 };
 use model::{Config, Deployment, Secret, Stack, StackSpec};
+use orchestrator::data::{Adoption, AnonymousVolume};
 use orchestrator::stack::{self, Contents, DeploymentPlan};
 use prost::Message;
 use store::change::Action;
@@ -36,6 +37,7 @@ pub(crate) async fn deploy(
         .spec
         .ok_or_else(|| Status::invalid_argument("no stack given"))?;
     check_name("stack", &spec.name)?;
+    let adoption = request.adoption.map(adoption);
     let checked = |view: &View| -> Result<(StackSpec, Contents), Status> {
         let key = key_id.map(|id| keys::valid(view, id)).transpose()?;
         let is_reader = key.is_some_and(|key| key.read_only);
@@ -56,8 +58,12 @@ pub(crate) async fn deploy(
     super::storage::refresh_for_stack(manager, &spec).await?;
     carry_out(manager, request_id, request.plan, &spec.name, |view| {
         let (spec, contents) = checked(view)?;
-        let mut plan = stack::deploy(view, &spec, "stack up", now_ms(), &mut identity::new_id)
-            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let ids = &mut identity::new_id;
+        let planned = match &adoption {
+            Some(adoption) => stack::adopt(view, &spec, adoption, now_ms(), ids),
+            None => stack::deploy(view, &spec, "stack up", now_ms(), ids),
+        };
+        let mut plan = planned.map_err(|error| Status::invalid_argument(error.to_string()))?;
         if contents == Contents::Ignored && !spec.secrets.is_empty() {
             let warning = "a read-only key can't tell whether secrets have changed";
             plan.warnings.push(warning.to_owned());
@@ -73,6 +79,19 @@ pub(crate) async fn deploy(
         Ok(plan)
     })
     .await
+}
+
+fn adoption(requested: api::v1::Adoption) -> Adoption {
+    let volumes = requested.anonymous_volumes.into_iter();
+    let volumes = volumes.map(|volume| AnonymousVolume {
+        service: volume.service,
+        slot: volume.slot,
+        target: volume.target,
+    });
+    Adoption {
+        node_id: requested.node_id,
+        anonymous_volumes: volumes.collect(),
+    }
 }
 
 pub(crate) async fn roll_back(

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use api::v1::StorageReport;
+use model::http::Site;
 use model::{Availability, Node, ServiceSpec, StackSpec};
 use orchestrator::data;
 use prost::Message;
@@ -40,39 +41,43 @@ pub(super) async fn store(
     Ok(())
 }
 
-/// Asks the nodes for their storage if a service is about to mount something new.
+/// Asks the nodes for their storage if a service is about to mount something new, and for their
+/// projects if it is about to serve other sites.
 ///
 /// # Errors
-/// As [`refresh`].
+/// As [`refresh`], but only if a service mounts something new.
 pub(super) async fn refresh_for(manager: &Manager, specs: &[ServiceSpec]) -> Result<(), Status> {
-    let view = manager.replica().view();
-    let new: BTreeSet<String> = specs
-        .iter()
-        .flat_map(|spec| data::new_sources(&view, spec))
-        .collect();
-    if new.is_empty() {
-        return Ok(());
-    }
-    refresh(
-        manager,
-        new.into_iter()
-            .filter(|source| data::is_path(source))
-            .collect(),
-    )
-    .await
+    refresh_if_needed(manager, specs, false).await
 }
 
 /// Works like [`refresh_for`]. For a new stack, it also asks whether a project has its name.
 ///
 /// # Errors
-/// As [`refresh`], but only if the stack mounts something new.
+/// As [`refresh_for`].
 pub(super) async fn refresh_for_stack(manager: &Manager, spec: &StackSpec) -> Result<(), Status> {
     let view = manager.replica().view();
-    let mounts_new_data = |service| !data::new_sources(&view, service).is_empty();
-    if spec.services.iter().any(mounts_new_data) {
-        return refresh_for(manager, &spec.services).await;
+    let is_new = view.stacks().named(&spec.name).is_none();
+    refresh_if_needed(manager, &spec.services, is_new).await
+}
+
+async fn refresh_if_needed(
+    manager: &Manager,
+    specs: &[ServiceSpec],
+    has_new_name: bool,
+) -> Result<(), Status> {
+    let view = manager.replica().view();
+    let sources = specs.iter().flat_map(|spec| data::new_sources(&view, spec));
+    let new: BTreeSet<String> = sources.collect();
+    if !new.is_empty() {
+        let paths = new.into_iter().filter(|source| data::is_path(source));
+        return refresh(manager, paths.collect()).await;
     }
-    if view.stacks().named(&spec.name).is_none()
+    let has_new_sites = |spec: &ServiceSpec| {
+        let known = view.services().named(&spec.name);
+        let sites = Site::served(spec);
+        !sites.is_empty() && known.is_none_or(|known| Site::served(&known.spec) != sites)
+    };
+    if (has_new_name || specs.iter().any(has_new_sites))
         && let Err(status) = refresh(manager, Vec::new()).await
     {
         // No data is at stake, so the last reports are good enough.

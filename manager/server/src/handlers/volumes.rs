@@ -25,6 +25,16 @@ pub(super) async fn begin(
     request_id: &str,
     request: &VolumeRequest,
 ) -> Result<OperationView, Status> {
+    // Its claims end with a report that no longer has the volume. A node sends none if the volume
+    // has come and gone between two of its looks.
+    if request.kind() == model::OperationKind::Remove
+        && let Err(status) = super::storage::refresh(manager, Vec::new()).await
+    {
+        tracing::debug!(
+            reason = status.message(),
+            "a removed volume may stay listed"
+        );
+    }
     // A request that is repeated finds its operation.
     let id = spec::mount::volume_name(request_id).unwrap_or_else(|_| identity::new_id());
     let create = |view: &View| {
@@ -173,6 +183,8 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
             .map_or(0, |proof| proof.at_ms),
         duties: status.duties,
         backup_owner: volume.backup_owner().to_owned(),
+        stack: (volume.labels.get(model::STACK_LABEL).cloned()).unwrap_or_default(),
+        project_path: volume.labels.get(model::ProjectFiles::PATH_LABEL).cloned(),
         awaits_restore: volume.inheritance() == Inheritance::AwaitsRestore,
         status: status.summary,
         problems: status.problems,

@@ -30,6 +30,7 @@ async fn deployments_at_once_follow_one_another() {
     let deployments = (1..=5).map(|number| {
         let mut control = place.control.clone();
         let mut asked = Request::new(DeployStackRequest {
+            adoption: None,
             spec: Some(StackSpec {
                 name: "shop".to_owned(),
                 services: vec![spec("shop_web", number)],
@@ -284,6 +285,7 @@ async fn a_stack_of_two_hundred_services_is_deployed_shown_and_removed() {
     let _node = place.worker("w1").await;
     let services = (0..200).map(|number| spec(&format!("big_s{number}"), 1));
     let asked = DeployStackRequest {
+        adoption: None,
         spec: Some(StackSpec {
             name: "big".to_owned(),
             services: services.collect(),

@@ -1,6 +1,7 @@
 //! The commands beside `up` and `down`, replicas, and hooks.
 
-use tests::http;
+use tests::images::repository;
+use tests::{Host, http};
 
 use super::{Shop, different_answers, says, web};
 
@@ -337,4 +338,67 @@ networks: {default: {ipam: {config: [{subnet: 10.9.3.0/24}]}}}",
     shop.run("up -d").refused(1, &["is in no subnet"]);
     address().has("10.9.2.");
     shop.run("down").ok();
+}
+
+#[test]
+fn a_rollback_brings_back_the_image_and_the_settings_but_not_the_data() {
+    let Some(mut host) = Host::start() else {
+        return;
+    };
+    let image = host.busybox();
+    let checks = repository().join("tests/compat/clients/checks");
+    host.write_file(
+        "shop/compose.yaml",
+        "services:
+  web:
+    build: .
+    init: true
+    command: sh -c '[ $$MODE != broken ] && exec sleep 9999'
+    environment: [MODE]
+    healthcheck: {test: 'true', interval: 100ms}
+    volumes: ['data:/data']
+    secrets: [key]
+  db: {build: ., init: true, command: sleep 9999, profiles: [later]}
+volumes: {data: }
+secrets: {key: {environment: KEY}}",
+    );
+    host.write_file("shop/Dockerfile", format!("FROM {image}\nCOPY code /"));
+    let script = format!(
+        r#". {checks:?}; cd shop; set -x
+        code() {{ local status=0; "${{@:2}}" || status=$?; [ $status = $1 ]; }}
+        shown() {{ minictl compose -p shop exec web sh -c 'echo $(cat /code /run/secrets/key) $(cat /data/*) $MODE'; }}
+        history() {{ minictl compose -p shop history --format '{{{{.Deployment}}}} {{{{.Status}}}}' | xargs; }}
+        refuses 'not deployed' history
+        export MODE=first KEY=old; echo v1 >code
+        code 2 minictl compose plan; minictl up -d --wait; minictl up -d --wait
+        prints 'nothing would change' minictl compose plan
+        refuses 'no earlier deployment' minictl compose rollback
+
+        MODE=second KEY=new; echo v2 >code; minictl up -d --build --wait --profile later
+        minictl compose exec web sh -c 'echo row >/data/rows'
+        MODE=broken code 1 minictl up -d --wait
+        [ "$(history)" = '3 failed 2 replaced 1 replaced' ]
+        minictl compose rollback
+        code 2 minictl compose rollback --dry-run --to 1; prints 'v2 new row second' shown
+
+        # It needs neither the files nor the variables.
+        cd /; unset MODE KEY
+        minictl compose -p shop rollback --to 1; prints 'v1 old row first' shown
+        [ "$(minictl ps -a --format '{{{{.Names}}}}')" = shop-web-1 ]
+        minictl compose -p shop rollback; prints 'v2 new row second' shown; prints shop-db-1 minictl ps
+        [ "$(history)" = '6 running 5 replaced 4 replaced 3 failed 2 replaced 1 replaced' ]
+        refuses 'no deployment 9' minictl compose -p shop rollback --to 9
+        minictl rmi $(minictl images -q -f dangling=true)
+        refuses 'has been removed since' minictl compose -p shop rollback --to 1; prints v2 shown
+        minictl compose -p shop down -v; [ -z "$(ls $MINI_DATA_ROOT/deployments)" ]
+
+        with() {{ echo "{{services: {{$1: {{image: '{image}', init: true, command: sleep 9999, volumes: [$2]}}}}, volumes: {{named: }}}}" | minictl up -d -f - -p own --remove-orphans; }}
+        with db /own; minictl compose -p own exec db sh -c 'echo kept >/own/rows'
+        for next in 'db named:/own' 'db /other' 'renamed /own'; do
+            with $next; minictl compose -p own rollback; prints kept minictl compose -p own exec db cat /own/rows
+        done
+        minictl compose -p own down -v; minictl volume prune -af"#
+    );
+    host.write_file("script.sh", script);
+    host.script("bash -euo pipefail script.sh </dev/null").ok();
 }

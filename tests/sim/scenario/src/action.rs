@@ -56,6 +56,17 @@ pub enum Action {
     ProjectUp(String, Node, File),
     /// `compose run` of the service `tool`.
     ProjectRun(String, Node, File),
+    /// `compose rollback` of the project with this name.
+    ProjectRollback(String, Node, File),
+    /// `compose run` in a stack.
+    StackRun {
+        /// The name of the stack.
+        stack: String,
+        /// The name of the service in the file.
+        service: &'static str,
+    },
+    /// `compose restart` of the stack with this name.
+    Restart(String),
     /// `run --detach` with this volume.
     Run(Node, String),
     /// Removes the projects of all running hosts, and the containers that were started by hand.

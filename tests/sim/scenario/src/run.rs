@@ -146,6 +146,12 @@ impl Operator {
             Verb::ScaleWeb => Action::Scale(format!("{name}_{WEB}"), 2),
             Verb::ProjectUp => Action::ProjectUp(name, running?, file),
             Verb::ProjectRun => Action::ProjectRun(name, running?, file),
+            Verb::ProjectRollback => Action::ProjectRollback(name, running?, file),
+            Verb::StackRun => Action::StackRun {
+                stack: name,
+                service: file.writer,
+            },
+            Verb::Restart => Action::Restart(name),
             Verb::Run => {
                 host.live(&volume)?;
                 Action::Run(running?, volume)

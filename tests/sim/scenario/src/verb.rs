@@ -17,6 +17,10 @@ pub(crate) enum Verb {
     ProjectUp,
     /// Runs a one-off command that depends on the service with the volume.
     ProjectRun,
+    ProjectRollback,
+    /// Runs a one-off command with the settings of the stack's service that has the volume.
+    StackRun,
+    Restart,
     /// Starts a container by hand that mounts the volume.
     Run,
     /// Removes all projects, and the containers that were started by hand.
@@ -137,6 +141,9 @@ pub(crate) const VERBS: &[Entry] = {
         entry(Verb::ScaleWeb, "scale-web", Name, (1, 2), &["service scale"]),
         entry(Verb::ProjectUp, "project-up", NamePlaceAndEdits, (0, 6), &["compose up"]),
         entry(Verb::ProjectRun, "project-run", NamePlaceAndEdits, (0, 4), &["compose run"]),
+        entry(Verb::ProjectRollback, "project-rollback", NamePlaceAndEdits, (0, 3), &["compose rollback"]),
+        entry(Verb::StackRun, "stack-run", Name, (0, 4), &["compose run"]),
+        entry(Verb::Restart, "restart", Name, (0, 3), &["compose restart"]),
         entry(Verb::Run, "run", Nothing, (2, 2), &["run"]),
         entry(Verb::Tidy, "tidy", Nothing, (10, 12), &["compose down", "rm"]),
         entry(Verb::Move, "move", Place, (12, 12), &["volume move"]),

@@ -9,10 +9,10 @@ use spec::restart::RestartPolicy;
 use super::Host;
 use super::plan::{Group, Member};
 use crate::error::{Result, fail};
-use crate::journal::Journal;
 use crate::mover::wait;
 use crate::ports::listening;
 use crate::say;
+use engine::journal::Journal;
 
 impl Host<'_> {
     /// Stops containers of mini so that a reboot does not start them beside Docker's.

@@ -5,8 +5,8 @@ use sys::parallel::in_parallel;
 use super::Host;
 use super::plan::Group;
 use crate::error::{Result, fail};
-use crate::journal::{Journal, Phase};
 use crate::plan::{Loss, own_files, sample};
+use engine::journal::{Journal, Phase};
 
 impl Host<'_> {
     /// Fails if the plan, or a completed copy, may be out of date.

@@ -11,10 +11,10 @@ use sys::parallel::in_parallel;
 use super::plan::{Group, Member};
 use crate::docker::{Docker, load_image};
 use crate::error::{Result, fail};
-use crate::journal::{Journal, Phase};
 use crate::mover::{SETTLING, wait};
 use crate::volumes::is_from;
 use crate::{LABEL, ports, say};
+use engine::journal::{Journal, Phase};
 
 /// This ends the names of stand-ins and their networks.
 pub(super) const STAND_IN: &str = "-stand-in";

@@ -29,13 +29,13 @@ use self::redirect::Target;
 use crate::docker::{self, ListedContainer};
 use crate::error::{Error, Result, fail};
 use crate::files::{Files, written_in_mini};
-use crate::journal::{Journal, Phase};
 use crate::mover::{Context, Mover, SETTLING, wait};
 use crate::object::Kind;
 use crate::plan::{Plan, list, sample, share_data};
 use crate::ports::{drain, listening};
 use crate::volumes::{self, Copies, is_from, writes_to};
 use crate::{HOLDER_SUFFIX, LABEL, say};
+use engine::journal::{Journal, Phase};
 
 pub(crate) struct Host<'a> {
     context: &'a Context,

@@ -4,9 +4,9 @@ use super::Swarm;
 use super::node::Session;
 use super::plan::{Group, Service};
 use crate::error::{Error, Result, fail};
-use crate::journal::{Journal, Phase};
 use crate::plan::Loss;
 use crate::{LABEL, say};
+use engine::journal::{Journal, Phase};
 
 impl Swarm<'_> {
     /// Stops mini's side and starts Swarm's, as far as the move had changed them.

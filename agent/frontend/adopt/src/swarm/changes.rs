@@ -7,9 +7,9 @@ use super::plan::{Group, Service, task_files};
 use super::written::StoppedTask;
 use crate::docker::{ServiceSpec, SwarmService};
 use crate::error::{Result, fail};
-use crate::journal::{Journal, Phase};
 use crate::plan::{Loss, sample};
 use crate::{LABEL, say};
+use engine::journal::{Journal, Phase};
 
 impl Swarm<'_> {
     /// Fails if stopping the services would discard something that the plan has not named.

@@ -29,11 +29,11 @@ pub(crate) use self::node::serve;
 use self::plan::{Group, Service, UnusedFile};
 use crate::docker::Node;
 use crate::error::{Error, Result, fail};
-use crate::journal::{Journal, Phase};
 use crate::mover::{Context, Mover, SETTLING, wait};
 use crate::object::Kind;
 use crate::plan::{Plan, list};
 use crate::say;
+use engine::journal::{Journal, Phase};
 
 pub(crate) struct Swarm<'a> {
     context: &'a Context,

@@ -11,10 +11,10 @@ use super::Swarm;
 use super::plan::{External, Group, ImageSource};
 use crate::docker::{StoredFile, SwarmService, load_image};
 use crate::error::{Error, Result, fail};
-use crate::journal::Journal;
 use crate::mover::wait;
 use crate::object::Kind;
 use crate::{LABEL, say};
+use engine::journal::Journal;
 
 /// The temporary service gets its secret under this name.
 const READER_FILE: &str = "secret";

@@ -6,9 +6,9 @@ use super::plan::{Group, Service};
 use super::{Swarm, changes};
 use crate::docker::{ServiceSpec, SwarmService};
 use crate::error::{Error, Result};
-use crate::journal::Journal;
 use crate::mover::wait;
 use crate::{LABEL, say};
+use engine::journal::Journal;
 
 impl Swarm<'_> {
     pub(super) fn stop_swarm(&self, Journal { id, group, .. }: &Journal<Group>) -> Result<()> {

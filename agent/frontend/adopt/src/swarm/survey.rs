@@ -5,9 +5,9 @@ use super::node::Session;
 use super::plan::{Group, Node, Survey, UnusedFile};
 use crate::docker::{StoredFile, SwarmService};
 use crate::error::Result;
-use crate::journal::Journal;
 use crate::object::Kind;
 use crate::{LABEL, say};
+use engine::journal::Journal;
 
 impl Swarm<'_> {
     /// Reads all that has no journal yet, and prints what stays in the Swarm.

@@ -4,8 +4,8 @@
 
 use serde_json::{Value, json};
 
-/// The keys that lead to a value, what we show there, and what the client has written. `null` stands
-/// for a missing value.
+/// The keys that lead to a value, what we show there, and what the client has written. `null`
+/// stands for a missing value.
 type Difference = (Vec<String>, Value, Value);
 
 /// Docker too replaces names by IDs in the first. Labels are translated, and always shown in one

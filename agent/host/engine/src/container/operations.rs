@@ -251,6 +251,12 @@ impl Containers<'_> {
         connect::connect(self.base, container, endpoint)
     }
 
+    /// Renames a network of this host. Its containers stay connected, and also start on it later.
+    /// If this is interrupted, the same call completes it, and so does the opposite one.
+    pub fn rename_network(&self, old: &str, new: &str) -> Result<()> {
+        connect::rename_network(self.base, old, new)
+    }
+
     /// Disconnects a container from a network, at once if it runs.
     pub fn disconnect(&self, container: &str, network: &str) -> Result<()> {
         connect::disconnect(self.base, container, network)

@@ -249,14 +249,18 @@ fn movable<'a>(base: &Base, volumes: &'a [Volume]) -> Result<Vec<Source<'a>>> {
             .find(|container| container.mounts_volume(&volume.name)),
         Copies::new(base).live(volume)?,
     ) {
-        (Some(user), _) => Err(refusal(
-            "move",
-            volume,
-            format!(
-                "container {} uses it and belongs to no service; remove that container",
-                user.name
-            ),
-        )),
+        (Some(user), _) => {
+            let why = match user.labels.get(crate::COMPOSE_PROJECT_LABEL) {
+                Some(project) => format!(
+                    "project {project} uses it, and can't leave its host; first make a stack of it with `minictl compose adopt`"
+                ),
+                None => format!(
+                    "container {} uses it and belongs to no service; remove that container",
+                    user.name
+                ),
+            };
+            Err(refusal("move", volume, why))
+        }
         (_, None) => Err(refusal("move", volume, "it is no longer on this host")),
         (_, Some(live)) => Ok(Source {
             volume,

@@ -34,7 +34,7 @@ pub struct TaskImage {
     pub last_used: SystemTime,
 }
 
-/// The names of the images that a cluster may still run. A host by itself has none.
+/// The names or IDs of the images that a cluster, or a project after a rollback, may still run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ImageUses {
     /// A task or a service names them, or a rollback by one step leads to them.
@@ -226,7 +226,9 @@ fn plan<'a>(
 ) -> Vec<(Removal, &'a TaskImage)> {
     let mut plan = Vec::new();
     for image in unused {
-        let is_in = |names: &[String]| image.names.iter().any(|name| names.contains(name));
+        let id = image.id.to_string();
+        let own = || image.names.iter().chain([&id]);
+        let is_in = |names: &[String]| own().any(|name| names.contains(name));
         let removal = match (is_in(&uses.needed), is_in(&uses.in_history)) {
             (true, _) => continue,
             (_, true) => Removal::LastResort,

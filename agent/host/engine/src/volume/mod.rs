@@ -1,7 +1,9 @@
 //! Volumes: directories that outlive containers.
 
+pub(crate) mod changes;
 pub(crate) mod copy_up;
 pub(crate) mod directory;
+pub(crate) mod draft;
 pub(crate) mod mounted;
 pub(crate) mod operations;
 pub(crate) mod writers;

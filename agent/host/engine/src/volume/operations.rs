@@ -12,14 +12,16 @@ use sys::files::{Durable, if_there};
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
 use crate::host::disk::Disk;
-use crate::image::Images;
-use crate::record::records;
+use crate::record::{Record, records};
 use crate::rootfs::in_root;
 use crate::state::{json, layout};
 use crate::volume::{self, Volume, Volumes};
 
 /// How long a node may take to learn that a service has been removed.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a node may take to remove the containers of such a service.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The names of the volumes below a data root, without anonymous ones, each with whether its files
 /// are stored on this host. Changes nothing. A volume with a damaged record counts as local.
@@ -87,21 +89,17 @@ impl Volumes<'_> {
         Ok(volume)
     }
 
-    /// Creates a volume with the files of a project that `image` carries, unless the volume exists.
+    /// Creates a volume with the files that `fill` puts into a directory, unless the volume exists.
     /// If it has nothing at `subpath`, that is created as a directory.
     pub fn ensure_with_files(
         &self,
         name: &str,
         spec: &VolumeSpec,
-        image: Option<&str>,
         subpath: Option<&Path>,
+        fill: impl FnOnce(&Path) -> Result<()>,
     ) -> Result<Volume> {
         let volumes = self.base.layout.volumes();
         let is_new = volume::get(&volumes, name)?.is_none();
-        let fill = |directory: &Path| match image {
-            Some(image) => Images::new(self.base).copy_project_files(image, directory),
-            None => Ok(()),
-        };
         let volume = volume::create_filled(&volumes, Some(name), spec, None, fill)?;
         if is_new {
             events::record(self.base, Event::volume("create", name));
@@ -137,10 +135,13 @@ impl Volumes<'_> {
             }
             other => drop(other?),
         }
+        self.wait_for_removed_tasks(name)?;
         if self.delete_if_unused(name)? {
             return Ok(());
         }
-        let users = match self.users_of(name)?.as_slice() {
+        let users = self.users_of(name)?.into_iter();
+        let names: Vec<String> = users.map(|record| record.name).collect();
+        let users = match names.as_slice() {
             [] => "a container that is being created".to_owned(),
             names => names.join(", "),
         };
@@ -185,9 +186,26 @@ impl Volumes<'_> {
             if began.elapsed() > RELEASE_TIMEOUT {
                 return Ok(true);
             }
-            std::thread::sleep(RELEASE_TIMEOUT / 40);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(false)
+    }
+
+    /// Waits while only tasks mount a volume that no service needs. A service counts as removed
+    /// when its tasks have stopped, and their containers go a moment later.
+    fn wait_for_removed_tasks(&self, name: &str) -> Result<()> {
+        let Ok(volume) = self.get(name) else {
+            return Ok(());
+        };
+        let began = Instant::now();
+        while began.elapsed() < CLEANUP_TIMEOUT && !self.needed()?.contains(&volume.id()) {
+            let users = self.users_of(name)?;
+            if users.is_empty() || users.iter().any(|record| !record.spec.of_cluster) {
+                break;
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
     }
 
     pub(crate) fn needed(&self) -> Result<BTreeSet<String>> {
@@ -204,8 +222,8 @@ impl Volumes<'_> {
         Ok(is_gone)
     }
 
-    /// The names of the containers that mount a volume.
-    fn users_of(&self, name: &str) -> Result<Vec<String>> {
+    /// The containers that mount a volume.
+    fn users_of(&self, name: &str) -> Result<Vec<Record>> {
         let records = records::all(&self.base.layout)?.into_iter();
         // A volume whose record is damaged is only known by its name.
         let volume = volume::get(&self.base.layout.volumes(), name).unwrap_or(None);
@@ -215,7 +233,7 @@ impl Volumes<'_> {
                     .as_ref()
                     .is_some_and(|known| known.is_used_by(record))
         });
-        Ok(users.map(|record| record.name).collect())
+        Ok(users.collect())
     }
 
     /// Removes the rest of interrupted removals. The next command tries again if that fails.

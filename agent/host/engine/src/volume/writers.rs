@@ -13,9 +13,8 @@ use crate::record::{MountKind, Record, orphan, records, running};
 use crate::state::lock::Lock;
 use crate::state::{json, lock};
 use crate::volume::{self, Volumes};
-use crate::{COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, TASK_LABEL};
+use crate::{COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, STACK_LABEL, TASK_LABEL};
 
-const STACK_LABEL: &str = "com.docker.stack.namespace";
 const SERVICE_NAME_LABEL: &str = "com.docker.swarm.service.name";
 
 /// The permission for a container to start with its volumes.

@@ -17,9 +17,9 @@ use crate::backend::{Backend, Target};
 use crate::clock;
 use crate::config::{Certificate, Config, Listener, Problem, Protocol, Route};
 use crate::log;
-use crate::protocol::Applied;
 use crate::proxy::upstream;
 use crate::site::Site;
+use crate::sources::{Merged, Source, Sources};
 use crate::stats::{BackendStats, Counters, Stats};
 use crate::table::{CHALLENGES, Table};
 use crate::tls;
@@ -33,6 +33,8 @@ type SiteKey = (String, Vec<String>, String);
 /// The running configuration.
 pub(crate) struct State {
     workers: Arc<Workers>,
+    sources: Sources,
+    /// The configurations of the sources, merged.
     config: Config,
     ports: BTreeMap<u16, Port>,
     contexts: Ports,
@@ -56,6 +58,7 @@ impl State {
     pub(crate) fn new(workers: Arc<Workers>) -> Self {
         Self {
             workers,
+            sources: Sources::default(),
             config: Config::default(),
             ports: BTreeMap::new(),
             contexts: Ports::default(),
@@ -99,8 +102,8 @@ impl State {
         Duration::from_millis(routes.map(|route| route.timeout_ms).max().unwrap_or(0))
     }
 
-    pub(crate) fn config(&self) -> &Config {
-        &self.config
+    pub(crate) fn sources(&self) -> &Sources {
+        &self.sources
     }
 
     /// The ports that are listened on, and their sockets.
@@ -111,9 +114,15 @@ impl State {
             .collect()
     }
 
-    /// Applies a configuration as far as possible, and returns the problems.
-    pub(crate) fn apply(&mut self, mut config: Config) -> Applied {
-        self.mistakes.clear();
+    /// Applies the configurations as far as possible. The [statistics](Self::stats) have the
+    /// problems.
+    pub(crate) fn apply(&mut self, sources: Sources) {
+        let Merged {
+            mut config,
+            conflicts,
+        } = sources.merge();
+        self.sources = sources;
+        self.mistakes = conflicts;
         for listener in &mut config.listeners {
             let mut earlier = self.config.listeners.iter();
             if let Some(earlier) = earlier.find(|earlier| earlier.port == listener.port) {
@@ -194,11 +203,6 @@ impl State {
         let sites: HashSet<SiteKey> = routes().map(site_key).collect();
         self.sites.retain(|key, _| sites.contains(key));
         self.config = config;
-        Applied {
-            version: self.config.version,
-            problems: self.problems(),
-            unbound: self.unbound(),
-        }
     }
 
     fn set(&mut self, port: u16, listener: &Listener) {
@@ -254,6 +258,9 @@ impl State {
             }
             let site = self.site(route);
             let counters = self.counters.entry(route.service.clone()).or_default();
+            if route.is_standby {
+                continue;
+            }
             let backends = route
                 .backends
                 .iter()
@@ -342,7 +349,7 @@ impl State {
         }
     }
 
-    pub(crate) fn stats(&self) -> Stats {
+    pub(crate) fn stats(&self, source: Source) -> Stats {
         let services = self.counters.iter().map(|(service, counters)| {
             // A task has a backend for each of its ports.
             let mut tasks: BTreeMap<&String, BackendStats> = BTreeMap::new();
@@ -352,14 +359,15 @@ impl State {
             }
             counters.stats(service, tasks.into_values().collect())
         });
-        Stats {
+        let all = Stats {
             version: self.config.version,
             connections: self.workers.connections() as u64,
             problems: self.problems(),
             unbound: self.unbound(),
             lost_log_lines: log::lost(),
             services: services.collect(),
-        }
+        };
+        self.sources.select(source, all)
     }
 
     /// Stops accepting connections, and gives the open ones the time `finish`.

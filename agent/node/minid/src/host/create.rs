@@ -229,5 +229,6 @@ pub(super) fn reply(cluster: &Cluster, node_id: &str, address: String) -> InitRe
         manager_token: cluster.tokens.manager.clone(),
         address,
         unlock_key: cluster.unlock_key.clone(),
+        ..InitReply::default()
     }
 }

@@ -1,6 +1,7 @@
 //! The service for `minictl` on this host.
 
 mod create;
+mod inherit;
 mod leave;
 mod restore;
 
@@ -55,10 +56,13 @@ impl Service for HostService {
         let daemon = self.host.0.clone();
         // If the client disconnects, finish anyway: a cluster must not be half created.
         let made = tokio::spawn(async move {
-            let made = Host(daemon.clone())
-                .make_cluster(request.into_inner())
-                .await?;
+            let request = request.into_inner();
+            let is_new = !request.force_new_cluster;
+            let mut made = Host(daemon.clone()).make_cluster(request).await?;
             daemon.wait_ready().await;
+            if is_new {
+                inherit::from_host(daemon.options(), &mut made).await;
+            }
             Ok(Response::new(made))
         });
         made.await.map_err(internal)?

@@ -6,8 +6,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use engine::{Engine, ErrorKind, MountKind, Record};
-use model::anonymous_volume;
 use model::template::TemplateValues;
+use model::{STACK_LABEL, anonymous_volume};
 use spec::mount::{MountSource, MountSpec, is_system_path, normal};
 use spec::volume::{TARGET_LABEL, VolumeSpec};
 
@@ -57,6 +57,9 @@ pub(super) fn name_anonymous_volumes(
                 &target,
             ));
             made.labels.insert(TARGET_LABEL.to_owned(), target);
+            if let Some(stack) = assigned.revision.task.container.labels.get(STACK_LABEL) {
+                made.labels.insert(STACK_LABEL.to_owned(), stack.clone());
+            }
         }
     }
 }

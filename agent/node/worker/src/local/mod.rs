@@ -116,7 +116,6 @@ impl EngineExecutor {
         tunnel: Tunnel,
     ) -> Result<Self, Failure> {
         let secrets = config.run_root.join("secrets");
-        let socket = config.run_root.join("ingress").join("ingress.sock");
         let docker_socket = config.run_root.join(api::DOCKER_SOCKET);
         let copies = config.data_root.join("project-files");
         let engine = Engine::open(config)?;
@@ -133,7 +132,7 @@ impl EngineExecutor {
             programmer: Arc::new(NetworkProgrammer::new(engine.clone(), tunnel.clone())),
             tunnel,
             docker_socket,
-            proxy: Proxy::new(engine.launcher(), ingress, socket),
+            proxy: Proxy::new(engine.launcher(), ingress, engine.sites().ingress_socket()),
             network_changes: NetworkChanges::default(),
             tasks: Mutex::default(),
             stopping: Mutex::default(),

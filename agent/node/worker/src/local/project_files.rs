@@ -66,7 +66,11 @@ impl FileCopies {
                 spec.labels.extend(files.volume_labels());
                 let subpath = mount.subpath.as_deref();
                 let volumes = engine.volumes();
-                let volume = volumes.ensure_with_files(name, &spec, files.image(), subpath)?;
+                let fill = |directory: &Path| match files.image() {
+                    Some(image) => engine.images().copy_project_files(image, directory),
+                    None => Ok(()),
+                };
+                let volume = volumes.ensure_with_files(name, &spec, subpath, fill)?;
                 if let Some(file) = volume.labels.get(ProjectFiles::FILE_LABEL) {
                     *mount = (mount.clone().with_subpath(file.into()))
                         .map_err(|why| Failure::Invalid(why.to_string()))?;

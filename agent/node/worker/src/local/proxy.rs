@@ -1,5 +1,5 @@
 //! The HTTP proxy of this node: a process of its own, started when there is something to serve and
-//! stopped when there is nothing any more. One that dies is started again.
+//! stopped when neither the cluster nor a project needs it. One that dies is started again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use api::v1::Problem;
-use ingress::{Client, Config, Error, Listener, Stats};
+use ingress::{Client, Config, Error, Listener, Source, Stats};
 use sys::process::pidfd;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::sleep;
@@ -133,7 +133,7 @@ impl Proxy {
         Ok(())
     }
 
-    /// Stops the proxy.
+    /// Takes the sites of the cluster out of the proxy.
     pub(super) async fn stop(&self) -> Result<(), Failure> {
         self.serve(&Config::default()).await.map(drop)
     }
@@ -161,8 +161,8 @@ impl Proxy {
         if config.listeners.is_empty() {
             state.client = None;
             // Only a running proxy needs stopping.
-            if let Ok(client) = Client::connect(&self.0.socket).await {
-                client.stop().await?;
+            if let Ok(client) = Client::connect(&self.0.socket, Source::Cluster).await {
+                client.withdraw().await?;
             }
             state.served = true;
             return Ok(Vec::new());
@@ -194,7 +194,13 @@ impl Proxy {
             state.client = Some(client);
             return Ok(applied.problems);
         }
-        let mut client = Client::ensure(&self.0.launcher, &self.0.program, &self.0.socket).await?;
+        let Inner {
+            launcher,
+            program,
+            socket,
+            ..
+        } = &*self.0;
+        let mut client = Client::ensure(launcher, program, socket, Source::Cluster).await?;
         let applied = client.apply(config).await?;
         let pid = client.pid().await?;
         state.client = Some(client);

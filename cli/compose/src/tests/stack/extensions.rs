@@ -175,13 +175,16 @@ fn an_extension_is_never_ignored_silently() {
         "services: {web: {image: web, x-backup: {repo: /b}}}",
         "services: {web: {image: web, deploy: {x-snapshot: {}}}}",
         "services: {web: {image: web, deploy: {x-https: {}}}}",
-        "services: {web: {image: web, volumes: [{type: bind, source: /a, target: /a, x-replicate: {}}]}}",
         "services: {web: {image: web}}\nvolumes: {data: , x-replicate: {}}",
     ] {
         assert!(refusal(text).contains("it belongs in a"), "{text}");
     }
     for (text, expected) in [
         ("x-https: {}\nservices: {web: {image: web}}", "it belongs"),
+        (
+            "services: {web: {image: web, volumes: [{type: bind, source: /a, target: /a, x-replicate: {}}]}}",
+            "stays on that node",
+        ),
         (
             "services: {web: {image: web, x-backups: {}}}",
             "`x-backup`?",

@@ -7,11 +7,11 @@ use std::path::Path;
 
 use api::v1::task_access::What;
 use api::v1::{CopyFromTask, CopyToTask};
-use remote::{Place, archive};
+use remote::Place;
 use spec::copy::Ending;
 
 use super::access::TaskOutput;
-use super::{Replica, Stack};
+use super::deployed::{Replica, Stack};
 use crate::archive_file;
 use crate::arguments::compose::containers::CpArgs;
 use crate::arguments::container::access::CopyArgs;
@@ -117,21 +117,8 @@ impl Transfer<'_> {
         }
         // `dir/.` means the content.
         let name = source.file_name().filter(|_| ending != Ending::Dot);
-        let file = tempfile::tempfile()?;
-        let write = |root: &Path| {
-            let name = Path::new(name.unwrap_or_default());
-            archive::write_tree(root, &listing, name, &file)
-        };
-        match caller.link() {
-            Some(link) => {
-                let engine = self.invocation.engine()?;
-                let workspace = engine.build_workspace()?;
-                let copy = workspace.directory().join("copy");
-                link.update(source, &listing, &copy)?;
-                write(&copy)?;
-            }
-            None => write(source)?,
-        }
+        let top = Path::new(name.unwrap_or_default());
+        let file = archive_file::pack(source, &listing, top, self.invocation)?;
         let entry = name.map_or(".".into(), |name| name.to_string_lossy());
         Ok((file, entry.into_owned()))
     }

@@ -2,7 +2,7 @@
 
 use console::print_stderr;
 
-use super::Stack;
+use super::deployed::Stack;
 use crate::arguments::compose::lifecycle::DownArgs;
 use crate::arguments::compose::project::{Progress, Settings};
 use crate::commands::compose::source::ProjectSource;
@@ -27,13 +27,22 @@ pub(super) fn down(args: DownArgs, stack: &Stack, source: &ProjectSource) -> Out
             "take them out of the file, and run `minictl up -d --remove-orphans`",
         ),
         (
-            volumes,
-            "--volumes",
-            "its volumes may have copies on several nodes; after `minictl down`, remove each with `minictl volume rm --node NODE NAME`",
+            rmi.is_some(),
+            "--rmi",
+            "nodes remove unused images by themselves",
         ),
-        (rmi.is_some(), "--rmi", "nodes remove unused images by themselves"),
-        (timeout.seconds.is_some(), "--timeout", "set `stop_grace_period`"),
+        (
+            timeout.seconds.is_some(),
+            "--timeout",
+            "set `stop_grace_period`",
+        ),
     ])?;
+    // Without files, or with a mistake in them, nothing is removed.
+    let files = volumes.then(|| source.with_all_profiles()).transpose()?;
+    let remove_volumes = || match &files {
+        Some(files) => super::volumes::remove(&stack.client, files, source.args.dry_run),
+        None => Ok(0),
+    };
     if source.args.dry_run {
         for service in stack.deployed() {
             print_stderr(&format!(
@@ -41,12 +50,15 @@ pub(super) fn down(args: DownArgs, stack: &Stack, source: &ProjectSource) -> Out
                 service.spec.name
             ));
         }
-        return Ok(0);
+        return remove_volumes();
     }
     let wait = WaitArgs {
         detach: false,
         wait_timeout: None,
         quiet: Settings::current().progress == Progress::Quiet,
     };
-    remove(&stack.client, std::slice::from_ref(&stack.name), wait)
+    match remove(&stack.client, std::slice::from_ref(&stack.name), wait)? {
+        0 => remove_volumes(),
+        code => Ok(code),
+    }
 }

@@ -3,7 +3,7 @@
 use api::v1::{ExecSpec, RunOptions};
 use model::CommandLine;
 
-use super::Stack;
+use super::deployed::Stack;
 use crate::arguments::compose::containers::{ExecArgs, ProcessArgs, RunArgs};
 use crate::arguments::compose::project::ImageArgs;
 use crate::commands::compose::source::ProjectSource;

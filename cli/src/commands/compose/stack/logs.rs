@@ -2,7 +2,7 @@
 
 use api::v1::LogLine;
 
-use super::Stack;
+use super::deployed::Stack;
 use crate::arguments::compose::information::LogsArgs;
 use crate::arguments::compose::project::Style;
 use crate::arguments::container::information::LogArgs;

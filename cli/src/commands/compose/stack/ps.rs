@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use model::{ServiceSpec, Task, TaskState};
 use serde_json::{Value, json};
 
-use super::{Replica, Stack};
+use super::deployed::{Replica, Stack};
 use crate::arguments::compose::information::PsArgs;
 use crate::commands::compose::ps;
 use crate::commands::compose::source::ProjectSource;

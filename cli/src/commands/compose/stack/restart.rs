@@ -1,6 +1,6 @@
 //! `minictl compose restart` and `minictl compose scale` for a stack.
 
-use super::Stack;
+use super::deployed::Stack;
 use crate::arguments::compose::lifecycle::{RestartArgs, ScaleArgs};
 use crate::commands::service::requests::{WaitArgs, change};
 use crate::commands::service::scale::scale_all;

@@ -1,6 +1,6 @@
 //! `minictl compose stats` for a stack.
 
-use super::Stack;
+use super::deployed::Stack;
 use crate::arguments::compose::information;
 use crate::arguments::container::information::StatsOptions;
 use crate::commands::task::stats::{ClusterStats, OF_TASKS, StatsArgs, watch};

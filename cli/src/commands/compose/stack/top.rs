@@ -8,7 +8,7 @@ use engine::ProcessTable;
 use prost::Message;
 
 use super::access::TaskOutput;
-use super::{Replica, Stack};
+use super::deployed::{Replica, Stack};
 use crate::arguments::compose::information::TopArgs;
 use crate::commands::container::top::table;
 use crate::failure::{Failure, Outcome, print};

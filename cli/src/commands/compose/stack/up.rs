@@ -5,7 +5,7 @@ use console::print_stderr;
 use jiff::Timestamp;
 use model::StackSpec;
 
-use super::Stack;
+use super::deployed::Stack;
 use crate::arguments::compose::lifecycle::{CreateOptions, UpArgs};
 use crate::arguments::compose::project::{ImageArgs, Progress, Settings};
 use crate::arguments::container::information::LogArgs;
@@ -158,7 +158,12 @@ pub(super) fn up(
 }
 
 /// Refuses `--build` and `--remove-orphans` where they would do something else than for a project.
-fn check_files(stack: &Stack, files: &Project, build: bool, prune: bool) -> Result<(), Failure> {
+pub(super) fn check_files(
+    stack: &Stack,
+    files: &Project,
+    build: bool,
+    prune: bool,
+) -> Result<(), Failure> {
     let is_pulled = |service: &&Service| {
         let source = service.host.build.as_ref();
         source.is_some_and(|source| !source.is_only_source)

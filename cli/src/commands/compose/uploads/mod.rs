@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 use compose::{Project, Service};
 use engine::Engine;
 use model::MountKind;
-use project::Event;
+use project::{Event, Runner};
 use remote::binds::binds;
 use remote::tree::{self, Listing};
 use remote::{Caller, Link};
@@ -180,7 +180,7 @@ impl Uploads {
         self.check(engine, project, services)?;
         let in_use = self.base.join("in-use");
         if Lock::attempt(lock::open(&in_use)?)?.is_some() {
-            self.remove_unused(engine)?;
+            self.remove_unused(engine, &project.name)?;
         }
         let shared = Lock::share(lock::open(&in_use)?)?;
         self.in_use.get_or_init(|| shared);
@@ -259,8 +259,13 @@ impl Uploads {
         parent.sync_all()
     }
 
-    /// Removes the read-only copies that neither this command nor any container needs.
-    fn remove_unused(&self, engine: &Engine) -> Result<(), Failure> {
+    /// Removes the read-only copies that neither this command, nor any container, nor a rollback
+    /// needs.
+    fn remove_unused(&self, engine: &Engine, project: &str) -> Result<(), Failure> {
+        // `up` warns if the history can't be read.
+        let Ok(history) = Runner::new(engine, project, &report).history() else {
+            return Ok(());
+        };
         let mut used: Vec<_> = self
             .trees
             .iter()
@@ -281,6 +286,8 @@ impl Uploads {
                 used.push(source);
             }
         }
+        let earlier = history.iter().flat_map(|known| &known.project.services);
+        used.extend(binds(earlier).map(|mount| PathBuf::from(&mount.source)));
         let staging = self.base.join("staging");
         for directory in [VERSIONS, LATEST].map(|name| self.base.join(name)) {
             for path in files::names(&directory)?
@@ -297,6 +304,24 @@ impl Uploads {
         }
         Ok(files::remove_tree(&staging)?)
     }
+}
+
+/// Removes the copies of a project that has become a stack: those that are only read, and the
+/// `data` that volumes have taken over. Any other data stays.
+pub(super) fn remove_moved(base: &Path, data: &[&Path]) -> io::Result<()> {
+    for path in data {
+        files::remove_tree(path).map_err(at(path))?;
+        let parents = path.ancestors().skip(1);
+        for parent in parents.take_while(|parent| *parent != base) {
+            // This fails if other data is left in it.
+            let _ = fs::remove_dir(parent);
+        }
+    }
+    for name in [VERSIONS, LATEST] {
+        let path = base.join(name);
+        files::remove_tree(&path).map_err(at(&path))?;
+    }
+    Ok(())
 }
 
 fn checksum(value: &impl serde::Serialize) -> io::Result<String> {

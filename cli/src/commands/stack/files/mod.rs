@@ -6,7 +6,7 @@
 
 mod trees;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -31,19 +31,29 @@ use trees::Tree;
 const PIECE: u64 = 256 << 10;
 
 /// Sends the files of a stack.
-pub(super) struct Sender<'a> {
-    pub(super) client: &'a Client,
-    pub(super) invocation: &'a Invocation,
+pub(crate) struct Sender<'a> {
+    pub(crate) client: &'a Client,
+    pub(crate) invocation: &'a Invocation,
     /// The services of the stack as they are now.
-    pub(super) running: &'a [ServiceSpec],
+    pub(crate) running: &'a [ServiceSpec],
     /// Whether nothing is sent, because the stack is only planned.
-    pub(super) is_plan: bool,
+    pub(crate) is_plan: bool,
+    pub(crate) data: DataFiles<'a>,
+}
+
+/// What happens to the files that become volumes.
+#[derive(Clone, Copy)]
+pub(crate) enum DataFiles<'a> {
+    /// They are sent, except for the volumes with these names, which are filled on their node.
+    SentExcept(&'a BTreeSet<String>),
+    /// They are not even read.
+    Ignored,
 }
 
 impl Sender<'_> {
     /// Sends what the services of a stack mount from their project, and replaces these mounts.
     /// `request` has loaded the stack and its `sources`.
-    pub(super) fn send(
+    pub(crate) fn send(
         &self,
         stack: &mut StackSpec,
         sources: &Project,
@@ -76,7 +86,7 @@ impl Sender<'_> {
                         .map_err(|failure| format!("send {}: {failure}", tree.path))?;
                     sent.insert(tree.clone(), content);
                 }
-                back_up_as_volume(mount, &tree, &original.name, &mut service.volumes)?;
+                protect_as_volume(mount, &tree, &original.name, &mut service.volumes)?;
                 *mount = tree.mount(mount, &original.name, sent[&tree].clone());
             }
         }
@@ -101,7 +111,8 @@ impl Sender<'_> {
             let images: Vec<_> = images.filter_map(|view| view.image).collect();
             contents.retain(|content| {
                 let mut images = images.iter();
-                images.any(|image| image.id == content.image && !image.nodes.is_empty())
+                let mut carrier = content.image.iter();
+                carrier.all(|id| images.any(|image| image.id == *id && !image.nodes.is_empty()))
             });
         }
         Ok(contents)
@@ -114,6 +125,11 @@ impl Sender<'_> {
         stack: &str,
         reusable: &[&FilesContent],
     ) -> Result<Option<FilesContent>, Failure> {
+        let is_sent = match self.data {
+            _ if !tree.is_data => true,
+            DataFiles::SentExcept(volumes) => !volumes.contains(&tree.volume(stack)),
+            DataFiles::Ignored => return Ok(None),
+        };
         let listing = self.invocation.caller.list(&tree.source, true)?;
         let Some(top) = listing.get(Path::new("")) else {
             if !tree.is_data {
@@ -133,9 +149,10 @@ impl Sender<'_> {
         let file_name = tree.source.file_name();
         let file_name = file_name.filter(|_| top.content != Content::Directory);
         let file_name = file_name.map(|name| name.to_string_lossy().into_owned());
+        let push = || self.push(tree, &listing, file_name.as_deref(), stack);
         Ok(Some(FilesContent {
             checksum,
-            image: self.push(tree, &listing, file_name.as_deref(), stack)?,
+            image: is_sent.then(push).transpose()?,
             file_name,
         }))
     }
@@ -235,8 +252,9 @@ impl Sender<'_> {
     }
 }
 
-/// Makes the `x-backup` of a bind mount apply to the volume that its directory becomes.
-fn back_up_as_volume(
+/// Makes the `x-backup` and `x-replicate` of a bind mount apply to the volume that its directory
+/// becomes.
+fn protect_as_volume(
     bind: &MountSpec,
     tree: &Tree,
     stack: &str,
@@ -248,7 +266,7 @@ fn back_up_as_volume(
     let volume = tree.volume(stack);
     if Path::new(&bind.source) != tree.source {
         return Err(Failure::new(format!(
-            "the mount on {} has `x-backup`, but is part of volume {volume}; move `x-backup` to a mount that writes to {}",
+            "the mount on {} has `x-backup` or `x-replicate`, but is part of volume {volume}; move that to a mount that writes to {}",
             bind.target, tree.path
         )));
     }

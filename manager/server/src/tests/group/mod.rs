@@ -226,6 +226,7 @@ async fn the_leader_is_lost_and_nobody_notices_but_the_managers() {
     // A stack is on its way, a task fails that nobody has heard of, and the leader is gone.
     let services = (0..SERVICES).map(|number| spec(&format!("big_s{number}"), 2));
     let asked = DeployStackRequest {
+        adoption: None,
         spec: Some(StackSpec {
             name: "big".to_owned(),
             services: services.collect(),

@@ -137,6 +137,9 @@ impl Simulation {
             Action::Wait => self.run_for(FAILOVER_MS),
             Action::ProjectUp(..)
             | Action::ProjectRun(..)
+            | Action::ProjectRollback(..)
+            | Action::StackRun { .. }
+            | Action::Restart(_)
             | Action::CreateOverSsh(..)
             | Action::SetSite { .. } => {
                 unreachable!("only scripts for a lab have {action:?}")

@@ -19,7 +19,7 @@ use crate::events::{self, Event};
 use crate::networking::plan::{NetworkPlan, plan};
 use crate::networking::{attachment, etc_files};
 use crate::record::request::RunSpec;
-use crate::record::{Record, running, short};
+use crate::record::{Record, records, running, short};
 use crate::state::json;
 use crate::state::lock::Lock;
 
@@ -278,6 +278,30 @@ fn update_files(base: &Base, record: &Record, before: &[Endpoint], now: &[Endpoi
         }
     }
     start::write_resolv_conf(base, record, &new)
+}
+
+/// Renames a network, also in the records of its containers.
+pub(crate) fn rename_network(base: &Base, old: &str, new: &str) -> Result<()> {
+    base.networks.rename_network(old, new)?;
+    let is_on = |attach: &NetworkAttach| match attach {
+        NetworkAttach::Network(on) => on.network == old,
+        _ => false,
+    };
+    for known in records::all(&base.layout)? {
+        if !known.spec.networks.iter().any(is_on) {
+            continue;
+        }
+        let (_lock, mut record) = change::lock(base, &known.id)?;
+        for attach in &mut record.spec.networks {
+            if let NetworkAttach::Network(on) = attach
+                && on.network == old
+            {
+                new.clone_into(&mut on.network);
+            }
+        }
+        json::write(&base.layout.record(&record.id), &record, Durable::Yes)?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

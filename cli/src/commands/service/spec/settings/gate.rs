@@ -21,7 +21,8 @@ pub(crate) struct GateOptions {
     /// Run a job on a schedule: [CRON_TZ=ZONE] and five cron fields; '' for once
     #[arg(long, value_name = "SCHEDULE")]
     schedule: Option<String>,
-    /// Scale automatically: min=2,max=10,cpu=60%,memory=70%,requests-per-second=100,cooldown=1m, or none
+    /// Scale automatically: min=2,max=10,cpu=60%,memory=70%,requests-per-second=100,cooldown=1m, or
+    /// none
     #[arg(long, value_name = "LIMITS", value_parser = scaling)]
     autoscale: Option<Scaling>,
 }

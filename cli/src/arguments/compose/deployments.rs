@@ -1,0 +1,71 @@
+//! The arguments of the verbs of `compose` that are about whole deployments.
+
+use spec::duration::Span;
+
+/// Show what 'up' would change
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Example: minictl compose plan
+
+Exit codes: 0 no changes, 2 changes.")]
+pub(crate) struct PlanArgs {
+    /// Also remove services that are no longer in the files
+    #[arg(long)]
+    pub(crate) remove_orphans: bool,
+}
+
+/// List the deployments of the application
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Example: minictl compose history
+
+The star marks the deployment that runs. 'minictl compose rollback --to NUMBER' returns to a deployment.")]
+pub(crate) struct HistoryArgs {
+    /// Format the output: table, json, or a template such as '{{.Deployment}}'
+    #[arg(long, value_name = "FORMAT")]
+    pub(crate) format: Option<String>,
+}
+
+/// Return to an earlier deployment, with its images and settings
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl compose rollback
+  minictl compose rollback --to 3
+  minictl compose rollback --dry-run
+
+Volumes keep their data. A rollback is a new deployment, so it can be rolled back too.")]
+pub(crate) struct RollbackArgs {
+    /// Return to the deployment with this number (default: the last earlier one that worked)
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) to: Option<u64>,
+    /// Wait at most this many seconds for the services to be ready
+    #[arg(long, value_name = "SECONDS")]
+    pub(crate) wait_timeout: Option<u64>,
+}
+
+/// Make a stack of a project that runs on a manager, with its data, images and certificates
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Without --apply or --undo, it prints a plan and changes nothing. If the stack doesn't become healthy, the project comes back.
+
+Examples:
+  minictl compose adopt
+  minictl compose adopt --apply")]
+pub(crate) struct AdoptArgs {
+    /// Carry out the plan, or complete a move that was interrupted
+    #[arg(long)]
+    pub(crate) apply: bool,
+    /// Bring the project back after a move was interrupted
+    #[arg(long, conflicts_with_all = ["apply", "stop_first"])]
+    pub(crate) undo: bool,
+    /// Never run a service twice, even if the project has no data; this causes a pause
+    #[arg(long)]
+    pub(crate) stop_first: bool,
+    /// Go back if the stack is not ready after this long
+    #[arg(long, value_name = "DURATION", default_value = "2m")]
+    pub(crate) wait_timeout: Span,
+    /// Send your registry credentials (see minictl login) to the nodes
+    #[arg(long)]
+    pub(crate) with_registry_auth: bool,
+}

@@ -1,0 +1,169 @@
+//! Brings a project back, from any phase of its move.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use api::v1::RemoveStackRequest;
+use console::{print_stderr, warn};
+use engine::journal::{Journal, Phase};
+use engine::{ADOPTED_LABEL, Driver, ErrorKind, Volume};
+use project::Selection;
+use spec::resources::Resources;
+use waiting::{Target, WaitOptions, WaitOutcome, wait_for};
+
+use super::Move;
+use super::forward::{is_written, set_aside, tell};
+use super::plan::Plan;
+use crate::cluster_volumes;
+use crate::failure::{Failure, print};
+
+/// How long this node may keep a network of a stack that was removed.
+const NETWORK_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+impl Move<'_> {
+    /// Removes the stack, and starts the project with all that the stack has written.
+    pub(super) fn go_back(&self, mut journal: Journal<Plan>) -> Result<(), Failure> {
+        print_stderr(&format!("Going back to project {}\n", self.name));
+        self.undo(&mut journal).map_err(|failure| {
+            failure.with_advice("the project is not back yet: run `minictl compose adopt --undo`")
+        })?;
+        // A project that doesn't start needs `up`, which the journal would refuse.
+        let started = self.start_project(&journal);
+        journal.remove()?;
+        started?;
+        print(&format!("{} is a project again\n", self.name))
+    }
+
+    fn undo(&self, journal: &mut Journal<Plan>) -> Result<(), Failure> {
+        if !journal.is_undoing {
+            if journal.phase >= Phase::Starting {
+                self.require_data(&journal.group)?;
+            }
+            journal.is_undoing = true;
+            journal.save()?;
+        }
+        if journal.phase >= Phase::Starting && self.has_stack()? {
+            self.remove_stack()?;
+        }
+        for index in 0..journal.group.copies.len() {
+            self.return_copy(journal, index)?;
+        }
+        for network in &journal.group.networks {
+            self.wait_until_free(network)?;
+            self.engine
+                .containers()
+                .rename_network(&set_aside(network), network)?;
+        }
+        for member in &journal.group.members {
+            let containers = self.engine.containers();
+            match containers.update(&member.id, &Resources::default(), Some(member.restart)) {
+                // Somebody has removed it, and `up` creates it again.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                updated => drop(updated?),
+            }
+        }
+        Ok(())
+    }
+
+    fn remove_stack(&self) -> Result<(), Failure> {
+        // The managers warn that its backups end, but those of the project have never ended.
+        self.client.remove_stack(RemoveStackRequest {
+            stack: self.name.clone(),
+        })?;
+        let options = WaitOptions {
+            limit: None,
+            quiet: true,
+        };
+        let removal = Target::StackRemoval(self.name.clone());
+        match wait_for(&self.client, &removal, options)? {
+            WaitOutcome::Converged => Ok(()),
+            _ => Err(Failure::new("the stack is still being removed")),
+        }
+    }
+
+    /// Refuses to go back if the stack has taken data to another node.
+    fn require_data(&self, plan: &Plan) -> Result<(), Failure> {
+        let copies = plan.copies.iter().map(|copy| &copy.volume);
+        for name in copies.chain(&plan.volumes) {
+            if self.find_volume(name)?.is_some() {
+                continue;
+            }
+            let this_node = self.client.host()?.node_id;
+            let mut volumes = cluster_volumes::list(&self.client)?.into_iter();
+            if let Some(moved) = volumes.find(|one| one.name == *name && one.node_id != this_node) {
+                return Err(Failure::new(format!(
+                    "volume {name} is on {} now; first bring it back with `minictl volume move`",
+                    moved.node
+                )));
+            }
+            warn(&format!(
+                "volume {name} has been removed, with what the stack has written to it"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Gives the original of a copy what the stack has written, and removes the copy.
+    fn return_copy(&self, journal: &mut Journal<Plan>, index: usize) -> Result<(), Failure> {
+        let copy = journal.group.copies[index].clone();
+        let is_own = |volume: &Volume| volume.labels.get(ADOPTED_LABEL) == Some(&journal.id);
+        let Some(volume) = self.find_volume(&copy.volume)?.filter(is_own) else {
+            return Ok(());
+        };
+        let volumes = self.engine.volumes();
+        if copy.is_returning || is_written(&volume.path, &journal.group)? {
+            if !copy.is_returning && is_written(&copy.source, &journal.group)? {
+                warn(&format!(
+                    "both {} and its copy have changed; the project has the former, and what the stack has written stays in volume {}",
+                    copy.origin, copy.volume
+                ));
+                return Ok(());
+            }
+            journal.group.copies[index].is_returning = true;
+            journal.save()?;
+            volumes.copy_back(&copy.volume, &copy.source)?;
+            tell("Volume", &copy.volume, "Copied back");
+        }
+        Ok(volumes.remove(&copy.volume, true)?)
+    }
+
+    fn find_volume(&self, name: &str) -> Result<Option<Volume>, Failure> {
+        match self.engine.volumes().get(name) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            found => Ok(Some(found?)),
+        }
+    }
+
+    /// Waits until this node has dropped the stack's network with this name.
+    fn wait_until_free(&self, name: &str) -> Result<(), Failure> {
+        let began = Instant::now();
+        loop {
+            let mut networks = self.engine.networks().list()?.into_iter();
+            if !networks.any(|network| network.name == name && network.driver == Driver::Overlay) {
+                return Ok(());
+            }
+            if began.elapsed() > NETWORK_TIMEOUT {
+                return Err(format!("this node still has the stack's network {name}").into());
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Starts the services that the move has stopped.
+    fn start_project(&self, journal: &Journal<Plan>) -> Result<(), Failure> {
+        let plan = &journal.group;
+        let active = plan.members.iter().filter(|member| member.is_active);
+        let mut names: Vec<String> = active.map(|member| member.service.clone()).collect();
+        names.dedup();
+        if plan.pause.is_none() || journal.phase == Phase::Preparing || names.is_empty() {
+            return Ok(());
+        }
+        let selection = Selection {
+            names,
+            ..Selection::default()
+        };
+        let limit = Some(self.args.wait_timeout.0);
+        Ok(self.runner().start(&selection, true, limit)?)
+    }
+}

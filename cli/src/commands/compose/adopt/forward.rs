@@ -1,0 +1,279 @@
+//! Carries out the plan of a move.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use api::v1::DeployStackReply;
+use console::warn;
+use engine::journal::{self, Journal, Phase};
+use engine::{ADOPTED_LABEL, Container, Volume, changed_since};
+use jiff::Timestamp;
+use model::{ProjectFiles, STACK_LABEL, StackSpec};
+use project::{DownOptions, Event, Selection, labels};
+use spec::resources::Resources;
+use spec::restart::RestartPolicy;
+use spec::volume::TARGET_LABEL;
+use sys::signals::Signals;
+
+use super::Move;
+use super::plan::{DataCopy, Origin, Plan};
+use super::survey::Prepared;
+use crate::arguments::compose::project::{Progress, Settings};
+use crate::commands::certificate::scope::{self, Scope};
+use crate::commands::compose::application;
+use crate::commands::compose::source::report;
+use crate::commands::compose::up::STOP_SIGNALS;
+use crate::commands::compose::uploads;
+use crate::commands::internal::inherit::copy_certificates;
+use crate::commands::stack::up::{WaitArgs, follow};
+use crate::failure::{Failure, Outcome, print};
+
+/// Each pass is shorter than the one before, and so leaves less for the pause.
+const EARLY_PASSES: usize = 3;
+
+/// Returns the name that a network of the project has during the move.
+pub(super) fn set_aside(network: &str) -> String {
+    format!("{network}-before-stack")
+}
+
+impl Move<'_> {
+    /// Moves the project, and brings it back if that fails.
+    pub(super) fn carry_out(&self, prepared: &Prepared) -> Outcome {
+        copy_certificates(&self.client, &self.engine)?;
+        let directory = journal::of_projects(&self.engine.config().data_root);
+        let names = [self.name.clone()].into();
+        let mut journal = Journal::begin(&directory, names, prepared.plan.clone())?;
+        let started = self.start_stack(&mut journal, prepared);
+        let ready = started.and_then(|reply| self.wait_for(&reply));
+        self.conclude(journal, ready)
+    }
+
+    /// Continues a move whose stack has been deployed.
+    pub(super) fn resume(&self, journal: Journal<Plan>) -> Outcome {
+        for copy in &journal.group.copies {
+            if is_written(&copy.source, &journal.group)? {
+                return Err(Failure::new(format!(
+                    "{} has changed since it was copied for the stack; go back with `minictl compose adopt --undo`, which keeps both versions",
+                    copy.origin
+                )));
+            }
+        }
+        let view = application::get(&self.client, &self.name)?;
+        let stack = view.and_then(|view| view.stack).unwrap_or_default();
+        let ready = self.wait_for(&DeployStackReply {
+            stack_id: stack.id,
+            deployment: stack.deployment,
+            ..DeployStackReply::default()
+        });
+        self.conclude(journal, ready)
+    }
+
+    /// Returns the exit code of the wait for a deployment.
+    fn wait_for(&self, reply: &DeployStackReply) -> Outcome {
+        let wait = WaitArgs {
+            detach: false,
+            wait_timeout: Some(self.args.wait_timeout.0),
+            quiet: Settings::current().progress == Progress::Quiet,
+        };
+        follow(&self.client, &self.name, reply, wait, None)
+    }
+
+    fn conclude(&self, mut journal: Journal<Plan>, ready: Outcome) -> Outcome {
+        if ready.unwrap_or_else(Failure::report) != 0 {
+            self.go_back(journal)?;
+            return Ok(1);
+        }
+        journal.enter(Phase::Done)?;
+        self.finish(journal)?;
+        let view = application::get(&self.client, &self.name)?.unwrap_or_default();
+        let services = view.services.iter().flat_map(|one| &one.service);
+        let hosts = scope::names(services.map(|service| &service.spec));
+        Scope::Cluster(&self.client).wait_for(&hosts, false, Some(self.args.wait_timeout.0))
+    }
+
+    /// Gives the stack its data and the names of its networks, and deploys it.
+    fn start_stack(
+        &self,
+        journal: &mut Journal<Plan>,
+        prepared: &Prepared,
+    ) -> Result<DeployStackReply, Failure> {
+        let plan = &prepared.plan;
+        let containers = self.unchanged_containers(plan)?;
+        let sent = self.send_ahead(prepared)?;
+        let mut drafts = Vec::new();
+        for copy in &plan.copies {
+            drafts.push(self.engine.volumes().draft(&copy.source)?);
+        }
+        for _ in 0..EARLY_PASSES {
+            drafts.iter_mut().try_for_each(|draft| draft.catch_up())?;
+        }
+        // Unless they were uploaded, the files of the project are the data, which is still
+        // changing.
+        let uploads = self.uploads()?;
+        let are_files_data = plan.copies.iter().any(|copy| {
+            matches!(copy.origin, Origin::Files(_)) && !copy.source.starts_with(&uploads)
+        });
+        let early_spec = (!are_files_data).then(|| self.final_spec(prepared, &sent));
+        let early_spec = early_spec.transpose()?;
+
+        let mut signals = Signals::catch(STOP_SIGNALS)?;
+        for network in &plan.networks {
+            self.engine
+                .containers()
+                .rename_network(network, &set_aside(network))?;
+        }
+        if plan.pause.is_some() {
+            journal.enter(Phase::Stopping)?;
+            self.stop_for_good(&containers)?;
+        }
+        let spec = early_spec.map_or_else(|| self.final_spec(prepared, &sent), Ok)?;
+        for (copy, draft) in plan.copies.iter().zip(drafts) {
+            draft.publish(&copy.volume, volume_labels(copy, &spec, &journal.id))?;
+            tell("Volume", &copy.volume, "Copied");
+        }
+        if signals.take().is_some() {
+            return Err(Failure::new("the move was cancelled"));
+        }
+        journal.group.copied_at = Some(Timestamp::now());
+        journal.enter(Phase::Starting)?;
+        self.deploy(spec, plan, false)
+    }
+
+    /// Returns the containers of the plan. Other commands leave them alone since the journal
+    /// exists, but one may have begun before.
+    fn unchanged_containers(&self, plan: &Plan) -> Result<Vec<Container>, Failure> {
+        let runner = self.runner();
+        let is_busy = runner.is_locked();
+        let containers = runner.containers()?;
+        let planned = plan.members.iter().map(|member| member.id.as_str());
+        if is_busy || !containers.iter().map(Container::id).eq(planned) {
+            return Err(Failure::new(format!(
+                "another command has changed project {} meanwhile; try again",
+                self.name
+            )));
+        }
+        Ok(containers)
+    }
+
+    /// Stops containers so that not even a reboot starts them again.
+    fn stop_for_good(&self, containers: &[Container]) -> Result<(), Failure> {
+        let never = Some(RestartPolicy::No);
+        for container in containers {
+            let all = self.engine.containers();
+            all.update(container.id(), &Resources::default(), never)?;
+        }
+        Ok(self.runner().stop(None, containers, None)?)
+    }
+
+    /// Removes what is left of the project, once its stack is ready.
+    pub(super) fn finish(&self, journal: Journal<Plan>) -> Result<(), Failure> {
+        let plan = &journal.group;
+        let runner = self.runner();
+        let containers = runner.containers()?;
+        self.stop_for_good(&containers)?;
+        for container in &containers {
+            let all = self.engine.containers();
+            all.remove(container.id(), true, false)?;
+            tell("Container", container.name(), "Removed");
+            for name in project::own_volumes(container) {
+                let mut copies = plan.copies.iter();
+                if !copies.any(|copy| copy.origin.is_volume(name)) {
+                    warn(&format!(
+                        "the anonymous volume {name} of {} is kept; its tasks get new ones",
+                        container.name()
+                    ));
+                }
+            }
+        }
+        runner.down(&Selection::default(), &DownOptions::default())?;
+        for volume in self.engine.volumes().list()? {
+            self.hand_over_volume(&volume, plan)?;
+        }
+        self.remove_originals(plan)?;
+        journal.remove()?;
+        print(&format!("{} is a stack now\n", self.name))
+    }
+
+    /// Makes a named volume of the project one of the stack, whose backups the cluster makes.
+    fn hand_over_volume(&self, volume: &Volume, plan: &Plan) -> Result<(), Failure> {
+        let name = &volume.name;
+        if plan.backed_up.contains(name) {
+            self.engine.backups().schedule(volume, None)?;
+        }
+        if volume.labels.get(labels::PROJECT) == Some(&self.name) && volume.directory().is_none() {
+            let volumes = self.engine.volumes();
+            volumes.set_label(name, STACK_LABEL, &self.name)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the directory with the files that the project has got over ssh.
+    fn uploads(&self) -> Result<PathBuf, Failure> {
+        let data_root = std::path::absolute(&self.engine.config().data_root)?;
+        Ok(engine::uploads::directory(&data_root, &self.name))
+    }
+
+    /// Removes the data that was copied, unless it is in a folder of the user.
+    fn remove_originals(&self, plan: &Plan) -> Result<(), Failure> {
+        let volumes = self.engine.volumes();
+        let base = self.uploads()?;
+        let mut uploaded = Vec::new();
+        for copy in &plan.copies {
+            let DataCopy { source, volume, .. } = copy;
+            for old in volumes.list()? {
+                if old.directory() == Some(source) {
+                    volumes.remove(&old.name, true)?;
+                    warn(&format!(
+                        "the earlier backups of {} stay under the name {}; new ones are those of volume {volume}",
+                        copy.origin, old.name
+                    ));
+                }
+            }
+            match &copy.origin {
+                _ if is_written(source, plan)? => warn(&format!(
+                    "{} has changed since it was copied to volume {volume}, so it is kept",
+                    source.display()
+                )),
+                Origin::AnonymousVolume { name, .. } => volumes.remove(name, true)?,
+                Origin::Files(_) if source.starts_with(&base) => uploaded.push(source.as_path()),
+                Origin::Files(path) => print(&format!(
+                    "{path} is no longer used: its data is in volume {volume} now\n"
+                ))?,
+            }
+        }
+        Ok(uploads::remove_moved(&base, &uploaded)?)
+    }
+}
+
+/// Whether something has written to a directory or file since the copies were complete.
+pub(super) fn is_written(path: &Path, plan: &Plan) -> Result<bool, Failure> {
+    let Some(copied_at) = plan.copied_at else {
+        return Ok(false);
+    };
+    Ok(!changed_since(path, copied_at)?.paths.is_empty())
+}
+
+pub(super) fn tell(kind: &str, name: &str, text: &str) {
+    report(Event::Progress { kind, name, text });
+}
+
+/// Returns the labels that a node would give the volume if it created that for a task.
+fn volume_labels(copy: &DataCopy, spec: &StackSpec, attempt: &str) -> BTreeMap<String, String> {
+    let mut labels = StackSpec::labels(&spec.name);
+    labels.insert(ADOPTED_LABEL.to_owned(), attempt.to_owned());
+    if let Origin::AnonymousVolume { target, .. } = &copy.origin {
+        labels.insert(TARGET_LABEL.to_owned(), target.clone());
+        return labels;
+    }
+    let services = spec.services.iter();
+    let mut mounts = services.flat_map(|service| &service.task.container.mounts);
+    let mount = mounts.find(|mount| mount.source == copy.volume);
+    let files = mount.iter().flat_map(|mount| &mount.files);
+    labels.extend(files.flat_map(ProjectFiles::volume_labels));
+    // The caller's checkout need not have this file.
+    if let Some(name) = copy.source.file_name().filter(|_| copy.source.is_file()) {
+        let name = name.to_string_lossy().into_owned();
+        labels.insert(ProjectFiles::FILE_LABEL.to_owned(), name);
+    }
+    labels
+}

@@ -1,0 +1,420 @@
+//! Decides what becomes of the containers and the data of a project. Pure.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use jiff::Timestamp;
+use model::{MountKind, MountSpec, PublishMode, ServiceSpec, StackSpec, anonymous_volume};
+use serde::{Deserialize, Serialize};
+use spec::mount::normal;
+use spec::restart::RestartPolicy;
+
+/// A container of the project, as it was before the move.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Member {
+    pub(super) id: String,
+    pub(super) name: String,
+    /// The name of its service in the files.
+    pub(super) service: String,
+    pub(super) is_active: bool,
+    pub(super) restart: RestartPolicy,
+    /// Its volumes, and the paths of the host that it mounts.
+    #[serde(skip)]
+    pub(super) mounts: Vec<Mounted>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Mounted {
+    pub(super) target: PathBuf,
+    pub(super) read_only: bool,
+    pub(super) data: Data,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Data {
+    Path(PathBuf),
+    Volume(String),
+    AnonymousVolume { name: String, path: PathBuf },
+}
+
+/// What a move does.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Plan {
+    pub(super) members: Vec<Member>,
+    /// The networks of the project. They get other names, because the stack needs theirs.
+    pub(super) networks: Vec<String>,
+    /// The named volumes, which the stack uses as they are.
+    pub(super) volumes: BTreeSet<String>,
+    /// The volumes whose backups the cluster makes from now on.
+    pub(super) backed_up: BTreeSet<String>,
+    pub(super) copies: Vec<DataCopy>,
+    /// Why the project has to stop before the stack starts; `None` if both may run for a while.
+    pub(super) pause: Option<String>,
+    /// When the copies were complete.
+    pub(super) copied_at: Option<Timestamp>,
+}
+
+/// Data that the stack needs in a volume with another name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct DataCopy {
+    /// The directory or file on this host.
+    pub(super) source: PathBuf,
+    pub(super) volume: String,
+    pub(super) origin: Origin,
+    /// Whether an undo has begun to overwrite the source.
+    pub(super) is_returning: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Origin {
+    /// A bind mount with this relative path.
+    Files(String),
+    AnonymousVolume {
+        name: String,
+        /// The full name of the service.
+        service: String,
+        slot: u64,
+        target: String,
+    },
+}
+
+/// Why a project can't become this stack.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Obstacle {
+    /// The stack has no service for this container.
+    Orphan(String),
+    /// The stack would not show what a container has at a path.
+    OtherData { container: String, target: PathBuf },
+    /// A mount of this absolute path shows data that is going to be a volume.
+    MountedTwice { path: PathBuf, data: Origin },
+}
+
+impl Plan {
+    /// Plans the move of these containers, which are sorted by service and number. The relative
+    /// bind mounts of the `stack` must have been replaced.
+    pub(super) fn new(
+        members: Vec<Member>,
+        stack: &StackSpec,
+        data_root: &Path,
+    ) -> Result<Plan, Obstacle> {
+        let mut plan = Plan::default();
+        for replicas in members.chunk_by(|one, other| one.service == other.service) {
+            let name = format!("{}_{}", stack.name, replicas[0].service);
+            let service = stack.services.iter().find(|service| service.name == name);
+            let service = service.ok_or_else(|| Obstacle::Orphan(replicas[0].name.clone()))?;
+            for (slot, member) in (1..).zip(replicas) {
+                let slot = if service.is_global() { 0 } else { slot };
+                for mounted in &member.mounts {
+                    // The stack gets read-only files from the project's folder.
+                    let is_data = !mounted.read_only || matches!(mounted.data, Data::Volume(_));
+                    if !plan.take_over(mounted, service, slot) && is_data {
+                        return Err(Obstacle::OtherData {
+                            container: member.name.clone(),
+                            target: mounted.target.clone(),
+                        });
+                    }
+                }
+            }
+        }
+        for service in &stack.services {
+            let mounts = service.task.container.mounts.iter();
+            for mount in mounts.filter(|mount| mount.kind() == MountKind::Bind) {
+                plan.refuse_other_mount(Path::new(&mount.source), data_root)?;
+            }
+            let policies = service.volumes.iter();
+            let backed_up = policies.filter(|policy| policy.backup.is_some());
+            plan.backed_up
+                .extend(backed_up.map(|policy| policy.source.clone()));
+        }
+        plan.pause = reason_to_pause(&members, stack);
+        plan.members = members;
+        Ok(plan)
+    }
+
+    /// Refuses a mount of the host that would show the original of a copy, but not the copy. A
+    /// backup tool would go on saving the old data.
+    pub(super) fn refuse_other_mount(&self, path: &Path, data_root: &Path) -> Result<(), Obstacle> {
+        let shows_volumes = data_root.starts_with(path);
+        let is_shown = |copy: &&DataCopy| {
+            let is_files = matches!(copy.origin, Origin::Files(_));
+            path.starts_with(&copy.source)
+                || (is_files && copy.source.starts_with(path) && !shows_volumes)
+        };
+        match self.copies.iter().find(is_shown) {
+            Some(copy) => Err(Obstacle::MountedTwice {
+                path: path.to_owned(),
+                data: copy.origin.clone(),
+            }),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns whether a slot of the service will have the data of a mount.
+    fn take_over(&mut self, mounted: &Mounted, service: &ServiceSpec, slot: u64) -> bool {
+        let mut mounts = service.task.container.mounts.iter();
+        let wanted = mounts.find(|mount| normal(Path::new(&mount.target)) == mounted.target);
+        match (&mounted.data, wanted) {
+            (Data::AnonymousVolume { name, path }, _) if wanted.is_none_or(is_anonymous) => {
+                // Each task of these services gets new ones. The old one is kept, with a warning.
+                if service.is_job() || service.task.placement.stateless || mounted.read_only {
+                    return true;
+                }
+                let target = mounted.target.display().to_string();
+                self.add_copy(
+                    path,
+                    anonymous_volume(&service.name, slot, &target),
+                    Origin::AnonymousVolume {
+                        name: name.clone(),
+                        service: service.name.clone(),
+                        slot,
+                        target,
+                    },
+                )
+            }
+            (Data::Volume(name), Some(wanted)) if wanted.source == *name => {
+                self.volumes.insert(name.clone());
+                true
+            }
+            (Data::Path(path), Some(wanted)) => match (wanted.kind(), &wanted.files) {
+                (MountKind::Bind, _) => {
+                    self.volumes.extend(wanted.directory_volume.clone());
+                    normal(Path::new(&wanted.source)) == normal(path)
+                }
+                (MountKind::Volume, Some(files)) => {
+                    let inside = Path::new(files.subpath.as_deref().unwrap_or_default());
+                    let root = path.ancestors().nth(inside.iter().count());
+                    let origin = Origin::Files(files.path.clone());
+                    root.filter(|_| path.ends_with(inside))
+                        .is_some_and(|root| self.add_copy(root, wanted.source.clone(), origin))
+                }
+                _ => false,
+            },
+            _ => false,
+        }
+    }
+
+    /// Returns false if the volume is to be filled from another source.
+    fn add_copy(&mut self, source: &Path, volume: String, origin: Origin) -> bool {
+        let mut copies = self.copies.iter();
+        if let Some(known) = copies.find(|copy| copy.volume == volume || copy.source == source) {
+            return known.volume == volume && known.source == source;
+        }
+        self.copies.push(DataCopy {
+            source: source.to_owned(),
+            volume,
+            origin,
+            is_returning: false,
+        });
+        true
+    }
+}
+
+fn is_anonymous(mount: &MountSpec) -> bool {
+    mount.kind() == MountKind::Volume && mount.source.is_empty()
+}
+
+fn reason_to_pause(members: &[Member], stack: &StackSpec) -> Option<String> {
+    let writes = |member: &&Member| member.mounts.iter().any(|mount| !mount.read_only);
+    if let Some(writer) = members.iter().find(writes) {
+        return Some(format!("service {} has data", writer.service));
+    }
+    stack.services.iter().find_map(|service| {
+        let mut ports = service.endpoint.ports.iter();
+        let mut networks = service.task.networks.iter();
+        let what = if ports.any(|port| port.mode() != PublishMode::Http) {
+            "has a port that the ingress doesn't serve"
+        } else if networks.any(|attachment| attachment.network == "host") {
+            "is on the network of the host"
+        } else if !service.task.container.devices.is_empty() {
+            "has a device"
+        } else {
+            return None;
+        };
+        let name = &service.name[stack.name.len() + 1..];
+        Some(format!("service {name} {what}"))
+    })
+}
+
+impl Origin {
+    /// Whether it is the anonymous volume with this name.
+    pub(super) fn is_volume(&self, volume: &str) -> bool {
+        matches!(self, Origin::AnonymousVolume { name, .. } if name == volume)
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Origin::Files(path) => f.write_str(path),
+            Origin::AnonymousVolume {
+                service, target, ..
+            } => write!(f, "the anonymous volume at {target} of {service}"),
+        }
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Obstacle::Orphan(container) => write!(
+                f,
+                "the files have no service for {container}; add its --profile, or remove it with `minictl up -d --remove-orphans`"
+            ),
+            Obstacle::OtherData { container, target } => write!(
+                f,
+                "the stack would not have the data that {container} has at {}; if the files have changed, first run `minictl up -d`",
+                target.display()
+            ),
+            Obstacle::MountedTwice { path, data } => write!(
+                f,
+                "{data} would become a volume, and the mount of {} would go on showing its old files; use an absolute path for all mounts of that data, so that it stays where it is",
+                path.display()
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::ProjectFiles;
+
+    use super::*;
+
+    fn member(mounts: &[(&str, Data)]) -> Member {
+        let mounted = |(target, data): &(&str, Data)| Mounted {
+            target: target.into(),
+            read_only: false,
+            data: data.clone(),
+        };
+        Member {
+            name: "shop-db-1".to_owned(),
+            service: "db".to_owned(),
+            mounts: mounts.iter().map(mounted).collect(),
+            ..Member::default()
+        }
+    }
+
+    fn stack(mounts: &[MountSpec]) -> StackSpec {
+        let mut service = ServiceSpec {
+            name: "shop_db".to_owned(),
+            ..ServiceSpec::default()
+        };
+        service.task.container.mounts = mounts.to_vec();
+        StackSpec {
+            name: "shop".to_owned(),
+            services: vec![service],
+            ..StackSpec::default()
+        }
+    }
+
+    fn mount(kind: MountKind, source: &str, target: &str) -> MountSpec {
+        MountSpec {
+            kind: kind.into(),
+            source: source.to_owned(),
+            target: target.to_owned(),
+            ..MountSpec::default()
+        }
+    }
+
+    fn of_files(target: &str, subpath: Option<&str>) -> MountSpec {
+        MountSpec {
+            files: Some(ProjectFiles {
+                path: "./data".to_owned(),
+                subpath: subpath.map(str::to_owned),
+                content: None,
+            }),
+            ..mount(MountKind::Volume, "shop_files.data", target)
+        }
+    }
+
+    fn plan_for(members: Vec<Member>, stack: &StackSpec) -> Result<Plan, Obstacle> {
+        Plan::new(members, stack, Path::new("/var/lib/mini"))
+    }
+
+    fn anonymous(name: &str) -> Data {
+        Data::AnonymousVolume {
+            name: name.to_owned(),
+            path: Path::new("/volumes").join(name),
+        }
+    }
+
+    #[test]
+    fn each_kind_of_data_stays_or_gets_the_name_that_the_stack_uses() {
+        let replica = |own: &str| {
+            member(&[
+                ("/named", Data::Volume("shop_named".to_owned())),
+                ("/data", Data::Path("/up/data".into())),
+                ("/logs", Data::Path("/up/data/logs".into())),
+                ("/srv", Data::Path("/srv".into())),
+                ("/own", anonymous(own)),
+            ])
+        };
+        let stack = stack(&[
+            mount(MountKind::Volume, "shop_named", "/named/"),
+            of_files("/data", None),
+            of_files("/logs", Some("logs")),
+            mount(MountKind::Bind, "/srv", "/srv"),
+        ]);
+        let plan = plan_for(vec![replica("a"), replica("b")], &stack).unwrap();
+        let copies = plan.copies.iter();
+        let copies: Vec<String> = copies
+            .map(|copy| format!("{} {:.13}", copy.source.display(), copy.volume))
+            .collect();
+        assert_eq!(
+            copies,
+            [
+                "/up/data shop_files.da",
+                "/volumes/a shop_db.1.own",
+                "/volumes/b shop_db.2.own"
+            ]
+        );
+        assert_eq!(plan.volumes, ["shop_named".to_owned()].into());
+        assert_eq!(plan.pause.unwrap(), "service db has data");
+        assert_eq!(plan_for(vec![member(&[])], &stack).unwrap().pause, None);
+    }
+
+    #[test]
+    fn data_that_the_stack_would_not_show_is_refused() {
+        let volume = || Data::Volume("shop_old".to_owned());
+        let path = || Data::Path("/up/data".into());
+        for (data, mounts) in [
+            (volume(), vec![]),
+            (
+                volume(),
+                vec![mount(MountKind::Volume, "shop_new", "/data")],
+            ),
+            (anonymous("a"), vec![of_files("/data", None)]),
+            (path(), vec![mount(MountKind::Files, "./data", "/data")]),
+            (path(), vec![mount(MountKind::Bind, "/other", "/data")]),
+            (path(), vec![of_files("/data", Some("logs"))]),
+        ] {
+            let planned = plan_for(vec![member(&[("/data", data)])], &stack(&mounts));
+            assert!(
+                matches!(planned, Err(Obstacle::OtherData { .. })),
+                "{mounts:?}"
+            );
+        }
+        let mut reader = member(&[("/data", volume())]);
+        reader.mounts[0].read_only = true;
+        assert!(plan_for(vec![reader], &stack(&[])).is_err());
+    }
+
+    #[test]
+    fn no_mount_is_left_with_the_old_files() {
+        for (other, is_refused) in [
+            ("/up/data/logs", true),
+            ("/up", true),
+            ("/up/other", false),
+            ("/", false),
+        ] {
+            let mounts = [
+                of_files("/data", None),
+                mount(MountKind::Bind, other, "/other"),
+            ];
+            let writer = member(&[("/data", Data::Path("/up/data".into()))]);
+            let planned = plan_for(vec![writer], &stack(&mounts));
+            assert_eq!(planned.is_err(), is_refused, "{other}");
+        }
+    }
+}

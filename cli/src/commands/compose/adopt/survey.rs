@@ -1,0 +1,304 @@
+//! Looks at a project and at its files, and prints the plan. The project is not touched.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use api::v1::{Adoption, AnonymousVolume, DeployStackReply, DeployStackRequest};
+use compose::{Project, Request};
+use console::warn;
+use engine::{Container, ErrorKind, MountKind, Reference};
+use model::{ServiceSpec, StackSpec};
+use project::{is_active, labels};
+use sys::error::at;
+
+use super::Move;
+use super::plan::{Data, DataCopy, Member, Mounted, Origin, Plan};
+use crate::commands::compose::uploads::Uploads;
+use crate::commands::image::upload;
+use crate::commands::stack;
+use crate::commands::stack::files::{DataFiles, Sender};
+use crate::failure::{Failure, print};
+
+/// All that a move needs.
+pub(super) struct Prepared {
+    pub(super) plan: Plan,
+    request: Request,
+    /// The stack with its images, and with the bind mounts that the files have.
+    spec: StackSpec,
+    sources: Project,
+    /// The images that only this host has.
+    images: BTreeSet<Reference>,
+}
+
+impl Move<'_> {
+    /// Plans the move, lets the managers check it, and prints it.
+    pub(super) fn prepare(&self) -> Result<Prepared, Failure> {
+        let name = &self.name;
+        let replicas = self.replicas()?;
+        let request = Request {
+            stack: name.clone(),
+            ..self.source.request(&[])?
+        };
+        let project = self.checked_project(&request)?;
+        let loaded = stack::source::load(&request)?;
+        let mut spec = loaded.stack;
+        let mut sources = loaded.sources;
+        let images = self.keep_images(&project, &replicas, &mut spec, &mut sources)?;
+        let mut planned = spec.clone();
+        let sender = Sender {
+            is_plan: true,
+            ..self.sender(&[], DataFiles::Ignored)
+        };
+        sender.send(&mut planned, &sources, &request)?;
+
+        let members = replicas.iter().map(|container| self.member(container));
+        let data_root = std::path::absolute(&self.engine.config().data_root)?;
+        let plan = Plan::new(members.collect::<Result<_, _>>()?, &planned, &data_root);
+        let mut plan = plan.map_err(|obstacle| obstacle.to_string())?;
+        for DataCopy { source, .. } in &mut plan.copies {
+            // Containers have the directory that the link leads to.
+            if source.is_symlink() && source.is_dir() {
+                *source = source.canonicalize().map_err(at(source))?;
+            }
+        }
+        if self.args.stop_first {
+            plan.pause.get_or_insert("of --stop-first".to_owned());
+        }
+        plan.networks = self.own_networks(&project)?;
+        self.check_neighbours(&plan, &data_root)?;
+
+        let reply = self.deploy(planned, &plan, true)?;
+        reply.warnings.iter().for_each(|warning| warn(warning));
+        print(&format!(
+            "Project {name} becomes a stack:\n{}\n{}",
+            describe(&plan, &images),
+            stack::plan::text(&reply.changes)
+        ))?;
+        Ok(Prepared {
+            plan,
+            request,
+            spec,
+            sources,
+            images,
+        })
+    }
+
+    /// Gives the cluster the images and the read-only files, so that the pause is not spent on
+    /// them. Returns the services with these files.
+    pub(super) fn send_ahead(&self, prepared: &Prepared) -> Result<Vec<ServiceSpec>, Failure> {
+        for image in &prepared.images {
+            upload::push(&self.engine, image, false, self.invocation)?;
+        }
+        let mut spec = prepared.spec.clone();
+        let sender = self.sender(&[], DataFiles::Ignored);
+        sender.send(&mut spec, &prepared.sources, &prepared.request)?;
+        Ok(spec.services)
+    }
+
+    /// Returns the stack as it is deployed. Data that is copied on this host is not sent, but read:
+    /// a later `up` has to know whether the files of the project have changed since.
+    /// `sent` is the result of [`send_ahead`](Self::send_ahead).
+    pub(super) fn final_spec(
+        &self,
+        prepared: &Prepared,
+        sent: &[ServiceSpec],
+    ) -> Result<StackSpec, Failure> {
+        let copies = prepared.plan.copies.iter();
+        let mut copied: BTreeSet<String> = copies.map(|copy| copy.volume.clone()).collect();
+        // The other nodes of a global service start with the files, as in any deployment.
+        let global = sent.iter().filter(|service| service.is_global());
+        for mount in global.flat_map(|service| &service.task.container.mounts) {
+            copied.remove(&mount.source);
+        }
+        let mut spec = prepared.spec.clone();
+        let sender = self.sender(sent, DataFiles::SentExcept(&copied));
+        sender.send(&mut spec, &prepared.sources, &prepared.request)?;
+        Ok(spec)
+    }
+
+    /// Deploys the stack in place of the project, or plans that.
+    pub(super) fn deploy(
+        &self,
+        spec: StackSpec,
+        plan: &Plan,
+        is_plan: bool,
+    ) -> Result<DeployStackReply, Failure> {
+        let anonymous = plan.copies.iter().filter_map(|copy| match &copy.origin {
+            Origin::Files(_) => None,
+            Origin::AnonymousVolume {
+                service,
+                slot,
+                target,
+                ..
+            } => Some(AnonymousVolume {
+                service: service.clone(),
+                slot: *slot,
+                target: target.clone(),
+            }),
+        });
+        Ok(self.client.deploy_stack(DeployStackRequest {
+            spec: Some(spec),
+            plan: is_plan,
+            adoption: Some(Adoption {
+                node_id: self.client.host()?.node_id,
+                anonymous_volumes: anonymous.collect(),
+            }),
+        })?)
+    }
+
+    fn sender<'a>(&'a self, running: &'a [ServiceSpec], data: DataFiles<'a>) -> Sender<'a> {
+        Sender {
+            client: &self.client,
+            invocation: self.invocation,
+            running,
+            is_plan: false,
+            data,
+        }
+    }
+
+    /// Returns the containers that tasks are going to replace.
+    fn replicas(&self) -> Result<Vec<Container>, Failure> {
+        let name = &self.name;
+        let (one_offs, replicas): (Vec<_>, Vec<_>) =
+            (self.runner().containers()?.into_iter()).partition(labels::is_one_off);
+        if let Some(command) = one_offs.first() {
+            return Err(Failure::new(format!(
+                "{0} was created by `compose run`; when you no longer need it, remove it with `minictl rm {0}`",
+                command.name()
+            )));
+        }
+        if replicas.is_empty() {
+            return Err(Failure::new(if self.has_stack()? {
+                format!("{name} is a stack already")
+            } else {
+                format!("this host has no containers of a project {name}; see `minictl compose ls`")
+            }));
+        }
+        Ok(replicas)
+    }
+
+    /// Loads the project, and refuses what `up` would refuse about its files.
+    fn checked_project(&self, request: &Request) -> Result<Project, Failure> {
+        // Its warnings are about one host, so they no longer matter.
+        let (mut project, _) =
+            compose::load_project(request).map_err(|error| Failure::of(&error))?;
+        let uploads = Uploads::plan(&mut project, self.source, self.invocation)?;
+        let services: Vec<_> = project.services.iter().collect();
+        uploads.check(&self.engine, &project, &services)?;
+        Ok(project)
+    }
+
+    fn member(&self, container: &Container) -> Result<Member, Failure> {
+        let mut mounts = Vec::new();
+        for mount in &container.record.mounts {
+            let data = match &mount.kind {
+                MountKind::Tmpfs { .. } => continue,
+                MountKind::Bind { source, .. } => Data::Path(source.clone()),
+                MountKind::Volume { name, .. } => match self.engine.volumes().get(name)? {
+                    volume if volume.is_anonymous() => Data::AnonymousVolume {
+                        name: volume.name,
+                        path: volume.path,
+                    },
+                    volume => Data::Volume(volume.name),
+                },
+            };
+            mounts.push(Mounted {
+                target: spec::mount::normal(&mount.target),
+                read_only: mount.read_only,
+                data,
+            });
+        }
+        Ok(Member {
+            id: container.id().to_owned(),
+            name: container.name().to_owned(),
+            service: labels::service(container).to_owned(),
+            is_active: is_active(container),
+            restart: container.record.spec.restart,
+            mounts,
+        })
+    }
+
+    /// Returns the networks of this host whose names the stack needs.
+    fn own_networks(&self, project: &Project) -> Result<Vec<String>, Failure> {
+        let existing = self.engine.networks().list()?;
+        let mut own = Vec::new();
+        for network in project.networks.iter().filter(|one| !one.external) {
+            if !network.subnets.is_empty() {
+                return Err(Failure::new(format!(
+                    "network {} has a fixed subnet, which the project and the stack can't both have; take its `ipam` out, and first run `minictl up -d`",
+                    network.key
+                )));
+            }
+            if existing.iter().any(|known| known.name == network.name) {
+                own.push(network.name.clone());
+            }
+        }
+        Ok(own)
+    }
+
+    /// Refuses a move that would take something away from other containers, or overwrite a volume.
+    fn check_neighbours(&self, plan: &Plan, data_root: &Path) -> Result<(), Failure> {
+        let mut others = self.engine.containers().list(true)?;
+        others.retain(|other| plan.members.iter().all(|member| member.id != other.id()));
+        for other in &others {
+            let name = other.name();
+            let mut networks = plan.networks.iter();
+            if let Some(network) = networks.find(|network| project::is_on(other, network)) {
+                return Err(Failure::new(format!(
+                    "{name} is on network {network} too, and would not reach the stack; first run `minictl network disconnect {network} {name}`"
+                )));
+            }
+            for mount in &other.record.mounts {
+                let source = match &mount.kind {
+                    MountKind::Bind { source, .. } => source.clone(),
+                    MountKind::Volume { name, .. } => self.engine.volumes().get(name)?.path,
+                    MountKind::Tmpfs { .. } => continue,
+                };
+                plan.refuse_other_mount(&source, data_root)
+                    .map_err(|obstacle| format!("container {name}: {obstacle}"))?;
+            }
+        }
+        for copy in &plan.copies {
+            match self.engine.volumes().get(&copy.volume) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                found => {
+                    return Err(Failure::new(format!(
+                        "{} would become volume {1}, but that exists; save what you need from {2}, and run `minictl volume rm {1}`",
+                        copy.origin,
+                        copy.volume,
+                        found?.path.display()
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// `pushed` are the images that only this host has.
+fn describe(plan: &Plan, pushed: &BTreeSet<Reference>) -> String {
+    let mut lines = vec![match &plan.pause {
+        Some(why) => format!(
+            "it stops before the stack starts, because {why}; requests to its sites wait meanwhile"
+        ),
+        None => "it serves until the stack is ready, and then stops".to_owned(),
+    }];
+    for volume in &plan.volumes {
+        lines.push(format!("volume {volume} stays on this node"));
+    }
+    for copy in &plan.copies {
+        let size = spec::units::decimal(match copy.source.metadata() {
+            Ok(file) if file.is_file() => file.len(),
+            _ => engine::size_of_tree(&copy.source),
+        });
+        lines.push(format!(
+            "{} is copied to volume {} on this node ({size})",
+            copy.origin, copy.volume
+        ));
+    }
+    for image in pushed {
+        lines.push(format!("image {image} is pushed to the cluster"));
+    }
+    lines.push("files outside volumes and bind mounts are lost, as in an update".to_owned());
+    lines.iter().map(|line| format!("  {line}\n")).collect()
+}

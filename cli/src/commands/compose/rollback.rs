@@ -1,0 +1,27 @@
+//! `minictl compose rollback` for a project.
+
+use project::Rollback;
+
+use super::source::ProjectSource;
+use super::up::{detached, time_limit};
+use crate::arguments::compose::deployments::RollbackArgs;
+use crate::failure::Outcome;
+use crate::invocation::Invocation;
+
+pub(super) fn roll_back(
+    args: &RollbackArgs,
+    source: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
+    let opened = source.open(invocation)?;
+    let Rollback {
+        project,
+        mut options,
+    } = opened.runner().rollback(args.to)?;
+    options.wait_timeout = time_limit(args.wait_timeout);
+    let services: Vec<_> = project.services.iter().collect();
+    if source.args.dry_run {
+        return super::plan::show(&opened.engine, &project, &services, &options);
+    }
+    detached(&opened.engine, &project, &services, &options)
+}
