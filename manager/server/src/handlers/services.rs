@@ -297,7 +297,7 @@ fn check_version(manager: &Manager, known: &Service, version: u64) -> Result<(),
     if version == 0 || version == known.meta.version || had_this_spec() {
         return Ok(());
     }
-    Err(Status::cancelled(format!(
+    Err(Status::aborted(format!(
         "service `{}` was changed in the meantime; check it and try again",
         known.spec.name
     )))
