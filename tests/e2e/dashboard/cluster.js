@@ -121,7 +121,7 @@ withPage(async (page, step) => {
   await step("a restart is cancelled", async () => {
     await click(page, "button", "Restart");
     await confirm("minictl service update -d --force shop_web");
-    await click(page, "button", "Cancel");
+    await click(page, "button", "Cancel update");
     await confirm("minictl service cancel -d shop_web");
     await shows(page, "#updates", "rolled back 2/2");
   });
@@ -161,7 +161,7 @@ withPage(async (page, step) => {
 
   await step("the rollback of a service shows what it will change, and a service without tasks is no problem", async () => {
     minictl("service update -d --env-add COLOR=red broken");
-    await click(page, "button", "Cancel");
+    await click(page, "button", "Cancel update");
     await shows(page, "#preview", "env: -COLOR");
     await click(page, "button", "Cancel");
     await shows(page, "#facts", "update paused");

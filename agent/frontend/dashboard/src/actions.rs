@@ -73,7 +73,7 @@ impl Action {
             Action::Restart => "Restart",
             Action::RollBack | Action::RollBackTo(_) => "Roll back",
             Action::Approve => "Approve",
-            Action::Cancel => "Cancel",
+            Action::Cancel => "Cancel update",
             Action::Drain => "Drain",
             Action::Pause => "Pause",
             Action::Activate => "Activate",
@@ -439,7 +439,7 @@ mod tests {
         );
         assert_eq!(
             labels(Subject::Service("agent".to_owned())),
-            ["Approve", "Cancel", "Restart"]
+            ["Approve", "Cancel update", "Restart"]
         );
         assert_eq!(
             labels(Subject::Node("n1".to_owned())),
