@@ -196,7 +196,7 @@ pub struct TaskSpec {
 
 /// A command that runs once, with the settings of a service. It is the only task of a job, which
 /// is removed afterwards.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct OneOff {
     /// Whether its node keeps its streams for the caller.
     #[prost(bool, tag = "1")]
@@ -207,6 +207,9 @@ pub struct OneOff {
     /// The columns of its terminal at the start; 0 for the default.
     #[prost(uint32, tag = "3")]
     pub columns: u32,
+    /// The name of the service whose settings it has.
+    #[prost(string, tag = "4")]
+    pub service: String,
 }
 
 /// What tasks of a service run. It never changes. Tasks refer to it by service and number.

@@ -136,11 +136,12 @@ pub(crate) fn put(view: &View, mut claim: DataClaim) -> Change {
 /// Updates the claims of a service from what its tasks have reported.
 pub(crate) fn record(view: &View, service: &Service, slots: &Slots<'_>) -> Vec<Change> {
     let known = view.claims_of(&service.spec.name);
+    let mut changes = claims_for_origin(view, service);
     // The name of a one-off command is never used again.
     if service.spec.task.placement.stateless || (service.spec.is_one_off() && service.removing) {
-        return known.map(|claim| Change::remove(&**claim)).collect();
+        changes.extend(known.map(|claim| Change::remove(&**claim)));
+        return changes;
     }
-    let mut changes = Vec::new();
     for claim in known {
         let task = view.tasks().get(&claim.task_id);
         match (claim.state(), task.and_then(|task| has_started(task))) {
@@ -161,6 +162,22 @@ pub(crate) fn record(view: &View, service: &Service, slots: &Slots<'_>) -> Vec<C
         changes.extend(unclaimed.into_values().map(Change::create));
     }
     changes
+}
+
+/// Gives the data that a one-off command has used to the first slot of its service. That may never
+/// have had a task, and its volumes must still stay together, and be moved and replicated.
+fn claims_for_origin(view: &View, job: &Service) -> Vec<Change> {
+    let one_off = job.spec.task.one_off.as_ref();
+    let Some(origin) = one_off.and_then(|one_off| view.services().named(&one_off.service)) else {
+        return Vec::new();
+    };
+    let mut tasks = view.tasks_of(&job.id);
+    if !tasks.any(|task| has_started(task) == Some(true)) {
+        return Vec::new();
+    }
+    view.claims_of(&job.spec.name)
+        .filter_map(|claim| claim_on(view, origin, 1, &claim.source, &claim.node_id))
+        .collect()
 }
 
 /// Claims for data that tasks own without one: anonymous volumes, which only the node

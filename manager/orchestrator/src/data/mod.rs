@@ -53,7 +53,7 @@ pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, i
 pub use moves::{MoveError, Moved, move_slot};
 pub(crate) use project_files::check_renamed;
 pub(crate) use storage::sources;
-pub use storage::{has_unreported_volume, mounted_paths, new_sources, report};
+pub use storage::{has_unclaimed_volume, mounted_paths, new_sources, report};
 pub(crate) use users::{
     User, global_restore_wait, has_future_user, has_user, ignores_drain, must_stop, users_on,
 };

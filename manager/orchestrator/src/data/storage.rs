@@ -23,10 +23,11 @@ pub fn new_sources(view: &View, spec: &ServiceSpec) -> BTreeSet<String> {
     &sources(&with_spec(view, spec)) - &known.map(|old| sources(old)).unwrap_or_default()
 }
 
-/// Whether a service mounts a volume that no node has reported. A task may just have created it.
-pub fn has_unreported_volume(view: &View, service: &Service) -> bool {
+/// Whether a service mounts a volume that no slot has claimed. Only the nodes' reports say where
+/// that is, and it may just have been created or moved.
+pub fn has_unclaimed_volume(view: &View, service: &Service) -> bool {
     let mut all = sources(service).into_iter();
-    all.any(|source| !is_path(&source) && holders(view, &source).is_empty())
+    all.any(|source| !is_path(&source) && view.claims_to(&source).next().is_none())
 }
 
 /// The volumes and paths that the slots of a service mount.

@@ -46,7 +46,10 @@ pub struct Command {
 /// unique.
 pub fn spec(service: &Service, command: Command, suffix: &str) -> ServiceSpec {
     let mut task = service.spec.task.clone();
-    task.one_off = Some(command.one_off);
+    task.one_off = Some(OneOff {
+        service: service.spec.name.clone(),
+        ..command.one_off
+    });
     task.restart = RestartPolicy {
         condition: RestartCondition::None.into(),
         ..RestartPolicy::default()

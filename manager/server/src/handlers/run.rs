@@ -91,6 +91,7 @@ fn command(spec: ExecSpec, options: RunOptions) -> one_off::Command {
             attached: !options.detach,
             rows: size.rows,
             columns: size.columns,
+            ..OneOff::default()
         },
     }
 }
@@ -103,7 +104,7 @@ async fn create(
     command: one_off::Command,
 ) -> Result<Service, Status> {
     let view = manager.read().await?;
-    if data::has_unreported_volume(&view, find(view.services(), origin)?) {
+    if data::has_unclaimed_volume(&view, find(view.services(), origin)?) {
         handlers::storage::refresh(manager, Vec::new()).await?;
     }
     let suffix = identity::new_id();

@@ -258,7 +258,7 @@ impl EngineExecutor {
 /// Returns what a task's streams are connected to at its start.
 fn stdio(assigned: &AssignedTask) -> Stdio {
     let size = |number: u32| u16::try_from(number).unwrap_or(u16::MAX);
-    match assigned.revision.task.one_off {
+    match &assigned.revision.task.one_off {
         Some(one_off) if one_off.attached => Stdio::Attached {
             rows: size(one_off.rows),
             columns: size(one_off.columns),
