@@ -79,3 +79,6 @@ pub const RUN_ROOT: &str = "/run/mini";
 
 /// The directory in an image that has the files of a project, which the image carries to nodes.
 pub const PROJECT_FILES_DIRECTORY: &str = "files";
+
+/// The label with the relative path of the bind mount whose data a stack keeps in a volume.
+pub const PROJECT_PATH_LABEL: &str = "mini.files.path";

@@ -159,6 +159,8 @@ fn volumes(base: &Base, spec: &PruneSpec, report: &mut PruneReport) -> Result<()
         if used.iter().any(|record| volume.is_used_by(record))
             || !(spec.all_volumes || volume.is_anonymous())
             || spec.keeps(volume.created, &volume.labels)
+            // In a project, the same mount is a folder, which no prune removes either.
+            || volume.labels.contains_key(spec::PROJECT_PATH_LABEL)
             || belongs_to_new_container(base, &volume)
             || is_moving(base, &volume.labels)?
             || Volumes::new(base).needed()?.contains(&volume.id())

@@ -37,7 +37,7 @@ impl ProjectFiles {
     /// The label of a volume that has the [`checksum`](Self::checksum) of what it was filled with.
     pub const CHECKSUM_LABEL: &str = "mini.files.checksum";
     /// The label of a volume that has the [`path`](Self::path) for which it was created.
-    pub const PATH_LABEL: &str = "mini.files.path";
+    pub const PATH_LABEL: &str = spec::PROJECT_PATH_LABEL;
     /// The label of a volume that has the name of the single file for which it was created. A later
     /// checkout may not have that file.
     pub const FILE_LABEL: &str = "mini.files.file";

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::OperationKind::{Move, Restore};
+use model::OperationKind::{Move, Remove, Restore};
 use model::OperationPhase::{Activate, Copy, Finish, Prepare, Start, Stop};
 use model::volume::{
     BackupAccess, Holding, IncomingVolumes, NestedMount, ReplicationOrder, ReplicationPolicy,
@@ -141,9 +141,12 @@ impl Orders<'_> {
             .collect();
         for node in [from, to] {
             self.of(node).operations.push(id.clone());
-            self.of(node)
-                .needed
-                .extend_from_slice(&operation.volume_ids);
+            // A node waits for the last containers of a volume only if that is not needed.
+            if kind != Remove {
+                self.of(node)
+                    .needed
+                    .extend_from_slice(&operation.volume_ids);
+            }
         }
         if kind == Move && matches!(phase, Copy | Stop | Finish) {
             self.of(to).incoming.push(IncomingVolumes {
