@@ -20,7 +20,7 @@ pub(crate) enum DataError {
     )]
     SeparateCopies { data: String },
     #[error(
-        "{path} has changed, but its copy in volume `{volume}` is not replaced, because a container can write to it; if it is code or configuration, add :ro to its mounts, and to all mounts above and below it; if it is data, move these local files out of the project, and keep the mount"
+        "{path} has changed, but its copy in volume `{volume}` is not replaced, because a container can write to it.\nIf it is code or configuration, add :ro to its mounts, and to all mounts above and below it.\nIf it is data, move these local files out of the project, and keep the mount"
     )]
     FilesChanged { path: String, volume: String },
     #[error(
@@ -28,7 +28,7 @@ pub(crate) enum DataError {
     )]
     HidesData { data: String, path: String },
     #[error(
-        "{path} would become a new volume, and the data of {old_path} in volume `{volume}` would not be mounted; if they are the same, go on writing {old_path}; if not, first deploy without {path}, and run `minictl volume rm --node {node} {volume}`"
+        "{path} would become a new volume, and the data of {old_path} in volume `{volume}` would not be mounted; if they are the same, go on writing {old_path}; if that belongs to another profile, enable it too; if you no longer need its data, first deploy without {path}, and run `minictl volume rm --node {node} {volume}`"
     )]
     UnmountedData {
         path: String,

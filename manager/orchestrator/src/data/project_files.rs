@@ -1,7 +1,7 @@
 //! The volumes that start with files of a project. Such a volume is filled only once, so a service
 //! is refused if it would not see what its author expects there.
 
-use model::{MountKind, MountSpec, ProjectFiles, STACK_LABEL, ServiceSpec, StackSpec};
+use model::{MountKind, MountSpec, ProjectFiles, STACK_LABEL, Service, ServiceSpec, StackSpec};
 use store::View;
 
 use super::error::DataError;
@@ -39,8 +39,13 @@ pub(super) fn check(view: &View, spec: &ServiceSpec) -> Result<(), DataError> {
 }
 
 /// Refuses a stack that would get a new volume for a directory of its project, while it mounts
-/// another such volume no more. The directory may have been renamed.
-pub(crate) fn check_renamed(view: &View, stack: &StackSpec) -> Result<(), DataError> {
+/// another such volume no more. The directory may have been renamed. `unlisted` are the services
+/// that go on running although the deployment doesn't have them, such as those of another profile.
+pub(crate) fn check_renamed(
+    view: &View,
+    stack: &StackSpec,
+    unlisted: &[&Service],
+) -> Result<(), DataError> {
     let mounts = || {
         let services = stack.services.iter();
         services.flat_map(|service| &service.task.container.mounts)
@@ -53,12 +58,20 @@ pub(crate) fn check_renamed(view: &View, stack: &StackSpec) -> Result<(), DataEr
     let Some(new) = new else {
         return Ok(());
     };
+    let is_mounted = |name: &str| {
+        let of_unlisted = unlisted
+            .iter()
+            .flat_map(|service| &service.spec.task.container.mounts);
+        mounts()
+            .chain(of_unlisted)
+            .any(|mount| mount.source == name)
+    };
     let unmounted = view.volumes().iter().find(|volume| {
         let labels = &volume.labels;
         labels.get(STACK_LABEL) == Some(&stack.name)
             && labels.contains_key(ProjectFiles::PATH_LABEL)
             && !labels.contains_key(ProjectFiles::FILE_LABEL)
-            && mounts().all(|mount| mount.source != volume.name)
+            && !is_mounted(&volume.name)
     });
     match unmounted {
         Some(volume) => Err(DataError::UnmountedData {

@@ -3,6 +3,7 @@
 use model::{ContainerSpec, Rollout, RolloutState, Service, ServiceMode, ServiceSpec};
 use store::{Change, View};
 
+use super::approve::holding;
 use super::details;
 use super::revision;
 use super::rollback::unfinished;
@@ -24,6 +25,22 @@ pub struct AppliedSpec {
     pub only_credentials: bool,
     /// The differences, one per line, for people: `image: blog:v1 -> blog:v2`.
     pub details: Vec<String>,
+}
+
+impl AppliedSpec {
+    /// Lets its rollout replace all tasks without an approval, as a rollback must.
+    pub(crate) fn skip_canaries(&mut self) {
+        if holding(&self.service).is_none() {
+            return;
+        }
+        let held = Change::update(self.service.clone());
+        if let Some(change) = self.changes.iter_mut().find(|change| **change == held)
+            && let Some(rollout) = &mut self.service.rollout
+        {
+            rollout.approved = true;
+            *change = Change::update(self.service.clone());
+        }
+    }
 }
 
 /// Creates or updates a service.

@@ -87,12 +87,13 @@ pub(super) fn run(
         let name = &service.spec.name;
         !service.removing && stays(name) && spec.services.iter().all(|named| named.name != *name)
     };
-    let orphans = view
+    let orphans: Vec<&Service> = view
         .deployed_services_of(&draft.stack_id)
         .map(Arc::as_ref)
-        .filter(is_orphan);
-    data::check_orphans(view, &spec.services, orphans)
-        .and_then(|()| data::check_renamed(view, &spec))
+        .filter(is_orphan)
+        .collect();
+    data::check_orphans(view, &spec.services, orphans.iter().copied())
+        .and_then(|()| data::check_renamed(view, &spec, &orphans))
         .map_err(|why| StackError::Service(why.to_string()))?;
     objects::networks(&mut draft, &spec)?;
     let by_name = matches!(origin, Origin::Kept { .. });
@@ -313,7 +314,7 @@ fn deploy_service(
             requested.name
         ));
     }
-    let specified = service::apply_spec(
+    let mut specified = service::apply_spec(
         ahead,
         known.map(|known| &**known),
         spec,
@@ -321,6 +322,9 @@ fn deploy_service(
         draft.now_ms,
         &mut *draft.ids,
     );
+    if matches!(origin, Origin::Kept { .. }) {
+        specified.skip_canaries();
+    }
     draft
         .generations
         .insert(requested.name.clone(), specified.service.generation);

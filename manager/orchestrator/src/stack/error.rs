@@ -150,7 +150,7 @@ pub enum StackError {
         stack: String,
     },
     /// There is no such deployment to return to.
-    #[error("stack `{stack}` has no {wanted} to roll back to, only {known}")]
+    #[error("stack `{stack}` has no {wanted} to roll back to; its history has: {known}")]
     NoDeployment {
         /// The stack.
         stack: String,

@@ -420,7 +420,7 @@ fn a_stack_returns_to_an_earlier_deployment() {
     let error = back(&mut scene, Some(7)).expect_err("there is none");
     assert_eq!(
         error.to_string(),
-        "stack `shop` has no deployment 7 to roll back to, only 1, 2, 3"
+        "stack `shop` has no deployment 7 to roll back to; its history has: 1, 2, 3"
     );
     carry_on(&mut scene);
     let key = scene
@@ -444,7 +444,7 @@ fn a_stack_returns_to_an_earlier_deployment() {
     let error = back(&mut scene, None).expect_err("there is none");
     assert_eq!(
         error.to_string(),
-        "stack `shop` has no earlier deployment that worked to roll back to, only 1"
+        "stack `shop` has no earlier deployment that worked to roll back to; its history has: 1"
     );
 }
 
