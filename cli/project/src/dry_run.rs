@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use compose::{Project, Service};
-use engine::ErrorKind;
+use engine::{Container, ErrorKind};
 
 use crate::error::{Error, Result};
-use crate::lifecycle::{DownOptions, members, own_volumes};
+use crate::inherit::own_volumes;
+use crate::lifecycle::{DownOptions, members};
 use crate::runner::{Runner, is_active};
 use crate::scope::{self, Member, Selection, Verb};
 use crate::up::{Recreate, UpOptions, of_service};
@@ -66,26 +67,8 @@ impl Runner<'_> {
         change: &mut impl FnMut(&str, &str, &str),
     ) -> Result<()> {
         let all = self.replicas(&[])?;
-        let directory = self.directory();
-        let template =
-            match self.template(project, service, &directory, |name| of_service(&all, name)) {
-                // Its image, or a container that it shares with, would be new.
-                Err(Error::NotReady(_)) => None,
-                Err(Error::Engine(error)) if error.kind() == ErrorKind::NotFound => None,
-                other => Some(other?.0),
-            };
         let existing = of_service(&all, &service.name);
-        let mut outdated = BTreeMap::new();
-        for container in &existing {
-            let number = labels::number(container);
-            let is_current = match (&options.recreate, &template) {
-                (Recreate::Never, _) => true,
-                (Recreate::Also(names), _) if names.contains(&service.name) => false,
-                (_, Some(template)) => template.matches(&template.replica(number)?, container),
-                (_, None) => false,
-            };
-            outdated.insert(number, !is_current);
-        }
+        let outdated = self.outdated(project, service, &all, &options.recreate)?;
         let numbers = scope::replica_numbers(&outdated, options.replicas(service));
         for container in &existing {
             let text = match labels::number(container) {
@@ -104,6 +87,48 @@ impl Runner<'_> {
             change("Container", &name, "Would be created");
         }
         Ok(())
+    }
+
+    /// Returns whether a service has containers that its files don't describe: with other settings,
+    /// or more of them.
+    pub fn differs_from_files(&self, project: &Project, service: &Service) -> Result<bool> {
+        let options = UpOptions::default();
+        let outdated = self.outdated(project, service, &self.replicas(&[])?, &options.recreate)?;
+        let kept = scope::replica_numbers(&outdated, options.replicas(service));
+        Ok(outdated
+            .iter()
+            .any(|(number, is_outdated)| *is_outdated || !kept.contains(number)))
+    }
+
+    /// Returns for the number of each replica of a service whether it would be replaced. `all` are
+    /// the replicas of the whole project.
+    fn outdated(
+        &self,
+        project: &Project,
+        service: &Service,
+        all: &[Container],
+        recreate: &Recreate,
+    ) -> Result<BTreeMap<u64, bool>> {
+        let directory = self.directory();
+        let template =
+            match self.template(project, service, &directory, |name| of_service(all, name)) {
+                // Its image, or a container that it shares with, would be new.
+                Err(Error::NotReady(_)) => None,
+                Err(Error::Engine(error)) if error.kind() == ErrorKind::NotFound => None,
+                other => Some(other?.0),
+            };
+        let mut outdated = BTreeMap::new();
+        for container in &of_service(all, &service.name) {
+            let number = labels::number(container);
+            let is_current = match (recreate, &template) {
+                (Recreate::Never, _) => true,
+                (Recreate::Also(names), _) if names.contains(&service.name) => false,
+                (_, Some(template)) => template.matches(&template.replica(number)?, container),
+                (_, None) => false,
+            };
+            outdated.insert(number, !is_current);
+        }
+        Ok(outdated)
     }
 
     /// Reports what [`Runner::down`] would remove.

@@ -5,7 +5,6 @@ use spec::mount::{MountSource, MountSpec};
 use spec::volume::VolumeSpec;
 
 use crate::labels;
-use crate::lifecycle::own_volumes;
 use crate::runner::Runner;
 
 /// The name of a volume, and how a later container mounts it.
@@ -34,6 +33,23 @@ pub(crate) fn anonymous_volumes(container: &Container) -> Vec<Inherited> {
     volumes
         .filter(|(name, _)| own_volumes(container).any(|own| own == name))
         .collect()
+}
+
+/// The anonymous volumes that were created for a container or its predecessors. Volumes that it
+/// mounts by name are left out.
+pub fn own_volumes(container: &Container) -> impl Iterator<Item = &str> {
+    let created = container
+        .record
+        .mounts
+        .iter()
+        .filter_map(|mount| match &mount.kind {
+            MountKind::Volume {
+                name,
+                anonymous: true,
+            } => Some(name.as_str()),
+            _ => None,
+        });
+    created.chain(labels::get(container, labels::INHERITED).split_terminator(','))
 }
 
 /// Returns the name of a mount's volume, and how another container mounts it in the same way.

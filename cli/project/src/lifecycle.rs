@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use compose::Project;
-use engine::{Container, ErrorKind, MountKind, Status};
+use engine::{Container, ErrorKind, Status};
 use model::{Dependency, DependencyCondition, GateSpec, ServiceSpec};
 use spec::network::NetworkAttach;
 
 use crate::error::{Error, Result};
+use crate::inherit::own_volumes;
 use crate::pre_start::PreStart;
 use crate::runner::{Runner, has_files, is_active, try_in_parallel};
 use crate::scope::{self, Graph, Member, RemoveImages, Scope, Selection, Verb};
@@ -371,21 +372,4 @@ pub(crate) fn waves<'c>(graph: &Graph, containers: &'c [Container]) -> Vec<Vec<&
         services.flatten().copied().collect()
     };
     waves.into_iter().map(members).collect()
-}
-
-/// The anonymous volumes that were created for a container or its predecessors. Volumes that it
-/// mounts by name are left out.
-pub fn own_volumes(container: &Container) -> impl Iterator<Item = &str> {
-    let created = container
-        .record
-        .mounts
-        .iter()
-        .filter_map(|mount| match &mount.kind {
-            MountKind::Volume {
-                name,
-                anonymous: true,
-            } => Some(name.as_str()),
-            _ => None,
-        });
-    created.chain(labels::get(container, labels::INHERITED).split_terminator(','))
 }

@@ -167,7 +167,7 @@ impl RequestWatch {
             Ok(match verdict {
                 Verdict::Failed(why) => Verdict::Failed(format!("the new container {why}")),
                 _ if age >= self.monitor => Verdict::Ready,
-                _ => Verdict::Waiting("its requests are compared with the old ones".to_owned()),
+                _ => Verdict::Waiting("checking that no more requests fail than before".to_owned()),
             })
         });
         result.map_err(|error| runner.with_log(error, new))

@@ -72,6 +72,8 @@ fn a_project_that_was_deployed_over_ssh_keeps_its_data_its_image_and_its_backups
 
         minictl volume move shop_named node2
         prints node2 minictl compose ps; prints 'project cache=2 page' rows
+        echo 'services: {{web: {{image: "{BUSYBOX}", init: true, command: sleep 9999}}}}' >../next.yaml
+        for verb in 'up -d --local' adopt down; do minictl compose -f ../next.yaml -p next $verb; done
         minictl down; minictl up -d; prints shop minictl stack ls; prints 'project cache=2 page' rows"#
     );
     lab.laptop(&shop_script(&cluster, &script)).ok();
@@ -165,6 +167,8 @@ volumes: {{cache: }}"
     let script = r#"
         export VERSION=1; ln -s ../disk link
         minictl up -d --local; minictl compose run --rm tool true
+        VERSION=2 refuses "doesn't run as the files describe it" minictl compose adopt --apply
+        minictl compose scale db=2; refuses "service db doesn't run as" minictl compose adopt; minictl compose scale db=1
         minictl compose adopt --apply
         prints row minictl compose exec db cat /data/rows
         for task in $(minictl compose ps -q agent); do minictl service exec $task cat /state/seed; done >../seeds

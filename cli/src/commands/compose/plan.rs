@@ -21,7 +21,7 @@ pub(super) fn plan(args: &PlanArgs, source: &ProjectSource, invocation: &Invocat
     uploads.check(&engine, &project, &services)?;
     for service in services.iter().filter(|one| one.host.build.is_some()) {
         print_stderr(&format!(
-            "The image of {} is not built for a plan; to include it, first run `minictl compose build`\n",
+            "A plan builds no images; if the sources of {} have changed, first run `minictl compose build`\n",
             service.name
         ));
     }

@@ -128,7 +128,8 @@ impl Move<'_> {
         Ok(volumes.remove(&copy.volume, true)?)
     }
 
-    fn find_volume(&self, name: &str) -> Result<Option<Volume>, Failure> {
+    /// Returns the volume with this name, if this host has one.
+    pub(super) fn find_volume(&self, name: &str) -> Result<Option<Volume>, Failure> {
         match self.engine.volumes().get(name) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             found => Ok(Some(found?)),

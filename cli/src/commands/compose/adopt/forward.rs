@@ -237,7 +237,7 @@ impl Move<'_> {
                 Origin::AnonymousVolume { name, .. } => volumes.remove(name, true)?,
                 Origin::Files(_) if source.starts_with(&base) => uploaded.push(source.as_path()),
                 Origin::Files(path) => print(&format!(
-                    "{path} is no longer used: its data is in volume {volume} now\n"
+                    "{path} is no longer used: its data is in volume {volume} now. Move it out of the project, and keep its mount\n"
                 ))?,
             }
         }

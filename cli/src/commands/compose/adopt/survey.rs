@@ -55,6 +55,7 @@ impl Move<'_> {
         let data_root = std::path::absolute(&self.engine.config().data_root)?;
         let plan = Plan::new(members.collect::<Result<_, _>>()?, &planned, &data_root);
         let mut plan = plan.map_err(|obstacle| obstacle.to_string())?;
+        self.require_deployed_files(&project)?;
         for DataCopy { source, .. } in &mut plan.copies {
             // Containers have the directory that the link leads to.
             if source.is_symlink() && source.is_dir() {
@@ -188,6 +189,19 @@ impl Move<'_> {
         Ok(project)
     }
 
+    /// Refuses a move that would also be an update, because no rollback could undo that part.
+    fn require_deployed_files(&self, project: &Project) -> Result<(), Failure> {
+        for service in &project.services {
+            if self.runner().differs_from_files(project, service)? {
+                return Err(Failure::new(format!(
+                    "service {} doesn't run as the files describe it, as after an edit, a rollback or `scale`; first deploy the files with `minictl up -d`, or change them to match",
+                    service.name
+                )));
+            }
+        }
+        Ok(())
+    }
+
     fn member(&self, container: &Container) -> Result<Member, Failure> {
         let mut mounts = Vec::new();
         for mount in &container.record.mounts {
@@ -251,7 +265,11 @@ impl Move<'_> {
             for mount in &other.record.mounts {
                 let source = match &mount.kind {
                     MountKind::Bind { source, .. } => source.clone(),
-                    MountKind::Volume { name, .. } => self.engine.volumes().get(name)?.path,
+                    MountKind::Volume { name, .. } => match self.find_volume(name)? {
+                        Some(volume) => volume.path,
+                        // The task has ended, and its volume has moved to another node.
+                        None => continue,
+                    },
                     MountKind::Tmpfs { .. } => continue,
                 };
                 plan.refuse_other_mount(&source, data_root)
@@ -300,5 +318,6 @@ fn describe(plan: &Plan, pushed: &BTreeSet<Reference>) -> String {
         lines.push(format!("image {image} is pushed to the cluster"));
     }
     lines.push("files outside volumes and bind mounts are lost, as in an update".to_owned());
+    lines.push("the logs and the history of the project are removed".to_owned());
     lines.iter().map(|line| format!("  {line}\n")).collect()
 }
