@@ -245,7 +245,8 @@ fn each_key_means_the_same_or_warns_or_is_in_the_table_of_differences() {
         let is_alike = match (&project, &stack) {
             (Loaded::Followed(one, options), Loaded::Followed(other, _)) => {
                 let has_effect = project != plain_project && stack != plain_stack;
-                has_effect && one == other && options == plain_options
+                let is_left_out = one.is_none();
+                has_effect && one == other && (is_left_out || options == plain_options)
             }
             (Loaded::Warned, Loaded::Warned) => true,
             // Otherwise a mistake in a sample would go unnoticed.

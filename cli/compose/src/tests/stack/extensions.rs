@@ -179,12 +179,10 @@ fn an_extension_is_never_ignored_silently() {
     ] {
         assert!(refusal(text).contains("it belongs in a"), "{text}");
     }
+    let path_of_node = "services: {web: {image: web, volumes: [{type: bind, source: /a, target: /a, x-replicate: {}}]}}";
+    assert!(refusal(path_of_node).contains("stays on that node"));
     for (text, expected) in [
         ("x-https: {}\nservices: {web: {image: web}}", "it belongs"),
-        (
-            "services: {web: {image: web, volumes: [{type: bind, source: /a, target: /a, x-replicate: {}}]}}",
-            "stays on that node",
-        ),
         (
             "services: {web: {image: web, x-backups: {}}}",
             "`x-backup`?",
