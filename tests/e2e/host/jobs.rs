@@ -89,6 +89,12 @@ services:
 
     host.script("touch -d '8 days ago' data/task-images/*; rm run/job-clean-up.json")
         .ok();
+    // A rollback may need them, until `down` ends the history.
+    host.minictl("system jobs --run clean-up").ok().prints("");
+    assert_eq!(images(), all);
+
+    host.script("export VERSION=3; minictl down; minictl up -d; rm run/job-clean-up.json")
+        .ok();
     host.minictl("system jobs --run clean-up")
         .ok()
         .has("Removed the unused image");

@@ -87,7 +87,11 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
         ("PRIVILEGED=true minictl stack up", "option=privileged"),
         ("REPLICAS=201 minictl stack up", "--quota tasks=201"),
         ("minictl stack rollback --to 2 shop", "option=privileged"),
-        ("minictl stack up blog", "push=cluster.local/blog-web"),
+        ("minictl stack up blog", "only for stack `shop`"),
+        (
+            "env -u MINI_HOST -u MINI_KEY minictl build -qt cluster.local/blog-web . && minictl push cluster.local/blog-web",
+            "push=cluster.local/blog-web",
+        ),
         ("minictl stack ps blog", "only for stack `shop`"),
         ("minictl service ps other", "no such service"),
         ("minictl service logs other", "no such service"),
@@ -165,7 +169,7 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
 
 /// The methods that a key may call at all.
 const ANSWERED: &str = "Certificates CountRequests DeployStack FindLayers GetService GetStack \
-    ListImages ListProblems ListServices ListStacks ListTasks Logs RollbackStack Upload";
+    ListImages ListProblems ListServices ListStacks ListTasks Logs RollbackStack Run Upload";
 
 /// A script that calls each method of the proto files, claiming to forward it for an administrator,
 /// and prints those that are not refused.

@@ -22,7 +22,7 @@ fn a_stack_of_two_hundred_services_converges() {
             }
         );
     }
-    let up = stack.spawn_up(&yaml, &["-q"]);
+    let up = stack.spawn_up(&yaml, &["-q", "--wait-timeout", "1h"]);
     let done = up.wait_for(tests::wait::timeout() * 2).ok();
     println!("{MANY} services: up in {:.1?}", done.took);
     let tasks = stack.on("node1", "stack ps --filter desired-state=running -q shop");

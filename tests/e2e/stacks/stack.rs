@@ -93,7 +93,7 @@ impl TestStack {
         file.display().to_string()
     }
 
-    /// Runs `stack up` on `node1`, with `--wait-timeout 40s` unless `more` contains another one.
+    /// Runs `stack up` on `node1`, with a `--wait-timeout` unless `more` contains one.
     #[track_caller]
     pub(crate) fn up(&self, text: &str, more: &[&str]) -> Output {
         self.spawn_up(text, more).wait()
@@ -115,9 +115,10 @@ impl TestStack {
     #[track_caller]
     pub(crate) fn spawn_up_on(&self, node: &str, text: &str, more: &[&str]) -> Running {
         let file = self.compose(text);
+        let limit = wait_limit();
         let mut words = vec!["stack", "up", "-c", &file];
         if !more.contains(&"--wait-timeout") {
-            words.extend(["--wait-timeout", "40s"]);
+            words.extend(["--wait-timeout", &limit]);
         }
         words.extend(more);
         words.push(STACK);
@@ -134,7 +135,7 @@ impl TestStack {
     /// Runs `stack down`, which must succeed.
     #[track_caller]
     pub(crate) fn down(&self) -> Output {
-        let words = ["stack", "down", "--wait-timeout", "40s", STACK];
+        let words = ["stack", "down", "--wait-timeout", &wait_limit(), STACK];
         self.on("node1", words).ok()
     }
 
@@ -289,3 +290,9 @@ macro_rules! stack {
     };
 }
 pub(crate) use stack;
+
+/// Returns a `--wait-timeout` that ends a command before the test gives it up, so that it can say
+/// what it was waiting for.
+fn wait_limit() -> String {
+    format!("{}s", tests::wait::timeout().as_secs() * 2 / 3)
+}
