@@ -104,6 +104,7 @@ requests! {
 requests! {
     "Host", HostClient::new, repeated:
     list_repository(model::ClusterBackups) -> v1::ListClusterBackupsReply;
+    has_stack(v1::HasStackRequest) -> v1::HasStackReply;
     create_ui_token(v1::CreateUiTokenRequest) -> v1::UiTokenReply;
     revoke_ui_tokens(v1::RevokeUiTokensRequest) -> v1::RevokeUiTokensReply;
 }

@@ -173,7 +173,7 @@ fn files_are_versioned_and_data_is_sent_only_once() {
         minictl volume move shop_files.data node1
         prints node1 minictl compose ps --format '{{.Node}}' db
         prints row minictl compose run db cat /data/rows
-        minictl down
+        minictl down; minictl container prune -f; minictl volume prune -af
         echo cache=2 >db.conf; refuses 'add :ro' minictl up -d
         rm db.conf; sed 's|\./data|./other|g' compose.yaml >renamed.yaml
         refuses 'the data of ./data' minictl up -d -f renamed.yaml
@@ -215,6 +215,59 @@ volumes: {{named: {{x-replicate: {{every: 1s}}}}}}"
 
         minictl up -d; eventually prints shop_db.1.anonymous minictl volume ls --cluster
         minictl down; minictl down -v; eventually left shop_files.data"#,
+    );
+}
+
+#[test]
+fn data_that_only_commands_write_stays_together() {
+    let Some(cluster) = cluster(1, 1) else {
+        return;
+    };
+    let file = format!(
+        "services:
+  tool: {{image: '{BUSYBOX}', volumes: ['a:/a', 'b:/b'], deploy: {{replicas: 0}}}}
+volumes: {{a: , b: }}"
+    );
+    cluster.host().write_file("shop/compose.yaml", file);
+    in_shop(
+        &cluster,
+        "node1",
+        r#"
+        are_on() { [ "$(minictl volume ls --cluster --format '{{.Node}}' | xargs)" = "$1 $1" ]; }
+        minictl up -d; minictl node update --availability pause node2
+        minictl compose run tool sh -c 'echo -n one >/a/f; echo two >/b/f'
+        minictl node update --availability active node2; eventually are_on node1
+        minictl volume move shop_a node2
+        prints onetwo minictl compose run tool cat /a/f /b/f; are_on node2
+        minictl down
+        eventually refuses 'has left volume shop_' minictl compose plan --local"#,
+    );
+}
+
+#[test]
+fn profiles_have_data_of_their_own_and_a_rollback_has_no_canaries() {
+    let Some(cluster) = cluster(1, 0) else {
+        return;
+    };
+    let file = format!(
+        "x-idle: &idle {{image: '{BUSYBOX}', init: true, command: sleep 9999, deploy: {{update_config: {{monitor: 100ms}}}}}}
+services:
+  web: {{<<: *idle, scale: 2, x-canary: {{replicas: 1}}, volumes: ['./page:/page:ro']}}
+  one: {{<<: *idle, profiles: [one], volumes: ['./one:/data']}}
+  two: {{<<: *idle, profiles: [two], volumes: ['./two:/data']}}"
+    );
+    cluster.host().write_file("shop/compose.yaml", file);
+    in_shop(
+        &cluster,
+        "node1",
+        r#"
+        echo good >page
+        prints "./one doesn't exist" with_stderr minictl up -d --profile one
+        eventually prints shop_files.one minictl volume ls --cluster
+        minictl up -d --profile two
+        echo bad >page; minictl up -d; minictl service approve shop_web
+        minictl compose rollback
+        for index in 1 2; do prints good minictl compose exec --index $index web cat /page; done"#,
     );
 }
 
@@ -296,6 +349,9 @@ fn a_name_is_a_project_or_a_stack_and_stays_that() {
     compose("node1", "three up -d").ok();
     compose("node1", "three up -d --local").refused(1, &["three is a stack"]);
     compose("node2", "three up -d").refused(1, &["three is a stack", "manager"]);
+    // The worker has no task of this one.
+    compose("node1", "four up -d --scale tool=0").ok();
+    compose("node2", "four up -d").refused(1, &["four is a stack", "manager"]);
 
     // Without the daemon, a project goes on, and nothing is guessed about other names.
     cluster.lab("kill", ["node1"]).ok();

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use api::v1::{GetStackRequest, StackView};
+use api::v1::{GetStackRequest, HasStackRequest, StackView, VolumeSummary};
 use client::Client;
 use compose::Project;
 use console::warn;
@@ -80,49 +80,77 @@ pub(super) fn find(
 
 /// In a cluster, a command that finds nothing may have been typed on the wrong node.
 fn warn_if_unknown(name: &str, known: &Known) {
-    let hint = match known {
-        Known::NothingOnManager => "it is no stack, and a project is only known to its own host",
-        Known::NothingOnWorker => "if it is a stack, run this command on a manager",
-        _ => return,
-    };
-    warn(&format!("this node has no containers of {name}; {hint}"));
+    if matches!(known, Known::NothingOnManager | Known::NothingOnWorker) {
+        warn(&format!(
+            "this node has no containers of {name}; it is no stack, and a project is only known to its own host"
+        ));
+    }
 }
 
-/// Refuses a new project if a stack of its name has left the data of a relative bind mount in a
-/// volume. The project would start with the files as they were before that stack.
+/// Refuses a new project if a stack of its name has left data that the project would not see: that
+/// of a relative bind mount, which is in a volume now, or a volume on another node.
 pub(super) fn refuse_data_of_stack(
     project: &Project,
     invocation: &Invocation,
 ) -> Result<(), Failure> {
+    let name = &project.name;
     let is_data = |mount: &MountSpec| !mount.read_only && is_relative(project, &mount.source);
-    if !binds(&project.services).any(is_data) {
+    let writes_to_files = binds(&project.services).any(is_data);
+    let may_miss_volumes = invocation.is_member() && !project.volumes.is_empty();
+    if !(writes_to_files || may_miss_volumes)
+        || matches!(on_this_host(name, invocation)?, Traces::Containers)
+    {
         return Ok(());
     }
-    let name = &project.name;
-    let mut left = Vec::new();
-    for volume in invocation.engine_without_heal()?.volumes().list()? {
-        if volume.labels.get(STACK_LABEL) == Some(name)
+    let refusal = |data: String, advice: &str| {
+        Err(Failure::new(format!(
+            "stack {name} has left {data}, and a project would not see it; {advice}, or save what you need and remove it with `minictl volume rm`"
+        )))
+    };
+    let in_volume = |path: &str, volume: &str| {
+        let data = format!("the data of {path} in volume {volume}");
+        refusal(data, "mount that volume as an `external` one")
+    };
+
+    let local = invocation.engine_without_heal()?.volumes().list()?;
+    for volume in &local {
+        if writes_to_files
+            && volume.labels.get(STACK_LABEL) == Some(name)
             && let Some(path) = volume.labels.get(ProjectFiles::PATH_LABEL)
         {
-            left.push(format!("{path} in volume {}", volume.name));
+            return in_volume(path, &volume.name);
         }
     }
-    if let Some(client) = invocation.manager()?
+    for volume in volumes_of_stack(name, invocation)? {
+        if writes_to_files && let Some(path) = &volume.project_path {
+            return in_volume(path, &volume.name);
+        }
+        let is_wanted = project.volumes.iter().any(|own| own.name == volume.name);
+        if is_wanted && local.iter().all(|here| here.name != volume.name) {
+            let data = format!("volume {} on {}", volume.name, volume.node);
+            return refusal(data, "bring it here with `minictl volume move`");
+        }
+    }
+    Ok(())
+}
+
+/// Returns the volumes that a stack has created on any node. Only a manager knows them.
+fn volumes_of_stack(name: &str, invocation: &Invocation) -> Result<Vec<VolumeSummary>, Failure> {
+    let Some(client) = invocation.manager()? else {
+        return Ok(Vec::new());
+    };
+    match cluster_volumes::list(&client.with_time_limit(Some(LIST_TIMEOUT))) {
+        Ok(mut volumes) => {
+            volumes.retain(|volume| volume.stack == name && volume.is_on_node);
+            Ok(volumes)
+        }
         // A project doesn't depend on the managers, which may have no leader.
-        && let Ok(volumes) = cluster_volumes::list(&client.with_time_limit(Some(LIST_TIMEOUT)))
-    {
-        for volume in volumes.iter().filter(|volume| volume.stack == *name) {
-            let paths = volume.project_path.iter();
-            left.extend(paths.map(|path| format!("{path} in volume {}", volume.name)));
+        Err(failure) => {
+            warn(&format!(
+                "can't find out whether other nodes have data of {name}: {failure}"
+            ));
+            Ok(Vec::new())
         }
-    }
-    match left.first() {
-        Some(data) if !matches!(on_this_host(name, invocation)?, Traces::Containers) => {
-            Err(Failure::new(format!(
-                "stack {name} has left the data of {data}, and a project would not see it; mount that volume as an `external` one, or save what you need and remove it with `minictl volume rm`"
-            )))
-        }
-        _ => Ok(()),
     }
 }
 
@@ -137,7 +165,7 @@ enum Kind {
 enum Known {
     Project,
     Stack,
-    /// This worker has tasks of such a stack.
+    /// It is a stack, and this node is a worker.
     StackOnWorker,
     NothingOnManager,
     NothingOnWorker,
@@ -204,7 +232,12 @@ fn on_this_host(name: &str, invocation: &Invocation) -> Result<Traces, Failure> 
 /// Asks this host's daemon, and stores the stack in `view` if there is one.
 fn ask(client: &Client, name: &str, view: &mut Option<StackView>) -> Result<Known, Failure> {
     if client.host_once()?.role() != NodeRole::Manager {
-        return Ok(Known::NothingOnWorker);
+        let name = name.to_owned();
+        return Ok(if client.has_stack(HasStackRequest { name })?.exists {
+            Known::StackOnWorker
+        } else {
+            Known::NothingOnWorker
+        });
     }
     *view = get(client, name)?;
     Ok(match view {

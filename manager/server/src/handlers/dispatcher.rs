@@ -7,9 +7,9 @@ use api::refusal::{self, Reason};
 use api::v1::dispatcher_server::Dispatcher as Service;
 use api::v1::{
     AssignmentsMessage, AssignmentsRequest, DepartReply, DepartRequest, ExecInput, ExecOutput,
-    GoodbyeReply, GoodbyeRequest, HeartbeatReply, HeartbeatRequest, NodeExec, NodeLogs,
-    NodeProblems, SendLogsReply, SessionMessage, SessionRequest, UpdateTasksReply,
-    UpdateTasksRequest,
+    GoodbyeReply, GoodbyeRequest, HasStackReply, HasStackRequest, HeartbeatReply, HeartbeatRequest,
+    NodeExec, NodeLogs, NodeProblems, SendLogsReply, SessionMessage, SessionRequest,
+    UpdateTasksReply, UpdateTasksRequest,
 };
 use model::{Node, NodeState};
 use prost::Message;
@@ -138,6 +138,21 @@ impl Service for Dispatcher {
             self.0.change("", step).await?;
         }
         Ok(Response::new(reply))
+    }
+
+    async fn has_stack(
+        &self,
+        request: Request<HasStackRequest>,
+    ) -> Result<Response<HasStackReply>, Status> {
+        let view = self.0.read().await?;
+        let node = view.nodes().get(caller(&request)?.node_id()?);
+        if node.is_none_or(|node| node.pending) {
+            return Err(Status::permission_denied(
+                "this node is not an approved member of the cluster",
+            ));
+        }
+        let exists = view.stacks().named(&request.get_ref().name).is_some();
+        Ok(Response::new(HasStackReply { exists }))
     }
 
     async fn goodbye(

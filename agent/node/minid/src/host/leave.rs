@@ -197,7 +197,7 @@ pub(super) async fn report_departure(member: &Member, goodbye: GoodbyeRequest) {
 
 /// Calls the managers in turn until one succeeds. Returns the last refusal if all refuse, and
 /// nothing if none answers.
-async fn call<A, F>(
+pub(super) async fn call<A, F>(
     member: &Member,
     request: impl Fn(DispatcherClient<Channel>) -> F,
 ) -> Option<Result<A, Status>>

@@ -153,6 +153,21 @@ impl Service for HostService {
         listed.map(Response::new)
     }
 
+    async fn has_stack(&self, request: Request<HasStackRequest>) -> RpcResult<HasStackReply> {
+        let Phase::Member(member) = self.host.0.phase() else {
+            return Err(Status::failed_precondition(
+                "this node is not connected to its cluster",
+            ));
+        };
+        let request = request.get_ref();
+        let answer = leave::call(&member, |mut managers| async move {
+            managers.has_stack(request.clone()).await
+        });
+        answer
+            .await
+            .ok_or_else(|| Status::failed_precondition("no manager answers"))?
+    }
+
     async fn create_ui_token(
         &self,
         request: Request<CreateUiTokenRequest>,

@@ -65,6 +65,10 @@ impl Dispatcher for Service {
         Err(Status::unimplemented(""))
     }
 
+    async fn has_stack(&self, _: Request<HasStackRequest>) -> Answer<HasStackReply> {
+        Err(Status::unimplemented("not asked for here"))
+    }
+
     async fn goodbye(&self, _: Request<GoodbyeRequest>) -> Answer<GoodbyeReply> {
         Err(Status::unimplemented("not asked for here"))
     }

@@ -140,6 +140,12 @@ impl Sender<'_> {
             // Data that this checkout doesn't have stays as it is.
             let volume = tree.volume(stack);
             let known = self.deployed().find(|mount| mount.source == volume);
+            if known.is_none() && is_sent {
+                warn(&format!(
+                    "{} doesn't exist, so it starts as an empty directory, unless a node has volume {volume} already",
+                    tree.path
+                ));
+            }
             return Ok(known.and_then(|mount| mount.files.clone()?.content));
         };
         let checksum = checksum(tree, &listing)?;
@@ -184,7 +190,7 @@ impl Sender<'_> {
             for problem in wait_for_managers(self.client, &reference)?.problems {
                 warn(&format!("a manager will get the files later: {problem}"));
             }
-            print_stderr(&format!(" Files {}  Sent\n", tree.path));
+            print_stderr(&format!(" Files {}  Sent to the managers\n", tree.path));
         }
         Ok(reference)
     }
