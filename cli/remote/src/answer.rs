@@ -80,6 +80,9 @@ pub(crate) fn serve(
                 .credentials(&registry)
                 .map(|credentials| json!(Login(credentials))),
             Ask::List { root, names } => offers.list(&root, &names).map(|listing| json!(listing)),
+            Ask::Fingerprint { root, compared } => offers
+                .list(&root, &[])
+                .and_then(|listing| Ok(tree::fingerprint(&listing, compared)?.into())),
             Ask::Read { root, files } => offers.send(&root, &files, output).map(|()| Value::Null),
             Ask::ShowPage { port, token } => offers.show_page(port, &token).map(|page| {
                 shown_pages.push(page);

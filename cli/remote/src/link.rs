@@ -45,6 +45,13 @@ impl Link {
         })
     }
 
+    /// Returns the [fingerprint](tree::fingerprint) of a tree that the caller has offered. Unlike
+    /// its listing, that is short however many files it has.
+    pub fn fingerprint(&self, root: &Path, compared: tree::Compared) -> io::Result<String> {
+        let root = root.to_owned();
+        self.ask(&Ask::Fingerprint { root, compared })
+    }
+
     /// Makes `copy` like the caller's tree at `root`, whose listing is `wanted`. Only the files
     /// that differ are sent.
     pub fn update(&self, root: &Path, wanted: &Listing, copy: &Path) -> io::Result<()> {

@@ -9,7 +9,9 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{
     FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink,
 };
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
@@ -17,6 +19,9 @@ use sha2::{Digest, Sha256};
 use sys::error::at;
 use sys::files::if_there;
 use sys::root::{Links, Root};
+
+/// So many files are not worth a thread.
+const FEW_FILES: usize = 100;
 
 /// The entries of a tree by their relative paths. That of the root is empty.
 pub type Listing = BTreeMap<PathBuf, Entry>;
@@ -35,6 +40,15 @@ pub struct Entry {
 }
 
 impl Entry {
+    fn new(content: Content, metadata: &Metadata) -> Entry {
+        Entry {
+            content,
+            mode: metadata.mode() & 0o7777,
+            owner: (metadata.uid(), metadata.gid()),
+            modified: metadata.mtime().max(0).cast_unsigned(),
+        }
+    }
+
     /// What a reader can notice. Times and owners differ between checkouts, so the owner counts
     /// only if others may not read the entry.
     pub fn identity(&self) -> (&Content, u32, Option<(u32, u32)>) {
@@ -81,14 +95,17 @@ pub fn list(
         .into_iter()
         .collect();
     let mut listing = Listing::new();
+    let mut files = Vec::new();
     while let Some((name, metadata)) = pending.pop() {
         let path = below(root, &name);
         let not_text = || io::Error::other("names must be in UTF-8");
+        name.to_str().ok_or_else(not_text).map_err(at(&path))?;
+        if metadata.is_file() {
+            files.push((name, metadata));
+            continue;
+        }
         let mut read = || {
-            name.to_str().ok_or_else(not_text)?;
-            if metadata.is_file() {
-                copy(open(root, &name)?.take(metadata.len()), io::sink())
-            } else if metadata.is_symlink() {
+            if metadata.is_symlink() {
                 Ok(Content::Link(
                     path.read_link()?.to_str().ok_or_else(not_text)?.to_owned(),
                 ))
@@ -109,15 +126,61 @@ pub fn list(
                 ))
             }
         };
-        let entry = Entry {
-            content: read().map_err(at(&path))?,
-            mode: metadata.mode() & 0o7777,
-            owner: (metadata.uid(), metadata.gid()),
-            modified: metadata.mtime().max(0).cast_unsigned(),
-        };
-        listing.insert(name, entry);
+        let content = read().map_err(at(&path))?;
+        listing.insert(name, Entry::new(content, &metadata));
+    }
+    listing.append(&mut read_in_parallel(root, &files)?);
+    Ok(listing)
+}
+
+/// Lists regular files, with a thread for each processor if they are many.
+fn read_in_parallel(root: &Path, files: &[(PathBuf, Metadata)]) -> io::Result<Listing> {
+    if files.len() <= FEW_FILES {
+        return read_files(root, files);
+    }
+    let processors = thread::available_parallelism().map_or(1, usize::from);
+    thread::scope(|scope| {
+        let mut readers = Vec::new();
+        for share in files.chunks(files.len().div_ceil(processors).max(FEW_FILES)) {
+            readers.push(thread::Builder::new().spawn_scoped(scope, || read_files(root, share))?);
+        }
+        let mut listing = Listing::new();
+        for reader in readers {
+            listing.append(&mut reader.join().unwrap_or_else(|panic| resume_unwind(panic))?);
+        }
+        Ok(listing)
+    })
+}
+
+fn read_files(root: &Path, files: &[(PathBuf, Metadata)]) -> io::Result<Listing> {
+    let mut listing = Listing::new();
+    for (name, metadata) in files {
+        let content = open(root, name)
+            .and_then(|file| copy(file.take(metadata.len()), io::sink()))
+            .map_err(at(&below(root, name)))?;
+        listing.insert(name.clone(), Entry::new(content, metadata));
     }
     Ok(listing)
+}
+
+/// What tells two versions of a tree apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Compared {
+    /// Its names and contents.
+    Content,
+    /// Also its permissions: see [`Entry::identity`].
+    Identity,
+}
+
+/// Returns one SHA-256 for a whole tree, which is the same for every checkout.
+pub fn fingerprint(listing: &Listing, compared: Compared) -> io::Result<String> {
+    let entries = listing.iter().map(|(path, entry)| {
+        let (content, mode, owner) = entry.identity();
+        let permissions = (compared == Compared::Identity).then_some((mode, owner));
+        (path, content, permissions)
+    });
+    let described = serde_json::to_vec(&entries.collect::<Vec<_>>())?;
+    checksum(&described[..], io::sink())
 }
 
 /// Opens a file of a listing. Whatever has replaced it since, no link below `root` is followed.
@@ -215,4 +278,32 @@ fn set_attributes(path: &Path, entry: &Entry) -> io::Result<()> {
     }
     file.set_permissions(Permissions::from_mode(entry.mode))?;
     file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(entry.modified))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fingerprint_covers_the_files_of_all_threads() {
+        let root = tempfile::tempdir().unwrap();
+        let count = 3 * FEW_FILES + 1;
+        for number in 0..count {
+            fs::write(root.path().join(number.to_string()), "one").unwrap();
+        }
+        let fingerprints = || {
+            let listing = list(root.path(), true, |_, _| true).unwrap();
+            assert_eq!(listing.len(), count + 1);
+            [Compared::Content, Compared::Identity]
+                .map(|compared| fingerprint(&listing, compared).unwrap())
+        };
+        let [content, identity] = fingerprints();
+
+        let file = root.path().join("7");
+        fs::set_permissions(&file, Permissions::from_mode(0o755)).unwrap();
+        assert_eq!(fingerprints()[0], content);
+        assert_ne!(fingerprints()[1], identity);
+        fs::write(&file, "two").unwrap();
+        assert_ne!(fingerprints()[0], content);
+    }
 }

@@ -38,6 +38,11 @@ pub(crate) enum Ask {
     Credentials(String),
     /// The listing of a tree; if there are `names`, only these entries of its top directory.
     List { root: PathBuf, names: Vec<String> },
+    /// The fingerprint of a tree.
+    Fingerprint {
+        root: PathBuf,
+        compared: crate::tree::Compared,
+    },
     /// A stream for each of these files of a listing. The answer follows them.
     Read { root: PathBuf, files: Vec<PathBuf> },
     /// Store the stream that follows.

@@ -17,7 +17,7 @@ use compose::{Project, Request};
 use console::{print_stderr, warn};
 use model::image::CLUSTER_PREFIX;
 use model::{FilesContent, MountKind, MountSpec, ServiceSpec, StackSpec, VolumePolicy};
-use remote::tree::{self, Content, Listing};
+use remote::tree::{self, Compared, Content, Listing};
 use remote::{archive, binds};
 use sys::error::at;
 use sys::lock::{self, Lock};
@@ -130,6 +130,19 @@ impl Sender<'_> {
             DataFiles::SentExcept(volumes) => !volumes.contains(&tree.volume(stack)),
             DataFiles::Ignored => return Ok(None),
         };
+        // Data is sent only once, so a checkout with another umask must not count as a change.
+        let compared = if tree.is_data {
+            Compared::Content
+        } else {
+            Compared::Identity
+        };
+        let find = |checksum: &str| reusable.iter().find(|known| known.checksum == checksum);
+        if let Some(link) = self.invocation.caller.link()
+            && !reusable.is_empty()
+            && let Some(&known) = find(&checksum(tree, &link.fingerprint(&tree.source, compared)?)?)
+        {
+            return Ok(Some(known.clone()));
+        }
         let listing = self.invocation.caller.list(&tree.source, true)?;
         let Some(top) = listing.get(Path::new("")) else {
             if !tree.is_data {
@@ -148,8 +161,8 @@ impl Sender<'_> {
             }
             return Ok(known.and_then(|mount| mount.files.clone()?.content));
         };
-        let checksum = checksum(tree, &listing)?;
-        if let Some(&known) = reusable.iter().find(|known| known.checksum == checksum) {
+        let checksum = checksum(tree, &tree::fingerprint(&listing, compared)?)?;
+        if let Some(&known) = find(&checksum) {
             return Ok(Some(known.clone()));
         }
         let file_name = tree.source.file_name();
@@ -282,15 +295,9 @@ fn protect_as_volume(
     Ok(())
 }
 
-/// Returns a checksum of all that tells two versions of a tree apart.
-fn checksum(tree: &Tree, listing: &Listing) -> io::Result<String> {
-    let entries = listing.iter().map(|(path, entry)| {
-        let (content, mode, owner) = entry.identity();
-        // Data is sent only once, so a checkout with another umask must not count as a change.
-        (path, content, (!tree.is_data).then_some((mode, owner)))
-    });
-    let described = serde_json::to_vec(&(&tree.key, entries.collect::<Vec<_>>()))?;
-    tree::checksum(&described[..], io::sink())
+/// Returns the checksum of a tree with this fingerprint. No two trees of a project have the same.
+fn checksum(tree: &Tree, fingerprint: &str) -> io::Result<String> {
+    tree::checksum(format!("{} {fingerprint}", tree.key).as_bytes(), io::sink())
 }
 
 /// Returns the messages that upload an archive. If it can't be read, the manager finds it cut off.
