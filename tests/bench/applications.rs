@@ -54,7 +54,7 @@ const VISITORS: &str = r#"
 
 fn growing() -> Vec<Row> {
     let mut cluster = Cluster::start_with_default_timers(1, 2).expect("root");
-    let registry = cluster.registry(&["node1"]);
+    let registry = cluster.registry(&["node1", "node2", "node3"]);
     registry.push("databases", "latest", &databases::image());
     let programs = programs();
     let site = |name| {
@@ -97,7 +97,7 @@ volumes: {{data: }}"));
             ours: median(moves),
             peer: Some(("compose restart", median(restarts))),
             unit: "s",
-            bar: Bar::limit(AtMost(3.0)).goal(AtMost(1.5)),
+            bar: Bar::limit(AtMost(1.5)),
         },
         Row {
             work: "failed requests of another site meanwhile".to_owned(),
@@ -139,7 +139,7 @@ fn one_off() -> Vec<Row> {
         ours: times[0],
         peer: Some(("docker, one host", times[1])),
         unit: "s",
-        bar: Bar::limit(AtMost(0.8)).goal(AtMost(0.5)),
+        bar: Bar::limit(AtMost(0.5)),
     }]
 }
 
