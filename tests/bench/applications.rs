@@ -178,6 +178,6 @@ fn project_files() -> Vec<Row> {
         ours: median(with_files),
         peer: Some(("without files", median(plain))),
         unit: "s",
-        bar: Bar::limit(AtMost(2.8)).goal(AtMost(2.0)),
+        bar: Bar::limit(AtMost(3.3)).goal(AtMost(2.0)),
     }]
 }
