@@ -28,7 +28,7 @@ const KEYS: [(&str, &str); 18] = [
     ("x-stateless", IN_SERVICE),
 ];
 
-/// What a key is that nothing reads at its place.
+/// Classifies a key that has no effect where it is written.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Unread {
     /// One of ours. The text says where it belongs.

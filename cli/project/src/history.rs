@@ -42,7 +42,7 @@ pub struct Deployment {
 /// What the services of a project run, by their names.
 pub type Versions = BTreeMap<String, Version>;
 
-/// What the containers of a service run.
+/// Describes the image and the settings that the containers of a service run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
     /// The hash of the configuration of its first replica.

@@ -36,7 +36,7 @@ pub(crate) fn hooks(container: &Container, label: &str) -> Vec<Hook> {
     serde_json::from_str(labels::get(container, label)).unwrap_or_default()
 }
 
-/// What ends a hook before its command does.
+/// The condition that ends a hook early.
 #[derive(Clone, Copy)]
 enum Limit {
     /// The cancellation of the runner.

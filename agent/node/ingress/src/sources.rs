@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::{Config, Listener, Problem, Route};
 use crate::stats::Stats;
 
-/// Who configures an ingress.
+/// Names the process that sends a configuration to an ingress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Source {

@@ -133,7 +133,7 @@ x-drain-timeout: 3s
 x-mode: http
 "#;
 
-/// What becomes of a file.
+/// The result of loading a file.
 #[derive(Debug, PartialEq)]
 enum Loaded {
     /// The service `web`, unless it is left out; and all else that one host gets for it.

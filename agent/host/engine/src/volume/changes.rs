@@ -9,7 +9,7 @@ use sys::files::if_there;
 
 use crate::error::{Error, Result};
 
-/// What has changed in a tree.
+/// Lists the files of a tree that have changed.
 #[derive(Debug)]
 pub struct TreeChanges {
     /// The sorted paths from the root of the tree, each with a slash before it.
