@@ -326,6 +326,15 @@ impl Runtime {
         Cgroups::from_paths(&record.cgroups).stats()
     }
 
+    /// Returns a meter for the current run of a container.
+    ///
+    /// # Errors
+    /// There is no such container, or it doesn't run.
+    pub fn meter(&self, id: &ContainerId) -> Result<crate::cgroup::Meter> {
+        let (record, _) = self.running_init(id)?;
+        Ok(crate::cgroup::Meter(Cgroups::from_paths(&record.cgroups)))
+    }
+
     /// The process IDs of a container in the caller's PID namespace, in ascending order.
     ///
     /// # Errors

@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 
 use oci_spec::runtime::LinuxResources;
 
-pub use stats::{CpuStats, HugepageStats, IoStats, MemoryStats, PidsStats, Stats};
+pub use stats::{Counters, CpuStats, HugepageStats, IoStats, MemoryStats, PidsStats, Stats};
 
 pub(crate) use scope::Scope;
 
@@ -89,6 +89,21 @@ pub(crate) struct Entry {
     /// `cgroup.procs` of the v2 directory. The process writes "0" to it if CLONE_INTO_CGROUP is not
     /// supported.
     pub(crate) unified_procs: Option<OwnedFd>,
+}
+
+/// Reads the [`Counters`] of one run of a container again and again.
+#[derive(Debug)]
+pub struct Meter(pub(crate) Cgroups);
+
+impl Meter {
+    /// Reads the counters; `None` if the container has no cgroups, or no longer.
+    pub fn read(&self) -> Option<Counters> {
+        let counters = stats::counters(&|controller| {
+            let group = self.0.find_any(controller)?;
+            Some((group.version, group.path.clone()))
+        });
+        self.0.groups.first()?.path.exists().then_some(counters)
+    }
 }
 
 impl Cgroups {

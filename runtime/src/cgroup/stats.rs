@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -143,8 +144,72 @@ pub(super) fn read(locate: &dyn Fn(Controller) -> Option<(Version, PathBuf)>) ->
     stats
 }
 
+/// The few counters of a container that are read every few seconds. Numbers that this machine does
+/// not count are zero.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// The processor time, in nanoseconds.
+    pub cpu_nanoseconds: u64,
+    /// Elapsed periods of the CPU quota.
+    pub periods: u64,
+    /// Periods in which the quota was exceeded.
+    pub throttled_periods: u64,
+    /// The [working set](MemoryStats::working_set), in bytes.
+    pub memory_bytes: u64,
+    /// Processes that the OOM killer has killed.
+    pub oom_kills: u64,
+    /// Bytes read from block devices.
+    pub read_bytes: u64,
+    /// Bytes written to block devices.
+    pub written_bytes: u64,
+}
+
+/// Reads the [`Counters`], from a third of the files that [`read`] opens.
+pub(super) fn counters(locate: &dyn Fn(Controller) -> Option<(Version, PathBuf)>) -> Counters {
+    let mut counters = Counters::default();
+    if let Some((version, path)) = locate(Controller::Cpu) {
+        // The periods have the same keys in both versions.
+        let cpu = cpu_v2(&text(&path, "cpu.stat"));
+        counters.periods = cpu.periods;
+        counters.throttled_periods = cpu.throttled_periods;
+        counters.cpu_nanoseconds = match version {
+            Version::V2 => cpu.usage,
+            Version::V1 => locate(Controller::CpuAccounting)
+                .and_then(|(_, path)| number(&path.join("cpuacct.usage")))
+                .unwrap_or(0),
+        };
+    }
+    if let Some((version, path)) = locate(Controller::Memory) {
+        let (usage, inactive, events) = match version {
+            Version::V2 => ("memory.current", "inactive_file", "memory.events"),
+            Version::V1 => (
+                "memory.usage_in_bytes",
+                "total_inactive_file",
+                "memory.oom_control",
+            ),
+        };
+        let inactive = value_of(&text(&path, "memory.stat"), inactive).unwrap_or(0);
+        counters.memory_bytes = number(&path.join(usage))
+            .unwrap_or(0)
+            .saturating_sub(inactive);
+        counters.oom_kills = value_of(&text(&path, events), "oom_kill").unwrap_or(0);
+    }
+    let devices = match locate(Controller::Io) {
+        Some((Version::V2, path)) => io_v2(&text(&path, "io.stat")),
+        Some((Version::V1, path)) => io_v1(&blkio(&path, "io_service_bytes_recursive"), ""),
+        None => Vec::new(),
+    };
+    counters.read_bytes = devices.iter().map(|device| device.read_bytes).sum();
+    counters.written_bytes = devices.iter().map(|device| device.write_bytes).sum();
+    counters
+}
+
 fn text(directory: &Path, file: &str) -> String {
-    fs::read_to_string(directory.join(file)).unwrap_or_default()
+    // These files have the size 0, and would be read in many small pieces.
+    let mut text = String::with_capacity(4096);
+    let read = fs::File::open(directory.join(file))
+        .and_then(|file| file.take(u64::MAX).read_to_string(&mut text));
+    read.map(|_| text).unwrap_or_default()
 }
 
 fn cpu_v2(stat: &str) -> CpuStats {
@@ -241,25 +306,21 @@ fn io_v2(stat: &str) -> Vec<IoStats> {
 }
 
 fn io_v1_at(path: &Path) -> Vec<IoStats> {
-    // With the bfq scheduler, only its own counters are complete. Without it, they are empty.
-    let either = |throttle: &str, bfq: &str| {
-        let found = text(path, bfq);
-        if found.lines().any(|line| line.contains(':')) {
-            found
-        } else {
-            text(path, throttle)
-        }
-    };
     io_v1(
-        &either(
-            "blkio.throttle.io_service_bytes_recursive",
-            "blkio.bfq.io_service_bytes_recursive",
-        ),
-        &either(
-            "blkio.throttle.io_serviced_recursive",
-            "blkio.bfq.io_serviced_recursive",
-        ),
+        &blkio(path, "io_service_bytes_recursive"),
+        &blkio(path, "io_serviced_recursive"),
     )
+}
+
+/// Reads a counter of block devices. With the bfq scheduler, only its own counters are complete.
+/// Without it, they are empty.
+fn blkio(path: &Path, counter: &str) -> String {
+    let of_bfq = text(path, &format!("blkio.bfq.{counter}"));
+    if of_bfq.contains(':') {
+        of_bfq
+    } else {
+        text(path, &format!("blkio.throttle.{counter}"))
+    }
 }
 
 /// Parses lines such as `8:0 Read 4096`, from one file for bytes and one for operations.
