@@ -50,8 +50,10 @@ kinds! {
     Deployment = "deployment", Problem;
     /// The last run of a scheduled job has failed.
     Job = "job", Problem;
-    /// Most requests to a site fail.
+    /// Most requests to a site fail, or some keep failing.
     Requests = "requests", Problem;
+    /// A site answers much more slowly than before.
+    Slow = "slow", Problem;
     /// A program listens on none of its published ports.
     Port = "port", Problem;
     /// The ingress can't serve a site, for example because its port is taken.
@@ -64,7 +66,7 @@ kinds! {
     ClusterBackup = "cluster-backup", Problem;
     /// A network, a route or a published port can't be set up.
     Network = "network", Problem;
-    /// A disk is nearly full, full or read-only.
+    /// A disk will soon be full, or is full or read-only.
     Disk = "disk", Problem;
     /// The receiver of a log doesn't accept it.
     Log = "log", Problem;
@@ -86,6 +88,8 @@ kinds! {
     Unchecked = "unchecked", Problem;
     /// An update has failed, and the previous version works again.
     RolledBack = "rolled-back", Notice;
+    /// The history shows something unusual, such as an OOM kill or throttling.
+    Incident = "incident", Notice;
     /// It doesn't serve yet, and may still come to that by itself.
     Starting = "starting", Notice;
     /// It doesn't run, and nothing says that it should.

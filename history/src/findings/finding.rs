@@ -1,0 +1,41 @@
+//! One result of the rules.
+
+use diagnosis::{Advice, Kind, Problem, Subject};
+use jiff::Timestamp;
+
+/// A [`Problem`] that has no subject yet, because the history knows only names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    pub(super) kind: Kind,
+    pub(super) cause: String,
+    pub(super) advice: String,
+}
+
+impl Finding {
+    /// Returns its entry for the list of problems.
+    pub fn about(&self, subject: Subject) -> Problem {
+        let advice = self.advice.replace(char::is_control, " ");
+        Problem::new(subject, self.kind, &self.cause).with_advice(Advice::text(advice))
+    }
+}
+
+/// Formats a time of the last 24 hours. Readers of an alert may be anywhere, so it names its zone.
+pub(super) fn clock(time: Timestamp, now: Timestamp) -> String {
+    let day = |time: Timestamp| time.as_second().div_euclid(86_400);
+    let yesterday = if day(time) < day(now) {
+        " yesterday"
+    } else {
+        ""
+    };
+    format!("{} UTC{yesterday}", time.strftime("%H:%M"))
+}
+
+/// Formats the time between two instants, such as `3m`.
+pub(super) fn between(start: Timestamp, end: Timestamp) -> String {
+    spec::duration::rough(end.as_millisecond() - start.as_millisecond())
+}
+
+/// Quotes the name of a site or a service for a shell.
+pub(super) fn quoted(name: &str) -> String {
+    spec::shell_words::join(&[name.to_owned()])
+}

@@ -1,0 +1,225 @@
+//! The questions that a host answers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::frame::{Frame, Usage};
+use crate::requests::RequestQuery;
+use crate::window::Window;
+
+/// A question for one host, or for all nodes. The default asks for nothing.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Query {
+    /// The services and sites that the answer is about.
+    pub selection: Selection,
+    /// The windows for which frames are wanted, the oldest first. They must not overlap.
+    pub windows: Vec<Window>,
+    /// The services whose usage these frames contain, among the selected ones.
+    pub usage: UsageDetail,
+    /// The single requests that are wanted.
+    pub requests: Option<RequestQuery>,
+    /// Whether the sites that exist now are wanted.
+    pub lists_sites: bool,
+    /// The ID of the only node to ask.
+    pub node: Option<String>,
+}
+
+/// Says for which services a query wants the usage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UsageDetail {
+    /// For none of them.
+    #[default]
+    None,
+    /// For those that were throttled or had an OOM kill in any of the frames. Sites are then left
+    /// out where they had no requests.
+    Troubled,
+    /// For all of them.
+    All,
+}
+
+/// Chooses services and sites.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Selection {
+    /// The names that the caller has asked for.
+    pub names: Names,
+    /// For a deploy key, its services, each with the time of its creation. The key sees nothing of
+    /// the hosts, of other services, or of earlier services with the same names.
+    pub permitted: Option<BTreeMap<String, Timestamp>>,
+}
+
+/// The names of services or sites.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Names {
+    /// All services and sites.
+    #[default]
+    All,
+    /// Names as people type them: of a site, its host, a service, a project or a stack.
+    Typed(Vec<String>),
+    /// These services, and their sites.
+    Services(BTreeSet<String>),
+    /// This site, whichever service has answered for it.
+    Site(String),
+}
+
+impl Query {
+    /// The size of the largest encoded query, in bytes.
+    pub const MAX_BYTES: usize = 64 << 10;
+
+    /// Returns whether the query stays within the work that a node does for one caller.
+    pub fn is_affordable(&self) -> bool {
+        let steps: usize = self.windows.iter().map(|window| window.steps().len()).sum();
+        let names = match &self.selection.names {
+            Names::Typed(names) => names.len(),
+            Names::All | Names::Services(_) | Names::Site(_) => 0,
+        };
+        self.windows.len() <= 3 && steps <= 400 && names <= 100
+    }
+
+    /// Removes from a stored frame what was not asked for.
+    pub fn narrow(&self, frame: &mut Frame) {
+        let selection = &self.selection;
+        let start = frame.start;
+        frame
+            .services
+            .retain(|name, _| self.usage != UsageDetail::None && selection.has(name, None, start));
+        frame
+            .sites
+            .retain(|key, _| selection.has(&key.service, Some(&key.site), start));
+        frame
+            .releases
+            .retain(|release| selection.permits(&release.service, release.time));
+        if selection.permitted.is_some() {
+            frame.disk = None;
+            frame.host = Usage {
+                measured_ms: frame.host.measured_ms,
+                ..Usage::default()
+            };
+        }
+    }
+
+    /// Applies [`UsageDetail::Troubled`] to all frames of an answer.
+    pub fn drop_untroubled(&self, frames: &mut [Frame]) {
+        if self.usage != UsageDetail::Troubled {
+            return;
+        }
+        let troubled: BTreeSet<String> = frames
+            .iter()
+            .flat_map(|frame| &frame.services)
+            .filter(|(_, usage)| usage.oom_kills > 0 || usage.throttled_ms > 0)
+            .map(|(name, _)| name.clone())
+            .collect();
+        for frame in frames {
+            frame.services.retain(|name, _| troubled.contains(name));
+            frame.sites.retain(|_, traffic| traffic.requests() > 0);
+        }
+    }
+}
+
+impl From<Names> for Selection {
+    fn from(names: Names) -> Selection {
+        Selection {
+            names,
+            permitted: None,
+        }
+    }
+}
+
+impl Selection {
+    /// Returns whether a service, or one of its sites, is selected at a time.
+    pub fn has(&self, service: &str, site: Option<&str>, time: Timestamp) -> bool {
+        self.permits(service, time) && self.names.has(service, site)
+    }
+
+    pub(crate) fn permits(&self, service: &str, time: Timestamp) -> bool {
+        self.permitted.as_ref().is_none_or(|services| {
+            services
+                .get(service)
+                .is_some_and(|created| *created <= time)
+        })
+    }
+}
+
+impl Names {
+    /// Returns whether a service, or one of its sites, is meant.
+    pub fn has(&self, service: &str, site: Option<&str>) -> bool {
+        match self {
+            Names::All => true,
+            Names::Typed(names) => names.iter().any(|name| {
+                means_service(name, service) || site.is_some_and(|site| means_site(name, site))
+            }),
+            Names::Services(names) => names.contains(service) || names.contains(&in_stack(service)),
+            Names::Site(name) => site == Some(name),
+        }
+    }
+}
+
+/// Returns the name that a project's service gets when the project becomes a stack. Its history
+/// goes on under that name.
+fn in_stack(service: &str) -> String {
+    service.replacen('/', "_", 1)
+}
+
+fn means_service(typed: &str, service: &str) -> bool {
+    if let Some((project, own)) = service.split_once('/') {
+        return [service, project, own, &in_stack(service)].contains(&typed);
+    }
+    let is_stack = service
+        .strip_prefix(typed)
+        .is_some_and(|rest| rest.starts_with('_'));
+    let is_short_name = service
+        .strip_suffix(typed)
+        .is_some_and(|rest| rest.ends_with('_'));
+    typed == service || is_stack || is_short_name
+}
+
+/// A host name stands for all its ports and paths.
+pub(crate) fn means_site(typed: &str, site: &str) -> bool {
+    let typed = typed.split_once("://").map_or(typed, |(_, rest)| rest);
+    let typed = typed.trim_end_matches('/');
+    site.split_at_checked(typed.len())
+        .is_some_and(|(start, rest)| {
+            start.eq_ignore_ascii_case(typed) && (rest.is_empty() || rest.starts_with([':', '/']))
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_typed_name_is_a_site_a_service_or_an_application() {
+        let has = |typed: &str, service| {
+            Names::Typed(vec![typed.to_owned()]).has(service, Some("shop.test:8080/api"))
+        };
+        for service in ["shop_web", "shop/web"] {
+            for typed in [
+                service,
+                "shop",
+                "web",
+                "shop_web",
+                "Shop.test",
+                "http://shop.test:8080/api/",
+            ] {
+                assert!(has(typed, service), "{typed} {service}");
+            }
+            for typed in ["sho", "eb", "shop.tes", "shop.test:80", "test"] {
+                assert!(!has(typed, service), "{typed} {service}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_deploy_key_sees_only_its_own_services_since_they_exist() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let selection = Selection {
+            names: Names::All,
+            permitted: Some([("shop_web".to_owned(), at(100))].into()),
+        };
+        assert!(selection.has("shop_web", None, at(100)));
+        assert!(!selection.has("shop_web", None, at(99)));
+        assert!(!selection.has("shop/web", None, at(100)));
+        assert!(!selection.has("blog_web", None, at(100)));
+    }
+}
