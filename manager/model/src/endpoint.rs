@@ -151,6 +151,9 @@ pub struct Endpoint {
     /// The host name that its service sets; empty if it sets none.
     #[prost(string, tag = "6")]
     pub hostname: String,
+    /// The [version](crate::Revision::version) that the task runs, if the ingress serves it.
+    #[prost(string, optional, tag = "7")]
+    pub version: Option<String>,
 }
 
 /// The address of a task on a network.

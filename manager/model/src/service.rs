@@ -236,9 +236,20 @@ pub struct Revision {
     /// Name of the service when it was made.
     #[prost(string, tag = "7")]
     pub service_name: String,
+    /// The number of the stack's deployment that has made it, if one has.
+    #[prost(uint64, optional, tag = "8")]
+    pub deployment: Option<u64>,
 }
 
 impl Revision {
+    /// Returns its name for people: `deployment 12`, or `revision 3` if no deployment has made it.
+    pub fn version(&self) -> String {
+        match self.deployment {
+            Some(number) => format!("deployment {number}"),
+            None => format!("revision {}", self.number),
+        }
+    }
+
     /// The id of a service's revision.
     pub fn id_of(service_id: &str, number: u64) -> String {
         format!("{service_id}.{number}")

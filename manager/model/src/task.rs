@@ -66,6 +66,9 @@ pub struct Task {
     /// ask for one by itself.
     #[prost(bool, tag = "20")]
     pub leased: bool,
+    /// Whether the restart policy has made it, in place of a task that had ended.
+    #[prost(bool, tag = "21")]
+    pub is_restart: bool,
 }
 
 /// A task's observed state.

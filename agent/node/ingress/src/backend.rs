@@ -14,8 +14,9 @@ use tokio::sync::Notify;
 
 use crate::clock;
 use crate::config::{self, Protocol};
+use crate::log::FixedFields;
 use crate::site::{Site, pseudonym};
-use crate::stats::{BackendStats, Counters};
+use crate::stats::{BackendStats, Counters, SiteCounters};
 use crate::upload::Upload;
 
 /// Idle connections are closed after this time, before the five-second timeout that many servers
@@ -38,6 +39,7 @@ const MOST_IDLE: usize = 256;
 pub(crate) struct Backend {
     pub(crate) id: String,
     pub(crate) address: SocketAddr,
+    pub(crate) log_fields: FixedFields,
 
     /// Its value in sticky cookies.
     pub(crate) cookie: String,
@@ -102,6 +104,11 @@ impl Backend {
         Self {
             id: config.id.clone(),
             address: config.address,
+            log_fields: FixedFields::of([
+                ("task", Some(&config.id)),
+                ("task_name", config.names.name.as_ref()),
+                ("version", config.names.version.as_ref()),
+            ]),
             ready: AtomicBool::new(config.ready),
             tier: AtomicU8::new(config.tier),
             suspect_until: AtomicU64::new(0),
@@ -318,6 +325,8 @@ pub(crate) struct Target {
     pub(crate) timeout: Duration,
     pub(crate) protocol: Protocol,
     pub(crate) counters: Arc<Counters>,
+    pub(crate) traffic: Arc<SiteCounters>,
+    pub(crate) log_fields: FixedFields,
     pub(crate) site: Arc<Site>,
     /// The port to which plain requests are redirected, as in [`config::Route`].
     pub(crate) tls_port: Option<u16>,
@@ -380,6 +389,7 @@ mod tests {
                 .map(|(ready, suspect, requests)| {
                     let backend = Arc::new(Backend::new(
                         &config::Backend {
+                            names: Default::default(),
                             id: String::new(),
                             address: ([127, 0, 0, 1], 1).into(),
                             ready: *ready,
@@ -430,6 +440,7 @@ mod tests {
     fn a_distant_task_is_picked_only_when_the_near_one_fails_or_drains() {
         let [near, far] = [0, 1].map(|tier| {
             let config = config::Backend {
+                names: Default::default(),
                 id: tier.to_string(),
                 address: ([127, 0, 0, 1], 1).into(),
                 ready: true,
@@ -450,6 +461,7 @@ mod tests {
     fn requests_per_second_follow_what_comes() {
         let backend = Arc::new(Backend::new(
             &config::Backend {
+                names: Default::default(),
                 id: "t".to_owned(),
                 address: ([127, 0, 0, 1], 1).into(),
                 ready: true,

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use history::SiteKey;
 use sys::background::Starting;
 use tokio::net::UnixStream;
 use tokio::task::spawn_blocking;
@@ -19,7 +20,7 @@ use crate::config::{Config, Problem};
 use crate::control_socket;
 use crate::protocol::{Applied, Identity, Reply, Request, receive, send, send_sockets};
 use crate::sources::Source;
-use crate::stats::Stats;
+use crate::stats::{SiteTraffic, Stats};
 
 /// Why a request to an ingress failed.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +44,14 @@ pub enum Error {
     /// It refused the request.
     #[error("the ingress refused: {0}")]
     Refused(String),
+}
+
+impl Error {
+    /// Returns whether the reason is that no ingress runs.
+    pub fn is_not_running(&self) -> bool {
+        use io::ErrorKind::{ConnectionRefused, NotFound};
+        matches!(self, Error::Talk { source, .. } if matches!(source.kind(), NotFound | ConnectionRefused))
+    }
 }
 
 /// The result of a request to an ingress.
@@ -199,6 +208,14 @@ impl Client {
         Ok(stats)
     }
 
+    /// Returns the counters of all sites, also those of the other source.
+    pub async fn traffic(&mut self) -> Result<Vec<(SiteKey, SiteTraffic)>> {
+        match self.ask(&Request::Traffic).await? {
+            Reply::Traffic(sites) => Ok(sites),
+            other => Err(unexpected(&other)),
+        }
+    }
+
     async fn ask_for_stats(&mut self) -> Result<Stats> {
         match self.ask(&Request::Stats(self.source)).await? {
             Reply::Stats(stats) => Ok(*stats),
@@ -284,6 +301,7 @@ fn unexpected(reply: &Reply) -> Error {
 }
 
 async fn start(launcher: &[OsString], binary: &Path, socket: &Path, take_over: bool) -> Result<()> {
+    let [log, _] = crate::log::log_files(socket);
     let mut words = launcher.to_vec();
     words.push(binary.into());
     let mut command = Command::new(&words[0]);
@@ -293,7 +311,7 @@ async fn start(launcher: &[OsString], binary: &Path, socket: &Path, take_over: b
         .arg("--socket")
         .arg(socket)
         .arg("--log")
-        .arg(socket.with_file_name("ingress.log"));
+        .arg(log);
     if take_over {
         command.arg("--take-over");
     }

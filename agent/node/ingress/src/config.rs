@@ -71,6 +71,9 @@ pub struct Route {
     pub path_prefix: String,
     /// The name of the service.
     pub service: String,
+    /// The [name](model::http::Site::name) under which its requests are counted and logged.
+    #[serde(default)]
+    pub site: String,
     /// The tasks that serve it.
     pub backends: Vec<Backend>,
     /// How often a request is tried again after the first time.
@@ -98,12 +101,13 @@ pub struct Route {
 }
 
 impl Route {
-    /// The route of a service with these rules.
+    /// The route of a service with these rules. Its site is named after the service.
     pub fn of(rules: &HttpRules, service: &str, backends: Vec<Backend>) -> Self {
         Route {
             hosts: rules.hosts.clone(),
             path_prefix: rules.path_prefix.clone(),
             service: service.to_owned(),
+            site: service.to_owned(),
             backends,
             retries: rules.retries,
             timeout_ms: rules.timeout_ms,
@@ -134,6 +138,18 @@ pub struct Backend {
     /// Tasks of a higher tier get requests only when those of lower tiers are not ready, or fail.
     #[serde(default)]
     pub tier: u8,
+    /// The names for the access log.
+    #[serde(default)]
+    pub names: TaskNames,
+}
+
+/// Describes a task to the readers of the access log, who may come when it is long gone.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskNames {
+    /// The name of the task or the container.
+    pub name: Option<String>,
+    /// The version that it runs, such as `deployment 12`.
+    pub version: Option<String>,
 }
 
 /// The protocol of a backend.

@@ -32,10 +32,11 @@ mod tls;
 mod upload;
 
 pub use client::{Client, Error, Result};
-pub use config::{Backend, Certificate, Config, Listener, Problem, Protocol, Route};
+pub use config::{Backend, Certificate, Config, Listener, Problem, Protocol, Route, TaskNames};
+pub use log::log_files;
 pub use protocol::Applied;
 #[cfg(any(test, feature = "fuzz"))]
 pub use proxy::fuzz;
 pub use service::{Service, Task};
 pub use sources::Source;
-pub use stats::{BackendStats, LATENCY_CLASSES, ServiceStats, Stats};
+pub use stats::{BackendStats, ServiceStats, SiteTraffic, Stats};

@@ -5,10 +5,11 @@ use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
+use std::time::{Duration, Instant};
 
 /// A thread flushes its lines at this many bytes, and four times a second.
 const BATCH: usize = 32 << 10;
@@ -16,12 +17,26 @@ const BATCH: usize = 32 << 10;
 const WAITING: usize = 64;
 /// The log is rotated at this size. One old file is kept.
 pub(crate) const FULL: u64 = 16 << 20;
+/// It is also rotated at this age, so that no line of a quiet site stays for more than two days.
+const OLD: Duration = Duration::from_secs(24 * 3600);
 
 static WRITER: OnceLock<SyncSender<Batch>> = OnceLock::new();
 static LOST: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
     static LINES: RefCell<Vec<u8>> = RefCell::new(Vec::with_capacity(BATCH + 1024));
+}
+
+/// Returns the access log of the ingress with this control socket, and the file that has the lines
+/// from before its last rotation. Each line is a [`history::requests::Request`], or an error.
+pub fn log_files(socket: &Path) -> [PathBuf; 2] {
+    let current = socket.with_file_name("ingress.log");
+    let old = predecessor(&current);
+    [current, old]
+}
+
+fn predecessor(log: &Path) -> PathBuf {
+    log.with_added_extension("1")
 }
 
 /// Starts logging to this file, and redirects standard error to it. The default is standard output.
@@ -99,6 +114,7 @@ pub(crate) fn lost() -> u64 {
 pub(crate) struct LogFile {
     current: File,
     old: File,
+    rotated: Instant,
 }
 
 impl LogFile {
@@ -110,12 +126,14 @@ impl LogFile {
         };
         Ok(LogFile {
             current: open(path)?,
-            old: open(&path.with_added_extension("1"))?,
+            old: open(&predecessor(path))?,
+            rotated: Instant::now(),
         })
     }
 
     fn write(&mut self, batch: &[u8]) -> io::Result<()> {
-        if self.current.seek(io::SeekFrom::End(0))? >= FULL {
+        if self.current.seek(io::SeekFrom::End(0))? >= FULL || self.rotated.elapsed() >= OLD {
+            self.rotated = Instant::now();
             self.current.rewind()?;
             self.old.set_len(0)?;
             let copied = io::copy(&mut self.current, &mut self.old);
@@ -128,7 +146,13 @@ impl LogFile {
 }
 
 fn write(mut file: Option<LogFile>, batches: &Receiver<Batch>) {
-    for batch in batches {
+    loop {
+        let batch = match batches.recv_timeout(OLD / 24) {
+            Ok(batch) => batch,
+            // The log may have become old.
+            Err(RecvTimeoutError::Timeout) => Batch::Lines(Vec::new()),
+            Err(RecvTimeoutError::Disconnected) => return,
+        };
         match batch {
             Batch::Lines(lines) => {
                 let written = match &mut file {
@@ -149,6 +173,26 @@ fn write(mut file: Option<LogFile>, batches: &Receiver<Batch>) {
 fn count_lost(lines: &[u8]) {
     let count = lines.iter().filter(|byte| **byte == b'\n').count();
     LOST.fetch_add(count as u64, Relaxed);
+}
+
+/// Text fields that many lines have in common. They are encoded only once.
+#[derive(Debug)]
+pub(crate) struct FixedFields(Vec<u8>);
+
+impl FixedFields {
+    pub(crate) fn of<const N: usize>(values: [(&str, Option<&String>); N]) -> FixedFields {
+        let mut line = Vec::new();
+        let mut fields = Fields {
+            line: &mut line,
+            first: false,
+        };
+        for (name, value) in values {
+            if let Some(value) = value {
+                fields.text(name, value.as_bytes());
+            }
+        }
+        FixedFields(line)
+    }
 }
 
 /// A line that is being written.
@@ -194,6 +238,17 @@ impl<'a> Fields<'a> {
         }
         self.line.extend_from_slice(rest);
         self.line.push(b'"');
+    }
+
+    /// Adds fields after the first one.
+    pub(crate) fn fixed(&mut self, fields: &FixedFields) {
+        self.line.extend_from_slice(&fields.0);
+    }
+
+    /// Adds a field whose value is `true`.
+    pub(crate) fn flag(&mut self, name: &str) {
+        self.name(name);
+        self.line.extend_from_slice(b"true");
     }
 
     pub(crate) fn number(&mut self, name: &str, value: u64) {
@@ -286,7 +341,7 @@ mod tests {
         target.current.set_len(FULL).expect("filled");
         target.write(b"second\n").expect("written");
         assert_eq!(std::fs::read(&path).expect("a log"), b"second\n");
-        // The log contains clients' addresses and query strings.
+        // The log contains clients' addresses.
         let mode = std::fs::metadata(&path)
             .expect("a log")
             .permissions()

@@ -4,6 +4,7 @@ use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::{BorrowedFd, OwnedFd};
 
+use history::SiteKey;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
     SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
@@ -15,7 +16,7 @@ use tokio::net::UnixStream;
 
 use crate::config::{Config, Problem};
 use crate::sources::{Source, Sources};
-use crate::stats::Stats;
+use crate::stats::{SiteTraffic, Stats};
 
 /// A request to an ingress.
 #[derive(Debug, Serialize, Deserialize)]
@@ -33,6 +34,8 @@ pub(crate) enum Request {
     CannotListen(u16, String),
     /// Get the statistics of a source's sites.
     Stats(Source),
+    /// Get the counters of all sites.
+    Traffic,
     /// Remove the configuration of a source. If no other is left, stop accepting connections,
     /// finish the open ones, and exit.
     Withdraw(Source),
@@ -56,6 +59,8 @@ pub(crate) enum Reply {
     Noted,
     /// The reply to `Stats`.
     Stats(Box<Stats>),
+    /// The reply to `Traffic`.
+    Traffic(Vec<(SiteKey, SiteTraffic)>),
     /// The reply to `Serving`, and to the last `Withdraw`.
     Stopping,
     /// The reply to `TakeOver`: the configuration, and the ports whose sockets follow in batches of

@@ -8,7 +8,7 @@ use model::HttpRules;
 use model::http::{PLAIN_PORT, Site, users};
 use model::site::SiteKeys;
 
-use crate::config::{Backend, Certificate, Config, Listener, Route};
+use crate::config::{Backend, Certificate, Config, Listener, Route, TaskNames};
 
 /// A service with ports of mode `http`.
 #[derive(Debug)]
@@ -36,6 +36,8 @@ pub struct Task {
     pub ready: bool,
     /// See [`Backend::tier`].
     pub tier: u8,
+    /// See [`Backend::names`].
+    pub names: TaskNames,
 }
 
 impl Config {
@@ -66,6 +68,7 @@ impl Config {
         read: impl Fn(&str) -> Option<io::Result<Vec<u8>>>,
     ) -> Option<String> {
         let mut route = Route::of(&site.rules, service.name, Vec::new());
+        route.site = site.name();
         let pairs = service.keys.pairs.iter();
         let mut certificates: Vec<Certificate> = pairs
             .filter(|(name, _)| site.rules.automatic.contains_key(*name))
@@ -111,6 +114,7 @@ impl Config {
                 address: SocketAddr::new(task.address, site.rules.port.unwrap_or(target)),
                 ready: task.ready,
                 tier: task.tier,
+                names: task.names.clone(),
             };
             let mut route = Route {
                 backends: tasks.iter().map(backend).collect(),

@@ -6,18 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use history::prometheus::escaped;
+use history::{Histogram, Traffic};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Problem;
-
-/// Upper bounds of the latency buckets, in seconds.
-pub const LATENCY_CLASSES: [f64; 11] = [
-    0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
-];
-const CLASSES_US: [u64; 11] = [
-    5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000, 5_000_000,
-    10_000_000,
-];
 
 /// The statistics of an ingress since its process started.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -53,11 +47,6 @@ pub struct ServiceStats {
     pub waiting: u64,
     /// The number of retries.
     pub retries: u64,
-    /// Requests per bucket of [`LATENCY_CLASSES`] (not cumulative), plus an overflow bucket.
-    /// Latency is measured up to the response head.
-    pub latency: Vec<u64>,
-    /// The sum of all latencies, in seconds.
-    pub latency_sum: f64,
     /// The statistics of the service's tasks.
     pub backends: Vec<BackendStats>,
 }
@@ -104,8 +93,6 @@ pub(crate) struct Counters {
     retries: AtomicU64,
     /// Counts the waiting requests: each holds a reference.
     waiting: Arc<()>,
-    latency: [AtomicU64; CLASSES_US.len() + 1],
-    latency_sum_us: AtomicU64,
 }
 
 impl Counters {
@@ -114,7 +101,7 @@ impl Counters {
         self.waiting.clone()
     }
 
-    pub(crate) fn count(&self, has_failed: bool, retries: u32, latency: Duration) {
+    pub(crate) fn count(&self, has_failed: bool, retries: u32) {
         self.requests.fetch_add(1, Relaxed);
         if has_failed {
             self.errors.fetch_add(1, Relaxed);
@@ -122,10 +109,6 @@ impl Counters {
         if retries > 0 {
             self.retries.fetch_add(u64::from(retries), Relaxed);
         }
-        let us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
-        let class = CLASSES_US.partition_point(|end| *end < us);
-        self.latency[class].fetch_add(1, Relaxed);
-        self.latency_sum_us.fetch_add(us, Relaxed);
     }
 
     pub(crate) fn stats(&self, service: &str, backends: Vec<BackendStats>) -> ServiceStats {
@@ -135,13 +118,60 @@ impl Counters {
             errors: self.errors.load(Relaxed),
             retries: self.retries.load(Relaxed),
             waiting: Arc::strong_count(&self.waiting) as u64 - 1,
-            latency: self
-                .latency
-                .iter()
-                .map(|class| class.load(Relaxed))
-                .collect(),
-            latency_sum: Duration::from_micros(self.latency_sum_us.load(Relaxed)).as_secs_f64(),
             backends,
+        }
+    }
+}
+
+/// The requests of a site since its counters were made.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SiteTraffic {
+    /// The time at which this process began to serve the site.
+    pub since: Timestamp,
+    /// The sum of the requests.
+    pub traffic: Traffic,
+}
+
+/// The counters of a site, on all its ports.
+#[derive(Debug)]
+pub(crate) struct SiteCounters {
+    since: Timestamp,
+    latency: [AtomicU64; Histogram::BUCKETS],
+    latency_sum_us: AtomicU64,
+    failed: AtomicU64,
+}
+
+impl SiteCounters {
+    pub(crate) fn new() -> SiteCounters {
+        SiteCounters {
+            since: Timestamp::now(),
+            latency: [const { AtomicU64::new(0) }; Histogram::BUCKETS],
+            latency_sum_us: AtomicU64::new(0),
+            failed: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) fn count(&self, has_failed: bool, latency: Duration) {
+        self.latency[usize::from(Histogram::bucket_of(latency))].fetch_add(1, Relaxed);
+        let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
+        self.latency_sum_us.fetch_add(micros, Relaxed);
+        if has_failed {
+            self.failed.fetch_add(1, Relaxed);
+        }
+    }
+
+    pub(crate) fn read(&self) -> SiteTraffic {
+        let mut traffic = Traffic {
+            latency: Histogram::default(),
+            latency_sum_us: self.latency_sum_us.load(Relaxed),
+            failed: self.failed.load(Relaxed),
+        };
+        for (bucket, count) in (0..).zip(&self.latency) {
+            traffic.latency.add(bucket, count.load(Relaxed));
+        }
+        SiteTraffic {
+            since: self.since,
+            traffic,
         }
     }
 }
@@ -201,16 +231,6 @@ impl Stats {
             });
         }
         family(
-            "latency_seconds",
-            "histogram",
-            "Time until the head of a response.",
-            &|text| {
-                for service in &self.services {
-                    latency(text, service);
-                }
-            },
-        );
-        family(
             "backend_requests_total",
             "counter",
             "Requests given to a task.",
@@ -232,63 +252,25 @@ impl Stats {
     }
 }
 
-fn latency(text: &mut String, service: &ServiceStats) {
-    let label = escaped(&service.service);
-    let mut total = 0;
-    for (at, count) in service.latency.iter().enumerate() {
-        total += count;
-        let end = LATENCY_CLASSES
-            .get(at)
-            .map_or_else(|| "+Inf".to_owned(), f64::to_string);
-        let _ = writeln!(
-            text,
-            "mini_ingress_latency_seconds_bucket{{service=\"{label}\",le=\"{end}\"}} {total}"
-        );
-    }
-    let _ = writeln!(
-        text,
-        "mini_ingress_latency_seconds_sum{{service=\"{label}\"}} {}",
-        service.latency_sum
-    );
-    let _ = writeln!(
-        text,
-        "mini_ingress_latency_seconds_count{{service=\"{label}\"}} {total}"
-    );
-}
-
-fn escaped(value: &str) -> String {
-    value
-        .replace('\\', "\\\\")
-        .replace('"', "\\\"")
-        .replace('\n', "\\n")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_counted_by_latency() {
-        let counters = Counters::default();
-        for (status, retries, ms) in [
-            (200, 0, 0),
-            (200, 0, 5),
-            (404, 1, 6),
-            (502, 2, 10_001),
-            (500, 0, 99),
-        ] {
-            counters.count(status >= 500, retries, Duration::from_millis(ms));
+    fn the_counters_of_a_site_give_its_traffic() {
+        let counters = SiteCounters::new();
+        let mut expected = Traffic::default();
+        for (has_failed, ms) in [(false, 0), (false, 5), (true, 5), (true, 10_000_000)] {
+            counters.count(has_failed, Duration::from_millis(ms));
+            expected.count(Duration::from_millis(ms), has_failed);
         }
-        let stats = counters.stats("web", Vec::new());
-        assert_eq!((stats.requests, stats.errors, stats.retries), (5, 2, 3));
-        assert_eq!(stats.latency, [2, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 1]);
-        assert!((stats.latency_sum - 10.111).abs() < 1e-9);
+        assert_eq!(counters.read().traffic, expected);
     }
 
     #[test]
     fn what_prometheus_reads() {
         let counters = Counters::default();
-        counters.count(false, 0, Duration::from_millis(7));
+        counters.count(false, 0);
         let backend = BackendStats {
             id: "t1".to_owned(),
             requests: 1,
@@ -302,12 +284,7 @@ mod tests {
         let text = stats.prometheus();
         for line in [
             "mini_ingress_connections 3",
-            "# TYPE mini_ingress_latency_seconds histogram",
             "mini_ingress_requests_total{service=\"we\\\"b\"} 1",
-            "mini_ingress_latency_seconds_bucket{service=\"we\\\"b\",le=\"0.005\"} 0",
-            "mini_ingress_latency_seconds_bucket{service=\"we\\\"b\",le=\"0.01\"} 1",
-            "mini_ingress_latency_seconds_bucket{service=\"we\\\"b\",le=\"+Inf\"} 1",
-            "mini_ingress_latency_seconds_count{service=\"we\\\"b\"} 1",
             "mini_ingress_backend_requests_total{service=\"we\\\"b\",task=\"t1\"} 1",
         ] {
             assert!(

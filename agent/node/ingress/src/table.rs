@@ -75,6 +75,15 @@ impl<T: Clone> Table<T> {
         longest(&self.any, path)
     }
 
+    /// Returns whether `test` holds for any route.
+    pub(crate) fn any(&self, test: impl Fn(&T) -> bool) -> bool {
+        let named = self.exact.values().chain(self.below.values());
+        named
+            .flatten()
+            .chain(&self.any)
+            .any(|(_, target)| test(target))
+    }
+
     /// Returns whether `test` holds for a route that some path of a host leads to.
     pub(crate) fn any_of_host(&self, host: &str, test: impl Fn(&T) -> bool) -> bool {
         let parent = host.split_once('.').map(|(_, parent)| parent);

@@ -83,6 +83,23 @@ impl Site {
             .find_map(|site| others.iter().find_map(|other| site.conflict_with(other)))
     }
 
+    /// Returns the name under which the site's requests are counted: its URL without the scheme,
+    /// such as `example.org` or `example.org:8080/api`. `*` stands for every host name.
+    pub fn name(&self) -> String {
+        let host = self.rules.hosts.first().map_or("*", String::as_str);
+        let path = self.rules.path_prefix.trim_end_matches('/');
+        let unusual_port = match self.tls_port() {
+            Some(TLS_PORT) => None,
+            Some(port) => Some(port),
+            None if self.ports.contains(&PLAIN_PORT) => None,
+            None => self.ports.first().copied(),
+        };
+        match unusual_port {
+            Some(port) => format!("{host}:{port}{path}"),
+            None => format!("{host}{path}"),
+        }
+    }
+
     /// The port to which plain requests are redirected.
     pub fn tls_port(&self) -> Option<u16> {
         let mut ports = self

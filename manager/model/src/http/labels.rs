@@ -15,7 +15,7 @@ const KEY: &str = "tls.key";
 const USERS: &str = "basic-auth";
 
 /// The keys of a site, except `headers.NAME`.
-pub const KEYS: [&str; 27] = [
+pub const KEYS: [&str; 28] = [
     "host",
     "path",
     CERTIFICATE,
@@ -43,6 +43,7 @@ pub const KEYS: [&str; 27] = [
     "error-margin",
     "port",
     "http2",
+    "log-addresses",
 ];
 
 /// The most sites that a service can have.

@@ -51,6 +51,8 @@ pub struct RouteOptions {
     pub wait: Option<u64>,
     /// `http2: false`: clients with TLS are offered only HTTP/1.1.
     pub only_http1: bool,
+    /// `log-addresses: false`: the addresses of clients are left out of the access log.
+    pub hides_addresses: bool,
 }
 
 /// A URL that the same ingress serves.
@@ -109,6 +111,7 @@ impl RouteOptions {
             },
             "strip-prefix" => self.strip_prefix = flag()?,
             "http2" => self.only_http1 = !flag()?,
+            "log-addresses" => self.hides_addresses = !flag()?,
             "sticky" => self.sticky = flag()?,
             "maintenance" => {
                 self.maintenance = match value {

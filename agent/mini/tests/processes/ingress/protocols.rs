@@ -316,6 +316,7 @@ async fn grpc_passes_with_its_trailers() {
     let mut ingress = Ingress::start().await;
     let port = free_port();
     let backend = Backend {
+        names: Default::default(),
         tier: 0,
         id: "a".to_owned(),
         address: grpc_task().await,

@@ -218,6 +218,7 @@ impl App {
 
     pub(crate) fn backend(&self, ready: bool) -> Backend {
         Backend {
+            names: Default::default(),
             tier: 0,
             id: self.name.clone(),
             address: self.address,

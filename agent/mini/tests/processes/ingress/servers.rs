@@ -53,6 +53,7 @@ impl Servers {
     pub(crate) async fn start(&mut self, command: &str) -> Backend {
         let address = ([127, 0, 0, 1], free_port()).into();
         let backend = Backend {
+            names: Default::default(),
             id: "a".to_owned(),
             address,
             ready: true,

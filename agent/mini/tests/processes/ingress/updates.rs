@@ -39,7 +39,8 @@ async fn a_killed_task_costs_no_request() {
     let web = &stats.services[0];
     assert!(web.requests >= good as u64, "{} {good}", web.requests);
     assert_eq!(web.errors, 0);
-    assert_eq!(web.latency.iter().sum::<u64>(), web.requests);
+    let sites = ingress.client.traffic().await.expect("traffic");
+    assert_eq!(sites[0].1.traffic.requests(), web.requests);
     assert_eq!(web.backends.len(), 3);
     assert!(
         web.backends.iter().all(|backend| backend.in_flight == 0),

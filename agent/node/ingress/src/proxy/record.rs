@@ -12,6 +12,9 @@ use crate::server::client_connection::{ClientConnection, Visitor};
 use crate::server::permits::Permit;
 use crate::upload::Upload;
 
+/// The most bytes of a client's text in one field of the log.
+const MAX_LOGGED: usize = 512;
+
 /// A request in flight. Dropping it marks the request as done.
 #[derive(Debug)]
 pub(crate) struct Record {
@@ -88,16 +91,25 @@ impl Record {
         }
     }
 
-    fn write(&self, line: &mut Vec<u8>) {
+    /// A request that has matched no site may have been meant for any site of its port.
+    fn hides_address(&self) -> bool {
+        let hides = |target: &Arc<Target>| target.site.options.hides_addresses;
+        self.target
+            .as_ref()
+            .map_or_else(|| self.client.table().any(hides), hides)
+    }
+
+    fn write(&self, line: &mut Vec<u8>, has_failed: bool) {
         let mut fields = Fields::new(line);
         fields.now("time");
-        fields.text("client", self.visitor().address.as_bytes());
-        fields.text("method", self.method.as_str().as_bytes());
-        if let Some(host) = &self.host {
-            fields.text("host", host.as_bytes());
+        if !self.hides_address() {
+            fields.text("client", self.visitor().address.as_bytes());
         }
-        let path = self.uri.path_and_query().map_or("", |path| path.as_str());
-        fields.text("path", path.as_bytes());
+        fields.text("method", shortened(self.method.as_str().as_bytes()));
+        if let Some(host) = &self.host {
+            fields.text("host", logged_host(host.as_bytes()));
+        }
+        fields.text("path", logged_path(self.uri.path().as_bytes()));
         fields.text(
             "protocol",
             match self.version {
@@ -112,16 +124,19 @@ impl Record {
         fields.thousandths("head_ms", us(self.head));
         fields.thousandths("ms", us(self.started.elapsed()));
         if let Some(target) = &self.target {
-            fields.text("service", target.service.as_bytes());
+            fields.fixed(&target.log_fields);
         }
         if let Some(lease) = &self.lease {
-            fields.text("task", lease.backend().id.as_bytes());
+            fields.fixed(&lease.backend().log_fields);
         }
         if self.tries != 1 {
             fields.number("tries", u64::from(self.tries));
         }
         if self.broken {
             fields.text("broken", b"true");
+        }
+        if has_failed {
+            fields.flag("failed");
         }
         fields.end();
     }
@@ -147,8 +162,23 @@ impl Drop for Record {
         if let Some(target) = &self.target {
             target
                 .counters
-                .count(has_failed, self.tries.saturating_sub(1), self.head);
+                .count(has_failed, self.tries.saturating_sub(1));
+            target.traffic.count(has_failed, self.head);
         }
-        log::line(|line| self.write(line));
+        log::line(|line| self.write(line, has_failed));
     }
+}
+
+/// Leaves out a user and a password (RFC 3986, section 3.2.1).
+fn logged_host(host: &[u8]) -> &[u8] {
+    shortened(host.rsplit(|byte| *byte == b'@').next().unwrap_or(host))
+}
+
+/// Leaves out parameters such as `;jsessionid=`, which may be as secret as a query string.
+fn logged_path(path: &[u8]) -> &[u8] {
+    shortened(path.split(|byte| *byte == b';').next().unwrap_or(path))
+}
+
+fn shortened(text: &[u8]) -> &[u8] {
+    &text[..text.len().min(MAX_LOGGED)]
 }

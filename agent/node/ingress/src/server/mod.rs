@@ -215,6 +215,7 @@ fn reply(request: Request, state: &mut State, identity: Identity) -> Reply {
             Reply::Noted
         }
         Request::Stats(source) => Reply::Stats(Box::new(state.stats(source))),
+        Request::Traffic => Reply::Traffic(state.traffic()),
         Request::Withdraw(source) => {
             let mut sources = state.sources().clone();
             sources.remove(source);

@@ -16,11 +16,11 @@ use super::worker::Workers;
 use crate::backend::{Backend, Target};
 use crate::clock;
 use crate::config::{Certificate, Config, Listener, Problem, Protocol, Route};
-use crate::log;
+use crate::log::{self, FixedFields};
 use crate::proxy::upstream;
 use crate::site::Site;
 use crate::sources::{Merged, Source, Sources};
-use crate::stats::{BackendStats, Counters, Stats};
+use crate::stats::{BackendStats, Counters, SiteCounters, SiteTraffic, Stats};
 use crate::table::{CHALLENGES, Table};
 use crate::tls;
 
@@ -40,6 +40,7 @@ pub(crate) struct State {
     contexts: Ports,
     backends: HashMap<Key, Arc<Backend>>,
     counters: BTreeMap<String, Arc<Counters>>,
+    traffic: BTreeMap<history::SiteKey, Arc<SiteCounters>>,
     sites: BTreeMap<SiteKey, Arc<Site>>,
     /// Errors in the configuration itself.
     mistakes: Vec<Problem>,
@@ -64,6 +65,7 @@ impl State {
             contexts: Ports::default(),
             backends: HashMap::new(),
             counters: BTreeMap::new(),
+            traffic: BTreeMap::new(),
             sites: BTreeMap::new(),
             mistakes: Vec::new(),
         }
@@ -202,6 +204,8 @@ impl State {
         self.counters.retain(|name, _| services.contains(&name));
         let sites: HashSet<SiteKey> = routes().map(site_key).collect();
         self.sites.retain(|key, _| sites.contains(key));
+        let counted: BTreeSet<_> = routes().map(traffic_key).collect();
+        self.traffic.retain(|key, _| counted.contains(key));
         self.config = config;
     }
 
@@ -266,6 +270,10 @@ impl State {
                 .iter()
                 .filter_map(|wanted| self.backends.get(&key(route, wanted)).cloned())
                 .collect();
+            let traffic = self
+                .traffic
+                .entry(traffic_key(route))
+                .or_insert_with(|| Arc::new(SiteCounters::new()));
             let target = Arc::new(Target {
                 service: route.service.clone(),
                 backends,
@@ -273,6 +281,11 @@ impl State {
                 timeout: Duration::from_millis(route.timeout_ms.max(1)),
                 protocol: route.protocol,
                 counters: counters.clone(),
+                traffic: traffic.clone(),
+                log_fields: FixedFields::of([
+                    ("site", Some(&route.site)),
+                    ("service", Some(&route.service)),
+                ]),
                 site,
                 tls_port: route.tls_port,
                 thumbprint: route.thumbprint.clone(),
@@ -349,6 +362,13 @@ impl State {
         }
     }
 
+    pub(crate) fn traffic(&self) -> Vec<(history::SiteKey, SiteTraffic)> {
+        let sites = self.traffic.iter();
+        sites
+            .map(|(key, counters)| (key.clone(), counters.read()))
+            .collect()
+    }
+
     pub(crate) fn stats(&self, source: Source) -> Stats {
         let services = self.counters.iter().map(|(service, counters)| {
             // A task has a backend for each of its ports.
@@ -405,6 +425,13 @@ fn key(route: &Route, backend: &crate::config::Backend) -> Key {
         backend.address,
         route.protocol,
     )
+}
+
+fn traffic_key(route: &Route) -> history::SiteKey {
+    history::SiteKey {
+        site: route.site.clone(),
+        service: route.service.clone(),
+    }
 }
 
 fn site_key(route: &Route) -> SiteKey {

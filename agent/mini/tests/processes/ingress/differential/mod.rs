@@ -94,6 +94,7 @@ async fn what_works_behind_caddy_and_nginx_works_behind_us() {
 async fn start(servers: &mut Servers) -> [Proxy; 3] {
     let (task, received) = start_task().await;
     let backend = ingress::Backend {
+        names: Default::default(),
         id: "a".to_owned(),
         address: task,
         ready: true,
