@@ -8,6 +8,7 @@
 mod container;
 mod daemon;
 mod details;
+mod findings;
 #[cfg(test)]
 mod sample;
 mod setup;

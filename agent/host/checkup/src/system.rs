@@ -4,9 +4,9 @@ use diagnosis::{Advice, Kind, Problem, Subject};
 use engine::{Container, Disk, Engine, Error, MountKind};
 use sys::error::chain;
 
-use crate::{setup, unchecked, webhook};
+use crate::{findings, setup, unchecked, webhook};
 
-/// Checks the host's disk, networks, backups, logs, sites, records, setup and alerts.
+/// Checks the host's disk, networks, backups, logs, sites, records, history, setup and alerts.
 pub fn of_system(engine: &Engine) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut add = |found: engine::Result<Vec<Problem>>| match found {
@@ -25,6 +25,7 @@ pub fn of_system(engine: &Engine) -> Vec<Problem> {
     add(engine.logs().problems());
     add(Ok(sites(engine, &containers)));
     add(records(engine));
+    problems.extend(findings::check(engine, &containers));
     problems.extend(setup::check(engine.config(), &containers));
     problems.extend(webhook::check(engine.config()));
     problems

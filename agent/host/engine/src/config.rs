@@ -41,6 +41,11 @@ impl Config {
         self.data_root.join("sites/certificates")
     }
 
+    /// Returns the control socket of the host's ingress. The access log is beside it.
+    pub fn ingress_socket(&self) -> PathBuf {
+        self.run_root.join("ingress/ingress.sock")
+    }
+
     /// The usual run root of root, which also has the socket of `minid`.
     pub const RUN_ROOT: &str = spec::RUN_ROOT;
 

@@ -69,6 +69,7 @@
 //!   forwarded-logs/<id>/              the log of a container with the driver journald or syslog, and how far it was sent
 //!   task-logs/<service>/<task>/       the logs of removed tasks
 //!   task-images/<image>               records of the images of tasks and projects that may be removed again
+//!   history/                          usage, traffic and requests: see the crate `recorder`
 //!   names/<name>                      -> id
 //!   networks/<name>.json              networks that people created
 //!   volumes/<name>/_data              empty for a volume with options: it is mounted in containers only
@@ -157,7 +158,9 @@ pub use container::files::{
 };
 pub use container::lifecycle::start::Started;
 pub use container::logs::{LogCursor, LogEntry, LogProgress, LogStream};
-pub use container::stats::{InterfaceStats, ProcessTable, Stats};
+pub use container::stats::{
+    InterfaceStats, Meter, ProcessTable, Reading, Stats, interfaces as parse_interfaces,
+};
 pub use container::terminal;
 pub use container::{Containers, Logs};
 pub use copies::handle::{Backups, Copies};
@@ -193,7 +196,7 @@ pub use prune::{PruneReport, PruneSpec};
 pub use prune_condition::PruneCondition;
 pub use record::health::{Health, HealthLog, HealthStatus};
 pub use record::id::random_id;
-pub use record::request::{DockerOptions, ExecSpec, HttpSite, LogOptions, RunSpec, Stdio};
+pub use record::request::{DockerOptions, ExecSpec, HttpSite, LogOptions, Release, RunSpec, Stdio};
 pub use record::{
     Backoff, Container, ExitStatus, IdRange, Mount, MountKind, ProcessConfig, Record, State, Status,
 };
@@ -214,6 +217,12 @@ pub use workspace::{BuildWorkspace, user_in};
 pub const CLUSTER_NETWORK_LABEL: &str = "mini.network.id";
 /// The label of a container that runs a task of a cluster: the ID of the task.
 pub const TASK_LABEL: &str = "mini.task.id";
+
+/// The label with the name of a task's service.
+pub const SERVICE_NAME_LABEL: &str = "mini.service.name";
+
+/// The label of a task that the restart policy has made, in place of one that had ended.
+pub const RESTART_LABEL: &str = "mini.task.restart";
 /// The label of the objects that `minictl adopt` has created.
 pub const ADOPTED_LABEL: &str = "mini.adopted";
 /// The label with which Docker Compose and `minictl up` name the project of a container, a network

@@ -81,7 +81,7 @@ impl Sites<'_> {
 
     /// The control socket of the host's ingress, which a node of a cluster uses too.
     pub fn ingress_socket(&self) -> PathBuf {
-        self.base.config.run_root.join("ingress/ingress.sock")
+        self.base.config.ingress_socket()
     }
 
     /// While this file is locked, a container on standby gets the requests of its site, in place of

@@ -40,6 +40,8 @@ pub fn serve(engine: &Engine) -> Result<(), Error> {
     let Some(lock) = Lock::attempt(sys::lock::open(&socket.with_extension("lock"))?)? else {
         return Ok(background::ready(background::nowhere()?)?);
     };
+    // A host with sites has a history even if no `minid` runs.
+    recorder::start(engine.config().clone())?;
     let shared = Shared {
         engine,
         containers: watch::Sender::default(),

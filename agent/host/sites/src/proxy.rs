@@ -19,7 +19,7 @@ pub(crate) fn ask<T>(
     let exchange = async {
         match Client::connect(&engine.sites().ingress_socket(), Source::Projects).await {
             Ok(mut client) => Ok(Some(question(&mut client).await?)),
-            Err(ingress::Error::Talk { source, .. }) if nobody_listens(&source) => Ok(None),
+            Err(error) if error.is_not_running() => Ok(None),
             Err(error) => Err(Error::from(error)),
         }
     };
@@ -29,11 +29,4 @@ pub(crate) fn ask<T>(
     runtime
         .block_on(async { tokio::time::timeout(TIMEOUT, exchange).await })
         .map_err(io::Error::from)?
-}
-
-fn nobody_listens(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused
-    )
 }

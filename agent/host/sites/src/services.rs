@@ -5,7 +5,7 @@ use std::fs::File;
 
 use engine::docker::REPLACES_LABEL;
 use engine::{COMPOSE_PROJECT_LABEL, Container, Engine, HealthStatus, HttpSite, RunSpec, Status};
-use ingress::{Config, Service, Task};
+use ingress::{Config, Service, Task, TaskNames};
 use jiff::Timestamp;
 use model::http::{self, Site};
 use model::site::SiteKeys;
@@ -76,7 +76,12 @@ pub(crate) fn tasks(
         .filter_map(|container| container.record.spec.container.labels.get(REPLACES_LABEL))
         .collect();
     let task = |container: &Container| {
+        let release = container.record.spec.release.as_ref();
         Some(Task {
+            names: TaskNames {
+                name: Some(container.final_name().to_owned()),
+                version: release.map(|release| release.version.clone()),
+            },
             tier: 0,
             id: container.short_id().to_owned(),
             address: container

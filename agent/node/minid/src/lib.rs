@@ -118,6 +118,7 @@ async fn run(options: Options) -> Result<()> {
     let socket = socket::Socket::take(&options)?;
     let ui = ui::Ui::start(&options).await?;
     let daemon = Daemon::start(options).await;
+    recorder::start(work::config(daemon.options())).map_err(Error::io("start", "the recorder"))?;
     tokio::spawn(metrics.serve(daemon.clone()));
     tokio::spawn(alerts::check_while_leading(daemon.clone()));
     let serving = tokio::spawn(socket.serve(daemon.clone(), ui));

@@ -1,5 +1,6 @@
 //! The metrics of a node, over HTTP in the format of Prometheus. Those of its manager (`server`'s
-//! `metrics`) come first, where there is one.
+//! `metrics`) come first, where there is one, and those of [`history::prometheus`] last. `/targets`
+//! lists the nodes, for Prometheus's HTTP service discovery.
 //!
 //! | name | kind | labels | what |
 //! |---|---|---|---|
@@ -18,7 +19,6 @@
 //! | `mini_node_published_ports_taken` | gauge | | published ports that something else on this node holds |
 //! | `mini_ingress_connections` | gauge | | connections of clients that this node's HTTP proxy has; these and the next while it serves something |
 //! | `mini_ingress_requests_total`, `mini_ingress_errors_total`, `mini_ingress_retries_total` | counter | `service` | requests that it answered; those of them with 500 or more; tries after the first |
-//! | `mini_ingress_latency_seconds` | histogram | `service` | time until the head of a response |
 //! | `mini_ingress_backend_requests_total` | counter | `service`, `task` | requests that it gave to a task |
 //! | `mini_node_image_pulls_total` | counter | `result` | pulls of images: `done`, `failed` |
 //! | `mini_node_image_pull_seconds_total` | counter | | time spent on them |
@@ -39,12 +39,14 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use serde_json::json;
 use server::{Metric, MetricKind, metrics_text};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use worker::WorkerStats;
 
 use crate::daemon::{Daemon, Phase};
+use crate::description::hostname;
 use crate::error::{Error, Result};
 use crate::member::Member;
 use crate::options::Options;
@@ -109,9 +111,10 @@ impl MetricsListener {
 }
 
 async fn serve_connection(stream: TcpStream, daemon: Daemon) {
+    let Ok(own) = stream.local_addr() else { return };
     let service = service_fn(|request: Request<Incoming>| {
         let daemon = daemon.clone();
-        async move { Ok::<_, Infallible>(answer(&request, &daemon).await) }
+        async move { Ok::<_, Infallible>(answer(&request, &daemon, own).await) }
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -123,8 +126,21 @@ async fn serve_connection(stream: TcpStream, daemon: Daemon) {
     }
 }
 
-async fn answer<B>(request: &Request<B>, daemon: &Daemon) -> Response<Full<Bytes>> {
+async fn answer<B>(
+    request: &Request<B>,
+    daemon: &Daemon,
+    own: SocketAddr,
+) -> Response<Full<Bytes>> {
     match refusal(request.method(), request.uri().path()) {
+        None if request.uri().path() == "/targets" => match targets(daemon, own) {
+            Ok(list) => reply(StatusCode::OK, "application/json", list),
+            // Prometheus then keeps the list that it has.
+            Err(status) => reply(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "text/plain",
+                format!("{}\n", status.message()),
+            ),
+        },
         None => reply(StatusCode::OK, FORMAT, text(daemon).await),
         Some(StatusCode::METHOD_NOT_ALLOWED) => {
             let text = "only GET is supported\n".to_owned();
@@ -143,8 +159,8 @@ async fn answer<B>(request: &Request<B>, daemon: &Daemon) -> Response<Full<Bytes
 
 fn refusal(method: &Method, path: &str) -> Option<StatusCode> {
     match (method, path) {
-        (&Method::GET | &Method::HEAD, "/metrics") => None,
-        (_, "/metrics") => Some(StatusCode::METHOD_NOT_ALLOWED),
+        (&Method::GET | &Method::HEAD, "/metrics" | "/targets") => None,
+        (_, "/metrics" | "/targets") => Some(StatusCode::METHOD_NOT_ALLOWED),
         _ => Some(StatusCode::NOT_FOUND),
     }
 }
@@ -207,7 +223,32 @@ async fn text(daemon: &Daemon) -> String {
         metrics.extend(about_work(&member.worker().stats().await));
         served = member.worker().served().await;
     }
-    metrics_text(&metrics) + &served
+    let status = recorder::Status::read(&crate::work::config(daemon.options()));
+    let recorded = status
+        .filter(|status| status.newest.host.measured_ms > 0)
+        .map(|status| history::prometheus::text(&status.newest, &status.total));
+    metrics_text(&metrics) + &served + &recorded.unwrap_or_default()
+}
+
+/// Lists the nodes in the format of <https://prometheus.io/docs/prometheus/latest/http_sd/>. All
+/// are expected on the same port. `own` is the address at which the caller has reached this one.
+fn targets(daemon: &Daemon, own: SocketAddr) -> Result<String, tonic::Status> {
+    let target = |address: SocketAddr, name: &str| json!({ "targets": [address], "labels": { "node": name } });
+    if matches!(daemon.phase(), Phase::Inactive) {
+        return Ok(json!([target(own, &hostname(daemon.options()))]).to_string());
+    }
+    let manager = daemon.manager()?;
+    let view = manager.replica().view();
+    let nodes = view.nodes().iter().filter(|node| !node.pending);
+    let all = nodes.filter_map(|node| {
+        let address = if node.id == manager.node_id() {
+            own
+        } else {
+            SocketAddr::new(node.status.address.parse().ok()?, own.port())
+        };
+        Some(target(address, &node.description.hostname))
+    });
+    Ok(all.collect::<serde_json::Value>().to_string())
 }
 
 fn gauge(name: &'static str, help: &'static str, value: f64) -> Metric {

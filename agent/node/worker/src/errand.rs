@@ -1,5 +1,5 @@
-//! One-off requests from a manager: read a log or health results, run a process in a container or
-//! reach into it, or dial the Docker Engine API.
+//! One-off requests from a manager: read a log, the history or health results, run a process in a
+//! container or reach into it, or dial the Docker Engine API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -105,6 +105,16 @@ impl Errands {
                     errand
                 })
             }
+            Some(What::History(query)) => {
+                let errand = id.clone();
+                self.jobs.spawn(async move {
+                    let run = |_, output| async move {
+                        send_history(&*executor, &query.encoded, output).await
+                    };
+                    call_back(dispatcher, &errand, run).await;
+                    errand
+                })
+            }
             Some(What::Docker(_)) => {
                 let errand = id.clone();
                 self.jobs.spawn(async move {
@@ -149,6 +159,30 @@ async fn health(
     };
     // The caller may have gone.
     let _ = output.send(message).await;
+    Ok(())
+}
+
+async fn send_history(
+    executor: &dyn Executor,
+    query: &[u8],
+    output: mpsc::Sender<ExecOutput>,
+) -> Result<(), Failure> {
+    let query = history::decode(query).map_err(|error| Failure::Invalid(error.to_string()))?;
+    let answer = history::encode(&match executor.history() {
+        Some(reader) => reader.answer(query).await?,
+        None => history::Answer::default(),
+    });
+    let mut chunks = answer.chunks(BYTES).peekable();
+    while let Some(chunk) = chunks.next() {
+        let message = ExecOutput {
+            stdout: chunk.to_vec().into(),
+            exit_code: chunks.peek().is_none().then_some(0),
+            ..ExecOutput::default()
+        };
+        if output.send(message).await.is_err() {
+            break;
+        }
+    }
     Ok(())
 }
 

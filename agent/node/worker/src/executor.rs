@@ -17,6 +17,7 @@ use crate::assigned_task::AssignedTask;
 use crate::distribution::Distribution;
 use crate::fabric::DesiredNetworkState;
 use crate::failure::Failure;
+use crate::history_reader::HistoryReader;
 use crate::step::Observed;
 use crate::volumes::Volumes;
 
@@ -104,6 +105,11 @@ pub trait Executor: Send + Sync + 'static {
 
     /// Moves, replicates and backs up this node's volumes; `None` if it can't have any.
     fn volumes(&self) -> Option<Arc<Volumes>> {
+        None
+    }
+
+    /// Returns the reader of this node's history; `None` if it records none.
+    fn history(&self) -> Option<Arc<HistoryReader>> {
         None
     }
 
@@ -210,8 +216,6 @@ pub struct Reading {
     pub at_nanoseconds: u64,
     /// Bytes of memory.
     pub memory_bytes: u64,
-    /// Bytes received and sent since its start.
-    pub network_bytes: u64,
 }
 
 impl From<&engine::Stats> for Reading {
@@ -220,7 +224,6 @@ impl From<&engine::Stats> for Reading {
             cpu_nanoseconds: stats.cpu_nanoseconds,
             at_nanoseconds: stats.taken_at_nanoseconds,
             memory_bytes: stats.memory,
-            network_bytes: stats.network_received + stats.network_sent,
         }
     }
 }

@@ -19,6 +19,9 @@ pub enum Failure {
     /// An HTTP proxy error.
     #[error("{}", chain(.0))]
     Ingress(#[from] ingress::Error),
+    /// The history can't be read.
+    #[error("{}", chain(.0))]
+    History(#[from] recorder::Error),
     /// A text of the service has an unknown placeholder.
     #[error(transparent)]
     Placeholder(#[from] model::template::UnknownPlaceholder),

@@ -227,7 +227,6 @@ impl Executor for FakeExecutor {
                     cpu_nanoseconds: at_nanoseconds / 2,
                     at_nanoseconds,
                     memory_bytes: 7,
-                    network_bytes: 0,
                 };
                 (id, reading)
             })

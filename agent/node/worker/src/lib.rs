@@ -37,6 +37,7 @@ mod event;
 mod executor;
 mod fabric;
 mod failure;
+mod history_reader;
 mod in_place;
 mod local;
 mod network_updater;
@@ -64,6 +65,7 @@ pub use executor::{
     Container, Executor, LogLine, LogOptions, Logs, NetworkReport, Pulled, Reading,
 };
 pub use failure::Failure;
+pub use history_reader::HistoryReader;
 pub use local::{
     AddressChanges, EngineExecutor, NodeInfo, Tunnel, open_node_ports, running_tasks, used_ranges,
 };

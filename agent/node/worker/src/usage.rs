@@ -40,10 +40,8 @@ impl Meter {
                 } else if let Some(cpu) =
                     reading.cpu_nanoseconds.checked_sub(before.cpu_nanoseconds)
                 {
-                    let network = reading.network_bytes.saturating_sub(before.network_bytes);
                     used.push(TaskUsage {
                         task_id: task.clone(),
-                        network_bytes_per_second: network as f64 * 1e9 / wall as f64,
                         cpus: cpu as f64 / wall as f64,
                         memory_bytes: reading.memory_bytes,
                         requests_per_second: requests.get(task).copied().unwrap_or_default(),
@@ -88,16 +86,11 @@ mod tests {
                 cpu_nanoseconds: cpu_ms * 1_000_000,
                 at_nanoseconds: at_ms * 1_000_000,
                 memory_bytes: 5,
-                network_bytes: at_ms * 3,
             };
             let used = meter.read(&[("t".to_owned(), reading)].into(), &BTreeMap::new());
             let cpus = used.first().map(|used| used.cpus);
             assert_eq!(cpus, expected, "{cpu_ms} at {at_ms}");
             assert!(used.iter().all(|used| used.memory_bytes == 5));
-            assert!(
-                used.iter()
-                    .all(|used| used.network_bytes_per_second == 3000.0)
-            );
         };
         check(100, 1000, None);
         check(1100, 3000, Some(0.5));

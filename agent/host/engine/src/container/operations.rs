@@ -13,7 +13,7 @@ use crate::container::attach::AttachClient;
 use crate::container::exec::TrackedExec;
 use crate::container::lifecycle::start::Started;
 use crate::container::lifecycle::{connect, create, remove, start, stop, update};
-use crate::container::stats::{ProcessTable, Stats};
+use crate::container::stats::{Meter, ProcessTable, Stats};
 use crate::container::{Containers, exec, stats};
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
@@ -212,6 +212,11 @@ impl Containers<'_> {
     /// The current resource usage of a container.
     pub fn stats(&self, name: &str) -> Result<Stats> {
         stats::stats(self.base, name)
+    }
+
+    /// Returns a meter for the current run of a container.
+    pub fn meter(&self, container: &Container) -> Result<Meter> {
+        Meter::of(self.base, container)
     }
 
     /// The processes of a container, as `ps -ef` shows them.

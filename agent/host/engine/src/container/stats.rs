@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::base::Base;
 use crate::container::lifecycle::stop::not_running;
 use crate::error::{Error, Result};
-use crate::record::{records, running};
+use crate::record::{Container, records, running};
 use crate::run;
 
 /// The resource usage of a container.
@@ -86,13 +86,58 @@ pub(crate) fn stats(base: &Base, name: &str) -> Result<Stats> {
     })
 }
 
+/// Measures one run of a container again and again, at a fraction of the cost of [`Stats`].
+#[derive(Debug)]
+pub struct Meter {
+    cgroups: runtime::cgroup::Meter,
+    /// Its first process, unless it uses the network of the host or of another container.
+    network_pid: Option<i32>,
+}
+
+/// The counters of a container since its start.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Reading {
+    /// The counters of its cgroup.
+    pub cgroup: runtime::cgroup::Counters,
+    /// Bytes received on its own networks.
+    pub received_bytes: u64,
+    /// Bytes sent on its own networks.
+    pub sent_bytes: u64,
+}
+
+impl Meter {
+    pub(crate) fn of(base: &Base, container: &Container) -> Result<Meter> {
+        let cgroups = base.runtime.meter(&running::container_id(container.id())?);
+        Ok(Meter {
+            cgroups: cgroups.map_err(running::failed("measure", container.name()))?,
+            network_pid: container
+                .state
+                .pid
+                .filter(|_| !container.endpoints.is_empty()),
+        })
+    }
+
+    /// Reads the counters; `None` if the run has ended.
+    pub fn read(&self) -> Option<Reading> {
+        let interfaces = match self.network_pid {
+            Some(pid) => interfaces(&fs::read_to_string(format!("/proc/{pid}/net/dev")).ok()?),
+            None => BTreeMap::new(),
+        };
+        Some(Reading {
+            cgroup: self.cgroups.read()?,
+            received_bytes: interfaces.values().map(|one| one.received[0]).sum(),
+            sent_bytes: interfaces.values().map(|one| one.sent[0]).sum(),
+        })
+    }
+}
+
 /// The host's memory is the limit if none, or a larger one, was set.
 fn limit(set: Option<u64>, host: u64) -> u64 {
     set.map_or(host, |set| set.min(host))
 }
 
 /// Parses /proc/PID/net/dev, and returns the counters of all interfaces but loopback.
-fn interfaces(text: &str) -> BTreeMap<String, InterfaceStats> {
+pub fn interfaces(text: &str) -> BTreeMap<String, InterfaceStats> {
     let mut interfaces = BTreeMap::new();
     for line in text.lines() {
         let Some((name, numbers)) = line.split_once(':') else {

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use spec::ContainerConfig;
 use spec::mode::{CgroupMode, PullPolicy, UsernsMode, UtsMode};
@@ -76,6 +77,9 @@ pub struct RunSpec {
     /// How the HTTP ingress of this host serves it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpSite>,
+    /// The version of its service that it runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<Release>,
     /// Containers of one group may publish the same ports, and share their clients. A successor
     /// must be in its predecessor's group.
     pub port_group: Option<String>,
@@ -104,6 +108,15 @@ pub struct RunSpec {
     /// Set if a client of the Docker Engine API has created it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub docker: Option<DockerOptions>,
+}
+
+/// A version of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Release {
+    /// Its name for people, such as `deployment 12`.
+    pub version: String,
+    /// When it was deployed.
+    pub time: Timestamp,
 }
 
 /// A container's place behind the HTTP ingress.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::v1::Problem;
-use ingress::{Config, Service, Task};
+use ingress::{Config, Service, Task, TaskNames};
 use model::{EndpointState, PublishMode, ServiceEndpoints, http};
 
 use super::AssignedState;
@@ -69,6 +69,10 @@ impl AssignedState {
                 address: address.address.parse().ok()?,
                 ready: endpoint.state() == EndpointState::Ready && !is_avoided,
                 tier: tiers.of(&endpoint.node_id),
+                names: TaskNames {
+                    name: Some(endpoint.name.clone()),
+                    version: endpoint.version.clone(),
+                },
             })
         });
         reached.collect()

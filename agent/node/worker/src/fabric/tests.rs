@@ -50,6 +50,7 @@ fn endpoint(task: &str, node: &str, address: &str, state: EndpointState) -> Endp
         node_id: node.to_owned(),
         state: state.into(),
         addresses: vec![on("front0network0id"), on("elsewhere")],
+        version: None,
     }
 }
 

@@ -47,6 +47,7 @@ use crate::distribution::Distribution;
 use crate::executor::{Container, Executor, LogOptions, Logs, NetworkReport, Pulled, Reading};
 use crate::fabric::DesiredNetworkState;
 use crate::failure::{Failure, absent, ended_is_fine};
+use crate::history_reader::HistoryReader;
 use crate::step::Observed;
 use crate::volumes::Volumes;
 use memory_files::MemoryFiles;
@@ -91,6 +92,7 @@ struct Inner {
     tunnel: Tunnel,
     proxy: Proxy,
     docker_socket: PathBuf,
+    history: Arc<HistoryReader>,
     network_changes: NetworkChanges,
     /// The task of each container that was made or found.
     tasks: Mutex<BTreeMap<String, String>>,
@@ -129,6 +131,7 @@ impl EngineExecutor {
         let engine = Arc::new(engine);
         let pulls = Arc::new(Pulls::new(engine.clone()));
         Ok(EngineExecutor(Arc::new(Inner {
+            history: HistoryReader::new(engine.clone(), node().id),
             programmer: Arc::new(NetworkProgrammer::new(engine.clone(), tunnel.clone())),
             tunnel,
             docker_socket,
@@ -279,6 +282,10 @@ impl Executor for EngineExecutor {
 
     fn volumes(&self) -> Option<Arc<Volumes>> {
         Some(self.0.volumes.clone())
+    }
+
+    fn history(&self) -> Option<Arc<HistoryReader>> {
+        Some(self.0.history.clone())
     }
 
     fn docker_socket(&self) -> Option<PathBuf> {

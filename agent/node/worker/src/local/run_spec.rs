@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use engine::{RunSpec, TASK_LABEL};
+use engine::{RESTART_LABEL, Release, RunSpec, SERVICE_NAME_LABEL, TASK_LABEL};
+use jiff::Timestamp;
 use model::template::TemplateValues;
 use model::{
     ContainerSpec, MountedFile, NetworkAttachment, PortProtocol, PublishMode, STACK_LABEL,
@@ -47,6 +48,10 @@ pub(super) fn run_spec(
         name: Some(name),
         networks: networks(assigned)?,
         of_cluster: true,
+        release: Some(Release {
+            version: revision.version(),
+            time: Timestamp::from_millisecond(revision.meta.created_ms).unwrap_or_default(),
+        }),
         ports: ports(assigned)?,
         ..RunSpec::default()
     })
@@ -118,7 +123,7 @@ fn labels(assigned: &AssignedTask, node: &NodeInfo, name: &str) -> BTreeMap<Stri
     let labels: [(&str, &str); 10] = [
         (TASK_LABEL, &task.id),
         (SERVICE_ID_LABEL, &task.service_id),
-        ("mini.service.name", service),
+        (SERVICE_NAME_LABEL, service),
         ("mini.node.id", &node.id),
         ("com.docker.swarm.task", ""),
         ("com.docker.swarm.task.id", &task.id),
@@ -128,7 +133,8 @@ fn labels(assigned: &AssignedTask, node: &NodeInfo, name: &str) -> BTreeMap<Stri
         ("com.docker.swarm.node.id", &node.id),
     ];
     let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
-    labels.map(owned).into()
+    let restart = task.is_restart.then_some((RESTART_LABEL, "true"));
+    labels.into_iter().chain(restart).map(owned).collect()
 }
 
 fn networks(assigned: &AssignedTask) -> Result<Vec<NetworkAttach>, Failure> {

@@ -40,7 +40,16 @@ fn asked(change: &dyn Fn(&mut Revision)) -> Result<Value, String> {
     let usual = to_json(&RunSpec::default());
     let changed = spec.as_object().unwrap().iter();
     assert_eq!(spec["of_cluster"], true);
-    let fixed = ["image", "pull", "labels", "name", "command", "of_cluster"];
+    assert_eq!(spec["release"]["version"], assigned.revision.version());
+    let fixed = [
+        "image",
+        "pull",
+        "labels",
+        "name",
+        "command",
+        "of_cluster",
+        "release",
+    ];
     let changed = changed
         .filter(|(key, value)| usual.get(*key) != Some(value) && !fixed.contains(&key.as_str()));
     Ok(changed

@@ -1,0 +1,202 @@
+//! Measures the containers of this host, and adds them up by service.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime};
+
+use engine::{
+    COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, Container, Engine, Event, EventKind, EventReader,
+    Meter, RESTART_LABEL, Reading, SERVICE_NAME_LABEL,
+};
+use history::{Frame, Release, Usage};
+use jiff::Timestamp;
+
+use crate::error::Error;
+
+/// The default period of a CPU quota (sched-bwc.rst of the kernel).
+const QUOTA_PERIOD_MS: u64 = 100;
+
+/// Returns the name under which a container is recorded: see [`Frame::services`].
+pub fn service_of(container: &Container) -> String {
+    service_name(&container.record.spec.container.labels, container.name())
+}
+
+fn service_name(labels: &BTreeMap<String, String>, container: &str) -> String {
+    let of_project = labels
+        .get(COMPOSE_PROJECT_LABEL)
+        .zip(labels.get(COMPOSE_SERVICE_LABEL));
+    match (labels.get(SERVICE_NAME_LABEL), of_project) {
+        (Some(service), _) => service.clone(),
+        (None, Some((project, service))) => format!("{project}/{service}"),
+        (None, None) => format!("/{container}"),
+    }
+}
+
+/// Follows the containers. It reads their records only when they change.
+pub(crate) struct ContainerSampler {
+    engine: Engine,
+    events: EventReader,
+    known: BTreeMap<String, Known>,
+    /// The IDs of the containers that have run, so that another start is a restart.
+    ended: BTreeSet<String>,
+    /// The time of the first sample. Containers that were started later count from zero.
+    began: Timestamp,
+}
+
+struct Known {
+    /// The change time of its record; `None` if an event says that it has to be read again.
+    changed: Option<SystemTime>,
+    service: String,
+    memory_limit_kib: Option<u64>,
+    run: Option<Run>,
+}
+
+struct Run {
+    started: Option<Timestamp>,
+    meter: Meter,
+    last: Option<Reading>,
+}
+
+impl ContainerSampler {
+    pub(crate) fn new(engine: Engine) -> Result<ContainerSampler, Error> {
+        Ok(ContainerSampler {
+            events: engine.events(false)?,
+            engine,
+            known: BTreeMap::new(),
+            ended: BTreeSet::new(),
+            began: Timestamp::now(),
+        })
+    }
+
+    /// Adds what the containers have used since the last call, which was `elapsed` ago.
+    pub(crate) fn sample(&mut self, elapsed: Duration, frame: &mut Frame) -> Result<(), Error> {
+        for event in self.events.read::<Event>()? {
+            if event.kind == EventKind::Container {
+                self.count(&event, frame);
+            }
+        }
+        self.refresh(frame)?;
+        for known in self.known.values_mut() {
+            let Some(run) = &mut known.run else { continue };
+            let Some(now) = run.meter.read() else {
+                continue;
+            };
+            if let Some(before) = run.last.replace(now) {
+                let usage = frame.services.entry(known.service.clone()).or_default();
+                // A service has a limit only if each of its containers has one.
+                let of_others = if usage.measured_ms == 0 {
+                    Some(0)
+                } else {
+                    usage.memory_limit_kib
+                };
+                usage.memory_limit_kib = of_others
+                    .zip(known.memory_limit_kib)
+                    .map(|(sum, own)| sum + own);
+                add(usage, &before, &now, elapsed);
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts what no sample can see, because the container's cgroup is gone by then.
+    fn count(&mut self, event: &Event, frame: &mut Frame) {
+        let known = self.known.get(&event.id);
+        let name = event.attributes.get("name").unwrap_or(&event.id);
+        let service = known.map_or_else(
+            || service_name(&event.attributes, name),
+            |known| known.service.clone(),
+        );
+        match event.action.as_str() {
+            "oom" => {
+                // This event comes at the exit, also for a kill that a sample has seen long before.
+                let last = known.and_then(|known| known.run.as_ref()?.last);
+                if last.is_none_or(|last| last.cgroup.oom_kills == 0) {
+                    frame.services.entry(service).or_default().oom_kills += 1;
+                }
+            }
+            "die" => {
+                self.ended.insert(event.id.clone());
+            }
+            "start" => {
+                if self.ended.remove(&event.id) || event.attributes.contains_key(RESTART_LABEL) {
+                    frame.services.entry(service).or_default().restarts += 1;
+                }
+            }
+            _ => return,
+        }
+        if let Some(known) = self.known.get_mut(&event.id) {
+            known.changed = None;
+        }
+    }
+
+    /// Reads the records that have changed, and notes the releases of new containers.
+    fn refresh(&mut self, frame: &mut Frame) -> Result<(), Error> {
+        let containers = self.engine.containers();
+        let existing: BTreeMap<String, SystemTime> =
+            containers.change_times()?.into_iter().collect();
+        self.known.retain(|id, _| existing.contains_key(id));
+        self.ended.retain(|id| existing.contains_key(id));
+        for (id, changed) in existing {
+            if self
+                .known
+                .get(&id)
+                .is_some_and(|known| known.changed == Some(changed))
+            {
+                continue;
+            }
+            // It is being created or removed, or belongs to a build.
+            let Ok(container) = containers.get(&id) else {
+                continue;
+            };
+            let service = service_of(&container);
+            let spec = &container.record.spec;
+            let earlier = self.known.remove(&id);
+            if let Some(release) = spec.release.clone().filter(|_| earlier.is_none()) {
+                frame.releases.insert(Release {
+                    time: release.time,
+                    version: release.version,
+                    service: service.clone(),
+                });
+            }
+            let started = container.state.started_at;
+            let last = match earlier.and_then(|earlier| earlier.run) {
+                Some(run) if run.started == started => run.last,
+                _ => (started > Some(self.began)).then(Reading::default),
+            };
+            let limit = spec.container.resources.memory.filter(|limit| limit.0 > 0);
+            let meter = containers.meter(&container).ok();
+            let known = Known {
+                changed: Some(changed),
+                service,
+                memory_limit_kib: limit.map(|limit| limit.0 >> 10),
+                run: meter.map(|meter| Run {
+                    started,
+                    meter,
+                    last,
+                }),
+            };
+            self.known.insert(id, known);
+        }
+        Ok(())
+    }
+}
+
+/// Adds one container to the usage of its service.
+fn add(usage: &mut Usage, before: &Reading, now: &Reading, elapsed: Duration) {
+    let growth = |counter: fn(&Reading) -> u64| counter(now).saturating_sub(counter(before));
+    let elapsed_ms = (elapsed.as_millis() as u64).max(1);
+    // The kernel counts no periods while the container is idle.
+    let periods =
+        growth(|reading| reading.cgroup.periods).max(elapsed_ms.div_ceil(QUOTA_PERIOD_MS));
+    let throttled_ms = elapsed_ms * growth(|reading| reading.cgroup.throttled_periods) / periods;
+    usage.measured_ms = elapsed_ms;
+    usage.cpu_ms += growth(|reading| reading.cgroup.cpu_nanoseconds / 1_000_000);
+    usage.peak_millicpus = (usage.cpu_ms * 1000).div_ceil(elapsed_ms);
+    usage.throttled_ms = usage.throttled_ms.max(throttled_ms);
+    usage.memory_kib += now.cgroup.memory_bytes >> 10;
+    usage.peak_memory_kib = usage.memory_kib;
+    usage.oom_kills += growth(|reading| reading.cgroup.oom_kills);
+    usage.received_bytes += growth(|reading| reading.received_bytes);
+    usage.sent_bytes += growth(|reading| reading.sent_bytes);
+    usage.read_bytes += growth(|reading| reading.cgroup.read_bytes);
+    usage.written_bytes += growth(|reading| reading.cgroup.written_bytes);
+}
