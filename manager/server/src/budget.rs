@@ -43,7 +43,7 @@ pub(crate) struct Budget {
 /// What a request of a key takes its turn among.
 #[derive(Clone, Copy)]
 pub(crate) enum Work {
-    /// Plans or makes a deployment.
+    /// Plans or makes a deployment, or has all nodes search their history.
     Deployment,
     /// Only reads the state.
     Question,

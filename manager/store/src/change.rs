@@ -117,6 +117,14 @@ impl Change {
         }
     }
 
+    /// Returns the object if the change creates one.
+    pub fn created_mut(&mut self) -> Option<&mut Kind> {
+        match self.action.as_mut()? {
+            Action::Create(object) => object.kind.as_mut(),
+            Action::Update(_) | Action::Remove(_) => None,
+        }
+    }
+
     /// Replaces an object. `meta.version` is the version that this one is based on.
     pub fn update(object: impl Into<Kind>) -> Self {
         Change {

@@ -163,7 +163,13 @@ fn endpoint(view: &View, service: &Service, task: &Task, state: EndpointState) -
         network_id,
         address: address.to_string(),
     };
+    let mut ports = service.spec.endpoint.ports.iter();
+    let is_served = ports.any(|port| port.mode() == model::PublishMode::Http);
+    let revision = view.revision(&service.id, task.revision);
     Some(Endpoint {
+        version: revision
+            .filter(|_| is_served)
+            .map(|revision| revision.version()),
         task_id: task.id.clone(),
         name: task.name(&service.spec.name),
         hostname: hostname(view, service, task).unwrap_or_default(),

@@ -286,6 +286,7 @@ impl Needs<'_> {
             trusted_proxies: _,
             wait: _,
             only_http1: _,
+            hides_addresses: _,
         } = options;
         for host in hosts.iter().chain(redirect_from) {
             self.add("host", host);

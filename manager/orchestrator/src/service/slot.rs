@@ -154,6 +154,7 @@ pub(super) fn start_successor<'a>(
     };
     let mut next = successor_of(draft, rules, task, rules.kept(task));
     next.not_before_ms = not_before_ms;
+    next.is_restart = true;
     next.delay_ms = restart::pause_ms(&policy, task);
     (next.attempt, next.window_ms) = restart::history(&policy, task, draft.now_ms);
     let desired = initial_state(draft, rules, slot, &next, beside);

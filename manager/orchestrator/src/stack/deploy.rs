@@ -219,6 +219,11 @@ impl Draft<'_, '_> {
             ..known.cloned().unwrap_or_default()
         };
         let number = stack.deployment;
+        for created in self.changes.iter_mut().filter_map(Change::created_mut) {
+            if let store::Kind::Revision(revision) = created {
+                revision.deployment = Some(number);
+            }
+        }
         let deployment = Deployment {
             id: Deployment::id_of(&stack.id, number),
             stack_id: stack.id.clone(),

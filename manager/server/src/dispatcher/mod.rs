@@ -6,6 +6,7 @@
 
 mod acks;
 mod assignments;
+mod findings;
 mod laggards;
 mod measurements;
 mod notify;
@@ -25,11 +26,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use api::overview::Histories;
 use model::volume::StoredAttempt;
 use tokio::sync::watch;
 
 pub(crate) use acks::covered;
+use findings::FindingsCache;
 pub(crate) use laggards::{ACK_DEADLINE, Laggards};
 pub(crate) use measurements::Measurements;
 pub(crate) use notify::{notify_streams, publish_cluster_info, rebuild_topology};
@@ -56,7 +57,7 @@ pub(crate) struct DispatcherState {
     reports: Arc<StatusReports>,
     usages: Mutex<Usages>,
     measurements: Mutex<Measurements>,
-    histories: Mutex<Histories>,
+    findings: FindingsCache,
     requests: Mutex<RequestCounts>,
     last_runs: Mutex<LastRuns>,
     count_round: watch::Sender<u64>,
@@ -134,11 +135,9 @@ impl DispatcherState {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What tasks, services, stacks and nodes have used in the last hour.
-    pub(crate) fn histories(&self) -> std::sync::MutexGuard<'_, Histories> {
-        self.histories
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+    /// Returns the findings from the history of the nodes.
+    pub(crate) fn findings(&self) -> &FindingsCache {
+        &self.findings
     }
 
     /// What the HTTP proxies have answered.

@@ -80,12 +80,6 @@ impl Usages {
         })
     }
 
-    /// The current usage of all tasks that have one.
-    pub(crate) fn of_tasks(&self, now: Instant) -> Vec<TaskUsage> {
-        let ids = self.tasks.keys();
-        ids.filter_map(|id| self.of_task(id, now)).collect()
-    }
-
     /// Stores the usage of a node's host.
     pub(crate) fn put_node(&mut self, node_id: &str, usage: NodeUsage, now: Instant) {
         self.nodes.insert(node_id.to_owned(), (usage, now));

@@ -109,7 +109,7 @@ pub(crate) async fn health_results(
 }
 
 /// Gives a node the errand, and returns its output; `None` if the node is down.
-fn connect(
+pub(super) fn connect(
     manager: &Manager,
     node: &Node,
     what: errand::What,

@@ -95,6 +95,13 @@ impl Service for Control {
             .map(Response::new)
     }
 
+    async fn query_history(&self, request: Request<HistoryQuery>) -> Answer<HistoryReply> {
+        let query = crate::errands::history::decode(request.get_ref())?;
+        crate::errands::history::answer(&self.0, &query)
+            .await
+            .map(Response::new)
+    }
+
     async fn list_volumes(&self, _: Request<ListVolumesRequest>) -> Answer<ListVolumesReply> {
         volumes::list(&self.0).await.map(Response::new)
     }

@@ -11,6 +11,7 @@ use api::cost::Incoming;
 use api::metadata::PushCheck;
 use api::v1::*;
 use futures_util::{Stream, StreamExt, TryFutureExt};
+use jiff::Timestamp;
 use model::DeployKey;
 use orchestrator::keys;
 use prost::Message;
@@ -28,7 +29,7 @@ use super::{certificates, diagnose, images, run, services, stacks, strip, tasks}
 use crate::access::not_for_keys;
 use crate::actor;
 use crate::budget::{Budget, Work};
-use crate::errands::logs;
+use crate::errands::{history, logs};
 use crate::leader::requests;
 use crate::manager::Manager;
 
@@ -81,6 +82,7 @@ impl KeyApi {
             "Control/ListProblems" => self.unary(request, Self::problems).await,
             "Control/ListImages" => self.unary(request, Self::images).await,
             "Control/CountRequests" => self.unary(request, Self::count_requests).await,
+            "Control/QueryHistory" => self.unary(request, Self::history).await,
             "Control/Certificates" => self.unary(request, Self::certificates).await,
             "Control/Logs" => {
                 let logs =
@@ -113,9 +115,10 @@ impl KeyApi {
         A: Message + 'static,
         F: Future<Output = Result<A, Status>>,
     {
-        let (work, limit) = if request.uri().path().ends_with("/DeployStack") {
+        let path = request.uri().path();
+        let (work, limit) = if path.ends_with("/DeployStack") {
             (Work::Deployment, api::MAX_MESSAGE_BYTES)
-        } else if request.uri().path().ends_with("/RollbackStack") {
+        } else if path.ends_with("/RollbackStack") || path.ends_with("/QueryHistory") {
             (Work::Deployment, MAX_QUESTION_BYTES)
         } else {
             (Work::Question, MAX_QUESTION_BYTES)
@@ -267,6 +270,17 @@ impl KeyApi {
     ) -> Result<CountRequestsReply, Status> {
         keys::check_stack(&self.key, &request.get_ref().stack, false).map_err(status)?;
         requests::count(&self.manager, &self.key.stack).await
+    }
+
+    async fn history(self, request: Request<HistoryQuery>) -> Result<HistoryReply, Status> {
+        let mut query = history::decode(request.get_ref())?;
+        let stack_id = self.stack_id("")?;
+        let permitted = self.view.services_of(&stack_id).map(|service| {
+            let created = Timestamp::from_millisecond(service.meta.created_ms);
+            (service.spec.name.clone(), created.unwrap_or(Timestamp::MAX))
+        });
+        query.selection.permitted = Some(permitted.collect());
+        history::answer(&self.manager, &query).await
     }
 
     async fn certificates(

@@ -4,8 +4,8 @@
 
 pub(crate) mod certificates;
 mod deployments;
+mod findings;
 pub(crate) mod gossip;
-mod history;
 mod images;
 mod membership;
 mod nodes;
@@ -17,8 +17,6 @@ mod suspicion;
 mod volumes;
 
 use std::time::{Duration, Instant};
-
-use api::overview::Histories;
 
 use crate::background::Background;
 use crate::dispatcher::{self, LastRuns, Measurements, RequestCounts};
@@ -51,7 +49,8 @@ pub(crate) async fn lead(manager: Manager) {
                 works.spawn(certificates::maintain(manager.clone()));
                 works.spawn(requests::judge_updates(manager.clone()));
                 works.spawn(deployments::record_results(manager.clone()));
-                works.spawn(history::record(manager.clone()));
+                works.spawn(findings::make_when_wanted(manager.clone()));
+                works.spawn(requests::forget_old_counts(manager.clone()));
                 works.spawn(crate::backup::scheduled::follow_schedule(manager.clone()));
                 works.spawn(volumes::follow(manager.clone()));
                 works.spawn(volumes::fence(manager.clone(), now.term));
@@ -145,7 +144,6 @@ fn forget(manager: &Manager) {
     manager.dispatcher().reports().clear();
     manager.dispatcher().usages().clear();
     *manager.dispatcher().measurements() = Measurements::default();
-    *manager.dispatcher().histories() = Histories::default();
     *manager.dispatcher().requests() = RequestCounts::default();
     *manager.dispatcher().last_runs() = LastRuns::default();
     manager.images().inventories().clear();

@@ -61,6 +61,18 @@ fn watched(view: &View) -> impl Iterator<Item = (&Service, u32)> {
     })
 }
 
+/// Drops the counts that are no longer needed, for as long as this manager leads.
+pub(super) async fn forget_old_counts(manager: Manager) {
+    loop {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let view = manager.replica().view();
+        manager
+            .dispatcher()
+            .requests()
+            .prune(&view, crate::clock::now_ms());
+    }
+}
+
 /// The requests that the services of a stack have had until now.
 pub(crate) async fn count(manager: &Manager, stack: &str) -> Result<CountRequestsReply, Status> {
     let view = manager.read().await?;

@@ -9,6 +9,7 @@ mod service;
 pub(super) mod traffic;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use api::v1::NodeView;
 use diagnosis::{Kind, Problem, Subject, quorum};
@@ -20,17 +21,27 @@ use tonic::Status;
 use super::node_view;
 use super::overview::tasks;
 use super::problems::{Problems, status_of};
+use super::subject::node_subject;
 use crate::clock::now_ms;
 use crate::manager::{HostAddress, Manager};
+
+/// How long the list waits for the findings. These wait two seconds for a node that is lost.
+const FINDINGS_PATIENCE: Duration = Duration::from_secs(3);
 
 /// Answers `ListProblems`.
 pub(super) async fn list(manager: &Manager, probe_nodes: bool) -> Result<Vec<Problem>, Status> {
     let view = manager.read().await?;
-    let mut silent = if probe_nodes {
-        probe::silent_nodes(&view, probe::GOSSIP_PORT).await
-    } else {
-        BTreeSet::new()
+    let probe = async {
+        if probe_nodes {
+            probe::silent_nodes(&view, probe::GOSSIP_PORT).await
+        } else {
+            BTreeSet::new()
+        }
     };
+    let (mut silent, ()) = tokio::join!(
+        probe,
+        manager.dispatcher().findings().refresh(FINDINGS_PATIENCE)
+    );
     if manager
         .host_address()
         .is_some_and(HostAddress::is_behind_nat)
@@ -101,6 +112,9 @@ pub(super) fn of_node(
     let usage = manager.dispatcher().usages().of_node(&node.id, now);
     let mut problems = node::check(view, node, live, usage);
     problems.extend(reports.entries_of_node(view, &node.id));
+    let findings = manager.dispatcher().findings().latest();
+    let own = findings.of_nodes.get(&node.id).into_iter().flatten();
+    problems.extend(own.map(|finding| finding.about(node_subject(node))));
     problems
 }
 

@@ -1,4 +1,5 @@
-//! Checks that a service answers on its ports. This changes without an event of the store.
+//! Checks that a service answers on its ports, and what its history shows. These change without an
+//! event of the store.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -11,13 +12,22 @@ use store::View;
 use crate::handlers::subject::service_subject;
 use crate::manager::Manager;
 
-/// Returns the problems with the requests and the published ports of a service.
+/// Returns the problems with the history, the requests and the published ports of a service.
 pub(crate) fn check(
     manager: &Manager,
     view: &View,
     service: &Service,
     now_ms: i64,
 ) -> Vec<Problem> {
+    let findings = manager.dispatcher().findings().latest();
+    let findings = findings
+        .of_services
+        .get(&service.spec.name)
+        .into_iter()
+        .flatten();
+    let mut problems: Vec<Problem> = findings
+        .map(|finding| finding.about(service_subject(service)))
+        .collect();
     let published: BTreeSet<Port> = service
         .spec
         .endpoint
@@ -26,9 +36,9 @@ pub(crate) fn check(
         .filter_map(target)
         .collect();
     if published.is_empty() {
-        return Vec::new();
+        return problems;
     }
-    let mut problems = unreached_ports(manager, view, service, &published);
+    problems.extend(unreached_ports(manager, view, service, &published));
     if let Some(history) = manager.dispatcher().requests().sites.of(&service.id) {
         let logs = format!("minictl service logs {}", service.spec.name);
         problems.extend(history.check(service_subject(service), &logs, now_ms));

@@ -44,6 +44,11 @@ pub(crate) async fn details(manager: &Manager, request: SubjectRef) -> Result<De
             let status = status_of(&view, service, now_ms(), &Problems::of(&view, manager));
             of_service(&view, service, &status, now_ms())
         }
+        Subject::Site(_) | Subject::Volume(_) => {
+            return Err(Status::invalid_argument(
+                "sites and volumes have no details here",
+            ));
+        }
         Subject::Task(id) => {
             let task = view.tasks().get(id).ok_or_else(|| gone("task"))?;
             let service = view
@@ -63,7 +68,6 @@ pub(crate) async fn details(manager: &Manager, request: SubjectRef) -> Result<De
         }
     };
     details.facts.retain(|fact| !fact.value.is_empty());
-    details.usage = manager.dispatcher().histories().of(&subject);
     Ok(details)
 }
 

@@ -30,12 +30,19 @@ const MIN_PAUSE: Duration = Duration::from_millis(50);
 /// A pause is at least this many times as long as the work before it, so that a large cluster
 /// doesn't keep its leader busy.
 const PAUSE_FACTOR: u32 = 4;
+/// How long the first message waits for the findings. Otherwise they come with a later one.
+const FINDINGS_PATIENCE: Duration = Duration::from_millis(80);
 
 /// Streams the overview.
 pub(super) async fn watch(
     manager: &Manager,
 ) -> Result<ReceiverStream<Result<Overview, Status>>, Status> {
     manager.read().await?;
+    manager
+        .dispatcher()
+        .findings()
+        .refresh(FINDINGS_PATIENCE)
+        .await;
     let manager = manager.clone();
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move { send_changes(&manager, &sender).await });

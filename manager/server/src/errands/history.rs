@@ -1,0 +1,148 @@
+//! Asks the nodes for their history. The leader keeps none of it.
+
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use api::v1::{HistoryQuery, HistoryReply, errand};
+use futures_util::future::join_all;
+use history::{Absence, Answer, NodeAnswer, Query, Reply, SiteInfo};
+use jiff::Timestamp;
+use model::http::Site;
+use model::{Node, PublishMode};
+use store::View;
+use tokio_stream::StreamExt;
+use tonic::Status;
+
+use super::exec::connect;
+use crate::manager::Manager;
+
+/// How long a node may take for frames, and for a search of requests, which it limits to 5 s.
+const FRAMES_TIMEOUT: Duration = Duration::from_secs(4);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(9);
+/// The most bytes in the answer of one node, and in those of all nodes.
+const MAX_ANSWER_BYTES: usize = 8 << 20;
+const MAX_TOTAL_BYTES: usize = api::MAX_REPLY_BYTES / 2;
+
+/// Decodes the query of a client.
+pub(crate) fn decode(request: &HistoryQuery) -> Result<Query, Status> {
+    let too_large = || Status::invalid_argument("the query has too many names or steps");
+    if request.encoded.len() > Query::MAX_BYTES {
+        return Err(too_large());
+    }
+    let query: Query = history::decode(&request.encoded)
+        .map_err(|error| Status::invalid_argument(error.to_string()))?;
+    query.is_affordable().then_some(query).ok_or_else(too_large)
+}
+
+/// Answers `QueryHistory`.
+pub(crate) async fn answer(manager: &Manager, query: &Query) -> Result<HistoryReply, Status> {
+    let view = manager.read().await?;
+    let timeout = if query.requests.is_some() {
+        SEARCH_TIMEOUT
+    } else {
+        FRAMES_TIMEOUT
+    };
+    let mut reply = ask_nodes(manager, &view, query, timeout).await;
+    if query.lists_sites {
+        let now = Timestamp::now();
+        reply.cluster_sites = sites(&view);
+        reply
+            .cluster_sites
+            .retain(|site| site.is_in(&query.selection, now));
+    }
+    Ok(HistoryReply {
+        encoded: history::encode(&reply).into(),
+    })
+}
+
+/// Asks all nodes at once. Those that don't answer in time are named in the reply.
+pub(crate) async fn ask_nodes(
+    manager: &Manager,
+    view: &View,
+    query: &Query,
+    timeout: Duration,
+) -> Reply {
+    let request = HistoryQuery {
+        encoded: history::encode(query).into(),
+    };
+    let mut nodes: Vec<&Node> = view.nodes().iter().map(AsRef::as_ref).collect();
+    nodes.retain(|node| !node.pending && query.node.as_ref().is_none_or(|id| *id == node.id));
+    nodes.sort_by_key(|node| &node.description.hostname);
+    let received = AtomicUsize::new(0);
+    let mut asking = Vec::new();
+    for node in &nodes {
+        asking.push(tokio::time::timeout(
+            timeout,
+            ask(manager, node, request.clone(), &received),
+        ));
+    }
+    let answers = join_all(asking).await;
+    let mut reply = Reply::default();
+    for (node, answer) in nodes.into_iter().zip(answers) {
+        let name = node.description.hostname.clone();
+        match answer.unwrap_or_else(|_| Err(silence())) {
+            Ok(answer) => reply.nodes.push(NodeAnswer {
+                id: node.id.clone(),
+                name,
+                answer,
+            }),
+            Err(status) => reply.absent.push(Absence {
+                node: name,
+                reason: status.message().to_owned(),
+            }),
+        }
+    }
+    reply
+}
+
+/// Asks one node. `received` counts the bytes of all nodes.
+async fn ask(
+    manager: &Manager,
+    node: &Node,
+    request: HistoryQuery,
+    received: &AtomicUsize,
+) -> Result<Answer, Status> {
+    if node.status.unreachable {
+        return Err(silence());
+    }
+    let what = errand::What::History(request);
+    let mut output = connect(manager, node, what, tokio_stream::pending())
+        .ok_or_else(|| Status::unavailable("it is not connected"))?;
+    let mut bytes = Vec::new();
+    while let Some(message) = output.next().await.transpose()? {
+        bytes.extend_from_slice(&message.stdout);
+        let total = received.fetch_add(message.stdout.len(), Relaxed);
+        if bytes.len() > MAX_ANSWER_BYTES || total > MAX_TOTAL_BYTES {
+            return Err(Status::resource_exhausted(
+                "the answer is too large; ask for less",
+            ));
+        }
+        if message.exit_code.is_some() {
+            return history::decode(&bytes).map_err(|error| Status::internal(error.to_string()));
+        }
+    }
+    Err(silence())
+}
+
+fn silence() -> Status {
+    Status::unavailable("it does not answer")
+}
+
+/// Returns the sites of all services, on the ports that they were given.
+fn sites(view: &View) -> Vec<SiteInfo> {
+    let mut all = Vec::new();
+    for service in view.services().iter().filter(|service| !service.removing) {
+        for mut site in Site::served(&service.spec) {
+            let ports = service
+                .allocation
+                .ports
+                .iter()
+                .filter(|port| port.mode() == PublishMode::Http);
+            site.ports.remove(&0);
+            site.ports
+                .extend(ports.filter_map(|port| u16::try_from(port.published).ok()));
+            all.push(SiteInfo::of(&service.spec.name, &site));
+        }
+    }
+    all
+}

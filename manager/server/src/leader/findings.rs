@@ -1,0 +1,27 @@
+//! Examines the history of the nodes, for the list of problems.
+
+use std::time::Duration;
+
+use history::findings::{self, Findings};
+use jiff::Timestamp;
+
+use crate::errands::history::ask_nodes;
+use crate::manager::Manager;
+
+/// How long a node may take. `why` and `doctor` wait for it.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Makes new findings whenever they are wanted, for as long as this manager leads.
+pub(super) async fn make_when_wanted(manager: Manager) {
+    let cache = manager.dispatcher().findings();
+    loop {
+        cache.wanted().await;
+        let now = Timestamp::now();
+        let view = manager.replica().view();
+        let reply = ask_nodes(&manager, &view, &findings::query(now), TIMEOUT).await;
+        match tokio::task::spawn_blocking(move || Findings::of(&reply, now)).await {
+            Ok(findings) => cache.set(findings),
+            Err(error) => tracing::warn!(%error, "the history can't be examined"),
+        }
+    }
+}
