@@ -28,6 +28,8 @@ mod output;
 #[cfg(target_os = "linux")]
 mod problems;
 mod progress;
+#[cfg(target_os = "linux")]
+mod recorded;
 mod registry;
 mod stored_file;
 mod terminal;

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use compose::{Project, Service};
-use engine::{Container, Engine, ErrorKind};
+use engine::{Container, Engine, ErrorKind, Release, RunSpec};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use sys::files::{self, Durable};
@@ -197,7 +197,7 @@ impl Runner<'_> {
         let history = self.history()?;
         let previous = history.iter().find(|known| known.error.is_none());
         let deployment = Deployment {
-            number: history.first().map_or(1, |newest| newest.number + 1),
+            number: next_number(&history),
             time: Timestamp::now(),
             reason: reason.to_owned(),
             error: error.map(first_line),
@@ -267,6 +267,32 @@ pub fn images_in_history(engine: &Engine) -> Result<Vec<String>> {
         ids.extend(versions.map(|(_, version)| version.image_id));
     }
     Ok(ids)
+}
+
+/// Returns the version that new containers of a service run: that of the deployment which has
+/// brought the same image and settings, or else that of the next one. `first_replica` has them.
+pub(crate) fn release_of(
+    history: &[Deployment],
+    service: &str,
+    first_replica: &RunSpec,
+) -> Release {
+    let label = |name: &str| first_replica.container.labels.get(name);
+    let runs_the_same = |deployment: &&Deployment| {
+        deployment.versions.get(service).is_some_and(|version| {
+            Some(&version.hash) == label(labels::HASH)
+                && Some(&version.image_id) == label(labels::IMAGE)
+        })
+    };
+    let earlier = history.iter().take_while(runs_the_same).last();
+    let number = earlier.map_or_else(|| next_number(history), |known| known.number);
+    Release {
+        version: format!("deployment {number}"),
+        time: earlier.map_or_else(Timestamp::now, |known| known.time),
+    }
+}
+
+fn next_number(history: &[Deployment]) -> u64 {
+    history.first().map_or(1, |newest| newest.number + 1)
 }
 
 fn histories(engine: &Engine) -> PathBuf {

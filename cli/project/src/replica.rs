@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use engine::{Container, MountKind, NAME_TTL_SECONDS, RunSpec};
+use engine::{Container, MountKind, NAME_TTL_SECONDS, Release, RunSpec};
 use spec::mount::{MountSource, MountSpec};
 use spec::port::Protocol;
 
@@ -31,6 +31,8 @@ const PROXY_RELOAD: Duration = Duration::from_secs(3);
 /// What `up` asks of the replicas of one service.
 pub(crate) struct Rules<'a> {
     pub(crate) template: Template<'a>,
+    /// The version that new containers run.
+    pub(crate) release: Option<Release>,
     /// The paths that the image declares as volumes.
     pub(crate) image_volumes: Vec<PathBuf>,
     /// Whether a container counts as current, given whether its configuration and image are.
@@ -72,7 +74,10 @@ impl<'a> Replica<'a> {
         number: u64,
         existing: &[Container],
     ) -> Result<Self> {
-        let spec = rules.template.replica(number)?;
+        let spec = RunSpec {
+            release: rules.release.clone(),
+            ..rules.template.replica(number)?
+        };
         let own = existing.iter().filter(|one| labels::number(one) == number);
         let mut containers: Vec<Container> = own.cloned().collect();
         // The clock may have been set back between the two.

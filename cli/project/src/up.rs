@@ -17,7 +17,7 @@ use sys::parallel::in_parallel;
 
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
-use crate::history::Versions;
+use crate::history::{Deployment, Versions, release_of};
 use crate::pre_start::PreStart;
 use crate::readiness;
 use crate::replica::{Replica, Rules};
@@ -86,6 +86,7 @@ impl Runner<'_> {
             project,
             options,
             existing: existing.map_err(|error| vec![error])?,
+            history: self.history().ok(),
             directory: self.directory(),
             results: services
                 .iter()
@@ -201,6 +202,7 @@ impl Runner<'_> {
     pub fn wait_for_dependencies(&self, project: &Project, service: &Service) -> Result<()> {
         let existing = self.replicas(&[])?;
         let run = Run {
+            history: None,
             runner: self,
             project,
             options: &UpOptions::default(),
@@ -341,6 +343,8 @@ struct Run<'a> {
     options: &'a UpOptions,
     /// The containers at its beginning.
     existing: Vec<Container>,
+    /// The deployments before it, unless they can't be read. Recording this one then says why.
+    history: Option<Vec<Deployment>>,
     directory: PathBuf,
     /// The result of each service, once it is done: its containers, or `None` if it failed.
     results: BTreeMap<&'a str, OnceLock<Option<Vec<Container>>>>,
@@ -390,7 +394,21 @@ impl Run<'_> {
             Ok(())
         };
         let earlier = options.earlier.get(&service.name);
+        let first_replica = template.replica(1)?;
+        let unchanged = existing
+            .iter()
+            .find(|old| template.matches(&first_replica, old));
+        let release = unchanged
+            .and_then(|old| old.record.spec.release.clone())
+            .or_else(|| {
+                Some(release_of(
+                    self.history.as_ref()?,
+                    &service.name,
+                    &first_replica,
+                ))
+            });
         let rules = Rules {
+            release,
             template,
             image_volumes,
             is_current: &is_current,

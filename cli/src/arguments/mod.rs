@@ -11,6 +11,7 @@ pub(crate) mod line;
 pub(crate) mod manifest;
 pub(crate) mod network;
 pub(crate) mod reach;
+pub(crate) mod site;
 pub(crate) mod standalone;
 pub(crate) mod system;
 pub(crate) mod verb;

@@ -171,19 +171,20 @@ pub(crate) enum TokenCommand {
     Revoke,
 }
 
-/// Explain why a container, service or project is not running or not answering
+/// Explain why a site, service or container is down, slow or failing
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   minictl why
   minictl why web
+  minictl why example.org
   minictl why blog_db.1
 
 Exit codes: 0 no problem found, 1 it has a problem, is stopped or is still starting.")]
 pub(crate) struct WhyArgs {
-    /// A container, compose project or compose service of this host, the host's name, or a service,
-    /// task, stack or node of the cluster (default: the project of the compose file in this
-    /// directory)
+    /// A site, a container, compose project or compose service of this host, the host's name, or a
+    /// service, task, stack or node of the cluster (default: the project of the compose file in
+    /// this directory)
     #[arg(value_name = "NAME")]
     pub(crate) name: Option<String>,
 }

@@ -11,6 +11,7 @@ use super::line::{Command, Noun};
 use super::manifest::ManifestCommand;
 use super::network::NetworkCommand;
 use super::reach::Reach;
+use super::site::{RequestsArgs, SiteCommand};
 use super::standalone::{AdoptArgs, DockerSocketArgs, InspectArgs, UiArgs, WhyArgs};
 use super::system::{SystemCommand, VersionArgs};
 use super::volume::VolumeCommand;
@@ -63,6 +64,8 @@ pub(crate) enum HostVerb {
     Adopt(AdoptArgs),
     DockerSocket(DockerSocketArgs),
     Inspect(InspectArgs),
+    Requests(RequestsArgs),
+    Site(SiteCommand),
     Search(SearchArgs),
     Ui(UiArgs),
     Version(VersionArgs),
@@ -110,6 +113,8 @@ impl HostVerb {
             HostVerb::Adopt(args) => args.reach(),
             HostVerb::DockerSocket(args) => args.reach(),
             HostVerb::Inspect(args) => args.reach(),
+            HostVerb::Requests(args) => args.reach(),
+            HostVerb::Site(verb) => verb.reach(),
             HostVerb::Search(args) => args.reach(),
             HostVerb::Ui(args) => args.reach(),
             HostVerb::Version(args) => args.reach(),
@@ -187,6 +192,8 @@ impl From<Command> for Verb {
             Command::Adopt(args) => Verb::Host(HostVerb::Adopt(args)),
             Command::DockerSocket(args) => Verb::Host(HostVerb::DockerSocket(args)),
             Command::Inspect(args) => Verb::Host(HostVerb::Inspect(args)),
+            Command::Requests(args) => Verb::Host(HostVerb::Requests(args)),
+            Command::Site(Noun { verb }) => Verb::Host(HostVerb::Site(verb)),
             Command::Search(args) => Verb::Host(HostVerb::Search(args)),
             Command::Ui(args) => Verb::Host(HostVerb::Ui(args)),
             Command::Version(args) => Verb::Host(HostVerb::Version(args)),

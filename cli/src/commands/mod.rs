@@ -39,8 +39,12 @@ pub(crate) mod manifest;
 #[cfg(target_os = "linux")]
 pub(crate) mod network;
 pub(crate) mod node;
+#[cfg(target_os = "linux")]
+pub(crate) mod requests;
 pub(crate) mod secret;
 pub(crate) mod service;
+#[cfg(target_os = "linux")]
+pub(crate) mod site;
 pub(crate) mod stack;
 #[cfg(target_os = "linux")]
 pub(crate) mod system;
@@ -99,6 +103,8 @@ fn perform_on_host(verb: HostVerb, invocation: &Invocation) -> Outcome {
         HostVerb::Adopt(args) => adopt::adopt(&args, invocation),
         HostVerb::DockerSocket(args) => docker_socket::serve(args, invocation),
         HostVerb::Inspect(args) => inspect::inspect(args, invocation),
+        HostVerb::Requests(args) => requests::requests(&args, invocation),
+        HostVerb::Site(verb) => site::perform(verb, invocation),
         HostVerb::Search(args) => image::search::search(&args, invocation),
         HostVerb::Ui(args) => ui::ui(args, invocation),
         HostVerb::Version(args) => system::version::version(args, invocation),

@@ -84,16 +84,27 @@ pub(crate) struct InspectArgs {
     pub(crate) containers: Vec<String>,
 }
 
-/// Show a live stream of the resource usage of containers on this host
+/// Show the resource usage of containers, live or for the last 30 days
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Example: minictl stats --no-stream web db
+Examples:
+  minictl stats --no-stream web db
+  minictl stats --since 12h
+  minictl stats --since 14h --until 6h shop
 
-For the tasks on all nodes of a cluster, use 'minictl service stats' or 'minictl node stats'.")]
+Without --since, it shows the containers of this host. For the tasks on all nodes of a cluster, use 'minictl service stats' or 'minictl node stats'.
+With --since, it has a row for each service on each node, the highest peak of memory first. CPU is in percent of one processor.")]
 pub(crate) struct StatsArgs {
     #[command(flatten)]
     pub(crate) options: StatsOptions,
-    /// Names or IDs (default: all running containers)
+    /// Sum up the history since a time (2026-01-02T15:04:05Z) or an age (12h, 7d)
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["all", "no_trunc"])]
+    pub(crate) since: Option<String>,
+    /// End the history at this time or age
+    #[arg(long, value_name = "TIME", requires = "since")]
+    pub(crate) until: Option<String>,
+    /// Names or IDs (default: all running containers); with --since, names of services, projects,
+    /// stacks, nodes or single containers
     #[arg(value_name = "CONTAINER")]
     pub(crate) containers: Vec<String>,
 }

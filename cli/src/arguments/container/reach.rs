@@ -129,8 +129,13 @@ impl ContainerCommand {
                         no_trunc: _,
                         format: _,
                     },
+                since,
+                until: _,
                 containers: _,
-            }) => Reach::host().on_hangup(Hangup::Kill),
+            }) => match since {
+                Some(_) => Reach::host_or_cluster(),
+                None => Reach::host().on_hangup(Hangup::Kill),
+            },
             Self::Top(TopArgs { container: _ }) => Reach::host(),
             Self::Port(PortArgs {
                 container: _,

@@ -14,6 +14,7 @@ use super::image::build::BuildArgs;
 use super::image::{ImageCommand, store};
 use super::manifest::ManifestCommand;
 use super::network::NetworkCommand;
+use super::site::{RequestsArgs, SiteCommand};
 use super::standalone::{AdoptArgs, DockerSocketArgs, EventsArgs, InspectArgs, UiArgs, WhyArgs};
 use super::system::{DoctorArgs, InfoArgs, SystemCommand, VersionArgs};
 use super::volume::VolumeCommand;
@@ -47,7 +48,9 @@ Everyday commands:
   exec        Run a command in a running container
   run         Create a container from an image and start it
   build       Build an image from a Dockerfile
-  why         Explain why a container, service or project is not running or not answering
+  site        List sites with their requests per second, errors and latency
+  requests    List, follow or sum up the HTTP requests of sites
+  why         Explain why a site, service or container is down, slow or failing
   doctor      Check this host and its cluster
   ui          Show a live dashboard of the cluster, or of this host's containers
   volume      Manage volumes, their snapshots and their backups
@@ -69,7 +72,7 @@ Containers:
   attach      Attach this terminal to a running container
   wait        Wait until containers exit, then print their exit codes
   inspect     Show details of containers, images, services and other objects
-  stats       Show a live stream of the resource usage of containers
+  stats       Show the resource usage of containers, live or for the last 30 days
   top         Show the processes of a container
   port        List the published ports of a container
   cp          Copy files between a container and this host
@@ -240,6 +243,8 @@ pub(crate) enum Command {
     Config(Noun<ConfigCommand>),
     Events(EventsArgs),
     Ui(UiArgs),
+    Site(Noun<SiteCommand>),
+    Requests(RequestsArgs),
     Why(WhyArgs),
     Context(Noun<ContextCommand>),
     #[cfg(target_os = "linux")]

@@ -25,6 +25,7 @@ pub(crate) mod run;
 pub(crate) mod sample;
 pub(crate) mod start;
 pub(crate) mod stats;
+mod stats_history;
 pub(crate) mod stop;
 pub(crate) mod suggest;
 pub(crate) mod top;

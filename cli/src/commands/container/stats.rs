@@ -36,6 +36,9 @@ const COLUMNS: Columns = Columns {
 const INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) fn stats(args: StatsArgs, invocation: &Invocation) -> Outcome {
+    if let Some(since) = &args.since {
+        return super::stats_history::summarize(since, &args, invocation);
+    }
     let engine = invocation.engine()?;
     let named = |name: &String| {
         engine

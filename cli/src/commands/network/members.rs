@@ -100,6 +100,7 @@ mod tests {
                 task_id: "t".to_owned(),
                 name: "web.1".to_owned(),
                 node_id: "n".to_owned(),
+                version: None,
                 state: EndpointState::Draining.into(),
                 addresses: vec![
                     address("net", "10.0.0.242"),

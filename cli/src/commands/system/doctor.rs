@@ -69,7 +69,11 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
 
 /// Returns whether a notice is worth a line for someone who has not asked about its subject.
 fn is_of_general_interest(notice: &Problem) -> bool {
-    notice.subject.id().is_none() || matches!(notice.kind, Kind::RolledBack | Kind::Starting)
+    notice.subject.id().is_none()
+        || matches!(
+            notice.kind,
+            Kind::RolledBack | Kind::Incident | Kind::Starting
+        )
 }
 
 /// Returns a line for each problem. Nodes that have the same one share a line.

@@ -5,7 +5,10 @@ mod cluster;
 mod host;
 mod report;
 
+use std::collections::BTreeSet;
+
 use diagnosis::Subject;
+use history::{Names, Query};
 use remote::compose_files;
 
 use crate::arguments::standalone::WhyArgs;
@@ -14,6 +17,7 @@ use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::manager::not_in_cluster;
 use crate::problems;
+use crate::recorded::Recorded;
 
 pub(crate) use self::report::Report;
 
@@ -22,7 +26,9 @@ const LOG_LINES: u64 = 10;
 
 pub(crate) fn why(args: &WhyArgs, invocation: &Invocation) -> Outcome {
     let reports = match &args.name {
-        Some(name) => reports(name, invocation)?,
+        // If it is no site either, the first failure says more.
+        Some(name) => reports(name, invocation)
+            .or_else(|failure| of_site(name, invocation).ok().flatten().ok_or(failure))?,
         None => of_this_application(invocation)?,
     };
     let texts: Vec<String> = reports.iter().map(Report::to_string).collect();
@@ -43,6 +49,26 @@ fn of_this_application(invocation: &Invocation) -> Result<Vec<Report>, Failure> 
     let (project, _) = compose::load_project(&request).map_err(|error| Failure::of(&error))?;
     let here = problems::of_host(invocation)?;
     host::project(&here.engine?, &here.problems, &project)
+}
+
+/// Reports on the services of a site; `None` if there is no such site.
+fn of_site(name: &str, invocation: &Invocation) -> Result<Option<Vec<Report>>, Failure> {
+    let query = Query {
+        selection: Names::Typed(vec![name.to_owned()]).into(),
+        lists_sites: true,
+        ..Query::default()
+    };
+    let reply = Recorded::of(invocation)?.ask(&query)?;
+    let services: BTreeSet<&String> = reply
+        .sites()
+        .into_iter()
+        .map(|site| &site.key.service)
+        .collect();
+    let mut found = Vec::new();
+    for service in services {
+        found.extend(reports(service, invocation)?);
+    }
+    Ok(Some(found).filter(|found| !found.is_empty()))
 }
 
 /// Reports on each object that the name stands for. This host is searched first.
@@ -86,8 +112,14 @@ fn reports(name: &str, invocation: &Invocation) -> Result<Vec<Report>, Failure> 
     };
     // Without access to this host's containers, the name may be one of them.
     here.engine?;
+    if let Some(problem) = here.daemon.problem(invocation.is_member()) {
+        return Err(format!(
+            "nothing on this host is named {name}, and its cluster can't be asked: {problem}"
+        )
+        .into());
+    }
     Err(Failure::new(format!(
-        "no container, project, service, task or stack is named {name}; see `minictl ps -a`, or `minictl service ls` on a manager"
+        "no container, project, service, task or stack is named {name}; see `minictl site ls`, `minictl ps -a`, or `minictl service ls` on a manager"
     )))
 }
 

@@ -43,7 +43,16 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.title)?;
         if self.is_well() {
-            writeln!(f, "  no problem found")?;
+            let has_incident = self
+                .entries
+                .iter()
+                .any(|entry| entry.kind == Kind::Incident);
+            let but = if has_incident {
+                " at the moment, but:"
+            } else {
+                ""
+            };
+            writeln!(f, "  no problem found{but}")?;
         }
         let (problems, notices): (Vec<_>, Vec<_>) =
             self.entries.iter().partition(|entry| entry.needs_action());

@@ -126,6 +126,7 @@ fn spec(mut options: Options, caller: &Caller) -> Result<RunSpec, Failure> {
         secret_env: None,
         port_group: None,
         http: None,
+        release: None,
         replaces: None,
         network_aliases: network.aliases,
         ip: network.ip.map(|text| address(&text)).transpose()?,

@@ -1,0 +1,113 @@
+//! `minictl site ls`.
+
+use api::v1::CertificatesRequest;
+use console::instant::time;
+use history::{Query, Resolution, SiteInfo, SiteLoad, Window, text};
+use jiff::{SignedDuration, Timestamp};
+use model::CertificateSummary;
+use serde_json::{Value, json};
+
+use crate::arguments::site::SiteCommand;
+use crate::failure::{Failure, Outcome, or_warn, print};
+use crate::invocation::Invocation;
+use crate::output::format::{Columns, listing};
+use crate::output::one_line;
+use crate::recorded::{Recorded, time_range};
+
+const COLUMNS: Columns = Columns {
+    all: &[
+        ("Name", "NAME"),
+        ("URL", "URL"),
+        ("Service", "SERVICE"),
+        ("Certificate", "CERTIFICATE"),
+        ("Requests", "REQUESTS"),
+        ("Failed", "FAILED"),
+        ("Rate", "REQ/S"),
+        ("Errors", "ERRORS"),
+        ("P50", "P50"),
+        ("P99", "P99"),
+    ],
+    shown: &[
+        "URL",
+        "Service",
+        "Certificate",
+        "Rate",
+        "Errors",
+        "P50",
+        "P99",
+    ],
+};
+
+pub(crate) fn perform(SiteCommand::Ls(args): SiteCommand, invocation: &Invocation) -> Outcome {
+    let time = time_range(
+        Some(&args.since),
+        args.until.as_deref(),
+        SignedDuration::ZERO,
+        Resolution::Coarse.retention(),
+    )?;
+    let window = Window::whole(time, Timestamp::now());
+    let recorded = Recorded::of(invocation)?;
+    let reply = recorded.ask(&Query {
+        windows: vec![window],
+        lists_sites: true,
+        ..Query::default()
+    })?;
+    let mut certificates = Vec::new();
+    if let Recorded::Cluster(client) = &recorded {
+        certificates = client
+            .certificates(CertificatesRequest::default())?
+            .certificates;
+    }
+    let mut of_projects = reply.nodes.iter().flat_map(|node| &node.answer.sites);
+    if invocation.is_local() && of_projects.any(|site| site.has_tls) {
+        certificates.extend(or_warn(
+            "the certificates of this host",
+            own_certificates(invocation),
+        ));
+    }
+    let steps = reply.steps(&window);
+    let row = |site: &SiteInfo| {
+        row(
+            site,
+            &certificates,
+            steps[0].load(|key| key.site == site.key.site),
+        )
+    };
+    let rows: Vec<Value> = reply.sites().into_iter().map(row).collect();
+    print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
+    recorded.warn_of_missing(&reply);
+    Ok(0)
+}
+
+fn own_certificates(invocation: &Invocation) -> Result<Vec<CertificateSummary>, Failure> {
+    let shown = sites::Certificates(&invocation.engine()?).show();
+    let (certificates, ..) = shown.map_err(|error| Failure::of(&error))?;
+    Ok(certificates)
+}
+
+fn row(site: &SiteInfo, certificates: &[CertificateSummary], load: Option<SiteLoad>) -> Value {
+    let certificate = match site.certificate(certificates) {
+        None if site.has_tls => "unknown here".to_owned(),
+        None => "-".to_owned(),
+        Some(own) if !own.problem.is_empty() => "has a problem".to_owned(),
+        Some(own) if own.is_pending => "ordering".to_owned(),
+        Some(own) => format!("until {:.10}", time(own.end_ms)),
+    };
+    let shown = |value: fn(&SiteLoad) -> Option<String>| {
+        load.as_ref()
+            .and_then(value)
+            .unwrap_or_else(|| "-".to_owned())
+    };
+    json!({
+        "Name": one_line(&site.key.site),
+        "URL": one_line(&site.url()),
+        "Service": one_line(&site.key.service),
+        "Certificate": certificate,
+        "Requests": load.as_ref().map(|load| load.traffic.requests()),
+        "Failed": load.as_ref().map(|load| load.traffic.failed),
+        "Rate": shown(|load| Some(text::rate(load.per_second))),
+        "Errors": shown(|load| load.traffic.failed_share().map(text::percent)),
+        "P50": shown(|load| load.traffic.p50().map(text::latency)),
+        "P99": shown(|load| load.traffic.p99().map(text::latency)),
+    })
+}
