@@ -1,9 +1,10 @@
-// The first screen: the headline, problems, updates, a column for each node with a box for each task, and the services.
+// The first screen: the headline, problems, updates, services, volumes, and a column for each node with a box for each task.
 // Only what has changed is drawn again, once for each frame.
 
 import { on } from "./connection.js";
-import { $, el, href, link, plural, redraw, setChildren, setText } from "./dom.js";
+import { $, el, href, link, matches, plural, redraw, setChildren, setText } from "./dom.js";
 import { setIsHost } from "./lists.js";
+import { FORMATS } from "./plots.js";
 
 /** With more tasks than this, boxes have only their symbol, unless they wait or have failed. */
 const MAX_LARGE_BOXES = 200;
@@ -22,12 +23,13 @@ const boxes = new Map(), columns = new Map(), serviceRows = new Map(), updateRow
 /** The IDs of the nodes and services to draw again. */
 const dirty = new Set();
 let headline, frame, clockOffsetMs = 0, isCompact = false, isLoading = true;
+/** The usage of the last minute, by the ID of the service. */
+let serviceUsage = {};
 
 const compare = new Intl.Collator("en", { numeric: true }).compare;
 const byName = (a, b) => compare(a.name, b.name) || b.outdated - a.outdated || (b.phase === "failed") - (a.phase === "failed") || compare(a.id, b.id);
 const stackOf = (task) => services.get(task.service)?.stack ?? "";
 const tasksIn = (id) => [...(tasksOf.get(id) ?? [])].map((task) => tasks.get(task));
-const matches = (...texts) => texts.join(" ").toLowerCase().includes($("#filter").value.trim().toLowerCase());
 const groups = (task) => (task.service ? [task.node, task.service] : [task.node]);
 
 function cached(elements, id, create) {
@@ -81,6 +83,12 @@ on("board", (reply) => {
   frame ??= requestAnimationFrame(draw);
 });
 
+on("trends", ({ usage }) => {
+  serviceUsage = usage;
+  for (const id of services.keys()) dirty.add(id);
+  frame ??= requestAnimationFrame(draw);
+});
+
 function invalidate() {
   for (const id of ["", ...nodes.keys(), ...services.keys()]) dirty.add(id);
   frame ??= requestAnimationFrame(draw);
@@ -91,7 +99,7 @@ function draw() {
   if (isLoading) return;
   const isHost = nodes.has("host");
   setIsHost(isHost);
-  $("#board").hidden = $("#filter").hidden = false;
+  $("#board").hidden = $("#filter").hidden = $("#range").hidden = false;
   drawHeadline();
   setText($("#nodes-title"), isHost ? "Containers" : "Nodes");
   const filtered = $("#filter").value ? [...tasks.values()].filter(isShown).length : tasks.size;
@@ -115,7 +123,6 @@ function draw() {
   const stackRow = (name) => cached(stackRows, name, () => el("li.stack-name", {}, link({ stack: name }, name)));
   const beginsStack = (service, index) => service.stack && service.stack !== listed[index - 1]?.stack;
   fill($("#services"), listed.flatMap((it, index) => (beginsStack(it, index) ? [stackRow(it.stack), serviceRow(it)] : [serviceRow(it)])));
-  $("#skip").hidden = $("#services").hidden;
   drawVolumes();
   drawCertificates();
   dirty.clear();
@@ -140,31 +147,38 @@ function drawVolumes() {
   const listed = [...volumes.values()].filter((it) => matches(it.name, it.node, ...it.users)).sort(byName);
   const rows = listed.map((it) => ({
     tone: it.problems.length ? ".failed" : "",
+    subject: { volume: it.id },
     cells: [
       it.name,
       it.node,
       it.bytes && rough(it.bytes, [[1e9, "GB"], [1e6, "MB"], [1e3, "kB"]]),
       it.users.join(", "),
       it.copies.map(copy).join(", "),
-      it.backup_ms ? age(it.backup_ms) : it.has_backups && "none yet",
+      it.backup_ms ? age(it.backup_ms) : it.has_backups ? "none yet" : "not scheduled",
       [it.verified_ms && `read back ${ago(it.verified_ms)}`, it.drilled_ms && `drilled ${ago(it.drilled_ms)}`].filter(Boolean).join(", "),
       it.status,
     ],
   }));
-  drawTable("#volumes", rows);
+  drawTable("#volumes", ["Name", "Node", "Size", "Used by", "Copies", "Last backup", "Last verified", "Status"], rows);
 }
 
 function drawCertificates() {
   const listed = [...certificates.values()].filter((it) => matches(it.name, ...it.services)).sort(byName);
-  drawTable("#certificates", listed.map((it) => ({
+  drawTable("#certificates", ["Names", "Used by", "Issuer", "Expires", "Status"], listed.map((it) => ({
     tone: it.problem ? ".failed" : "",
     cells: [it.name, it.services.join(", "), it.issuer, it.end_ms && new Date(it.end_ms).toLocaleString(), it.problem || (it.is_pending ? "ordering" : "valid")],
   })));
 }
 
-function drawTable(section, rows) {
+/** Columns that are empty in all rows are left out. The first cell of a row leads to its subject. */
+function drawTable(section, headings, rows) {
   $(section).hidden = !rows.length;
-  redraw($(`${section} tbody`), rows, () => rows.map((row) => el(`tr${row.tone}`, {}, ...row.cells.map((text) => el("td", {}, text || "–")))));
+  const isUsed = (_, column) => rows.some((row) => row.cells[column]);
+  const cells = (row) => row.cells.map((text, column) => el("td", {}, row.subject && !column ? link(row.subject, text) : text || "–"));
+  redraw($(`${section} table`), rows, () => [
+    el("thead", {}, el("tr", {}, ...headings.filter(isUsed).map((text) => el("th", {}, text)))),
+    el("tbody", {}, ...rows.map((row) => el(`tr${row.tone}`, {}, ...cells(row).filter(isUsed)))),
+  ]);
 }
 
 function drawHeadline() {
@@ -175,7 +189,8 @@ function drawHeadline() {
   document.title = count ? `${plural(count, "problem")} · mini` : "mini";
   $("#problems").hidden = !count;
   $("#notices").hidden = !headline.notices.length;
-  const item = ({ subject, text }) => el("li", {}, subject ? link(subject, text) : el("span", {}, text));
+  const withCode = (text) => text.split(/`([^`]+)`/).map((part, index) => (index % 2 ? el("code", {}, part) : part));
+  const item = ({ subject, text }) => el("li", {}, subject ? link(subject, ...withCode(text)) : el("span", {}, ...withCode(text)));
   redraw($("#problems ul"), headline.problems, (all) => all.map(item));
   redraw($("#notices ul"), headline.notices, (all) => all.map(item));
 }
@@ -286,12 +301,14 @@ function serviceRow(service) {
   if (!dirty.has(service.id) && !isNew) return row;
   row.classList.toggle("failed", Boolean(service.problem));
   const state = `${service.problem && "✕ "}${service.running}/${service.wanted} ${service.is_job ? "completed" : "running"}`;
-  redraw(row, [service.name, state, service.ports], ([name, , ports]) => [link({ service: service.id }, name), " ", el("span", {}, state), " ", ports && el("small", {}, ports)]);
+  const usage = serviceUsage[service.id];
+  const notes = [usage && `CPU ${FORMATS.share(usage.cpus)} · ${FORMATS.bytes(usage.memory_bytes)}`, service.ports].filter(Boolean).join(" · ");
+  redraw(row, [service.name, state, notes], ([name]) => [link({ service: service.id }, name), " ", el("span", {}, state), " ", notes && el("small", {}, notes)]);
   return row;
 }
 
 $("#filter").oninput = invalidate;
-$("#skip").onclick = () => $("#services").focus();
+$("#skip").onclick = () => $("#board > details:not([hidden]) summary").focus();
 
 // The arrow keys move within a column, and from column to column.
 $("#nodes").onkeydown = (event) => {

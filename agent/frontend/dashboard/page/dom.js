@@ -59,3 +59,16 @@ const dateFormat = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", tim
 
 /** A time of day, with its date if that is more than 12 hours ago. */
 export const time = (ms) => (Date.now() - ms < 12 * 3600_000 ? timeFormat : dateFormat).format(Math.min(Math.max(ms, 0), 8e15));
+
+export const sentence = (text) => text && `${text[0].toUpperCase()}${text.slice(1)}.`;
+
+/** Whether any of the texts contains what the viewer has typed into the filter. */
+export const matches = (...texts) => texts.join(" ").toLowerCase().includes($("#filter").value.trim().toLowerCase());
+
+/** Fills a <table> with a `Table` of the server. */
+export function fillTable(element, { columns, rows }) {
+  const cell = (text, at) => el("td", {}, columns[at] === "Time" ? time(Number(text)) : text || "–");
+  const head = el("thead", {}, el("tr", {}, ...columns.map((name) => el("th", {}, name))));
+  const body = el("tbody", {}, ...rows.map((row) => el("tr", {}, ...row.map(cell))));
+  element.replaceChildren(...(rows.length ? [head, body] : []));
+}

@@ -1,7 +1,7 @@
 // The tables that are loaded when the viewer opens them: events, networks, secrets, a configuration.
 
 import { on, send } from "./connection.js";
-import { $, el, setText, time } from "./dom.js";
+import { $, el, fillTable, setText, time } from "./dom.js";
 
 /** Requests by their <details> element. The server answers one at a time: the first. */
 const waiting = new Map();
@@ -45,10 +45,7 @@ on("list", ({ listing, table: { columns, rows, note } }) => {
   const details = $(`[data-of=${listing.of}]`);
   if (JSON.stringify(waiting.get(details)) === JSON.stringify(listing)) {
     waiting.delete(details);
-    const cell = (text, at) => el("td", {}, columns[at] === "Time" ? time(Number(text)) : text || "–");
-    const head = el("thead", {}, el("tr", {}, ...columns.map((name) => el("th", {}, name))));
-    const body = el("tbody", {}, ...rows.map((row) => el("tr", {}, ...row.map(cell))));
-    details.querySelector("table").replaceChildren(...(rows.length ? [head, body] : []));
+    fillTable(details.querySelector("table"), { columns, rows });
     setText(details.querySelector("p"), columns.length ? `${rows.length ? "As" : "None, as"} of ${time(Date.now())}. ${note}` : note);
   }
   sendFirst();

@@ -1,11 +1,10 @@
 // Logging in, the state of the connection, and the keys of the whole page.
 
 import "./board.js";
+import "./sites.js";
 import { connect, on } from "./connection.js";
-import { $, setText } from "./dom.js";
+import { $, sentence, setText } from "./dom.js";
 import { openFromAddress } from "./panel.js";
-
-const sentence = (text) => text && `${text[0].toUpperCase()}${text.slice(1)}.`;
 
 function logIn(token) {
   // Unlike a cookie, this is kept apart from the other ports of the host.

@@ -1,16 +1,18 @@
-// The details and the logs of the subject that the address names, such as #task/ID.
+// The details and the logs of the subject that the address names, such as #task/ID. After a click on a plot, the address
+// also has a moment: #site/NAME?from=SECONDS&to=SECONDS.
 
 import { ask } from "./actions.js";
 import { on, send } from "./connection.js";
 import { $, el, href, link, redraw, setText, time } from "./dom.js";
 import { offerConfiguration } from "./lists.js";
+import { showRecorded } from "./recorded.js";
 import { openShell } from "./shell.js";
 
 const MAX_LINES = 1000;
 const SEARCH_DELAY_MS = 250;
-const EMPTY = { title: "Loading…", offers: [], facts: [], links: [], plots: [], health: [], deployments: [] };
+const EMPTY = { title: "Loading…", offers: [], facts: [], links: [], health: [], deployments: [] };
 
-let subject = null, opener, searchTimer;
+let subject = null, moment = null, opener, searchTimer;
 /** Lines that have not been drawn yet. */
 let pending = [];
 /** Whether the viewer has scrolled up in the logs, and where they were scrolled to last. */
@@ -19,7 +21,9 @@ let isPaused = false, lastTop = 0;
 const isOpen = (other) => subject && href(other) === href(subject);
 
 export function openFromAddress() {
-  const [, kind, id] = location.hash.match(/^#(node|stack|service|task)\/(.+)/) ?? [];
+  const [, kind, id, from, to] = location.hash.match(/^#(node|stack|service|task|site|volume)\/([^?]+)(?:\?from=([0-3]?\d{9})&to=([0-3]?\d{9}))?/) ?? [];
+  const earlier = subject;
+  moment = from ? [Number(from), Number(to)] : null;
   if (kind && !subject) opener = document.activeElement;
   try {
     subject = kind ? { [kind]: decodeURIComponent(id) } : null;
@@ -27,7 +31,9 @@ export function openFromAddress() {
     subject = null;
   }
   $("#panel").hidden = !subject || !sessionStorage.getItem("token");
-  $("#logs").hidden = kind === "node";
+  showRecorded(subject, moment);
+  if (earlier && isOpen(earlier)) return subscribeToLogs();
+  $("#logs").hidden = kind === "node" || kind === "volume";
   $("#search").value = "";
   setText($("#panel-error"), "");
   draw(EMPTY);
@@ -42,7 +48,7 @@ function subscribe() {
   subscribeToLogs();
 }
 
-const subscribeToLogs = () => send({ type: "logs", subject: subject?.node ? null : subject, search: $("#search").value });
+const subscribeToLogs = () => send({ type: "logs", subject: $("#logs").hidden ? null : subject, search: $("#search").value, period: moment && { between: moment } });
 
 on("open", () => {
   $("#panel").hidden = !subject;
@@ -62,8 +68,8 @@ on("no_panel", (reply) => {
 
 function draw(panel) {
   setText($("#panel-title"), panel.title);
-  redraw($("#offers"), [panel.subject, panel.offers, panel.shell], () => [
-    ...panel.offers.map(({ label, action }) => el("button", { onclick: () => ask(panel.subject, action) }, label)),
+  redraw($("#offers"), [panel.target, panel.offers, panel.shell], () => [
+    ...panel.offers.map(({ label, action }) => el("button", { onclick: () => ask(panel.target, action) }, label)),
     panel.shell && el("button", { onclick: () => openShell(panel) }, "Shell"),
   ]);
   const fact = ({ name, value, at_ms }) => [el("dt", {}, name), el("dd", {}, value, at_ms && ` since ${time(at_ms)}`)];
@@ -71,7 +77,6 @@ function draw(panel) {
   const items = (links) => links.map(({ to, label, at_ms }) => el("li", {}, link(to, label), at_ms && el("small", {}, ` ${time(at_ms)}`)));
   redraw($("#links"), panel.links.filter((it) => !it.to.task), items);
   redraw($("#task-links"), panel.links.filter((it) => it.to.task), items);
-  redraw($("#plots"), panel.plots, (plots) => plots.map(plot));
   const result = ({ at_ms, exit_code, output }) =>
     el("li", {}, `${time(at_ms)} ${exit_code ? `✕ exit code ${exit_code}` : "✓ passed"} `, el("samp", {}, output));
   redraw($("#health"), panel.health, (all) => (all.length ? [el("h3", {}, "Health checks"), el("ul", {}, ...all.map(result))] : []));
@@ -83,17 +88,6 @@ function draw(panel) {
     ...all.slice(0, 1).flatMap(deployment),
     all.length > 1 && el("details", {}, el("summary", {}, "Earlier deployments"), ...all.slice(1).flatMap(deployment)),
   ]);
-}
-
-function plot({ title, summary, points }) {
-  const [picture, area] = ["svg", "polygon"].map((tag) => document.createElementNS("http://www.w3.org/2000/svg", tag));
-  const line = points.length > 1 ? points : [0, 1].map((x) => [x, points[0][1]]);
-  area.setAttribute("points", [[0, 0], ...line, [1, 0]].map(([x, y]) => `${x},${1 - 0.95 * y}`).join(" "));
-  picture.setAttribute("viewBox", "0 0 1 1");
-  picture.setAttribute("preserveAspectRatio", "none");
-  picture.ariaHidden = true;
-  picture.append(area);
-  return el("figure", {}, el("figcaption", {}, el("b", {}, title), ` ${summary}`), picture);
 }
 
 function pause(value) {

@@ -2,11 +2,13 @@
 //! Pure.
 
 use api::overview::{Phase, Subject};
-use api::v1::{NodeSummary, ServiceSummary, TaskSummary};
+use api::v1::{NodeSummary, ServiceSummary, TaskSummary, VolumeSummary};
 use serde::{Deserialize, Serialize};
 
 use crate::board::Objects;
 use crate::headline::plural;
+
+const ROLLBACK_WARNING: &str = "Its services will return to an earlier deployment, and services that were added since will be removed.";
 
 /// A change that a viewer can ask for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +36,10 @@ pub enum Action {
     Stop,
     /// Start a container.
     Start,
+    /// Back a volume up now.
+    BackUp,
+    /// Restore the newest backup of a volume beside it, and check that it works.
+    Drill,
 }
 
 /// An action that is possible now.
@@ -79,6 +85,8 @@ impl Action {
             Action::Activate => "Activate",
             Action::Stop => "Stop",
             Action::Start => "Start",
+            Action::BackUp => "Back up",
+            Action::Drill => "Drill",
         }
     }
 }
@@ -103,6 +111,8 @@ pub(crate) fn offers(objects: &Objects, subject: &Subject) -> Vec<Offer> {
         Activate,
         Stop,
         Start,
+        BackUp,
+        Drill,
     ];
     let possible = actions
         .into_iter()
@@ -131,6 +141,11 @@ pub(crate) fn plan(objects: &Objects, subject: &Subject, action: Action) -> Opti
             .get(id)
             .map(|node| (&node.name, of_node(objects, node, action)))?,
         (Subject::Stack(name), false) => (name, of_stack(objects, name, action)),
+        (Subject::Stack(name), true) => (name, of_project(objects, name, action)),
+        (Subject::Volume(id), _) => objects
+            .volumes
+            .get(id)
+            .map(|volume| (&volume.name, of_volume(objects, volume, action)))?,
         _ => return None,
     };
     let Step {
@@ -247,13 +262,52 @@ fn of_stack(objects: &Objects, name: &str, action: Action) -> Option<Step> {
         Action::RollBackTo(number) => format!("stack rollback -d --to {number}"),
         _ => return None,
     };
-    let warning = "Its services will return to an earlier deployment, and services that were added since will be removed.";
     step(
         &verb,
         name,
-        warning,
+        ROLLBACK_WARNING,
         Some(Action::RollBackTo(service.deployment)),
     )
+}
+
+fn of_project(objects: &Objects, name: &str, action: Action) -> Option<Step> {
+    let mut services = objects.services.values();
+    let has_history = services.any(|service| service.stack == name && service.can_roll_back);
+    step(
+        &format!("compose -p {name}"),
+        "rollback",
+        ROLLBACK_WARNING,
+        None,
+    )
+    .filter(|_| has_history && action == Action::RollBack)
+}
+
+fn of_volume(objects: &Objects, volume: &VolumeSummary, action: Action) -> Option<Step> {
+    // Nodes report the names of their volumes, and one may look like an option.
+    if !volume.has_backups || !volume.name.starts_with(char::is_alphanumeric) {
+        return None;
+    }
+    let (verb, warning) = match action {
+        Action::BackUp => (
+            "volume backup",
+            "Its containers may be paused for a moment.",
+        ),
+        Action::Drill if volume.backup_ms != 0 => ("volume drill", ""),
+        _ => return None,
+    };
+    let mut others = objects
+        .volumes
+        .values()
+        .filter(|other| other.id != volume.id);
+    if others.any(|other| other.name == volume.name) {
+        return step(
+            &format!("{verb} --node {}", volume.node_id),
+            &volume.name,
+            warning,
+            None,
+        );
+    }
+    step(verb, &volume.name, warning, None)
 }
 
 fn of_node(objects: &Objects, node: &NodeSummary, action: Action) -> Option<Step> {

@@ -25,7 +25,7 @@ pub struct Objects {
     pub services: BTreeMap<String, ServiceSummary>,
     /// The tasks. They are boxed because a tree has many unused slots.
     pub tasks: BTreeMap<String, Box<TaskSummary>>,
-    /// The volumes of a cluster.
+    /// The volumes.
     pub volumes: BTreeMap<String, VolumeSummary>,
     /// The certificates of its sites.
     pub certificates: BTreeMap<String, CertificateSummary>,

@@ -19,6 +19,14 @@ pub(crate) enum Error {
     Engine(#[from] engine::Error),
     #[error("follow the events of this host: {0}")]
     Events(#[source] io::Error),
+    #[error("{}", sys::error::chain(.0))]
+    History(#[from] recorder::Error),
+    #[error(transparent)]
+    Format(#[from] history::DecodeError),
+    #[error("it has no log here")]
+    NoLog,
+    #[error("read the logs: {0}")]
+    Logs(#[source] io::Error),
     #[error("it no longer exists")]
     Gone,
     #[error("a node has no log here: see `journalctl -u minid` on it")]

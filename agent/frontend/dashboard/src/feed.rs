@@ -9,7 +9,7 @@ use std::time::Duration;
 use api::overview::Subject;
 use api::v1::host_client::HostClient;
 use api::v1::host_reply::State as HostState;
-use api::v1::{Details, GetHostRequest, Overview, SubjectRef, WatchOverviewRequest};
+use api::v1::{Details, GetHostRequest, HistoryQuery, Overview, SubjectRef, WatchOverviewRequest};
 use diagnosis::{Kind, Problem};
 use engine::Engine;
 use model::NodeRole;
@@ -27,6 +27,8 @@ use crate::now_ms;
 /// A leader that sends nothing for this long is taken for lost. It sends something every two
 /// seconds.
 const SILENCE: Duration = Duration::from_secs(8);
+/// The leader waits for the nodes for up to nine seconds.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How often a host checks whether it has become a manager.
 const ROLE_INTERVAL: Duration = Duration::from_secs(3);
@@ -66,7 +68,7 @@ struct Inner {
 pub(crate) struct State {
     pub(crate) board: Board,
     /// The last list that an overview had.
-    problems: Vec<Problem>,
+    pub(crate) problems: Vec<Problem>,
     /// `None` before the first overview.
     pub(crate) headline: Option<Headline>,
     /// Why the board is out of date; empty while it is live.
@@ -157,12 +159,34 @@ impl Dashboard {
 
     /// The details of a subject, or why there are none.
     pub(crate) async fn details(&self, subject: &Subject) -> Result<Details> {
+        if let Subject::Volume(id) = subject {
+            let volumes = &self.0.state.borrow().board.objects.volumes;
+            return volumes
+                .get(id)
+                .map(crate::details::of_volume)
+                .ok_or(Error::Gone);
+        }
         if let Some(host) = self.shown_host() {
             return host.details(subject);
         }
         let mut control = api::control(self.daemon());
         let reply = answer(control.get_details(SubjectRef::from(subject.clone()))).await;
         reply.map(tonic::Response::into_inner)
+    }
+
+    /// Asks this host or all nodes for their history.
+    pub(crate) async fn history(&self, query: history::Query) -> Result<history::Reply> {
+        if let Some(host) = self.shown_host() {
+            return host.history(query).await;
+        }
+        let encoded = history::encode(&query).into();
+        let mut control = api::control(self.daemon());
+        let reply = timeout(
+            HISTORY_TIMEOUT,
+            control.query_history(HistoryQuery { encoded }),
+        )
+        .await??;
+        Ok(history::decode(&reply.get_ref().encoded)?)
     }
 
     async fn follow_while_viewed(self) {

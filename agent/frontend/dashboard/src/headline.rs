@@ -48,7 +48,8 @@ impl Headline {
             cluster_parts(objects, now_ms)
         };
         let problems = list.clone().filter(|problem| problem.needs_action());
-        let notices = list.filter(|problem| problem.kind == Kind::RolledBack);
+        let notices =
+            list.filter(|problem| matches!(problem.kind, Kind::RolledBack | Kind::Incident));
         let entry = |problem| Entry::of(objects, problem);
         Headline {
             text: parts.join(" · "),

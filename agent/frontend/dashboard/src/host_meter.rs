@@ -4,6 +4,7 @@ use std::path::Path;
 
 use api::v1::NodeUsage;
 use engine::system;
+use recorder::CpuTimes;
 
 /// Remembers the CPU times of the last reading.
 #[derive(Debug, Default)]
@@ -11,18 +12,11 @@ pub struct HostMeter {
     last: CpuTimes,
 }
 
-/// Clock ticks of all CPUs since boot.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct CpuTimes {
-    busy: u64,
-    total: u64,
-}
-
 impl HostMeter {
     /// The usage now, with the disk that has `data_root`. The CPU usage is the average since the
     /// last call, or since boot. `None` if /proc can't be read.
     pub fn read(&mut self, data_root: &Path) -> Option<NodeUsage> {
-        let now = cpu_times(&std::fs::read_to_string("/proc/stat").ok()?)?;
+        let now = CpuTimes::read().ok()?;
         let before = std::mem::replace(&mut self.last, now);
         let busy = now.busy.saturating_sub(before.busy);
         let total = now.total.saturating_sub(before.total).max(busy).max(1);
@@ -40,43 +34,5 @@ impl HostMeter {
             disk_bytes,
             disk_total_bytes,
         })
-    }
-}
-
-/// Parses the first line of /proc/stat (proc_stat(5)). The times of guests, after the eighth field,
-/// are part of the earlier fields.
-fn cpu_times(stat: &str) -> Option<CpuTimes> {
-    let fields = stat
-        .lines()
-        .next()?
-        .strip_prefix("cpu ")?
-        .split_whitespace();
-    let ticks: Vec<u64> = fields
-        .take(8)
-        .map_while(|field| field.parse().ok())
-        .collect();
-    let total = ticks.iter().sum();
-    let idle = ticks.get(3)? + ticks.get(4)?;
-    Some(CpuTimes {
-        busy: total - idle,
-        total,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn waiting_for_a_disk_is_idle_and_guests_count_once() {
-        let times = cpu_times("cpu  10 1 2 100 20 3 4 5 7 1\ncpu0 1 1 1 1 1\n");
-        assert_eq!(
-            times,
-            Some(CpuTimes {
-                busy: 25,
-                total: 145
-            })
-        );
-        assert_eq!(cpu_times("cpu  1 2"), None);
     }
 }

@@ -17,9 +17,13 @@
 //! of them every 2 s. Without a cluster, the same summaries are made from the containers of the
 //! host, after each of its events. The board has each object with the number of its last change. A
 //! viewer is a position among these numbers, so a slow one queues nothing.
+//!
+//! Plots and requests are not on the board. Each session asks the nodes for the part of their
+//! history that its viewer looks at.
 
 mod actions;
 mod board;
+mod details;
 mod error;
 mod feed;
 mod headline;
@@ -29,6 +33,7 @@ mod listing;
 mod logs;
 mod panel;
 mod protocol;
+mod recorded;
 mod session;
 mod shell;
 pub mod terminal;
@@ -49,8 +54,11 @@ pub use headline::{Entry, Headline};
 pub use host_meter::HostMeter;
 pub use listing::{Listing, Table};
 pub use logs::LogLine;
-pub use panel::{Panel, Plot};
+pub use panel::Panel;
 pub use protocol::{Reply, Request};
+pub use recorded::{
+    Chart, Period, Plot, RequestFilter, RequestTables, ServiceUsage, SiteCard, Trends,
+};
 pub use session::{Access, Session};
 #[cfg(any(test, feature = "fuzz"))]
 pub use shell::fuzz_terminal;

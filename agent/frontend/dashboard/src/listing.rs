@@ -27,8 +27,6 @@ pub enum Listing {
     Networks,
     /// The names of a cluster's secrets.
     Secrets,
-    /// The volumes of a host. Those of a cluster are on the board.
-    Volumes,
     /// The certificates of a host. Those of a cluster are on the board.
     Certificates,
     /// All settings of a service or a container.
@@ -61,7 +59,6 @@ impl Listing {
             }
             Listing::Networks => "network ls",
             Listing::Secrets => "secret ls",
-            Listing::Volumes => "volume ls",
             Listing::Certificates => "certificate ls",
             Listing::Configuration { subject } => &match subject {
                 Subject::Service(id) if !is_host && objects.services.contains_key(id) => {
@@ -85,7 +82,6 @@ impl Listing {
             Listing::Events { .. } => vec!["Time", "Type", "Action", "Name", "Detail", "By"],
             Listing::Networks => vec!["Name", "Driver", "Scope", "Subnet", "Internal"],
             Listing::Secrets => vec!["Name", "Created", "Updated"],
-            Listing::Volumes => vec!["Name", "Mountpoint", "Backup", "Verified"],
             Listing::Certificates => vec!["Names", "Services", "Issuer", "Expires", "Status"],
             Listing::Configuration { .. } => vec!["Setting", "Value"],
         };

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use api::overview::Subject;
 use api::v1::{LogsReply, LogsRequest};
+use engine::LogOptions;
+use jiff::Timestamp;
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -14,6 +16,7 @@ use crate::error::{Error, Result};
 use crate::feed::Dashboard;
 use crate::headline::plural;
 use crate::protocol::Reply;
+use crate::recorded::{Period, find_site, service_named};
 use crate::text::{MAX_CHARS, printable};
 
 /// The maximum number of lines in one message, and of their bytes.
@@ -38,28 +41,28 @@ pub struct LogLine {
 }
 
 /// Sends the log of a subject until the future is dropped. When its source fails or changes, it
-/// starts again with the last lines.
+/// starts again with the last lines. With a `period`, it sends only the lines of that time.
 pub(crate) async fn follow(
     dashboard: Dashboard,
     subject: Subject,
     search: String,
+    period: Option<Period>,
     replies: mpsc::Sender<Reply>,
 ) {
     let tail = if search.is_empty() { TAIL } else { SEARCH_TAIL };
+    let time = period.map(|period| period.time(Timestamp::now()));
+    let options = LogOptions {
+        follow: time.is_none(),
+        tail: time.is_none().then_some(tail),
+        since: time.as_ref().map(|time| time.start),
+        until: time.map(|time| time.end),
+    };
     dashboard.loaded().await;
     loop {
         let (sender, pieces) = mpsc::channel(16);
         let read = async {
-            let read = match dashboard.shown_host() {
-                Some(host) => host
-                    .logs(&subject, tail, sender.clone())
-                    .await
-                    .map_err(|error| error.to_string()),
-                None => read_cluster(&dashboard, &subject, tail, &sender)
-                    .await
-                    .map_err(|error| error.to_string()),
-            };
-            if let Err(warning) = read {
+            if let Err(error) = read(&dashboard, &subject, &options, &sender).await {
+                let warning = error.to_string();
                 let _ = sender
                     .send(LogsReply {
                         warning,
@@ -76,16 +79,45 @@ pub(crate) async fn follow(
     }
 }
 
+/// Returns when the log has to be read again. The log of a site is that of its service.
+async fn read(
+    dashboard: &Dashboard,
+    subject: &Subject,
+    options: &LogOptions,
+    pieces: &mpsc::Sender<LogsReply>,
+) -> Result<()> {
+    let mut subject = subject.clone();
+    if let Subject::Site(name) = &subject {
+        let site = find_site(dashboard, name).await?;
+        if let Some(service) =
+            service_named(&dashboard.state().borrow().board.objects, &site.key.service)
+        {
+            subject = Subject::Service(service.id.clone());
+        }
+    }
+    match dashboard.shown_host() {
+        Some(host) => host
+            .logs(&subject, options.clone(), pieces.clone())
+            .await
+            .map_err(Error::Logs),
+        None => read_cluster(dashboard, &subject, options, pieces).await,
+    }
+}
+
 /// Returns only with an error.
 async fn read_cluster(
     dashboard: &Dashboard,
     subject: &Subject,
-    tail: u64,
+    options: &LogOptions,
     pieces: &mpsc::Sender<LogsReply>,
 ) -> Result<()> {
     let mut request = LogsRequest {
-        follow: true,
-        tail: Some(tail),
+        follow: options.follow,
+        tail: options.tail,
+        since_ms: options.since.map_or(0, Timestamp::as_millisecond),
+        until_ms: options.until.map_or(0, Timestamp::as_millisecond),
+        // The tasks of an earlier time may have been removed since.
+        archived: !options.follow && !matches!(subject, Subject::Task(_)),
         ..LogsRequest::default()
     };
     match subject.clone() {
@@ -93,6 +125,7 @@ async fn read_cluster(
         Subject::Service(id) => request.service = id,
         Subject::Stack(name) => request.stack = name,
         Subject::Node(_) => return Err(Error::NodeLog),
+        Subject::Site(_) | Subject::Volume(_) => return Err(Error::NoLog),
     }
     let stream = api::control(dashboard.daemon()).logs(request).await;
     let mut stream = stream?.into_inner();

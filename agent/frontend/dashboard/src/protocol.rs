@@ -10,6 +10,7 @@ use crate::headline::Headline;
 use crate::listing::{Listing, Table};
 use crate::logs::LogLine;
 use crate::panel::Panel;
+use crate::recorded::{Chart, Period, RequestFilter, RequestTables, Trends};
 use crate::shell::Screen;
 
 /// A message from a view to its session.
@@ -27,6 +28,29 @@ pub enum Request {
         subject: Option<Subject>,
         /// The text that a line must contain to be sent, in upper or lower case.
         search: String,
+        /// The time whose lines are sent, in place of the last and all later ones.
+        period: Option<Period>,
+    },
+    /// Send the sites and the usage of the services, now and every ten seconds.
+    Trends {
+        /// The time that the plots of the sites show.
+        period: Period,
+    },
+    /// Send the plots of a subject, now and every ten seconds.
+    Plots {
+        /// The subject. `None` stops the updates.
+        subject: Option<Subject>,
+        /// The time that the plots show.
+        period: Period,
+    },
+    /// Send the HTTP requests of a site, a service or a stack once.
+    Requests {
+        /// The subject.
+        subject: Subject,
+        /// The time of the requests.
+        period: Period,
+        /// The requests to list.
+        filter: RequestFilter,
     },
     /// Send a table once, in place of one that is still being made.
     List {
@@ -98,6 +122,24 @@ pub enum Reply {
         reset: bool,
         /// The lines, the oldest first.
         lines: Vec<LogLine>,
+    },
+    /// An answer to [`Request::Trends`].
+    Trends(Trends),
+    /// An answer to [`Request::Plots`].
+    Plots {
+        /// The subject.
+        subject: Subject,
+        /// The plots. After a failure, there are none.
+        chart: Chart,
+        /// Sentences that say what the plots lack.
+        notes: Vec<String>,
+    },
+    /// The answer to [`Request::Requests`].
+    Requests {
+        /// The subject.
+        subject: Subject,
+        /// After a failure, they have only a note.
+        tables: RequestTables,
     },
     /// The answer to [`Request::List`].
     List {

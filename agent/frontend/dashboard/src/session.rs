@@ -4,6 +4,9 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use api::overview::Subject;
+use api::v1::Fact;
+use diagnosis::Kind;
+use history::SiteInfo;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -15,8 +18,9 @@ use crate::feed::{Dashboard, Viewer};
 use crate::listing::{Listing, Table};
 use crate::panel::{Panel, shorten_digests};
 use crate::protocol::{Reply, Request};
+use crate::recorded::{self, Chart, Period, RequestFilter, RequestTables, Trends};
 use crate::text::printable;
-use crate::{logs, now_ms, shell};
+use crate::{details, logs, now_ms, shell};
 
 /// The longest time without a message, so that a view can tell a quiet cluster from a lost
 /// connection.
@@ -46,6 +50,9 @@ pub struct Session {
     _board: Job,
     panel: Option<Job>,
     logs: Option<Job>,
+    trends: Option<Job>,
+    plots: Option<Job>,
+    requests: Option<Job>,
     listing: Option<Job>,
     shell: Option<(Job, mpsc::Sender<String>)>,
     answer: Option<Job>,
@@ -80,6 +87,9 @@ impl Session {
             replies,
             panel: None,
             logs: None,
+            trends: None,
+            plots: None,
+            requests: None,
             listing: None,
             shell: None,
             answer: None,
@@ -97,9 +107,30 @@ impl Session {
                     Job::spawn(send_panel(dashboard, subject, self.access, replies))
                 });
             }
-            Request::Logs { subject, search } => {
-                self.logs = subject
-                    .map(|subject| Job::spawn(logs::follow(dashboard, subject, search, replies)));
+            Request::Logs {
+                subject,
+                search,
+                period,
+            } => {
+                self.logs = subject.map(|subject| {
+                    Job::spawn(logs::follow(dashboard, subject, search, period, replies))
+                });
+            }
+            Request::Trends { period } => {
+                self.trends = Some(Job::spawn(send_trends(dashboard, period, replies)));
+            }
+            Request::Plots { subject, period } => {
+                self.plots = subject
+                    .map(|subject| Job::spawn(send_plots(dashboard, subject, period, replies)));
+            }
+            Request::Requests {
+                subject,
+                period,
+                filter,
+            } => {
+                self.requests = Some(Job::spawn(send_requests(
+                    dashboard, subject, period, filter, replies,
+                )));
             }
             Request::List { listing } => {
                 self.listing = Some(Job::spawn(send_table(
@@ -221,15 +252,11 @@ async fn send_panel(
 ) {
     let mut state = dashboard.state();
     let mut sent = None;
+    let mut site = None;
     dashboard.loaded().await;
     loop {
-        let reply = match dashboard.details(&subject).await {
-            Ok(details) => Reply::Panel(Box::new(Panel::of(
-                &subject,
-                details,
-                &state.borrow().board.objects,
-                access == Access::Full,
-            ))),
+        let reply = match panel(&dashboard, &subject, &mut site, access).await {
+            Ok(panel) => Reply::Panel(Box::new(panel)),
             Err(reason) => Reply::NoPanel {
                 subject: subject.clone(),
                 reason: printable(&reason.to_string()),
@@ -242,6 +269,125 @@ async fn send_panel(
         sleep(PANEL_PAUSE).await;
         let _ = state.changed().await;
     }
+}
+
+/// Makes the panel of a subject. If that is a site, it is looked up once, and kept in `site`.
+async fn panel(
+    dashboard: &Dashboard,
+    subject: &Subject,
+    site: &mut Option<SiteInfo>,
+    access: Access,
+) -> Result<Panel> {
+    let state = dashboard.state();
+    let mut target = subject.clone();
+    let mut service_id = None;
+    let mut details = match subject {
+        Subject::Site(name) => {
+            let site = match site {
+                Some(known) => known,
+                None => site.insert(recorded::find_site(dashboard, name).await?),
+            };
+            let state = state.borrow();
+            let service = recorded::service_named(&state.board.objects, &site.key.service);
+            if let Some(service) = service {
+                service_id = Some(service.id.clone());
+                target = match service.stack.as_str() {
+                    "" => Subject::Service(service.id.clone()),
+                    stack => Subject::Stack(stack.to_owned()),
+                };
+            }
+            details::of_site(site, service)
+        }
+        Subject::Service(id) => {
+            service_id = Some(id.clone());
+            dashboard.details(subject).await?
+        }
+        _ => dashboard.details(subject).await?,
+    };
+    let state = state.borrow();
+    for problem in &state.problems {
+        let is_measured = matches!(problem.kind, Kind::Slow | Kind::Requests | Kind::Incident);
+        if is_measured && service_id.as_ref().is_some_and(|id| problem.concerns(id)) {
+            let name = if problem.needs_action() {
+                "Problem"
+            } else {
+                "Note"
+            };
+            details.facts.push(Fact::new(name, &problem.cause));
+        }
+    }
+    Ok(Panel::of(
+        subject,
+        target,
+        details,
+        &state.board.objects,
+        access == Access::Full,
+    ))
+}
+
+async fn send_trends(dashboard: Dashboard, period: Period, replies: mpsc::Sender<Reply>) {
+    dashboard.loaded().await;
+    let mut trends = Trends::default();
+    loop {
+        match recorded::trends(&dashboard, period).await {
+            Ok(current) => trends = current,
+            Err(error) => {
+                trends.warnings = vec![printable(&format!("the numbers are out of date: {error}"))]
+            }
+        }
+        if replies.send(Reply::Trends(trends.clone())).await.is_err() {
+            return;
+        }
+        recorded::wait_for_next_frame().await;
+    }
+}
+
+async fn send_plots(
+    dashboard: Dashboard,
+    subject: Subject,
+    period: Period,
+    replies: mpsc::Sender<Reply>,
+) {
+    dashboard.loaded().await;
+    loop {
+        let made = recorded::plots_of(&dashboard, &subject, period).await;
+        let (chart, notes) = made.unwrap_or_else(|error| {
+            (
+                Chart::default(),
+                vec![printable(&format!("no plots: {error}"))],
+            )
+        });
+        let subject = subject.clone();
+        if replies
+            .send(Reply::Plots {
+                subject,
+                chart,
+                notes,
+            })
+            .await
+            .is_err()
+        {
+            return;
+        }
+        recorded::wait_for_next_frame().await;
+    }
+}
+
+async fn send_requests(
+    dashboard: Dashboard,
+    subject: Subject,
+    period: Period,
+    filter: RequestFilter,
+    replies: mpsc::Sender<Reply>,
+) {
+    dashboard.loaded().await;
+    let made = recorded::requests_of(&dashboard, &subject, period, filter).await;
+    let tables = made.unwrap_or_else(|error| {
+        let mut failed = RequestTables::default();
+        failed.paths.note = printable(&format!("not available: {error}"));
+        failed
+    });
+    let _ = replies.send(Reply::Requests { subject, tables }).await;
 }
 
 async fn send_table(

@@ -15,12 +15,12 @@ use super::Host;
 const MAX_CONTAINERS: usize = 50;
 
 impl Host {
-    /// Sends the last `tail` lines of each container of a subject, and later ones. Returns when a
-    /// container of it has started or was removed, and the logs should be read again.
+    /// Sends the log of each container of a subject. Returns when a container of it has started or
+    /// was removed, and the logs should be read again.
     pub(crate) async fn logs(
         &self,
         subject: &Subject,
-        tail: u64,
+        options: LogOptions,
         replies: mpsc::Sender<LogsReply>,
     ) -> io::Result<()> {
         let starts = |containers: &[Container]| -> Vec<_> {
@@ -36,11 +36,12 @@ impl Host {
         let stop = Arc::new(stop);
         for container in containers.iter().take(MAX_CONTAINERS) {
             let container = container.clone();
+            let options = options.clone();
             let host = self.clone();
             let stop = Arc::clone(&stop);
             let replies = replies.clone();
             std::thread::Builder::new()
-                .spawn(move || host.read_log(&container, tail, &stop, &replies))?;
+                .spawn(move || host.read_log(&container, &options, &stop, &replies))?;
         }
         if containers.len() > MAX_CONTAINERS {
             let _ = replies
@@ -58,16 +59,11 @@ impl Host {
     fn read_log(
         &self,
         container: &Container,
-        tail: u64,
+        options: &LogOptions,
         stop: &PipeReader,
         replies: &mpsc::Sender<LogsReply>,
     ) {
         let record = &container.record;
-        let options = LogOptions {
-            follow: true,
-            tail: Some(tail),
-            ..LogOptions::default()
-        };
         let mut send = |entry: LogEntry<'_>| {
             let line = LogLine {
                 task_id: record.id.clone(),
@@ -87,7 +83,7 @@ impl Host {
             self.0
                 .engine
                 .logs()
-                .read_until(&record.id, &options, stop.as_fd(), &mut send)
+                .read_until(&record.id, options, stop.as_fd(), &mut send)
         {
             // The viewer may have left.
             let _ = replies.blocking_send(warning(sys::error::chain(&error)));

@@ -4,17 +4,16 @@
 mod logs;
 mod summaries;
 
-use std::collections::HashMap;
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use api::overview::{Histories, Subject};
-use api::v1::{Details, NodeUsage, Overview, UsageSample};
+use api::overview::Subject;
+use api::v1::{Details, NodeUsage, Overview, VolumeSummary};
 use diagnosis::Problem;
-use engine::{Container, Engine, Stats};
-use tokio::sync::watch;
+use engine::{Container, Engine};
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::transport::Channel;
 
@@ -22,7 +21,7 @@ use crate::error::{Error, Result};
 use crate::host_meter::HostMeter;
 use crate::{lock, now_ms};
 
-pub(crate) use summaries::HOST_ID;
+pub(crate) use recorder::HOST_ID;
 
 /// How often usage is measured.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(3);
@@ -38,7 +37,8 @@ struct Inner {
     engine: Engine,
     /// The containers as they were last listed.
     containers: watch::Sender<Arc<[Container]>>,
-    histories: Mutex<Histories>,
+    /// The turns to read the history, so that viewers can't take all threads.
+    readers: Arc<Semaphore>,
     meters: Mutex<Meters>,
 }
 
@@ -47,7 +47,7 @@ struct Inner {
 struct Meters {
     host: HostMeter,
     usage: Option<NodeUsage>,
-    containers: HashMap<String, Stats>,
+    volumes: Vec<VolumeSummary>,
 }
 
 impl Host {
@@ -55,7 +55,7 @@ impl Host {
         Host(Arc::new(Inner {
             engine,
             containers: watch::Sender::default(),
-            histories: Mutex::default(),
+            readers: Arc::new(Semaphore::new(3)),
             meters: Mutex::default(),
         }))
     }
@@ -129,7 +129,7 @@ impl Host {
     ) -> engine::Result<Overview> {
         let containers: Arc<[Container]> = self.0.engine.containers().list(true)?.into();
         if should_measure {
-            self.measure(&containers);
+            self.measure(&containers)?;
         }
         problems.extend(checkup::of_containers(&self.0.engine, &containers));
         let overview = summaries::overview(
@@ -140,52 +140,45 @@ impl Host {
             now_ms(),
         );
         self.0.containers.send_replace(containers);
-        Ok(overview)
+        Ok(Overview {
+            volumes: lock(&self.0.meters).volumes.clone(),
+            ..overview
+        })
     }
 
-    fn measure(&self, containers: &[Container]) {
+    fn measure(&self, containers: &[Container]) -> engine::Result<()> {
         let engine = &self.0.engine;
+        let mut named = engine.volumes().list()?;
+        named.retain(|volume| volume.anonymous_of.is_none());
+        let summary = |volume| {
+            // A schedule that can't be read is among the problems.
+            let scheduled = engine.backups().scheduled(volume).ok().flatten();
+            let problems = engine.backups().problems(volume);
+            summaries::volume(
+                volume,
+                scheduled.map(|known| known.history),
+                &problems,
+                containers,
+            )
+        };
+        let volumes = named.iter().map(summary).collect();
         let mut meters = lock(&self.0.meters);
         meters.usage = meters.host.read(&engine.config().data_root);
-        let host = Subject::Node(summaries::HOST_ID.to_owned());
-        let mut samples: Vec<_> = meters
-            .usage
-            .map(|usage| {
-                let sample = UsageSample {
-                    cpus: usage.cpu_percent as f32 / 100.0,
-                    memory_bytes: usage.memory_bytes as f32,
-                    ..UsageSample::default()
-                };
-                (host.clone(), sample)
-            })
-            .into_iter()
-            .collect();
-        let earlier = std::mem::take(&mut meters.containers);
-        for container in containers
-            .iter()
-            .filter(|container| container.state.pid.is_some())
-        {
-            let id = &container.record.id;
-            // It may have ended meanwhile.
-            let Ok(now) = engine.containers().stats(id) else {
-                continue;
-            };
-            if let Some(sample) = earlier.get(id).map(|before| sample(before, &now)) {
-                samples.extend(summaries::subjects(container).map(|subject| (subject, sample)));
-                let network = UsageSample {
-                    network_bytes_per_second: sample.network_bytes_per_second,
-                    ..UsageSample::default()
-                };
-                samples.push((host.clone(), network));
-            }
-            meters.containers.insert(id.clone(), now);
-        }
-        let existing: std::collections::HashSet<Subject> = containers
-            .iter()
-            .flat_map(summaries::subjects)
-            .chain([host])
-            .collect();
-        lock(&self.0.histories).record(now_ms(), samples, |subject| existing.contains(subject));
+        meters.volumes = volumes;
+        Ok(())
+    }
+
+    /// Answers a query from this host's history.
+    pub(crate) async fn history(&self, query: history::Query) -> Result<history::Reply> {
+        let turn = self.0.readers.clone().acquire_owned().await;
+        let host = self.clone();
+        let reply = tokio::task::spawn_blocking(move || {
+            let _turn = turn;
+            recorder::ask_host(&host.0.engine, &query)
+        });
+        Ok(reply
+            .await
+            .map_err(|error| recorder::Error::Io(error.into()))??)
     }
 
     /// The containers of a subject, as they were listed last.
@@ -203,25 +196,6 @@ impl Host {
             Subject::Task(_) => checkup::of_containers(&self.0.engine, &containers),
             _ => Vec::new(),
         };
-        let details = summaries::details(subject, &containers, &problems);
-        Ok(Details {
-            usage: lock(&self.0.histories).of(subject),
-            ..details.ok_or(Error::Gone)?
-        })
-    }
-}
-
-fn sample(before: &Stats, now: &Stats) -> UsageSample {
-    let nanoseconds = now
-        .taken_at_nanoseconds
-        .saturating_sub(before.taken_at_nanoseconds)
-        .max(1) as f32;
-    let network = |stats: &Stats| stats.network_received + stats.network_sent;
-    UsageSample {
-        cpus: now.cpu_nanoseconds.saturating_sub(before.cpu_nanoseconds) as f32 / nanoseconds,
-        memory_bytes: now.memory as f32,
-        network_bytes_per_second: network(now).saturating_sub(network(before)) as f32 * 1e9
-            / nanoseconds,
-        ..UsageSample::default()
+        summaries::details(subject, &containers, &problems).ok_or(Error::Gone)
     }
 }

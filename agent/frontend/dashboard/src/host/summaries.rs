@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use api::overview::{Phase, Subject};
 use api::v1::{
     Details, Fact, HealthResult, Link, NodeSummary, NodeUsage, Overview, ServiceSummary,
-    TaskSummary,
+    TaskSummary, VolumeSummary,
 };
 use diagnosis::Problem;
 use engine::{
-    COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, Container, HealthStatus, State, Status,
+    COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, Container, HealthStatus, MountKind, State,
+    Status, Volume,
 };
-
-/// The ID of the only node.
-pub(crate) const HOST_ID: &str = "host";
+use recorder::HOST_ID;
+use spec::backup::{History, Proof};
 
 /// The project and the service of a container. Labels that it only has from its image don't count.
 fn compose_names(container: &Container) -> Option<(&String, &String)> {
@@ -62,6 +62,8 @@ pub(super) fn overview(
                 ..ServiceSummary::default()
             });
             service.wanted += 1;
+            // Only the containers of `minictl up` have a release, and only their project a history.
+            service.can_roll_back |= container.record.spec.release.is_some();
             service.running += u64::from(container.state.status == Status::Running);
         }
     }
@@ -87,6 +89,40 @@ pub(super) fn overview(
             .collect(),
         problems: Some(problems.into_iter().collect()),
         ..Overview::default()
+    }
+}
+
+/// Summarizes a volume. It has a history of `backups` if these are scheduled.
+pub(super) fn volume(
+    volume: &Volume,
+    backups: Option<History>,
+    problems: &[Problem],
+    containers: &[Container],
+) -> VolumeSummary {
+    let mounts_it = |container: &&Container| {
+        let mut kinds = container.record.mounts.iter().map(|mount| &mount.kind);
+        kinds.any(|kind| matches!(kind, MountKind::Volume { name, .. } if *name == volume.name))
+    };
+    let problems: Vec<String> = problems.iter().map(Problem::to_string).collect();
+    let has_backups = backups.is_some();
+    let backups = backups.unwrap_or_default();
+    let time_of = |proof: Option<Proof>| proof.map_or(0, |proof| proof.at_ms);
+    VolumeSummary {
+        // No service or container has a colon in its ID.
+        id: format!("volume:{}", volume.name),
+        name: volume.name.clone(),
+        users: containers
+            .iter()
+            .filter(mounts_it)
+            .map(|user| user.name().to_owned())
+            .collect(),
+        has_backups,
+        backup_ms: backups.good_ms.unwrap_or(0),
+        verified_ms: time_of(backups.verified),
+        drilled_ms: time_of(backups.drilled),
+        status: problems.join("; "),
+        problems,
+        ..VolumeSummary::default()
     }
 }
 
@@ -173,6 +209,7 @@ pub(super) fn details(
         Subject::Task(_) => of_container(containers.first()?, problems),
         Subject::Stack(_) => group(compose_names(containers.first()?)?.0),
         Subject::Service(_) => group(compose_names(containers.first()?)?.1),
+        Subject::Site(_) | Subject::Volume(_) => return None,
         Subject::Node(_) => Details {
             title: engine::system::name(),
             facts: vec![

@@ -1,13 +1,12 @@
-//! The nodes with their tasks, the updates, and the list of services and backups, as lines.
+//! The nodes with their tasks, and the updates, as lines.
 
 use std::collections::BTreeMap;
 
 use crate::{Objects, Phase, Subject};
-use api::v1::{NodeSummary, ServiceSummary, TaskSummary, VolumeSummary};
+use api::v1::{NodeSummary, TaskSummary};
 use crossterm::style::Color;
 
 use super::line::{Column, Line, Target};
-use console::instant::{age, last_verified};
 use console::order::natural;
 
 /// The maximum number of lines that a box has for its detail.
@@ -27,7 +26,7 @@ fn symbol(phase: Phase) -> (&'static str, Color) {
     }
 }
 
-fn matches(filter: &str, texts: &[&str]) -> bool {
+pub(super) fn matches(filter: &str, texts: &[&str]) -> bool {
     filter.is_empty()
         || texts
             .join(" ")
@@ -95,7 +94,7 @@ fn head(node: &NodeSummary, width: usize) -> Column {
     lines
 }
 
-fn stack_line(stack: &str) -> Line {
+pub(super) fn stack_line(stack: &str) -> Line {
     Line::bold(stack).leading_to(Target::Open(Subject::Stack(stack.to_owned())))
 }
 
@@ -175,64 +174,4 @@ pub(super) fn updates(objects: &Objects) -> impl Iterator<Item = Line> {
         }
         line
     })
-}
-
-pub(super) fn services(objects: &Objects, filter: &str) -> Column {
-    let mut services: Vec<&ServiceSummary> = objects
-        .services
-        .values()
-        .filter(|service| matches(filter, &[&service.stack, &service.name, &service.ports]))
-        .collect();
-    services.sort_by_key(|service| (&service.stack, natural(&service.name)));
-    let width = services
-        .iter()
-        .map(|service| service.name.len())
-        .max()
-        .unwrap_or(0)
-        .min(40);
-    let mut lines = Vec::new();
-    for group in services.chunk_by(|one, other| one.stack == other.stack) {
-        lines.extend((!group[0].stack.is_empty()).then(|| stack_line(&group[0].stack)));
-        lines.extend(group.iter().map(|service| {
-            let indent = if service.stack.is_empty() { "" } else { "  " };
-            let state = if service.is_job {
-                "completed"
-            } else {
-                "running"
-            };
-            Line::new(format!(
-                "{indent}{:width$}  {}/{} {state}  {} ",
-                service.name, service.running, service.wanted, service.ports
-            ))
-            .and(Line::coloured(&service.problem, Color::DarkRed))
-            .leading_to(Target::Open(Subject::Service(service.id.clone())))
-        }));
-    }
-    if lines.is_empty() {
-        lines.push(Line::new("No services."));
-    }
-    lines.extend(backups(objects, filter));
-    lines
-}
-
-/// Lists the volumes that have backups, and when these were last verified.
-fn backups(objects: &Objects, filter: &str) -> Column {
-    let mut volumes: Vec<&VolumeSummary> = objects.volumes.values().collect();
-    volumes.retain(|volume| volume.has_backups && matches(filter, &[&volume.name]));
-    volumes.sort_by_key(|volume| natural(&volume.name));
-    let Some(width) = volumes.iter().map(|volume| volume.name.len()).max() else {
-        return Vec::new();
-    };
-    let line = |volume: &VolumeSummary| {
-        let verified = last_verified(volume.verified_ms, volume.drilled_ms);
-        let state = match verified {
-            Some(verified) => format!("{} ago, {verified}", age(volume.backup_ms)),
-            None => "none verified yet".to_owned(),
-        };
-        Line::new(format!("  {:width$}  {state}", volume.name))
-    };
-    let head = [Line::default(), Line::bold("Backups")];
-    head.into_iter()
-        .chain(volumes.into_iter().map(line))
-        .collect()
 }

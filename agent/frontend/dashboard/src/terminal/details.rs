@@ -1,6 +1,6 @@
 //! The details and the logs of a subject, as lines. Pure.
 
-use crate::{LogLine, Panel, Plot, Subject};
+use crate::{Chart, LogLine, Panel, Plot, Subject};
 use crossterm::style::Color;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -11,7 +11,13 @@ use super::line::{Column, Line, Target};
 const NAME_WIDTH: usize = 16;
 const PLOT_WIDTH: usize = 24;
 
-pub(super) fn panel(panel: &Panel, width: usize, now_ms: i64) -> Column {
+pub(super) fn panel(
+    panel: &Panel,
+    chart: &Chart,
+    notes: &[String],
+    width: usize,
+    now_ms: i64,
+) -> Column {
     let choice = |label: &str, target| Line::new(format!("[{label}]")).leading_to(target);
     let named = |name: &str, value: Line| {
         let lines = value.wrapped(width.saturating_sub(NAME_WIDTH)).into_iter();
@@ -22,8 +28,10 @@ pub(super) fn panel(panel: &Panel, width: usize, now_ms: i64) -> Column {
             .collect::<Vec<_>>()
     };
     let mut lines = vec![Line::bold(&panel.title)];
-    lines
-        .extend((!matches!(panel.subject, Subject::Node(_))).then(|| choice("Logs", Target::Logs)));
+    lines.extend(
+        (!matches!(panel.subject, Subject::Node(_) | Subject::Volume(_)))
+            .then(|| choice("Logs", Target::Logs)),
+    );
     lines.extend(panel.shell.as_ref().map(|_| choice("Shell", Target::Shell)));
     lines.extend(
         panel
@@ -39,10 +47,11 @@ pub(super) fn panel(panel: &Panel, width: usize, now_ms: i64) -> Column {
             Line::new(format!("{}{}", fact.value, since.unwrap_or_default())),
         ));
     }
-    for plot in &panel.plots {
-        let value = Line::coloured(sparkline(plot), Color::DarkCyan)
-            .and(Line::new(format!(" {}", plot.summary)));
-        lines.extend(named(plot.title, value));
+    for plot in &chart.plots {
+        lines.extend(named(plot.title, sparkline(plot)));
+    }
+    for note in notes {
+        lines.extend(named("", Line::coloured(note, Color::DarkYellow)));
     }
     lines.push(Line::default());
     let links = panel
@@ -85,20 +94,29 @@ pub(super) fn panel(panel: &Panel, width: usize, now_ms: i64) -> Column {
     lines
 }
 
-/// Each character shows the highest point of its time, or the last point before.
-fn sparkline(plot: &Plot) -> String {
+/// Draws the first line of a plot. Each character shows the highest value of its time, or a gap.
+fn sparkline(plot: &Plot) -> Line {
     const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-    let mut points = plot.points.iter().peekable();
-    let mut last = 0.0;
-    let bar = |cell: usize| {
-        let end = cell as f32 / PLOT_WIDTH as f32;
-        let own: Vec<f32> =
-            std::iter::from_fn(|| Some(points.next_if(|(x, _)| *x <= end)?.1)).collect();
-        let height = own.iter().copied().reduce(f32::max).unwrap_or(last);
-        last = own.last().copied().unwrap_or(last);
-        BARS[((height * 7.0).round() as usize).min(7)]
+    let series = &plot.lines[0];
+    let highest = |values: &[Option<f32>]| values.iter().flatten().copied().reduce(f32::max);
+    let (Some(peak), Some(last)) = (
+        highest(&series.values),
+        series.values.iter().flatten().next_back(),
+    ) else {
+        return Line::default();
     };
-    (1..=PLOT_WIDTH).map(bar).collect()
+    let bar = |value: f32| BARS[((value / peak * 7.0).round() as usize).min(7)];
+    let cells = series
+        .values
+        .chunks(series.values.len().div_ceil(PLOT_WIDTH));
+    let bars: String = cells.map(|cell| highest(cell).map_or(' ', bar)).collect();
+    let summary = format!(
+        " {} {} (up to {} in the last hour)",
+        series.label,
+        plot.unit.format(*last),
+        plot.unit.format(peak)
+    );
+    Line::coloured(bars, Color::DarkCyan).and(Line::new(summary))
 }
 
 /// The last lines that fit into this size.

@@ -1,6 +1,7 @@
 //! The dashboard in the terminal. [`state`] turns keys and replies into a state, and [`screen`]
 //! turns that into lines; both are pure. This file reads the keys and writes the lines.
 
+mod applications;
 mod board;
 mod details;
 mod key;
@@ -12,7 +13,7 @@ use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
-use crate::{Access, Dashboard, Reply, Session};
+use crate::{Access, Dashboard, Reply, Request, Session};
 use crossterm::terminal::{self, Clear, ClearType};
 use crossterm::{cursor, execute, queue};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -23,7 +24,7 @@ use console::raw::{RawMode, stdin_is_terminal};
 use console::signals::Signals;
 use console::size;
 use line::Line;
-use state::{Effect, State};
+use state::{Effect, PERIOD, State};
 
 /// How often clocks are drawn again.
 const TICK: Duration = Duration::from_millis(500);
@@ -61,6 +62,7 @@ pub async fn show(
         io::stdout().write_all(screen::plain(&state, now_ms()).as_bytes())?;
         return io::stdout().flush();
     }
+    session.handle(Request::Trends { period: PERIOD });
     while let Some(arguments) =
         interact(&mut state, &mut session, &mut replies, &open_input).await?
     {

@@ -6,7 +6,7 @@ use crossterm::style::Color;
 
 use super::line::{Column, Line};
 use super::state::{Prompt, State, View};
-use super::{board, details};
+use super::{applications, board, details};
 
 /// The width of a node's column, with the margin for the cursor and a separator. Three fit into 80
 /// characters.
@@ -22,15 +22,16 @@ Keys
   arrows, j, k     move; also Page Up, Page Down, Home and End
   Enter            show details, or choose the selected action
   Esc              go back, or clear the filter
-  Tab              switch between nodes and services
+  Tab              switch between nodes and sites, services and volumes
+  c, m, n          sort the services by CPU, memory or name
   l                show the logs of a task, a service or a stack
   s                open a shell in a task
   /                filter tasks and services, or search logs
   u                undo the last action
   q                quit
 
-Actions are in the details of services, stacks and nodes. Each shows its
-command and asks before it runs.
+Actions are in the details of sites, services, stacks, volumes and nodes.
+Each shows its command and asks before it runs.
 
 Tasks
   ● running   ◐ starting   ‖ waiting   ▽ draining   ✕ failed
@@ -55,13 +56,24 @@ pub(super) fn layout(
             column_width(state, width).saturating_sub(3),
             now_ms,
         ),
-        (View::Services, _) => vec![board::services(&state.objects, &state.filter)],
+        (View::Services, _) => vec![applications::list(
+            &state.objects,
+            &state.trends,
+            &state.filter,
+            state.order,
+        )],
         (View::Help, _) => vec![HELP.lines().map(Line::new).collect()],
         (View::Details(_), None) => vec![vec![Line::new("Loading…")]],
         (View::Details(_), Some(Err(reason))) => {
             vec![Line::new(format!("No details: {reason}.")).wrapped(inner)]
         }
-        (View::Details(_), Some(Ok(panel))) => vec![details::panel(panel, inner, now_ms)],
+        (View::Details(_), Some(Ok(panel))) => vec![details::panel(
+            panel,
+            &state.chart,
+            &state.chart_notes,
+            inner,
+            now_ms,
+        )],
         (View::Logs(subject, _, below), panel) => {
             let title = panel
                 .iter()
@@ -236,10 +248,10 @@ fn bottom(state: &State, width: usize) -> Column {
         (None, None) => {
             let keys = match state.page.view {
                 View::Nodes => {
-                    "Enter details  l logs  s shell  / filter  Tab services  ? help  q quit"
+                    "Enter details  l logs  s shell  / filter  Tab sites, services  ? help  q quit"
                 }
                 View::Services => {
-                    "Enter details and actions  l logs  / filter  Tab nodes  ? help  q quit"
+                    "Enter details  l logs  c/m/n sort  / filter  Tab nodes  ? help  q quit"
                 }
                 View::Logs(..) => "↑ ↓ scroll  / search  Esc back  q quit",
                 View::Details(_) | View::Help => "↑ ↓ move  Enter choose  Esc back  q quit",

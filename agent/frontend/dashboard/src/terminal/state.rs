@@ -2,11 +2,17 @@
 
 use std::collections::VecDeque;
 
-use crate::{Action, Headline, LogLine, Objects, Panel, Plan, Reply, Request, Subject, printable};
+use crate::{
+    Action, Chart, Headline, LogLine, Objects, Panel, Period, Plan, Reply, Request, Subject,
+    Trends, printable,
+};
 
+use super::applications::Order;
 use super::key::Key;
 use super::line::{Column, Target};
 
+/// The time that plots show.
+pub(super) const PERIOD: Period = Period::Last(3600);
 const MAX_LOG_LINES: usize = 2000;
 /// Lines that Page Up and Page Down move.
 const PAGE: isize = 15;
@@ -24,6 +30,11 @@ pub(super) struct State {
     earlier: Vec<Page>,
     /// Of tasks and services.
     pub(super) filter: String,
+    pub(super) order: Order,
+    pub(super) trends: Trends,
+    /// The plots of the page's subject, and what they lack.
+    pub(super) chart: Chart,
+    pub(super) chart_notes: Vec<String>,
     /// The details of the page's subject, or why there are none.
     pub(super) panel: Option<Result<Box<Panel>, String>>,
     pub(super) logs: VecDeque<LogLine>,
@@ -157,7 +168,21 @@ impl State {
                 self.undo = plan.undo.map(|undo| (plan.subject, undo));
             }
             Reply::Failed { reason } => self.notify_failure(reason),
-            Reply::Panel(_) | Reply::NoPanel { .. } | Reply::List { .. } | Reply::Screen(_) => {}
+            Reply::Trends(trends) => self.trends = trends,
+            Reply::Plots {
+                subject,
+                chart,
+                notes,
+            } if self.subject() == Some(&subject) => {
+                self.chart = chart;
+                self.chart_notes = notes;
+            }
+            Reply::Plots { .. }
+            | Reply::Requests { .. }
+            | Reply::Panel(_)
+            | Reply::NoPanel { .. }
+            | Reply::List { .. }
+            | Reply::Screen(_) => {}
         }
     }
 
@@ -199,10 +224,16 @@ impl State {
                 return self.open(View::Details(subject));
             }
             (Key::Enter, Some(Target::Act(action))) => {
-                return Vec::from_iter(subject.and_then(|subject| self.ask(subject, action)));
+                let target = self
+                    .panel
+                    .iter()
+                    .flatten()
+                    .next()
+                    .map(|panel| panel.target.clone());
+                return Vec::from_iter(target.and_then(|target| self.ask(target, action)));
             }
             (Key::Enter, Some(Target::Logs)) | (Key::Char('l'), _) => match subject {
-                Some(Subject::Node(_)) | None => self.notify_failure(
+                Some(Subject::Node(_) | Subject::Volume(_)) | None => self.notify_failure(
                     "Select a task, a service or a stack to see its logs.".to_owned(),
                 ),
                 Some(_) if matches!(self.page.view, View::Logs(..)) => {}
@@ -227,6 +258,9 @@ impl State {
             (Key::Char('/'), _) if !matches!(self.page.view, View::Details(_) | View::Help) => {
                 self.prompt = Some(Prompt::Search)
             }
+            (Key::Char('c'), _) if self.page.view == View::Services => self.order = Order::Cpu,
+            (Key::Char('m'), _) if self.page.view == View::Services => self.order = Order::Memory,
+            (Key::Char('n'), _) if self.page.view == View::Services => self.order = Order::Name,
             (Key::Tab, _) => {
                 let view = if self.page.view == View::Services {
                     View::Nodes
@@ -285,8 +319,17 @@ impl State {
     fn enter(&mut self, page: Page) -> Vec<Effect> {
         (self.page, self.panel) = (page, None);
         self.logs.clear();
+        self.chart = Chart::default();
+        self.chart_notes.clear();
         let subject = self.subject().cloned();
+        let plotted = subject
+            .clone()
+            .filter(|subject| !matches!(subject, Subject::Volume(_)));
         vec![
+            Effect::Send(Request::Plots {
+                subject: plotted,
+                period: PERIOD,
+            }),
             Effect::Send(Request::Select { subject }),
             self.request_logs(),
         ]
@@ -297,10 +340,12 @@ impl State {
             View::Logs(subject, search, _) => Request::Logs {
                 subject: Some(subject),
                 search,
+                period: None,
             },
             _ => Request::Logs {
                 subject: None,
                 search: String::new(),
+                period: None,
             },
         })
     }

@@ -7,10 +7,11 @@ use http_body_util::Full;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
 const TEXT: &str = "text/plain; charset=utf-8";
+const STYLE: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, media type, content.
-const FILES: [(&str, &str, &str); 11] = [
+const FILES: [(&str, &str, &str); 16] = [
     (
         "/",
         "text/html; charset=utf-8",
@@ -21,11 +22,7 @@ const FILES: [(&str, &str, &str); 11] = [
         "image/svg+xml",
         include_str!("../../page/icon.svg"),
     ),
-    (
-        "/style.css",
-        "text/css; charset=utf-8",
-        include_str!("../../page/style.css"),
-    ),
+    ("/style.css", STYLE, include_str!("../../page/style.css")),
     ("/main.js", SCRIPT, include_str!("../../page/main.js")),
     ("/actions.js", SCRIPT, include_str!("../../page/actions.js")),
     ("/board.js", SCRIPT, include_str!("../../page/board.js")),
@@ -37,6 +34,23 @@ const FILES: [(&str, &str, &str); 11] = [
     ("/dom.js", SCRIPT, include_str!("../../page/dom.js")),
     ("/lists.js", SCRIPT, include_str!("../../page/lists.js")),
     ("/panel.js", SCRIPT, include_str!("../../page/panel.js")),
+    ("/plots.js", SCRIPT, include_str!("../../page/plots.js")),
+    (
+        "/recorded.js",
+        SCRIPT,
+        include_str!("../../page/recorded.js"),
+    ),
+    ("/sites.js", SCRIPT, include_str!("../../page/sites.js")),
+    (
+        "/uplot.js",
+        SCRIPT,
+        include_str!("../../page/uplot/uPlot.iife.min.js"),
+    ),
+    (
+        "/uplot.css",
+        STYLE,
+        include_str!("../../page/uplot/uPlot.min.css"),
+    ),
     ("/shell.js", SCRIPT, include_str!("../../page/shell.js")),
 ];
 
