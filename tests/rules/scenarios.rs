@@ -5,8 +5,8 @@ use tests::images::repository;
 
 /// The last words of commands that change nothing.
 const READING: &str = "attach backups completion config df diff doctor du events export extract \
-    files history images info inspect logs ls plan port ps save search services show snapshots \
-    stats status top verify version volumes wait why";
+    files history images info inspect logs ls plan port ps requests save search services show \
+    snapshots stats status top verify version volumes wait why";
 
 /// Commands that are not steps, with the reason. A noun stands for all of its verbs.
 const LEFT_OUT: &[(&str, &str)] = &[

@@ -23,20 +23,20 @@ withPage(async (page, step) => {
   const server = start(["minictl", "ui", "--web"], { env: { ...process.env, BROWSER } });
   const link = await new Promise((found) => server.stdout.once("data", (line) => found(String(line).trim())));
 
-  await step("containers appear by project, with their merged logs and their usage", async () => {
+  await step("containers appear by project, with their merged logs", async () => {
     await page.goto(link);
     await shows(page, "#empty", "Nothing runs yet");
     minictl("compose -f", project, "up", "-d");
     await shows(page, "#headline", "2 of 2 containers running");
     await click(page, "link", "shop");
     for (const number of [1, 2]) await shows(page, "#lines div", `shop-web-${number} started`);
-    await shows(page, "#plots", "Memory");
+    await shows(page, "#plot-notes", "while minid runs");
     await checkAccessibility(page);
   });
 
   await step("events, volumes, certificates and the configuration of a container are listed", async () => {
     minictl("volume create uploads");
-    await lists(page, "volumes", "uploads");
+    await shows(page, "#volumes", "uploads");
     minictl("volume rm uploads");
     await lists(page, "events", /container\s*start\s*shop-web-1/);
     await page.click("[data-of=certificates] summary");

@@ -72,6 +72,13 @@ fn the_page_shows_a_host_without_a_cluster() {
 }
 
 #[test]
+fn the_page_explains_a_site_and_starts_rollbacks_and_backups() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    run_script(&host, "sites.js", "", &image);
+}
+
+#[test]
 fn the_page_is_served_over_tls() {
     let files = repository()
         .join("tests/e2e/networks")

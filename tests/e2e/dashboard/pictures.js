@@ -1,4 +1,4 @@
-// Takes the pictures in docs/pictures, in the middle of the demo's update. `make pictures` runs it in the demo's shell.
+// Takes the pictures in docs/pictures, after a deployment with too low a CPU limit. `make pictures` runs it in the demo's shell.
 
 process.env.LAB = "pictures";
 const { execute, eventually, minictl, on, shows, start, withPage, writeFile } = require("./kit.js");
@@ -6,13 +6,27 @@ const { execSync } = require("node:child_process");
 
 const [blog, pictures] = ["../../demo/blog.yaml", "../../../docs/pictures"].map((path) => require("node:path").join(__dirname, path));
 const REGIONS = { node1: "asburn", node2: "singapore", node3: "falkenstein" };
-// Only requests through the HTTP proxy are counted. The pause gives nodes time to report them.
-const override = writeFile("pictures.yaml", `
+const repository = require("node:fs").mkdtempSync(`${process.env.MINI_DEMO_HOST}/backups`);
+const override = (cpus) => writeFile("pictures.yaml", `
 services:
   blog-server:
-    ports: !override [{published: 3001, target: 8080, mode: http}]
-    deploy: {update_config: {delay: 10s}}
+    ports: !override []
+    x-https: {host: blog.example.org, port: 8080, tls: internal}
+    deploy: {resources: {limits: {cpus: "${cpus}"}}}
+  api:
+    image: 127.0.0.1:5000/redis
+    command: /probe serve 80 graceful
+    volumes: ["${process.env.MINI_BIN_DIR}/probe:/probe:ro"]
+    x-https: {host: api.example.org, port: 80, tls: internal}
+volumes:
+  posts:
+    x-backup: {repo: ${repository}, schedule: "0 3 * * *", secret: keys}
+secrets:
+  keys: {file: ${writeFile("keys", "RESTIC_PASSWORD=a long password")}}
 `);
+/** Keeps sending requests, in bursts of a random size up to `most`. */
+const visit = (url, most) =>
+  start(["bash", "-c", `while sleep 1; do curl -skZ --connect-to ::127.0.0.1: "https://${url}#[0-$((RANDOM % ${most}))]"; done &>/dev/null`]);
 const tmux = (...words) => execute(["tmux", "-u", "-S", `${process.env.MINI_DEMO_HOST}/tmux`, ...words]);
 
 /** In the page: shows the output of `tmux capture-pane -e`. */
@@ -37,27 +51,30 @@ function showTerminal(text) {
 
 execSync("minictl lab up --name pictures --managers 3 --workers 0 && lab-images --name pictures", { stdio: "inherit" });
 for (const [node, region] of Object.entries(REGIONS)) minictl(`node update --label-add region=${region} ${node}`);
-minictl("stack up -q -c", blog, "-c", override, "blog");
+minictl("stack up -q -c", blog, "-c", override(1), "blog");
+minictl("volume backup blog_posts");
 
 withPage(
   async (page) => {
     const server = start(["minictl", "ui", "--web"]);
     await page.goto(await new Promise((found) => server.stdout.once("data", (line) => found(String(line).trim()))));
-    tmux("new-session", "-d", "-x", "93", "-y", "17", on("node1", ["minictl", "ui"]).join(" "));
-    start(["load", "-c", "3", "--pause", "20", "-d", "600", "http://127.0.0.1:3001/"]);
-    await page.locator("#services").getByRole("link", { name: "blog_blog-server" }).click();
-    // For the plots.
-    await page.waitForTimeout(45_000);
+    tmux("new-session", "-d", "-x", "93", "-y", "24", on("node1", ["minictl", "ui"]).join(" "));
+    await page.selectOption("#range", "900");
+    visit("blog.example.org/", 80);
+    visit("api.example.org/varied", 30);
+    await page.waitForTimeout(180_000);
 
     process.env.TAG = "v2";
-    minictl("stack up -d -c", blog, "-c", override, "blog");
-    await shows(page, "#updates", /updating 1\/3 · [1-9]/);
-    const terminal = await eventually("a new task starts", () => [tmux("capture-pane", "-pe")].find((text) => text.includes("starting")));
+    minictl("stack up -q -c", blog, "-c", override(0.03), "blog");
+    await page.waitForTimeout(60_000);
+    await shows(page, "#problems", "with deployment 2");
+    tmux("send-keys", "Tab");
+    const terminal = await eventually("the sites are listed", () => [tmux("capture-pane", "-pe")].find((text) => text.includes("Sites")));
     await page.screenshot({ path: `${pictures}/page.png` });
     tmux("kill-server");
     const other = await page.context().newPage();
     await other.evaluate(showTerminal, terminal);
     await other.locator("pre").screenshot({ path: `${pictures}/terminal.png` });
   },
-  { width: 1640, height: 760 },
+  { width: 1400, height: 1000 },
 );

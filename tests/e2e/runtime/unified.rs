@@ -388,3 +388,8 @@ fn events_print_resource_usage() {
     );
     bundle.verb_with("delete", &["--force"], &[]).ok();
 }
+
+#[test]
+fn the_history_has_the_memory_and_the_processor_time_that_a_program_uses() {
+    crate::services::history::check_known_usage(&unified_host!());
+}

@@ -14,6 +14,7 @@ mod events;
 mod examples;
 mod files;
 mod growing;
+pub(crate) mod history;
 mod jobs;
 mod keys;
 mod kit;

@@ -4,6 +4,8 @@
 //! ```text
 //! probe syscall NAME...   one line each: `NAME ok` or `NAME ERRNO`
 //! probe memory MEBIBYTES  touches so much memory, then prints `touched`
+//! probe consume MEBIBYTES SECONDS   uses so much memory and processor time, and keeps the memory
+//! probe leak              takes two more mebibytes each second
 //! probe forks COUNT       starts so many processes at once, prints how many it got
 //! probe fds               one line for each open descriptor from 3 on
 //! probe tiocsti           pushes a character into the terminal's input
@@ -38,6 +40,11 @@ fn main() {
             .iter()
             .for_each(|name| println!("{name} {}", syscall(name))),
         ["memory", mebibytes] => memory(mebibytes.parse().expect("a number of mebibytes")),
+        ["consume", mebibytes, seconds] => consume(
+            mebibytes.parse().expect("a number of mebibytes"),
+            seconds.parse().expect("a number of seconds"),
+        ),
+        ["leak"] => leak(),
         ["forks", count] => println!("{}", forks(count.parse().expect("a number of processes"))),
         ["fds"] => fds(),
         ["tiocsti"] => println!("{}", outcome(push_character())),
@@ -162,6 +169,21 @@ fn memory(mebibytes: usize) {
         blocks.push(vec![1_u8; 1 << 20]);
     }
     println!("touched {}", blocks.len());
+}
+
+fn consume(mebibytes: usize, seconds: i64) {
+    std::hint::black_box(vec![1_u8; mebibytes << 20].leak());
+    let clock = nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID;
+    while clock.now().expect("the processor time").tv_sec() < seconds {}
+    println!("consumed");
+    hold();
+}
+
+fn leak() {
+    loop {
+        std::hint::black_box(vec![1_u8; 2 << 20].leak());
+        std::thread::sleep(std::time::Duration::from_secs(1));
+    }
 }
 
 fn forks(count: usize) -> usize {

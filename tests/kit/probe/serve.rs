@@ -10,6 +10,7 @@ use nix::sys::signal::{SigSet, Signal};
 
 static STOPS: AtomicBool = AtomicBool::new(false);
 static OPEN: AtomicUsize = AtomicUsize::new(0);
+static VARIED: AtomicUsize = AtomicUsize::new(0);
 
 /// How it ends when it is told to.
 #[derive(Clone, Copy, PartialEq)]
@@ -23,7 +24,7 @@ pub(crate) enum Manner {
 
 /// Answers each request with `WHO CALLER PATH`; `/fail` with 500, `/slow` after two seconds,
 /// `/echo` with what was asked, `/via/HOST` with the response of that host. If WHO is `broken`,
-/// every status is 500.
+/// every status is 500, and if it is `slow`, every answer is. `/varied` takes from 6 to 200 ms.
 pub(crate) fn serve(port: u16, manner: Manner, who: &str) -> ! {
     // Dual-stack, if available.
     let listener =
@@ -80,8 +81,12 @@ fn talk(mut stream: TcpStream, who: &str) {
         let question = String::from_utf8_lossy(&read).into_owned();
         read.clear();
         let path = question.split(' ').nth(1).unwrap_or("/");
-        if path == "/slow" {
+        if path == "/slow" || who == "slow" {
             sleep(Duration::from_secs(2));
+        } else if path == "/varied" {
+            // Most are quick, as on a real site.
+            let rank = 1 + VARIED.fetch_add(1, Ordering::Relaxed) * 37 % 1000;
+            sleep(Duration::from_millis(200).div_f64((rank as f64).sqrt()));
         }
         let status = match path {
             _ if path == "/fail" || who == "broken" => "500 Internal Server Error",

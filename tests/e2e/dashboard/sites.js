@@ -1,0 +1,91 @@
+// A site on a host without a daemon: from a spike to its requests, and the actions of projects and volumes.
+
+const { IMAGE, assert, checkAccessibility, click, eventually, execute, minictl, shows, start, withPage, writeFile } = require("./kit.js");
+const fs = require("node:fs");
+
+const repository = fs.mkdtempSync(`${require("node:os").tmpdir()}/backups`);
+const project = (version) => writeFile("compose.yaml", `
+name: shop
+services:
+  web:
+    image: ${IMAGE}
+    command: [sh, -c, "while echo tick of ${version}; do sleep 1; done & exec /probe serve 80 abrupt ${version}"]
+    volumes: ["${process.env.PROBE}:/probe:ro"]
+    ports: [{published: 8080, target: 80, mode: http}]
+    deploy: {update_config: {monitor: 100ms}}
+  db:
+    image: ${IMAGE}
+    init: true
+    command: [sh, -c, "echo row >>/data/rows; sleep 600"]
+    volumes: [data:/data]
+volumes:
+  data:
+    x-backup: {repo: ${repository}, schedule: "0 3 1 1 *", secret: keys, drill: {check: grep row /data/rows}}
+secrets:
+  keys: {file: ${writeFile("keys", "RESTIC_PASSWORD=a long password")}}
+`);
+const visit = (path) => execute(["curl", "-sS", `http://127.0.0.1:8080${path}`]);
+
+withPage(async (page, step) => {
+  const confirm = async (command) => {
+    await shows(page, "#command", command);
+    await click(page, "button", "Run");
+    await shows(page, "#toast", `Done: ${command}`);
+  };
+  for (const version of ["v1", "v2"]) minictl("compose -f", project(version), "up", "-d", "--wait");
+  const server = start(["minictl", "ui", "--web"]);
+  await page.goto(await new Promise((found) => server.stdout.once("data", (line) => found(String(line).trim()))));
+
+  await step("a site has its link, its numbers and three plots", async () => {
+    visit("/{fail,a,b,c}#[1-5]");
+    await shows(page, "#sites", /25% errors · p50 .* p99 /);
+    assert.equal(await page.locator("#sites canvas").count(), 3);
+    assert.equal(await page.getAttribute("#sites [target]", "href"), "http://127.0.0.1:8080");
+    await shows(page, "#services", /CPU [\d.]+% · [\d.]+ .iB/);
+    await checkAccessibility(page);
+  });
+
+  await step("the pointer shows deployments and values, and a click on the spike shows its requests and logs", async () => {
+    await page.selectOption("#range", "900");
+    const errors = page.locator("#sites figure", { hasText: "Errors" });
+    const pointAt = (text) => eventually(`the pointer finds ${text}`, async () => {
+      const { x, y, width } = await errors.locator(".u-over").boundingBox();
+      for (let offset = width - 2; offset > 0; offset -= 5) {
+        await page.mouse.move(x + offset, y + 20);
+        if (text.test(await errors.textContent())) return true;
+      }
+    });
+    await shows(page, "#notices", "25% of the requests");
+    await pointAt(/deployment 2/);
+    await pointAt(/failed [1-9]\d*%/);
+    await page.mouse.down();
+    await page.mouse.up();
+    await shows(page, "#paths tr:first-child", /\/fail\s*5\s*100%/);
+    await shows(page, "#newest", /500.*GET \/fail\s*shop-web-1\s*deployment 2/);
+    await shows(page, "#moment", "Requests and logs from");
+    await shows(page, "#lines", "tick of v2");
+    await shows(page, "#plots", "Memory");
+    await checkAccessibility(page);
+  });
+
+  await step("the site is rolled back, on a phone", async () => {
+    await page.setViewportSize({ width: 360, height: 700 });
+    await click(page, "button", "Roll back");
+    await confirm("minictl compose -p shop rollback");
+    assert.match(visit("/"), /^v1 /);
+    assert(await page.evaluate(() => panel.scrollWidth <= innerWidth), "the panel fits");
+    await click(page, "link", "Close");
+    await click(page, "button", "Dismiss");
+    assert(await page.evaluate(() => board.scrollWidth <= innerWidth), "the first screen fits");
+  });
+
+  await step("a volume is backed up and drilled", async () => {
+    await click(page, "link", "shop_data");
+    await click(page, "button", "Back up");
+    await confirm("minictl volume backup shop_data");
+    await click(page, "button", "Drill");
+    await confirm("minictl volume drill shop_data");
+    await shows(page, "#facts", /read back .* drilled /);
+    minictl("compose -p shop down -v");
+  });
+});
