@@ -13,6 +13,7 @@ mod hostile_key;
 mod ingress;
 mod measure;
 mod network;
+mod recording;
 mod report;
 mod row;
 mod volumes;
@@ -35,6 +36,7 @@ fn main() -> ExitCode {
         &backups::ROWS.map(|row| row.0),
         &distance::ROWS.map(|row| row.0),
         &applications::ROWS.map(|row| row.0),
+        &recording::ROWS.map(|row| row.0),
         &[
             "adopt",
             "hostile-key",
@@ -66,6 +68,7 @@ fn main() -> ExitCode {
         &backups::ROWS,
         &distance::ROWS,
         &applications::ROWS,
+        &recording::ROWS,
     ];
     for (name, measure) in others.concat() {
         report.add(name, || row::table(name, measure()));
