@@ -4,6 +4,7 @@ global:
 rule_files: [rules.yml]
 scrape_configs:
   - job_name: mini
-    static_configs:
-      # List the metrics-address of every node.
-      - targets: ["127.0.0.1:9323"]
+    # The minid of this host lists all nodes, if it is a manager.
+    http_sd_configs:
+      - url: http://127.0.0.1:9323/targets
+        refresh_interval: 30s
