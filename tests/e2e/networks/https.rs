@@ -75,6 +75,13 @@ fn an_update_counts_its_requests_and_is_rolled_back_if_more_of_them_fail() {
     };
     up("one", "monitor: 100ms").ok();
     let mut load = lab.cluster.load("--timeout 60", &["node1"]);
+    load.phase("a version without a health check that is slow to listen");
+    let slow = r#"ports: [{published: 3001, target: 80, mode: http}], entrypoint: [sh, -c, 'sleep 15; exec "$$@"', sh],
+        deploy: {update_config: {order: stop-first, monitor: 100ms}}"#;
+    lab.up("shop", "one", slow).ok();
+    load.none_failed();
+
+    let mut load = lab.cluster.load("--timeout 60", &["node1"]);
     load.phase("the only task stops first");
     up("two", "monitor: 100ms, order: stop-first")
         .ok()

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::sync::atomic::{
     AtomicBool, AtomicU8, AtomicU32, AtomicU64,
     Ordering::{Relaxed, SeqCst},
@@ -27,8 +28,8 @@ const LONGEST_IDLE_MS: u64 = 4_000;
 const FRESH_MS: u64 = 1_000;
 /// How long a task is tried last after a failed connect.
 const SUSPECT_MS: u64 = 1_000;
-/// A task that refuses connections for longer than this is not just starting.
-const REFUSING_MS: u64 = 5_000;
+/// The least and the most time for which a task that refuses connections counts as starting.
+const STARTING_MS: RangeInclusive<u64> = 5_000..=60_000;
 /// How long after a task has begun to drain requests wait rather than keep it from stopping.
 const LEAVING_MS: u64 = 3_000;
 /// The maximum of idle connections per task and thread.
@@ -195,10 +196,11 @@ impl Backend {
         self.is_ready() && self.refusing_since.load(Relaxed) != u64::MAX
     }
 
-    /// Whether it has done so for too long.
-    pub(crate) fn keeps_refusing(&self) -> bool {
-        self.is_ready()
-            && clock::now().saturating_sub(self.refusing_since.load(Relaxed)) > REFUSING_MS
+    /// Whether it has done so for longer than a start may take. That is `wait_ms`, for which
+    /// requests wait for it without failing.
+    pub(crate) fn keeps_refusing(&self, wait_ms: u64) -> bool {
+        let refusing_ms = clock::now().saturating_sub(self.refusing_since.load(Relaxed));
+        self.is_ready() && refusing_ms > wait_ms.clamp(*STARTING_MS.start(), *STARTING_MS.end())
     }
 
     pub(crate) fn connected(&self) {

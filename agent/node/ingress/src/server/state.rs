@@ -328,13 +328,16 @@ impl State {
 
     /// Returns one problem for each service and port on which a task doesn't listen.
     fn refusing(&self) -> impl Iterator<Item = Problem> {
-        let backends = self
-            .backends
-            .iter()
-            .filter(|(_, backend)| backend.keeps_refusing());
-        let ports: BTreeSet<_> = backends
-            .map(|((service, ..), backend)| (service, backend.address.port()))
-            .collect();
+        let mut ports = BTreeSet::new();
+        let listeners = self.config.listeners.iter();
+        for route in listeners.flat_map(|listener| &listener.routes) {
+            let refusing = route
+                .backends
+                .iter()
+                .filter_map(|backend| self.backends.get(&key(route, backend)))
+                .filter(|backend| backend.keeps_refusing(route.options.wait_ms()));
+            ports.extend(refusing.map(|backend| (&route.service, backend.address.port())));
+        }
         ports.into_iter().map(|(service, port)| Problem {
             port: None,
             service: Some(service.clone()),
