@@ -1,4 +1,4 @@
-// Takes the pictures in docs/pictures, after a deployment with too low a CPU limit. `make pictures` runs it in the demo's shell.
+// Takes the pictures in docs/pictures, after the deployment of a slow version. `make pictures` runs it in the demo's shell.
 
 process.env.LAB = "pictures";
 const { execute, eventually, minictl, on, shows, start, withPage, writeFile } = require("./kit.js");
@@ -7,15 +7,14 @@ const { execSync } = require("node:child_process");
 const [blog, pictures] = ["../../demo/blog.yaml", "../../../docs/pictures"].map((path) => require("node:path").join(__dirname, path));
 const REGIONS = { node1: "asburn", node2: "singapore", node3: "falkenstein" };
 const repository = require("node:fs").mkdtempSync(`${process.env.MINI_DEMO_HOST}/backups`);
-const override = (cpus) => writeFile("pictures.yaml", `
+const override = (version) => writeFile("pictures.yaml", `
 services:
   blog-server:
     ports: !override []
     x-https: {host: blog.example.org, port: 8080, tls: internal}
-    deploy: {resources: {limits: {cpus: "${cpus}"}}}
   api:
     image: 127.0.0.1:5000/redis
-    command: /probe serve 80 graceful
+    command: /probe serve 80 graceful ${version}
     volumes: ["${process.env.MINI_BIN_DIR}/probe:/probe:ro"]
     x-https: {host: api.example.org, port: 80, tls: internal}
 volumes:
@@ -51,7 +50,7 @@ function showTerminal(text) {
 
 execSync("minictl lab up --name pictures --managers 3 --workers 0 && lab-images --name pictures", { stdio: "inherit" });
 for (const [node, region] of Object.entries(REGIONS)) minictl(`node update --label-add region=${region} ${node}`);
-minictl("stack up -q -c", blog, "-c", override(1), "blog");
+minictl("stack up -q -c", blog, "-c", override("fast"), "blog");
 minictl("volume backup blog_posts");
 
 withPage(
@@ -61,11 +60,10 @@ withPage(
     tmux("new-session", "-d", "-x", "93", "-y", "24", on("node1", ["minictl", "ui"]).join(" "));
     await page.selectOption("#range", "900");
     visit("blog.example.org/", 80);
-    visit("api.example.org/varied", 30);
+    visit("api.example.org/", 30);
     await page.waitForTimeout(180_000);
 
-    process.env.TAG = "v2";
-    minictl("stack up -q -c", blog, "-c", override(0.03), "blog");
+    minictl("stack up -q -c", blog, "-c", override("slow"), "blog");
     await page.waitForTimeout(60_000);
     await shows(page, "#problems", "with deployment 2");
     tmux("send-keys", "Tab");
