@@ -87,7 +87,7 @@ fn record(config: &Config) -> Result<(), Error> {
         recorder.measure(&mut frame, elapsed)?;
         status.error = recorder.store(&mut frame).err().map(|error| chain(&error));
         status.add(std::mem::take(&mut frame));
-        // Only the metrics need it, and they are left out while it is old.
+        // Recording goes on without it. Readers ignore a status that is older than a minute.
         let _ = status.write(config);
     }
 }

@@ -1,5 +1,5 @@
-//! The findings from the nodes' history. They are kept current only while somebody reads them, so
-//! an idle cluster sends no history around.
+//! Caches the findings from the nodes' history. The leader refreshes them only while they have
+//! readers, so an idle cluster transfers no history.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
