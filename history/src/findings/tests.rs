@@ -179,6 +179,25 @@ fn an_oom_kill_is_reported_with_the_growth_before_it() {
 }
 
 #[test]
+fn samples_between_an_oom_kill_and_its_report_do_not_hide_the_growth() {
+    for (last_seen, has_growth) in [(70, true), (90, true), (200, false)] {
+        let found = findings(6, |frame, age| {
+            if age >= last_seen {
+                usage(frame).peak_memory_kib = (400 - age as u64) << 10;
+            } else if age <= 50 {
+                usage(frame).peak_memory_kib = 1024;
+                usage(frame).oom_kills = u64::from(age == 50);
+            }
+        });
+        assert_eq!(
+            found[0].contains("grew from 40MiB"),
+            has_growth,
+            "{found:?}"
+        );
+    }
+}
+
+#[test]
 fn only_a_disk_that_fills_steadily_within_two_days_is_a_problem() {
     let with_free_mib = |free: fn(i64) -> i64| {
         findings(120, |frame, age| {

@@ -68,9 +68,15 @@ pub(super) fn oom_kills(service: &str, reply: &Reply, now: Timestamp) -> Option<
 
 /// Describes the memory between the kill in the last frame and the kill or restart before it.
 fn memory_before_kill(service: &str, frames: &[Frame]) -> Option<String> {
+    /// A kill is reported when the container has been cleaned up. Until then, samples find nothing.
+    const MAX_REPORT_DELAY: SignedDuration = SignedDuration::from_secs(30);
+    let reported = frames.last()?.start;
     let mut run = Vec::new();
     for (age, frame) in frames.iter().rev().enumerate() {
         let Some(usage) = frame.services.get(service) else {
+            if reported.duration_since(frame.start) <= MAX_REPORT_DELAY {
+                continue;
+            }
             break;
         };
         if usage.measured_ms > 0 {

@@ -30,8 +30,8 @@ services:
   cache:
     <<: *common
     init: true
-    # It leaks only once, so that it doesn't fail the next deployment.
-    command: sh -c 'mkdir /marks/leaked && exec /probe leak; sleep 999'
+    # It leaks once for each mark, so that it doesn't fail the next deployment.
+    command: sh -c 'until rm /marks/leak 2>/dev/null; do sleep 1; done; exec /probe leak'
     volumes: ['$PROBE:/probe:ro', '$PWD/marks:/marks']
     restart: always
     deploy:
@@ -106,6 +106,10 @@ fn explain_three_incidents(operator: &Shell<'_>, other: &Shell<'_>, task: &str) 
         shell.run("visit -u ada:hunter2 'shop.test/orders/[1-15];id=hunter2?token=hunter2' 'shop.test/fail#[1-5]' private.test").ok();
     }
 
+    // The leak takes half a minute. It begins when the memory without it is known.
+    operator.shows("minictl stats --since 1h --format {{.Name}}", "cache");
+    operator.run("touch marks/leak").ok();
+
     // One path fails.
     let counts = "minictl site ls --since 10m --format '{{.URL}} {{.Requests}} {{.Errors}}'";
     operator.shows(
@@ -146,7 +150,7 @@ fn explain_three_incidents(operator: &Shell<'_>, other: &Shell<'_>, task: &str) 
     });
     follower.kill9();
 
-    // A leak ends in an OOM kill.
+    // The leak ends in an OOM kill.
     let usage = "minictl stats --since 12h cache --format '{{.OOMKills}} {{.Restarts}}' | awk '{a += $1; b += $2} END {print a, b}'";
     operator.shows(usage, "1 1");
     operator
