@@ -24,7 +24,7 @@ pub fn answer(engine: &Engine, node: &str, query: &Query) -> Result<Answer, Erro
     let mut answer = frames.read(query, now)?;
     let start = query.windows.first().map(|window| window.time().start);
     answer.begins_late = start.is_some_and(|start| answer.began.is_none_or(|began| began > start));
-    answer.failure = Status::read(config).and_then(|status| status.error);
+    answer.failure = Status::read(config)?.and_then(|status| status.error);
     if let Some(wanted) = &query.requests {
         let requests = RequestStore::new(frames.directory(), config.ingress_socket());
         answer.requests = requests.search(wanted, &query.selection, node, now)?;

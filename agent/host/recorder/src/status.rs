@@ -9,7 +9,8 @@ use engine::Config;
 use history::Frame;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
-use sys::files::{self, Durable};
+use sys::error::at;
+use sys::files::{self, Durable, if_there};
 
 /// An older status was left by a recorder that no longer runs.
 const MAX_AGE: SignedDuration = SignedDuration::from_mins(1);
@@ -31,10 +32,15 @@ pub struct Status {
 }
 
 impl Status {
-    /// Returns the status; `None` if no recorder runs.
-    pub fn read(config: &Config) -> Option<Status> {
-        let status: Status = history::decode(&fs::read(path(config)).ok()?).ok()?;
-        (status.newest.start > Timestamp::now() - MAX_AGE).then_some(status)
+    /// Returns the status; `None` if no recorder runs, or one of another version.
+    ///
+    /// # Errors
+    /// The file exists, but can't be read.
+    pub fn read(config: &Config) -> io::Result<Option<Status>> {
+        let path = path(config);
+        let bytes = if_there(fs::read(&path)).map_err(at(&path))?;
+        let status: Option<Status> = bytes.and_then(|bytes| history::decode(&bytes).ok());
+        Ok(status.filter(|status| status.newest.start > Timestamp::now() - MAX_AGE))
     }
 
     pub(crate) fn add(&mut self, frame: Frame) {

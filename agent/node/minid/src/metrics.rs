@@ -223,7 +223,11 @@ async fn text(daemon: &Daemon) -> String {
         metrics.extend(about_work(&member.worker().stats().await));
         served = member.worker().served().await;
     }
-    let status = recorder::Status::read(&crate::work::config(daemon.options()));
+    let status =
+        recorder::Status::read(&crate::work::config(daemon.options())).unwrap_or_else(|error| {
+            tracing::warn!(%error, "the metrics of services and sites are left out");
+            None
+        });
     let recorded = status
         .filter(|status| status.newest.host.measured_ms > 0)
         .map(|status| history::prometheus::text(&status.newest, &status.total));
@@ -244,6 +248,7 @@ fn targets(daemon: &Daemon, own: SocketAddr) -> Result<String, tonic::Status> {
         let address = if node.id == manager.node_id() {
             own
         } else {
+            // A node has no address until it has connected for the first time.
             SocketAddr::new(node.status.address.parse().ok()?, own.port())
         };
         Some(target(address, &node.description.hostname))
