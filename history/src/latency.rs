@@ -3,7 +3,6 @@
 //! The bounds are the preferred numbers R20 of ISO 3, twenty for each power of ten. They are round
 //! enough for Prometheus, and so close that a percentile is off by at most 7 %.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -25,8 +24,17 @@ pub(crate) const BOUNDS_US: [u64; Histogram::BUCKETS] = {
 };
 
 /// The number of requests in each bucket that has any.
+///
+/// It is a list sorted by bucket, because a plot decodes thousands of histograms, and building a
+/// map for each would take most of its time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Histogram(BTreeMap<u8, u64>);
+pub struct Histogram(Vec<BucketCount>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct BucketCount {
+    bucket: u8,
+    count: u64,
+}
 
 impl Histogram {
     /// The number of buckets.
@@ -41,15 +49,19 @@ impl Histogram {
 
     /// Adds requests to a bucket.
     pub fn add(&mut self, bucket: u8, count: u64) {
-        if count > 0 {
-            let known = self.0.entry(bucket).or_default();
-            *known = known.saturating_add(count);
+        match self.position(bucket) {
+            Ok(index) => self.0[index].count = self.0[index].count.saturating_add(count),
+            Err(index) if count > 0 => self.0.insert(index, BucketCount { bucket, count }),
+            Err(_) => {}
         }
     }
 
     /// Returns the number of requests.
     pub fn count(&self) -> u64 {
-        self.0.values().copied().fold(0, u64::saturating_add)
+        self.0
+            .iter()
+            .map(|entry| entry.count)
+            .fold(0, u64::saturating_add)
     }
 
     /// Returns the latency that a share of the requests, such as 0.99, doesn't exceed; `None` if
@@ -57,7 +69,7 @@ impl Histogram {
     pub fn quantile(&self, share: f64) -> Option<Duration> {
         let rank = (self.count() as f64 * share).ceil() as u64;
         let mut seen = 0_u64;
-        for (&bucket, &count) in &self.0 {
+        for &BucketCount { bucket, count } in &self.0 {
             seen = seen.saturating_add(count);
             if seen >= rank {
                 return Some(middle(bucket));
@@ -68,12 +80,13 @@ impl Histogram {
 
     /// Returns the number of requests in the buckets above that of a latency.
     pub(crate) fn count_above(&self, latency: Duration) -> u64 {
-        let above = self.0.range(Histogram::bucket_of(latency) + 1..);
-        above.map(|(_, count)| *count).fold(0, u64::saturating_add)
+        let bucket = Histogram::bucket_of(latency);
+        let above = self.0.iter().filter(|entry| entry.bucket > bucket);
+        above.map(|entry| entry.count).fold(0, u64::saturating_add)
     }
 
     pub(crate) fn include(&mut self, other: &Histogram) {
-        for (&bucket, &count) in &other.0 {
+        for &BucketCount { bucket, count } in &other.0 {
             self.add(bucket, count);
         }
     }
@@ -81,11 +94,18 @@ impl Histogram {
     /// Returns the requests that were added since an earlier state of the same histogram.
     pub(crate) fn since(&self, earlier: &Histogram) -> Histogram {
         let mut added = Histogram::default();
-        for (&bucket, &count) in &self.0 {
-            let before = earlier.0.get(&bucket).copied().unwrap_or(0);
+        for &BucketCount { bucket, count } in &self.0 {
+            let before = earlier
+                .position(bucket)
+                .map_or(0, |index| earlier.0[index].count);
             added.add(bucket, count.saturating_sub(before));
         }
         added
+    }
+
+    /// Returns the index of a bucket, or else the index at which it belongs.
+    fn position(&self, bucket: u8) -> Result<usize, usize> {
+        self.0.binary_search_by_key(&bucket, |entry| entry.bucket)
     }
 }
 
@@ -112,6 +132,24 @@ mod tests {
             assert!((0.93..1.07).contains(&ratio), "{exact:?}: {ratio}");
             exact = exact.mul_f64(1.003);
         }
+    }
+
+    #[test]
+    fn sums_and_differences_do_not_depend_on_the_order_of_buckets() {
+        let of = |counts: &[(u8, u64)]| {
+            let mut histogram = Histogram::default();
+            for &(bucket, count) in counts {
+                histogram.add(bucket, count);
+            }
+            histogram
+        };
+        let earlier = of(&[(40, 1), (20, 2)]);
+        let added = of(&[(30, 4), (40, 8), (10, 0)]);
+        let mut sum = earlier.clone();
+        sum.include(&added);
+        assert_eq!(sum, of(&[(20, 2), (30, 4), (40, 9)]));
+        assert_eq!(sum.since(&earlier), added);
+        assert_eq!(sum.count_above(Duration::from_millis(1)), 13);
     }
 
     #[test]
