@@ -82,7 +82,7 @@ fn cost() -> Vec<Row> {
         ours,
         peer: Some(("Prometheus and cAdvisor", theirs)),
         unit,
-        bar: Bar::limit(AtMost(0.2)).goal(AtMost(0.1)),
+        bar: Bar::limit(AtMost(0.12)).goal(AtMost(0.1)),
     };
     vec![
         row(
@@ -251,7 +251,7 @@ fn requests() -> Vec<Row> {
             ours: 100.0 * recording / (recording + serving),
             peer: None,
             unit: "%",
-            bar: Bar::limit(Below(5.0)).goal(Below(3.0)),
+            bar: Bar::limit(Below(3.0)),
         },
     ]
 }
