@@ -4,7 +4,6 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::Value;
 use testkit::wait;
@@ -21,10 +20,6 @@ const SLOW_TIMERS: [&str; 4] = ["--heartbeat", "150ms", "--election", "750ms"];
 /// The gossip interval in tests. With the default, gossip would suspect nodes that only wait for a
 /// processor.
 const SLOW_GOSSIP: &str = "1s";
-
-/// How long the removal of a lab may take. The images of its nodes can have 100,000 files, and a
-/// file system that is mounted with `discard` may wait for the disk after each of them.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A running lab. Dropping it removes the lab, and fails if anything is left behind.
 #[derive(Debug)]
@@ -343,8 +338,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.registries.clear();
-        let removal = self.host.spawn(["lab", "down", "--name", &self.name]);
-        let down = removal.wait_for(wait::scaled(REMOVAL_TIMEOUT));
+        let down = self.lab("down", [""; 0]);
         if std::thread::panicking() {
             return;
         }
