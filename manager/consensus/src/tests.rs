@@ -331,6 +331,32 @@ async fn a_group_elects_replicates_hands_over_and_catches_up_by_snapshot() {
     }
 }
 
+#[tokio::test]
+async fn learners_that_join_at_the_same_moment_are_all_added() {
+    let wire = Wire::default();
+    let mut nodes = Vec::new();
+    for id in 1..=3 {
+        let host = Host {
+            log: MemDisk::new(),
+            snapshots: MemDisk::new(),
+        };
+        nodes.push(start(&wire, id, &host, 20).await.0);
+    }
+    let first = &nodes[0];
+    first.bootstrap(member(1)).await.expect("founded");
+    until("it leads", || first.status().leadership.is_self).await;
+
+    let added = tokio::join!(
+        first.add_learner(2, member(2)),
+        first.add_learner(3, member(3))
+    );
+    assert_eq!(added, (Ok(()), Ok(())));
+    until("both are members", || first.status().members.len() == 3).await;
+    for node in &nodes {
+        node.shutdown().await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_majority_is_forced_from_one_member_and_keeps_everything() {
     let wire = Wire::default();

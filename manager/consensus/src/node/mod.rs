@@ -275,8 +275,8 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
 
     /// Adds a member without a vote, and returns when it has caught up.
     pub async fn add_learner(&self, id: u64, member: Member) -> Result<(), MembershipError> {
-        let adding = self.raft.add_learner(id, member, true);
-        membership(self.distances.clock().scope(adding).await)
+        self.change_in_turn(|| self.raft.add_learner(id, member.clone(), true))
+            .await
     }
 
     /// Makes learners voters. Check them with [`Consensus::await_ready`] first.
@@ -312,17 +312,25 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
         self.change(change, false).await
     }
 
-    /// Changes the membership after the current change has finished. With `retain`, removed voters
-    /// stay as learners.
+    /// Changes the membership. With `retain`, removed voters stay as learners.
     async fn change(
         &self,
         change: ChangeMembers<u64, Member>,
         retain: bool,
     ) -> Result<(), MembershipError> {
+        self.change_in_turn(|| self.raft.change_membership(change.clone(), retain))
+            .await
+    }
+
+    /// Repeats a membership change for as long as openraft refuses it as too early: while another
+    /// change is in progress, or before a new leader has committed its first entry.
+    async fn change_in_turn<Attempt: Future<Output = WriteResult>>(
+        &self,
+        attempt: impl Fn() -> Attempt,
+    ) -> Result<(), MembershipError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
-            let changing = self.raft.change_membership(change.clone(), retain);
-            let result = membership(self.distances.clock().scope(changing).await);
+            let result = membership(self.distances.clock().scope(attempt()).await);
             if result != Err(MembershipError::Busy) || Instant::now() >= deadline {
                 return result;
             }
