@@ -2,8 +2,9 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::{io, panic, thread};
 
-use sys::files::remove_tree;
+use sys::files::{names, remove_tree};
 
 use crate::cgroups::Cgroups;
 use crate::error::{Error, Result};
@@ -64,7 +65,7 @@ impl Labs {
             return Err(Error::InsideLab(name.to_owned()));
         }
         cgroups.remove(name)?;
-        let removed = remove_tree(&directory);
+        let removed = remove_hosts_in_parallel(&directory);
         drop(lock);
         removed.map_err(Error::system("remove", directory.display()))
     }
@@ -79,6 +80,24 @@ impl Labs {
             orphans,
         }
     }
+}
+
+/// Removes the directory of a lab, with a thread for each of its entries. Each host has its own
+/// unpacked images, and on some file systems every removed file waits for the disk.
+fn remove_hosts_in_parallel(directory: &Path) -> io::Result<()> {
+    let entries = names(directory)?;
+    thread::scope(|scope| {
+        let removals: Vec<_> = entries
+            .iter()
+            .map(|entry| scope.spawn(move || remove_tree(&directory.join(entry))))
+            .collect();
+        removals.into_iter().try_for_each(|removal| {
+            removal
+                .join()
+                .unwrap_or_else(|cause| panic::resume_unwind(cause))
+        })
+    })?;
+    remove_tree(directory)
 }
 
 impl Lab {
