@@ -173,6 +173,10 @@ pub struct FormerNode {
     /// after a restore, whose files may have nothing in common with those of this node.
     #[prost(int64, tag = "4")]
     pub copied_ms: i64,
+    /// Whether the node only got its files from a relocation that was not committed. No task has
+    /// written to them, so they may be much older than `since_ms`.
+    #[prost(bool, tag = "5")]
+    pub never_used: bool,
 }
 
 impl Volume {

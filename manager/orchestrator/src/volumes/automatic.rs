@@ -285,6 +285,7 @@ fn adopt(view: &View, volume: &mut Volume, node_id: &str, now_ms: i64) -> Vec<Ch
             since_ms: now_ms,
             group: vec![volume.id.clone()],
             copied_ms: now_ms,
+            never_used: false,
         });
     }
     volume.former_nodes.retain(|former| former.name != name);

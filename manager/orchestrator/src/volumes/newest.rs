@@ -91,11 +91,10 @@ pub(super) fn earlier_volume<'a>(
     node_id: &str,
 ) -> Option<&'a FormerNode> {
     let holding = volume.on(node_id)?;
-    // The target of a relocation that has failed has the new generation, but was never in use.
     if !holding.live || holding.generation >= generation(volume) {
         return None;
     }
-    former(volume, view.nodes().get(node_id)?)
+    former(volume, view.nodes().get(node_id)?).filter(|former| !former.never_used)
 }
 
 /// The highest generation that the record or the volume's own node knows.

@@ -248,7 +248,13 @@ impl<'a> Step<'a> {
 
     /// Whatever the target does from now on, its files don't count until the commit.
     fn activate(&mut self) {
-        self.mark_former(node_name(self.view, &self.known.to));
+        // A target that takes up its earlier volumes is marked already, with their true age.
+        if !self.known.reuses_volumes {
+            self.mark_former(FormerNode {
+                never_used: true,
+                ..self.former_node(node_name(self.view, &self.known.to))
+            });
+        }
         // With the time in it, the number also exceeds those that restored managers have forgotten.
         let highest = self.volumes.iter().map(generation).max().unwrap_or(0);
         let next = highest.saturating_add(1).max(self.now_ms.unsigned_abs());
@@ -261,8 +267,9 @@ impl<'a> Step<'a> {
         self.enter(Activate);
     }
 
-    fn mark_former(&mut self, name: String) {
-        let former = FormerNode {
+    /// Returns the record for a node whose files stop counting now.
+    fn former_node(&self, name: String) -> FormerNode {
+        FormerNode {
             name,
             since_ms: self.now_ms,
             group: self.known.volume_ids.clone(),
@@ -270,7 +277,11 @@ impl<'a> Step<'a> {
                 Restore => 0,
                 _ => self.operation.taken_ms,
             },
-        };
+            never_used: false,
+        }
+    }
+
+    fn mark_former(&mut self, former: FormerNode) {
         for volume in self
             .volumes
             .iter_mut()
@@ -285,12 +296,9 @@ impl<'a> Step<'a> {
         let view = self.view;
         let known = self.known;
         let node_name = node_name(view, &known.to);
-        self.mark_former(
-            self.volumes
-                .first()
-                .map(|volume| volume.node_name.clone())
-                .unwrap_or_default(),
-        );
+        if let Some(first) = self.volumes.first() {
+            self.mark_former(self.former_node(first.node_name.clone()));
+        }
         for volume in &mut self.volumes {
             volume.former_nodes.retain(|node| node.name != node_name);
             (volume.node_id, volume.node_name) = (known.to.clone(), node_name.clone());

@@ -3,7 +3,7 @@
 
 use model::OperationKind::{Failover, Move};
 use model::volume::ReplicationPolicy;
-use model::{Availability, VolumePolicy};
+use model::{Availability, OperationPhase, VolumePolicy};
 use orchestrator::volumes::{Policies, departure, status};
 use proptest::prelude::*;
 use world::VolumeWorld;
@@ -84,7 +84,7 @@ fn a_short_outage_causes_no_failover_while_a_move_has_stopped_the_tasks() {
         .view()
         .operations()
         .iter()
-        .all(|operation| operation.phase() < model::OperationPhase::Finish)
+        .all(|operation| operation.phase() < OperationPhase::Finish)
     {
         world.run_for(500);
     }
@@ -141,6 +141,36 @@ fn a_failover_that_has_failed_for_long_is_still_repeated() {
     world.failing = 0;
     world.run_for(LONG_MS);
     assert!(world.status("db").converged);
+}
+
+#[test]
+fn the_files_of_a_failed_activation_keep_the_age_of_their_copy() {
+    let (mut world, home) = shop(1, 1, 3_600_000);
+    let holder = world.places("tables")[1][0].to_owned();
+    world.partition(&holder);
+    let cut_off_ms = world.now_ms();
+    world.run_for(5000);
+    world.crash_node(&home);
+    world.run_for(60_000);
+    world.heal(&holder);
+    let has_reached = |world: &World, phase| {
+        let mut operations = world.view().operations().iter();
+        operations.any(|operation| operation.phase() == phase)
+    };
+    while !has_reached(&world, OperationPhase::Activate) {
+        world.run_for(500);
+    }
+    // The node makes its copy the volume, but reports a failure.
+    world.failing = 1;
+    while !has_reached(&world, OperationPhase::Ended) {
+        world.run_for(500);
+    }
+    world.failing = 0;
+
+    world.run_for(LONG_MS);
+    assert_eq!(nodes_of(&world, "db"), [holder]);
+    let volume = world.view().volumes().get("tables").unwrap();
+    assert!(volume.rewound_to_ms.unwrap() <= cut_off_ms);
 }
 
 #[test]
