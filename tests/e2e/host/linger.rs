@@ -151,7 +151,7 @@ fn a_client_that_never_reads_does_not_keep_the_network() {
         (keepers().len() == 1).then_some(())
     });
     for pid in keepers() {
-        host.sh(&format!("kill -9 {pid}")).ok();
+        host.kill9(pid);
     }
     host.minictl("ps").ok();
     assert_eq!(host.sh("ls $MINI_RUN_ROOT/network/lingering").text(), "");

@@ -125,7 +125,7 @@ fn a_receiver_that_is_down_or_stalls_blocks_nothing_and_gaps_are_reported() {
         .ok()
         .lines()
     {
-        host.sh(&format!("kill -9 {pid}")).ok();
+        host.kill9(pid.parse().expect("a process ID"));
     }
     let daemon = rsyslogd(&host, TCP);
     host.minictl("ps").ok();

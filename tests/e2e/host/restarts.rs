@@ -48,7 +48,7 @@ fn kill_processes(host: &Host, text: &str) -> usize {
         line.replace('\0', " ").contains(text)
     });
     for pid in &pids {
-        host.sh(&format!("kill -9 {pid} || true")).ok();
+        host.kill9(*pid);
     }
     pids.len()
 }

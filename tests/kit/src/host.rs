@@ -14,7 +14,7 @@ use testkit::wait;
 use crate::args::Args;
 use crate::command::{Output, Running, run};
 use crate::image::Image;
-use crate::leaks::{HostResources, Leaks};
+use crate::leaks::{HostResources, Leaks, is_zombie};
 use crate::namespaces::Namespaces;
 use crate::registry::Registry;
 use crate::{images, sweep};
@@ -159,6 +159,19 @@ impl Host {
         let mut command = self.command("/bin/sh");
         command.args(["-ec", script]);
         run(command)
+    }
+
+    /// Kills a process with SIGKILL, and waits until it has let go of its files and locks. That
+    /// happens some time after kill(2) has returned. The process may have ended already.
+    #[track_caller]
+    pub fn kill9(&self, pid: i32) {
+        self.sh(&format!("kill -9 {pid} || test ! -e /proc/{pid}"))
+            .ok();
+        crate::eventually("the killed process has ended", || {
+            // The main thread becomes a zombie without waiting for the others.
+            let threads = fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
+            (threads <= 1 && is_zombie(pid)).then_some(())
+        });
     }
 
     /// Runs `minictl`.

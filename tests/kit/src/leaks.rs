@@ -278,7 +278,8 @@ fn entries(root: &Path, directory: impl AsRef<Path>, found: &mut Vec<String>) {
     }
 }
 
-fn is_zombie(pid: i32) -> bool {
+/// Whether a process has ended. It may have been reaped already.
+pub(crate) fn is_zombie(pid: i32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ")
         .is_none_or(|(_, rest)| rest.starts_with('Z'))
