@@ -8,41 +8,19 @@ use tests::cluster::program;
 
 use crate::cluster::identity::{join, token};
 
-/// The memory of the manager's daemon, in KiB (proc_pid_status(5)).
-struct Memory {
-    /// The peak of its resident set.
-    peak: u64,
-    /// The resident pages of its program. These grow whenever code runs for the first time.
-    program: u64,
-}
-
-impl Memory {
-    fn of(cluster: &Cluster) -> Memory {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.pid("node1")));
-        let status = status.expect("the daemon is there");
-        let field = |name: &str| {
-            let line = status.lines().find(|line| line.starts_with(name));
-            let kibibytes = line.and_then(|line| line.split_whitespace().nth(1)?.parse().ok());
-            kibibytes.expect("a number of KiB")
-        };
-        Memory {
-            peak: field("VmHWM:"),
-            program: field("RssFile:"),
-        }
-    }
-
-    /// Returns by how many MiB the peak has grown since this reading, without the program's pages.
-    fn growth(&self, cluster: &Cluster) -> u64 {
-        let now = Memory::of(cluster);
-        let loaded = now.program.saturating_sub(self.program);
-        now.peak.saturating_sub(self.peak + loaded) / 1024
-    }
+/// The peak memory of a daemon in MiB (VmHWM in proc(5)).
+fn peak(cluster: &Cluster, node: &str) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.pid(node)));
+    let status = status.expect("the daemon is there");
+    let line = status.lines().find(|line| line.starts_with("VmHWM:"));
+    let kibibytes = line.and_then(|line| line.split_whitespace().nth(1)?.parse::<u64>().ok());
+    kibibytes.expect("a number of KiB") / 1024
 }
 
 #[test]
 fn ten_thousand_invalid_connections_do_no_harm() {
     let cluster = tests::cluster!(3, 1);
-    let before = Memory::of(&cluster);
+    let before = peak(&cluster, "node1");
     let probe = program("probe");
     let flood = |kind: &str, count: &str| {
         let words = [
@@ -70,7 +48,7 @@ fn ten_thousand_invalid_connections_do_no_harm() {
         cluster.wait_until_ready("node2", node);
     }
     assert_eq!(cluster.leader("node2"), "node1", "no election came of it");
-    let grown = before.growth(&cluster);
+    let grown = peak(&cluster, "node1").saturating_sub(before);
     assert!(grown < 64, "{grown} MiB more");
 }
 
@@ -117,7 +95,7 @@ sys.stdin.read()
 #[test]
 fn clients_without_a_certificate_cannot_use_up_connections() {
     let cluster = tests::cluster!(1, 2);
-    let before = Memory::of(&cluster);
+    let before = peak(&cluster, "node1");
     let (silent, left) = attack(&cluster, "node2", SILENT, "500");
     assert!((1..=128).contains(&left), "{left} are left");
     // Another host can still connect, as a joining node does.
@@ -125,7 +103,7 @@ fn clients_without_a_certificate_cannot_use_up_connections() {
     cluster.sh("node3", ask).ok();
     cluster.wait_until_ready("node1", "node2");
     end(silent);
-    let grown = before.growth(&cluster);
+    let grown = peak(&cluster, "node1").saturating_sub(before);
     assert!(grown < 30, "{grown} MiB more");
 }
 
@@ -175,7 +153,7 @@ fn half_sent_requests_take_little_memory_and_a_node_joins_meanwhile() {
         return;
     };
     cluster.on("node1", "cluster init").ok();
-    let before = Memory::of(&cluster);
+    let before = peak(&cluster, "node1");
     for (kind, node) in [
         ("handshake", "node2"),
         ("requests", "node3"),
@@ -184,7 +162,7 @@ fn half_sent_requests_take_little_memory_and_a_node_joins_meanwhile() {
         let (flood, held) = attack(&cluster, "node1", HALF_SENT, kind);
         assert_eq!(held, 640);
         join(&cluster, node, &token(&cluster, "worker"), "10.66.0.11").ok();
-        let grown = before.growth(&cluster);
+        let grown = peak(&cluster, "node1").saturating_sub(before);
         assert!(grown < 30, "{kind}: {grown} MiB more");
         end(flood);
     }
@@ -193,7 +171,7 @@ fn half_sent_requests_take_little_memory_and_a_node_joins_meanwhile() {
 #[test]
 fn messages_and_configs_that_are_too_large_are_refused() {
     let cluster = tests::cluster!(1, 0);
-    let before = Memory::of(&cluster);
+    let before = peak(&cluster, "node1");
     // A gRPC message starts with its length. Without a certificate, 1 MiB is refused before it is
     // sent.
     let announce = "printf '\\000\\000\\020\\000\\000' | curl -sik -H 'content-type: application/grpc' \
@@ -214,7 +192,7 @@ fn messages_and_configs_that_are_too_large_are_refused() {
         sent.is_some_and(|sent| sent < 4 << 20),
         "it should have been cut off: {answer}"
     );
-    let grown = before.growth(&cluster);
+    let grown = peak(&cluster, "node1").saturating_sub(before);
     assert!(grown < 64, "{grown} MiB more");
     cluster
         .sh(
