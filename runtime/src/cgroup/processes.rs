@@ -14,6 +14,11 @@ use super::layout::{Controller, Version};
 /// How long processes may take to stop or to end. In uninterruptible sleep, this depends on a
 /// device.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the first attempt to freeze a cgroup of v1 may take. Each further one may take twice as
+/// long.
+const FIRST_ATTEMPT: Duration = Duration::from_millis(50);
+/// How long the processes run between two attempts.
+const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(10);
 
 impl Cgroups {
     /// The processes of the container in ascending order, including those in cgroups below its own.
@@ -174,35 +179,18 @@ impl Cgroups {
             });
         };
         let deadline = Instant::now() + timeout;
-        let mut pause = Duration::from_micros(100);
-        loop {
-            let frozen = match group.version {
-                Version::V1 => {
-                    let file = group.path.join("freezer.state");
-                    // Written each time, because a concurrent fork can prevent it.
-                    files::write(&file, "FROZEN")
-                        .map_err(CgroupError::io("write FROZEN to", &file))?;
-                    files::read(&file).is_ok_and(|state| state.trim() == "FROZEN")
-                }
-                Version::V2 => {
-                    let file = group.path.join("cgroup.freeze");
-                    files::write(&file, "1").map_err(CgroupError::io("write 1 to", &file))?;
-                    files::read_key(&group.path.join("cgroup.events"), "frozen") == Some(1)
-                }
-            };
-            if frozen {
-                return Ok(());
-            }
-            if Instant::now() > deadline {
-                return Err(CgroupError::Timeout {
-                    what: "processes have not stopped in the cgroup",
-                    path: group.path.clone(),
-                    seconds: timeout.as_secs(),
-                });
-            }
-            thread::sleep(pause);
-            pause = (pause * 2).min(Duration::from_millis(10));
+        let is_frozen = match group.version {
+            Version::V1 => freeze_v1(&group.path, deadline)?,
+            Version::V2 => freeze_v2(&group.path, deadline)?,
+        };
+        if is_frozen {
+            return Ok(());
         }
+        Err(CgroupError::Timeout {
+            what: "processes have not stopped in the cgroup",
+            path: group.path.clone(),
+            seconds: timeout.as_secs(),
+        })
     }
 
     fn thaw_now(&self) -> Result<()> {
@@ -214,6 +202,59 @@ impl Cgroups {
             None => Ok(()),
         }
     }
+}
+
+/// Freezes a cgroup of v1. Returns whether all its processes stopped before the deadline.
+fn freeze_v1(directory: &Path, deadline: Instant) -> Result<bool> {
+    let file = directory.join("freezer.state");
+    let freeze = || {
+        // Written each time, because a concurrent fork can prevent it.
+        files::write(&file, "FROZEN").map_err(CgroupError::io("write FROZEN to", &file))?;
+        Ok(files::read(&file).is_ok_and(|state| state.trim() == "FROZEN"))
+    };
+    freeze_in_attempts(deadline, freeze, || write_if_exists(&file, "THAWED"))
+}
+
+/// Calls `freeze` until it returns `true` or the deadline has passed, and `thaw` between attempts.
+///
+/// The freezer of v1 sometimes stays in the state `FREEZING` until its cgroup is thawed.
+fn freeze_in_attempts(
+    deadline: Instant,
+    freeze: impl Fn() -> Result<bool>,
+    thaw: impl Fn() -> Result<()>,
+) -> Result<bool> {
+    let mut attempt = FIRST_ATTEMPT;
+    loop {
+        let is_frozen = wait_until(deadline.min(Instant::now() + attempt), &freeze)?;
+        if is_frozen || Instant::now() > deadline {
+            return Ok(is_frozen);
+        }
+        thaw()?;
+        thread::sleep(BETWEEN_ATTEMPTS);
+        attempt *= 2;
+    }
+}
+
+/// Freezes a cgroup of v2. Returns whether all its processes stopped before the deadline.
+fn freeze_v2(directory: &Path, deadline: Instant) -> Result<bool> {
+    let file = directory.join("cgroup.freeze");
+    wait_until(deadline, || {
+        files::write(&file, "1").map_err(CgroupError::io("write 1 to", &file))?;
+        Ok(files::read_key(&directory.join("cgroup.events"), "frozen") == Some(1))
+    })
+}
+
+/// Calls `is_done` until it returns `true`, or the deadline has passed. Returns its last answer.
+fn wait_until(deadline: Instant, is_done: impl Fn() -> Result<bool>) -> Result<bool> {
+    let mut pause = Duration::from_micros(100);
+    while !is_done()? {
+        if Instant::now() > deadline {
+            return Ok(false);
+        }
+        thread::sleep(pause);
+        pause = (pause * 2).min(Duration::from_millis(10));
+    }
+    Ok(true)
 }
 
 fn processes_in(group: &Group) -> Result<BTreeSet<i32>> {
@@ -239,5 +280,34 @@ fn send(pid: i32, signal: i32) {
         // SAFETY: kill touches no memory of ours. The process was read from the container's own
         // cgroup a moment ago.
         unsafe { libc::kill(pid, signal) };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    /// Freezes a cgroup that first has to be thawed `needed` times. Returns whether it is frozen,
+    /// and how often it was thawed.
+    fn freeze_after(needed: u32, timeout: Duration) -> (bool, u32) {
+        let thaws = Cell::new(0);
+        let freeze = || Ok(thaws.get() >= needed);
+        let thaw = || {
+            thaws.set(thaws.get() + 1);
+            Ok(())
+        };
+        let is_frozen = freeze_in_attempts(Instant::now() + timeout, freeze, thaw).unwrap();
+        (is_frozen, thaws.get())
+    }
+
+    #[test]
+    fn a_freezer_that_does_not_finish_is_thawed_and_tried_again() {
+        let long = Duration::from_mins(1);
+        assert_eq!(freeze_after(0, long), (true, 0));
+        assert_eq!(freeze_after(2, long), (true, 2));
+        let (is_frozen, _) = freeze_after(u32::MAX, 2 * FIRST_ATTEMPT);
+        assert!(!is_frozen);
     }
 }
