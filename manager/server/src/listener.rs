@@ -1,5 +1,6 @@
 //! The ports of the cluster: TLS connections with authenticated peers.
 
+use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
@@ -26,6 +27,9 @@ use crate::unauthenticated::{
 
 /// The timeout of a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The most bytes that a peer may have sent while its handshake is unfinished. A node sends about
+/// 3 KB. rustls would buffer 64 KiB for each connection.
+const MAX_HANDSHAKE_BYTES: usize = 8 << 10;
 /// The length of the kernel's queue of new connections (listen(2); limited by
 /// `net.core.somaxconn`). If it is full, a client retries after one second, then two, then four.
 /// When a manager is lost, thousands of nodes connect to the others at once.
@@ -67,7 +71,12 @@ impl Listening {
             match accepted {
                 Ok((stream, same, address)) => {
                     let permit = Some(unknown.admit(address.ip(), same).await);
-                    return (Socket { stream, permit }, address);
+                    let socket = Socket {
+                        stream,
+                        permit,
+                        received: 0,
+                    };
+                    return (socket, address);
                 }
                 Err(error) => {
                     // Probably out of file descriptors, which other connections may free.
@@ -178,8 +187,7 @@ pub(crate) struct Connections {
 
 async fn shake_hands(socket: Socket, address: SocketAddr, tls: &Tls) -> Option<Incoming> {
     let _ = api::connect::tune(&socket.stream);
-    let shaking = TlsAcceptor::from(tls.server()).accept(socket);
-    let stream = match tokio::time::timeout(HANDSHAKE_TIMEOUT, shaking).await {
+    let stream = match tokio::time::timeout(HANDSHAKE_TIMEOUT, accept_tls(socket, tls)).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => {
             tracing::debug!(%address, %error, "a connection without TLS, or of a stranger");
@@ -208,10 +216,28 @@ async fn shake_hands(socket: Socket, address: SocketAddr, tls: &Tls) -> Option<I
     })
 }
 
+/// Does the TLS handshake, unless it is too large.
+async fn accept_tls(socket: Socket, tls: &Tls) -> io::Result<TlsStream<Socket>> {
+    let mut handshake = TlsAcceptor::from(tls.server()).accept(socket);
+    poll_fn(|context| {
+        // The size is checked only while more is awaited: requests may arrive together with the
+        // end of the handshake.
+        let progress = Pin::new(&mut handshake).poll(context);
+        let received = handshake.get_ref().map_or(0, |socket| socket.received);
+        if progress.is_pending() && received > MAX_HANDSHAKE_BYTES {
+            return Poll::Ready(Err(io::Error::other("the handshake is too large")));
+        }
+        progress
+    })
+    .await
+}
+
 /// A TCP connection. Its traffic is counted until the peer has proved to be a node.
 struct Socket {
     stream: TcpStream,
     permit: Option<Permit>,
+    /// The number of bytes that were read.
+    received: usize,
 }
 
 impl Socket {
@@ -237,7 +263,9 @@ impl AsyncRead for Socket {
     ) -> Poll<io::Result<()>> {
         let room = buffer.remaining();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
-        Poll::Ready(self.count(room - buffer.remaining()).map(drop))
+        let read = room - buffer.remaining();
+        self.received = self.received.saturating_add(read);
+        Poll::Ready(self.count(read).map(drop))
     }
 }
 

@@ -108,7 +108,7 @@ fn clients_without_a_certificate_cannot_use_up_connections() {
 }
 
 /// A script that, from five addresses, sends most of two large requests, of two with hundreds of
-/// headers, or of a large TLS handshake, on each of 640 connections.
+/// headers, or of a large or a small TLS handshake, on each of 640 connections.
 const HALF_SENT: &str = r#"
 import socket, ssl, sys, time
 context = ssl.create_default_context()
@@ -135,6 +135,9 @@ def handshake(connection):
     held.append(connection)
     for content in b"\1" + (60000).to_bytes(3, "big") + bytes(16000), bytes(16000), bytes(16000):
         connection.sendall(b"\x16\3\1" + len(content).to_bytes(2, "big") + content)
+def hello(connection):
+    held.append(connection)
+    connection.sendall(b"\x16\3\1" + (8000).to_bytes(2, "big") + b"\1" + (60000).to_bytes(3, "big") + bytes(7996))
 held = []
 for number in range(640):
     connection = socket.create_connection((sys.argv[1], 2377), source_address=(f"127.0.0.{2 + number % 5}", 0))
@@ -149,15 +152,16 @@ sys.stdin.read()
 
 #[test]
 fn half_sent_requests_take_little_memory_and_a_node_joins_meanwhile() {
-    let Some(cluster) = Cluster::unjoined_hosts(4) else {
+    let Some(cluster) = Cluster::unjoined_hosts(5) else {
         return;
     };
     cluster.on("node1", "cluster init").ok();
     let before = peak(&cluster, "node1");
     for (kind, node) in [
         ("handshake", "node2"),
-        ("requests", "node3"),
-        ("headers", "node4"),
+        ("hello", "node3"),
+        ("requests", "node4"),
+        ("headers", "node5"),
     ] {
         let (flood, held) = attack(&cluster, "node1", HALF_SENT, kind);
         assert_eq!(held, 640);
