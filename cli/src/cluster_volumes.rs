@@ -119,7 +119,9 @@ fn whereabouts(client: &Client, operation: &VolumeOperation) -> String {
     let Some(volume) = volumes.find(|volume| operation.volume_ids.contains(&volume.id)) else {
         return String::new();
     };
-    let is_replaced = operation.taken_ms > 0 && volume.rewound_to_ms == operation.taken_ms;
+    let is_replaced = operation
+        .taken_at
+        .is_some_and(|taken_at| volume.rewound_to_ms == taken_at.as_millis());
     format!(
         "\nThe volume is on {}{}.",
         volume.node,

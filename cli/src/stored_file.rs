@@ -43,15 +43,15 @@ pub(crate) fn list<T: Into<StoredFile>>(
         return Ok(0);
     }
     let now = Timestamp::now();
-    let when = |ms| ago(Timestamp::from_millisecond(ms).unwrap_or_default(), now);
+    let when = |time| ago(Timestamp::from(time), now);
     let rows: Vec<Value> = files
         .iter()
         .map(|file| {
             json!({
                 "ID": file.id,
                 "Name": file.name,
-                "CreatedAt": when(file.meta.created_ms),
-                "UpdatedAt": when(file.meta.updated_ms),
+                "CreatedAt": when(file.meta.created_at),
+                "UpdatedAt": when(file.meta.updated_at),
                 "Labels": joined(&file.labels),
             })
         })

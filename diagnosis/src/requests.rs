@@ -7,17 +7,18 @@
 //! make a site that fails every request look half well.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use crate::{Advice, Kind, Problem, Subject};
 
 /// The recent time whose requests are all judged. It covers one heartbeat of every node.
-const RECENT_MS: i64 = 6_000;
+const RECENT: Duration = Duration::from_secs(6);
 /// The size of a sample. If there are fewer recent requests, earlier ones fill it up.
 const SAMPLE: u64 = 10;
 /// Fewer failures than this are not a problem.
 const MIN_FAILURES: u64 = 5;
 /// Older requests say nothing about the site as it is now.
-const MAX_AGE_MS: i64 = 30 * 60_000;
+const MAX_AGE: Duration = Duration::from_mins(30);
 
 /// A number of requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,7 +38,7 @@ pub struct Counters {
     pub tasks: BTreeMap<String, Count>,
 }
 
-/// The last requests to one site. Times are milliseconds on any one clock.
+/// The last requests to one site. Times are durations since any one fixed point.
 #[derive(Debug, Default)]
 pub struct History {
     /// The last counters, by the name of the proxy.
@@ -50,7 +51,7 @@ pub struct History {
 #[derive(Debug)]
 struct Batch {
     proxy: String,
-    at_ms: i64,
+    at: Duration,
     count: Count,
 }
 
@@ -63,16 +64,19 @@ impl History {
     }
 
     /// Records the requests that a proxy has answered since its last reading.
-    pub fn record(&mut self, proxy: &str, counters: Counters, now_ms: i64) {
+    pub fn record(&mut self, proxy: &str, counters: Counters, now: Duration) {
         let earlier = self.counters.remove(proxy).unwrap_or_default();
         let mut count = Count::default();
-        for (task, now) in &counters.tasks {
+        for (task, current) in &counters.tasks {
             // Counters that have shrunk are those of a proxy that was restarted.
-            let before = earlier.tasks.get(task).filter(|old| old.total <= now.total);
+            let before = earlier
+                .tasks
+                .get(task)
+                .filter(|old| old.total <= current.total);
             let before = before.copied().unwrap_or_default();
             count.include(Count {
-                total: now.total - before.total,
-                failed: now.failed.saturating_sub(before.failed),
+                total: current.total - before.total,
+                failed: current.failed.saturating_sub(before.failed),
             });
         }
         let is_gone = |task: &String| !counters.tasks.contains_key(task);
@@ -91,11 +95,11 @@ impl History {
         if count.total > 0 {
             self.batches.push_back(Batch {
                 proxy: proxy.to_owned(),
-                at_ms: now_ms,
+                at: now,
                 count,
             });
         }
-        let (_, used) = self.sample(now_ms);
+        let (_, used) = self.sample(now);
         self.batches.drain(..self.batches.len() - used);
     }
 
@@ -107,8 +111,8 @@ impl History {
 
     /// Returns the problem if most of the last requests have failed. `logs` is the command that
     /// shows the site's log.
-    pub fn check(&self, subject: Subject, logs: &str, now_ms: i64) -> Option<Problem> {
-        let (count, _) = self.sample(now_ms);
+    pub fn check(&self, subject: Subject, logs: &str, now: Duration) -> Option<Problem> {
+        let (count, _) = self.sample(now);
         if !count.mostly_fails() {
             return None;
         }
@@ -121,15 +125,15 @@ impl History {
     }
 
     /// Returns the requests that are judged, and the number of batches that they are from.
-    fn sample(&self, now_ms: i64) -> (Count, usize) {
+    fn sample(&self, now: Duration) -> (Count, usize) {
         let mut sample = Count::default();
         let mut used = 0;
         for batch in self.batches.iter().rev() {
             // The clock may have been set back.
-            let age_ms = (now_ms - batch.at_ms).abs();
-            if age_ms <= RECENT_MS {
+            let age = now.abs_diff(batch.at);
+            if age <= RECENT {
                 sample.include(batch.count);
-            } else if age_ms <= MAX_AGE_MS && sample.total < SAMPLE {
+            } else if age <= MAX_AGE && sample.total < SAMPLE {
                 sample.include(batch.count.scaled_down_to(SAMPLE - sample.total));
             } else {
                 break;
@@ -177,7 +181,7 @@ mod tests {
     struct Site {
         history: History,
         proxies: BTreeMap<&'static str, Counters>,
-        now_ms: i64,
+        now: Duration,
     }
 
     impl Site {
@@ -188,13 +192,13 @@ mod tests {
             let count = counters.tasks.entry(task.to_owned()).or_default();
             count.total += good + failed;
             count.failed += failed;
-            self.history.record(proxy, counters.clone(), self.now_ms);
+            self.history.record(proxy, counters.clone(), self.now);
             self.fails_after(0)
         }
 
-        fn fails_after(&mut self, seconds: i64) -> bool {
-            self.now_ms += seconds * 1000;
-            self.history.check(Subject::Host, "", self.now_ms).is_some()
+        fn fails_after(&mut self, seconds: u64) -> bool {
+            self.now += Duration::from_secs(seconds);
+            self.history.check(Subject::Host, "", self.now).is_some()
         }
     }
 
@@ -261,7 +265,7 @@ mod tests {
         let mut site = Site::default();
         for (failed, expected) in [(900, false), (905, true)] {
             site.history.start_from("a", &failures(failed));
-            site.history.record("a", failures(failed), 0);
+            site.history.record("a", failures(failed), Duration::ZERO);
             assert_eq!(site.fails_after(0), expected);
         }
     }

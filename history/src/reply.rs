@@ -269,7 +269,7 @@ impl SiteInfo {
                 (
                     !is_for_hosts(certificate),
                     certificate.problem.is_empty(),
-                    certificate.end_ms,
+                    certificate.ends_at,
                 )
             })
     }

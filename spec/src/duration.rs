@@ -74,9 +74,14 @@ pub fn milliseconds(text: &str) -> Result<u64, ParseError> {
     Ok(u64::try_from(milliseconds).unwrap_or(u64::MAX))
 }
 
-/// Milliseconds in one unit, rounded up so that an age is never understated: `45s`, `3m`, `26h`.
-pub fn rough(ms: i64) -> String {
-    match ms.max(0).unsigned_abs().div_ceil(1000) {
+/// Returns the milliseconds of a duration, rounded down, and at most `u64::MAX`.
+pub fn whole_millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// A duration in one unit, rounded up so that an age is never understated: `45s`, `3m`, `26h`.
+pub fn rough(duration: Duration) -> String {
+    match whole_millis(duration).div_ceil(1000) {
         seconds @ ..120 => format!("{seconds}s"),
         seconds @ ..7200 => format!("{}m", seconds.div_ceil(60)),
         seconds @ ..259_200 => format!("{}h", seconds.div_ceil(3600)),

@@ -39,6 +39,7 @@ pub mod signal;
 pub mod size;
 pub mod subnet;
 pub mod suggest;
+pub mod timestamp;
 pub mod units;
 pub mod user;
 pub mod volume;
@@ -46,6 +47,7 @@ pub mod writer;
 
 pub use container::ContainerConfig;
 pub use error::ParseError;
+pub use timestamp::Timestamp;
 
 /// Lets errors without a cause be passed where a message is expected, as `impl Into<String>`.
 #[macro_export]

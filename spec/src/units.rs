@@ -1,6 +1,8 @@
 //! Sizes in words: decimal units where Docker uses them (images, downloads), binary ones for
 //! memory.
 
+use std::time::Duration;
+
 /// `bytes` in decimal units with three figures: `7.38MB`, `132MB`, `0B`.
 pub fn decimal(bytes: u64) -> String {
     with_units(bytes, 1000.0, &["B", "kB", "MB", "GB", "TB", "PB", "EB"], 3)
@@ -25,13 +27,12 @@ pub fn progress(bytes: u64, total_bytes: u64, bytes_per_second: u64) -> String {
         return sizes;
     }
     let seconds = (total_bytes - bytes).div_ceil(bytes_per_second);
-    let left_ms = i64::try_from(seconds.saturating_mul(1000)).unwrap_or(i64::MAX);
-    let left = crate::duration::rough(left_ms);
+    let left = crate::duration::rough(Duration::from_secs(seconds));
     format!("{sizes}, {}/s, {left} left", decimal(bytes_per_second))
 }
 
 /// Returns the rate of a transfer in bytes per second, or 0 during its first second.
-pub fn rate(bytes: u64, elapsed: std::time::Duration) -> u64 {
+pub fn rate(bytes: u64, elapsed: Duration) -> u64 {
     if elapsed.as_secs() == 0 {
         return 0;
     }

@@ -414,7 +414,7 @@ impl<'a> Replica<'a> {
     fn wait_for_successor(&self, old_ports: BTreeSet<u16>) -> Result<()> {
         let new = &self.containers[1];
         let service = &self.rules.template.service.spec;
-        let monitor_ms = orchestrator::rollout::monitor_ms(&service.update_config());
+        let monitor = orchestrator::rollout::monitor_period(&service.update_config());
         let tcp = self
             .spec
             .ports
@@ -432,7 +432,7 @@ impl<'a> Replica<'a> {
                         .map(|(_, own)| *own),
                 )
                 .collect(),
-            monitor: Duration::from_millis(monitor_ms.unsigned_abs()),
+            monitor,
         };
         let is_checked = new
             .record

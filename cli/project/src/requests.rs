@@ -121,11 +121,11 @@ impl RequestWatch {
         if margin >= FULL_MARGIN || config.failure_action() == FailureAction::Continue {
             return None;
         }
-        let monitor_ms = orchestrator::rollout::monitor_ms(&config);
+        let monitor = orchestrator::rollout::monitor_period(&config);
         Some(RequestWatch {
             site: http.service.clone(),
             margin,
-            monitor: Duration::from_millis(monitor_ms.unsigned_abs()),
+            monitor,
             old: BTreeSet::new(),
             before: Requests::default(),
             seen: BTreeMap::new(),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use engine::Container;
 use model::{Rollout, UpdateConfig};
 use orchestrator::rollout::{Gate, RolloutContext, RolloutStep, SlotProgress, Stage, advance};
+use spec::Timestamp;
 
 use crate::error::{Error, Result};
 use crate::replica::Replica;
@@ -49,8 +50,9 @@ impl Runner<'_> {
             let mut threads = Vec::new();
             let mut results = Vec::new();
             loop {
-                let now_ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
-                let batch = self.check_cancelled().ok().and_then(|()| pace.next(now_ms));
+                // Only differences matter, so a monotonic clock will do.
+                let now = Timestamp::EPOCH + begun.elapsed();
+                let batch = self.check_cancelled().ok().and_then(|()| pace.next(now));
                 if batch.is_none() && threads.is_empty() {
                     return results;
                 }
@@ -61,7 +63,7 @@ impl Runner<'_> {
                 thread::sleep(PAUSE);
                 for (slot, thread) in threads.extract_if(.., |(_, one)| one.is_finished()) {
                     let result = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
-                    pace.finish(slot, result.is_ok(), now_ms);
+                    pace.finish(slot, result.is_ok(), now);
                     results.push(result);
                 }
             }
@@ -96,7 +98,7 @@ impl Pace {
     }
 
     /// The slots to begin now; `None` if no more will be begun.
-    fn next(&mut self, now_ms: i64) -> Option<Vec<usize>> {
+    fn next(&mut self, now: Timestamp) -> Option<Vec<usize>> {
         let step = advance(&RolloutContext {
             rollout: &self.rollout,
             config: self.config,
@@ -106,13 +108,13 @@ impl Pace {
             proven: true,
             canary: None,
             slots: &self.slots,
-            now_ms,
+            now,
         });
         let is_old = |slot: &SlotProgress| matches!(slot.stage, Stage::Old { .. });
         match step {
             RolloutStep::Start(batch) => {
                 for slot in &batch {
-                    self.slots[*slot].stage = Stage::Begun(now_ms);
+                    self.slots[*slot].stage = Stage::Begun(now);
                 }
                 Some(batch)
             }
@@ -121,9 +123,9 @@ impl Pace {
         }
     }
 
-    fn finish(&mut self, slot: usize, has_succeeded: bool, now_ms: i64) {
+    fn finish(&mut self, slot: usize, has_succeeded: bool, now: Timestamp) {
         if has_succeeded {
-            self.slots[slot].stage = Stage::Running(now_ms);
+            self.slots[slot].stage = Stage::Running(now);
         } else {
             self.slots[slot].stage = Stage::Settled;
             self.rollout.failed.push(slot.to_string());
@@ -144,12 +146,13 @@ mod tests {
         let mut pace = Pace::new(config, 4, 0);
         let mut times = Vec::new();
         for now_ms in 0..1000 {
+            let now = Timestamp::from_millis(now_ms);
             if let Some(first) = times.iter().position(|time| time + 10 == now_ms) {
                 for slot in first..times.len() {
-                    pace.finish(slot, !failing.contains(&slot), now_ms);
+                    pace.finish(slot, !failing.contains(&slot), now);
                 }
             }
-            match pace.next(now_ms) {
+            match pace.next(now) {
                 Some(batch) => times.extend(batch.iter().map(|_| now_ms)),
                 None => return times,
             }

@@ -61,8 +61,8 @@ impl Listed {
         }
         json!({
             "ID": backup.short_id(),
-            "Time": time(backup.taken_ms),
-            "Age": age(backup.taken_ms),
+            "Time": time(backup.taken_at),
+            "Age": age(backup.taken_at),
             "Size": decimal(backup.bytes),
             "Uploaded": decimal(backup.added_bytes),
             "Host": backup.host,

@@ -3,8 +3,11 @@
 pub(crate) mod listing;
 pub(crate) mod outcome;
 
+use std::time::Duration;
+
 use clap::builder::NonEmptyStringValueParser;
 use jiff::Zoned;
+use spec::Timestamp;
 use spec::backup::{Consent, LATEST, Wanted};
 
 use crate::failure::Failure;
@@ -38,7 +41,7 @@ impl ConsentArgs {
 pub(crate) struct ChoiceArgs {
     /// Use the last backup until this time: 2026-01-02T03:04:05Z, an age such as 36h, or latest
     #[arg(long, value_name = "TIME", value_parser = instant)]
-    pub(crate) at: Option<i64>,
+    pub(crate) at: Option<Timestamp>,
     /// Use the backup with this ID, from the list of backups
     #[arg(long, value_name = "ID", conflicts_with = "at", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) backup: Option<String>,
@@ -48,14 +51,17 @@ impl ChoiceArgs {
     /// Returns `None` if no option was given.
     pub(crate) fn wanted(&self) -> Option<Wanted> {
         let id = self.backup.clone().map(Wanted::Id);
-        id.or(self.at.map(|until_ms| Wanted::new("", until_ms)))
+        id.or(self.at.map(|until| Wanted::new("", until)))
     }
 }
 
 /// Includes all of that second, because lists show no fractions.
-fn instant(text: &str) -> Result<i64, Failure> {
+fn instant(text: &str) -> Result<Timestamp, Failure> {
     match text {
         "latest" => Ok(LATEST),
-        _ => Ok(parse_moment(text, &Zoned::now())?.as_second() * 1000 + 999),
+        _ => {
+            let second = Timestamp::from_secs(parse_moment(text, &Zoned::now())?.as_second());
+            Ok(second + Duration::from_millis(999))
+        }
     }
 }

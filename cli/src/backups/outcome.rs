@@ -75,7 +75,7 @@ fn success(of: &BackupOf, duty: Duty, backup: &Backup) -> String {
         BackupOf::Volume(name) => name.clone(),
         BackupOf::Cluster => of.to_string(),
     };
-    let instant = time(backup.taken_ms);
+    let instant = time(backup.taken_at);
     match duty {
         Duty::Probe => String::new(),
         Duty::BackUp => format!(

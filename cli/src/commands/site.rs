@@ -91,7 +91,7 @@ fn row(site: &SiteInfo, certificates: &[CertificateSummary], load: Option<SiteLo
         None => "-".to_owned(),
         Some(own) if !own.problem.is_empty() => "has a problem".to_owned(),
         Some(own) if own.is_pending => "ordering".to_owned(),
-        Some(own) => format!("until {:.10}", time(own.end_ms)),
+        Some(own) => format!("until {:.10}", time(own.ends_at.unwrap_or_default())),
     };
     let shown = |value: fn(&SiteLoad) -> Option<String>| {
         load.as_ref()

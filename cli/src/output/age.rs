@@ -2,17 +2,14 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
 pub(crate) use spec::age::{ago, words};
 use spec::duration::Span;
 pub(crate) use spec::moment::parse_moment;
 
-/// Milliseconds since 1970 as RFC 3339; empty for 0, which means never.
-pub(crate) fn moment_of(ms: i64) -> String {
-    match Timestamp::from_millisecond(ms) {
-        Ok(moment) if ms != 0 => moment.to_string(),
-        _ => String::new(),
-    }
+/// Formats a time as RFC 3339; empty if there is none.
+pub(crate) fn moment_of(time: impl Into<Option<spec::Timestamp>>) -> String {
+    let time = time.into().filter(|time| *time != spec::Timestamp::EPOCH);
+    time.map(|time| time.to_string()).unwrap_or_default()
 }
 
 /// An age, such as `90s`, `1h30m` or `2d`.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::v1::{ServiceView, StackView, TaskView};
-use model::{Reason, ReasonKind, Rollout, RolloutState, ServiceMode, Task, TaskState};
+use model::{Reason, ReasonKind, Rollout, RolloutState, ServiceMode, Task, TaskState, Timestamp};
 
 /// Everything that is shown at one moment.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -91,14 +91,18 @@ pub(crate) fn of_stack(
 
 /// The progress of a single service. A rollout that started at `before` belongs to an earlier
 /// change.
-pub(crate) fn of_service(view: &ServiceView, tasks: &[TaskView], before: Option<i64>) -> Progress {
+pub(crate) fn of_service(
+    view: &ServiceView,
+    tasks: &[TaskView],
+    before: Option<Timestamp>,
+) -> Progress {
     let progress = of_view(view, tasks, "");
     let rollout = view
         .service
         .as_ref()
         .and_then(|service| service.rollout.as_ref());
     let concerned = match (rollout, before) {
-        (Some(rollout), Some(before)) => rollout.started_ms != before,
+        (Some(rollout), Some(before)) => rollout.started_at != before,
         _ => true,
     };
     Progress {
@@ -172,7 +176,7 @@ fn slots<'a>(
                 ""
             },
         );
-        let rank = |task: &Task| (task.is_wanted(), task.meta.created_ms, task.meta.version);
+        let rank = |task: &Task| (task.is_wanted(), task.meta.created_at, task.meta.version);
         let known = best.entry(place).or_insert((view, task));
         if rank(task) > rank(known.1) {
             *known = (view, task);
@@ -263,7 +267,7 @@ pub(crate) mod tests {
         }
     }
 
-    fn task(id: &str, slot: u64, state: TaskState, created_ms: i64) -> TaskView {
+    fn task(id: &str, slot: u64, state: TaskState, created_at: Timestamp) -> TaskView {
         TaskView {
             task: Some(Task {
                 id: id.to_owned(),
@@ -281,7 +285,7 @@ pub(crate) mod tests {
                     ..TaskStatus::default()
                 },
                 meta: Meta {
-                    created_ms,
+                    created_at,
                     ..Meta::default()
                 },
                 ..Task::default()
@@ -329,14 +333,17 @@ pub(crate) mod tests {
         check(&[], &[]);
         check(
             &[
-                task("a", 1, Failed, 5),
-                task("b", 1, Preparing, 4),
-                task("c", 2, Failed, 3),
+                task("a", 1, Failed, Timestamp::from_millis(5)),
+                task("b", 1, Preparing, Timestamp::from_millis(4)),
+                task("c", 2, Failed, Timestamp::from_millis(3)),
             ],
             &[("web.1", Preparing, ""), ("web.2", Failed, "exit 1")],
         );
         check(
-            &[task("a", 1, Running, 1), task("b", 1, Preparing, 2)],
+            &[
+                task("a", 1, Running, Timestamp::from_millis(1)),
+                task("b", 1, Preparing, Timestamp::from_millis(2)),
+            ],
             &[("web.1", Preparing, "")],
         );
     }

@@ -6,6 +6,7 @@ use std::fmt;
 use api::v1::{
     GetServiceRequest, GetStackRequest, ListTasksRequest, ServiceView, StackView, TaskView,
 };
+use model::Timestamp;
 use tonic::{Code, Status};
 
 use crate::progress::{Progress, of_service, of_stack};
@@ -39,8 +40,8 @@ pub enum Target {
         id: String,
         /// The name of the service, for messages.
         name: String,
-        /// When its previous rollout began, in milliseconds since 1970.
-        before: Option<i64>,
+        /// When its previous rollout began.
+        before: Option<Timestamp>,
         /// The generation that the change gave it.
         generation: u64,
     },

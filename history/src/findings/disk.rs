@@ -1,6 +1,7 @@
 //! Finds a disk that will soon be full.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use diagnosis::Kind;
 use jiff::{SignedDuration, Timestamp};
@@ -62,8 +63,8 @@ pub(super) fn forecast(frames: &[Frame], steps: &[Step<'_>], now: Timestamp) -> 
             kind: Kind::Disk,
             cause: format!(
                 "its disk will be full in about {} if it keeps filling as in the last {}: {} an hour, with {} left",
-                rough((seconds_left * 1000.0) as i64),
-                rough(trend.watched.as_secs() * 1000),
+                rough(Duration::from_millis((seconds_left * 1000.0) as u64)),
+                rough(Duration::from_secs(trend.watched.as_secs().max(0).unsigned_abs())),
                 binary((bytes_per_second * 3600.0) as u64),
                 binary(left)
             ),

@@ -32,7 +32,7 @@ pub(super) fn clock(time: Timestamp, now: Timestamp) -> String {
 
 /// Formats the time between two instants, such as `3m`.
 pub(super) fn between(start: Timestamp, end: Timestamp) -> String {
-    spec::duration::rough(end.as_millisecond() - start.as_millisecond())
+    spec::duration::rough(spec::Timestamp::from(end) - spec::Timestamp::from(start))
 }
 
 /// Quotes the name of a site or a service for a shell.

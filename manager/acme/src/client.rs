@@ -9,34 +9,32 @@ use futures_util::future::BoxFuture;
 use http::header::RETRY_AFTER;
 use http_body_util::{BodyExt, Limited};
 use instant_acme::{Account, AccountBuilder, BodyWrapper, BytesResponse, HttpClient};
-use model::AcmeSettings;
+use model::{AcmeSettings, Timestamp};
 
 use crate::error::{Error, Result};
 use crate::settings;
-use crate::store::now_ms;
+use crate::store::now;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_RESPONSE: usize = 256 << 10;
 
-/// The `Retry-After` of the last response, in milliseconds since 1970 (UTC); 0 without one.
+/// The `Retry-After` of the last response, if it had one.
 #[derive(Clone, Default)]
 pub(crate) struct RetryAfter(Arc<AtomicI64>);
 
 impl RetryAfter {
-    pub(crate) fn get(&self) -> i64 {
-        self.0.load(Relaxed)
+    pub(crate) fn get(&self) -> Option<Timestamp> {
+        Timestamp::from_field(self.0.load(Relaxed))
     }
 
     fn set(&self, header: &str) {
-        let date = || {
-            jiff::fmt::rfc2822::parse(header).map_or(0, |time| time.timestamp().as_millisecond())
+        let time = match header.parse::<u32>() {
+            Ok(seconds) => Some(now() + Duration::from_secs(seconds.into())),
+            Err(_) => jiff::fmt::rfc2822::parse(header)
+                .ok()
+                .map(|date| date.timestamp().into()),
         };
-        self.0.store(
-            header
-                .parse::<u32>()
-                .map_or_else(|_| date(), |seconds| now_ms() + i64::from(seconds) * 1000),
-            Relaxed,
-        );
+        self.0.store(Timestamp::to_field(time), Relaxed);
     }
 }
 

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::error::{Error, Result};
 use crate::settings;
-use crate::store::now_ms;
+use crate::store::now;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 const HOOK_TIMEOUT: Duration = Duration::from_secs(300);
@@ -125,7 +125,7 @@ async fn update(
         Action::Cleanup => update_message::delete_by_rdata(set, zone, false),
     };
     message
-        .finalize(signer, now_ms().unsigned_abs() / 1000)
+        .finalize(signer, now().as_secs().unsigned_abs())
         .map_err(io::Error::other)?;
     let code = exchange(server, &message).await?.metadata.response_code;
     if code != ResponseCode::NoError {

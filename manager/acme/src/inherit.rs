@@ -29,7 +29,7 @@ impl State {
             let known = self.certificate(&offered.id);
             let is_internal = offered.directory.is_empty();
             let is_wanted = offered.pair.is_some()
-                && offered.end_ms > known.end_ms
+                && offered.ends_at > known.ends_at
                 && (!is_internal || issuer.root == other.root);
             is_wanted.then(|| SiteCertificate {
                 meta: known.meta,
@@ -48,6 +48,7 @@ impl State {
 
 #[cfg(test)]
 mod tests {
+    use model::Timestamp;
     use model::site::KeyPair;
 
     use super::*;
@@ -63,12 +64,12 @@ mod tests {
         }
     }
 
-    fn certificate(name: &str, directory: &str, end_ms: i64) -> SiteCertificate {
+    fn certificate(name: &str, directory: &str, ends_at: Timestamp) -> SiteCertificate {
         SiteCertificate {
             id: name.to_owned(),
             pair: Some(KeyPair::default()),
             directory: directory.to_owned(),
-            end_ms,
+            ends_at,
             ..SiteCertificate::default()
         }
     }
@@ -76,15 +77,15 @@ mod tests {
     #[test]
     fn a_new_cluster_takes_everything_and_an_old_one_only_what_it_lacks() {
         let of_host = [
-            certificate("a.org", "https://ca", 20),
-            certificate("b.org", "https://ca", 20),
-            certificate("c.localhost", "", 20),
+            certificate("a.org", "https://ca", Timestamp::from_millis(20)),
+            certificate("b.org", "https://ca", Timestamp::from_millis(20)),
+            certificate("c.localhost", "", Timestamp::from_millis(20)),
         ];
         let new = State::default().inherit(&issuer("host"), &of_host);
         assert_eq!(new.issuer, issuer("host"));
         assert_eq!(new.certificates, of_host);
 
-        let renewed = certificate("a.org", "https://ca", 30);
+        let renewed = certificate("a.org", "https://ca", Timestamp::from_millis(30));
         let old = State {
             issuer: issuer("cluster"),
             certificates: [("a.org".to_owned(), renewed.into())].into(),

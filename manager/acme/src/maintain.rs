@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use instant_acme::{Account, NewAccount};
-use model::SiteCertificate;
 use model::site::{Authority, Issuer, KeyPair};
+use model::{SiteCertificate, Timestamp};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
@@ -16,15 +16,15 @@ use crate::client::{self, RetryAfter};
 use crate::dns::{Action, Provider};
 use crate::error::{Error, Result};
 use crate::order::{Attempt, identifier};
-use crate::schedule::{self, HOUR, Job};
-use crate::store::{State, Store, now_ms};
+use crate::schedule::{self, Job};
+use crate::store::{State, Store, now};
 use crate::{keys, settings};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const MAX_JOBS: usize = 8;
 /// The pause after a failure that could not be stored, and so has no back-off.
 const UNSTORED_PAUSE: Duration = Duration::from_secs(20);
-const ADVICE_INTERVAL_MS: i64 = 6 * HOUR;
+const ADVICE_INTERVAL: Duration = Duration::from_hours(6);
 
 /// Keeps all wanted certificates valid. It never returns, and may be dropped at any time.
 pub async fn maintain(store: &impl Store) {
@@ -39,9 +39,9 @@ pub async fn maintain(store: &impl Store) {
                 .keys()
                 .chain(state.certificates.keys())
                 .collect();
-            names.sort_by_cached_key(|name| state.certificate(name).retry_ms);
+            names.sort_by_cached_key(|name| state.certificate(name).retry_at);
             for name in names {
-                if let Some(job) = state.job(name, now_ms())
+                if let Some(job) = state.job(name, now())
                     && busy.len() < MAX_JOBS
                     && busy.insert(name.clone())
                 {
@@ -88,7 +88,7 @@ impl<S: Store> Work<'_, S> {
         if let Err(error) = done {
             tracing::warn!(name = self.name, %error, "work on a certificate has failed, and is tried again");
             let note = |known: &mut SiteCertificate| {
-                schedule::failed(known, &error, self.retry_after.get(), now_ms());
+                schedule::failed(known, &error, self.retry_after.get(), now());
                 known.generation = self.state.issuer.generation;
             };
             let is_stored = self.store.edit(&self.name, note).await.is_ok();
@@ -147,13 +147,18 @@ impl<S: Store> Work<'_, S> {
             pair.certificate_pem.as_bytes(),
             pair.key_pem.as_bytes(),
             [&self.name],
-            now_ms(),
+            now().into(),
         );
         let leaf = leaf
             .map_err(|error| Error::Rejected(format!("what it has issued is unusable: {error}")))?;
         self.store
             .edit(&self.name, |known| {
-                schedule::issued(known, pair, directory, now_ms()..leaf.valid.end * 1000);
+                schedule::issued(
+                    known,
+                    pair,
+                    directory,
+                    now()..Timestamp::from_secs(leaf.valid.end),
+                );
                 known.issuer.clone_from(&leaf.issuer);
             })
             .await?;
@@ -221,17 +226,14 @@ impl<S: Store> Work<'_, S> {
         }
         .await;
         let note = |known: &mut SiteCertificate| {
-            known.advice_ms = now_ms() + ADVICE_INTERVAL_MS;
+            known.advice_at = now() + ADVICE_INTERVAL;
             if let Some((advice, _)) = &advice {
                 let window = &advice.suggested_window;
-                schedule::advised(
-                    known,
-                    &(window.start.unix_timestamp() * 1000..window.end.unix_timestamp() * 1000),
-                );
-                known.advice_ms = self
-                    .retry_after
-                    .get()
-                    .clamp(now_ms() + 60_000, known.advice_ms);
+                let start = Timestamp::from_secs(window.start.unix_timestamp());
+                let end = Timestamp::from_secs(window.end.unix_timestamp());
+                schedule::advised(known, &(start..end));
+                let asked_for = self.retry_after.get().unwrap_or_default();
+                known.advice_at = asked_for.clamp(now() + Duration::from_mins(1), known.advice_at);
             }
         };
         Ok(self.store.edit(&self.name, note).await?)

@@ -15,11 +15,11 @@ use tokio::time::sleep;
 use crate::client::RetryAfter;
 use crate::dns::{Action, Provider};
 use crate::error::{Error, Result};
-use crate::store::{State, Store, now_ms};
+use crate::store::{State, Store, now};
 use crate::{keys, precheck, schedule, settings};
 
 /// How often an order is looked at in one attempt, with growing pauses.
-const POLLS: i64 = 30;
+const POLLS: u64 = 30;
 
 pub(crate) struct Attempt<'a, S> {
     pub(crate) store: &'a S,
@@ -59,8 +59,12 @@ impl<S: Store> Attempt<'_, S> {
                     return Err(rejection(order.state().error.as_ref()));
                 }
             }
-            let pause_ms = (self.retry_after.get() - now_ms()).clamp(200 * poll, 30_000);
-            sleep(Duration::from_millis(pause_ms.unsigned_abs())).await;
+            let asked_for = self
+                .retry_after
+                .get()
+                .map_or(Duration::ZERO, |time| time - now());
+            let shortest = Duration::from_millis(200 * poll);
+            sleep(asked_for.clamp(shortest, Duration::from_secs(30))).await;
             order.refresh().await?;
         }
         Err(Error::Temporary(
@@ -83,7 +87,7 @@ impl<S: Store> Attempt<'_, S> {
             return Ok((order, stored.key_pem));
         }
         self.prepare(&known).await?;
-        if !self.state.may_order(now_ms()) {
+        if !self.state.may_order(now()) {
             return Err(Error::Temporary(
                 "it waits its turn: Let's Encrypt allows 300 orders in 3 hours".to_owned(),
             ));
@@ -95,8 +99,8 @@ impl<S: Store> Attempt<'_, S> {
             key_pem: keys::generate()?,
         };
         let note = |known: &mut SiteCertificate| {
-            known.ordered_ms = schedule::recent_orders(known, now_ms())
-                .chain([now_ms()])
+            known.order_times = schedule::recent_orders(known, now())
+                .chain([now()])
                 .collect();
             known.order = Some(stored.clone());
         };
@@ -117,7 +121,7 @@ impl<S: Store> Attempt<'_, S> {
         precheck::leads_to_us(
             self.name,
             self.account.key_thumbprint(),
-            schedule::is_urgent(known, now_ms()),
+            schedule::is_urgent(known, now()),
         )
         .await
     }
@@ -155,7 +159,7 @@ impl<S: Store> Attempt<'_, S> {
                     // An interrupted attempt has replaced it already, or it is of another account.
                     Error::Rejected(_) => {}
                     // The server may keep failing because of this field.
-                    Error::Temporary(_) if schedule::is_urgent(known, now_ms()) => {}
+                    Error::Temporary(_) if schedule::is_urgent(known, now()) => {}
                     other => return Err(other),
                 },
             }

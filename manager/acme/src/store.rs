@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use model::site::{Authority, Issuer};
-use model::{HttpRules, SiteCertificate};
+use model::{HttpRules, SiteCertificate, Timestamp};
 
 /// What is stored, and what services ask for.
 #[derive(Debug, Default)]
@@ -58,6 +58,6 @@ pub trait Store: Sync {
     fn published(&self) -> impl Future<Output = ()> + Send;
 }
 
-pub(crate) fn now_ms() -> i64 {
-    jiff::Timestamp::now().as_millisecond()
+pub(crate) fn now() -> Timestamp {
+    jiff::Timestamp::now().into()
 }

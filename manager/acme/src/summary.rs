@@ -1,26 +1,25 @@
-//! Certificates as people see them, and when they need one. Pure. Times are milliseconds since 1970
-//! (UTC).
+//! Certificates as people see them, and when they need one. Pure.
+
+use std::time::Duration;
 
 use identity::site;
-use jiff::Timestamp;
 use model::site::Authority;
-use model::{CertificateSummary, HttpRules};
+use model::{CertificateSummary, HttpRules, Timestamp};
 
 use crate::error::{Error, Result};
-use crate::schedule::HOUR;
 use crate::store::State;
 
 /// A certificate from a secret needs a person so long before its end, or in the last sixth of its
 /// life if that is shorter.
-const WARNING_MS: i64 = 14 * 24 * HOUR;
+const WARNING_PERIOD: Duration = Duration::from_hours(14 * 24);
 
 impl State {
     /// The automatic certificates that services use.
-    pub fn summaries(&self, now_ms: i64) -> Vec<CertificateSummary> {
+    pub fn summaries(&self, now: Timestamp) -> Vec<CertificateSummary> {
         let summary = |name: &String, by: Authority, services: &Vec<String>| {
             let known = self.certificate(name);
-            let due_ms = self.due_ms(&known, by);
-            let retry_ms = self.retry_ms(&known, by);
+            let due_at = self.due_at(&known, by);
+            let retry_at = self.retry_at(&known, by);
             CertificateSummary {
                 id: format!("name:{name}"),
                 names: vec![name.clone()],
@@ -32,11 +31,11 @@ impl State {
                 }
                 .to_owned(),
                 issuer: known.issuer.clone(),
-                end_ms: known.end_ms,
-                renew_ms: due_ms.max(retry_ms),
-                is_pending: due_ms <= now_ms
-                    && (retry_ms == 0 || (known.failures, known.rejections) == (1, 0)),
-                problem: self.problem(name, now_ms).unwrap_or_default(),
+                ends_at: known.pair.is_some().then_some(known.ends_at),
+                renew_at: due_at.max(retry_at),
+                is_pending: due_at <= Some(now)
+                    && (retry_at.is_none() || (known.failures, known.rejections) == (1, 0)),
+                problem: self.problem(name, now).unwrap_or_default(),
             }
         };
         self.wanted
@@ -46,17 +45,16 @@ impl State {
     }
 
     /// Why the certificate of a name needs a person.
-    fn problem(&self, name: &str, now_ms: i64) -> Option<String> {
+    fn problem(&self, name: &str, now: Timestamp) -> Option<String> {
         let known = self.certificates.get(name)?;
         let by = self.wanted.get(name)?.0;
         let error = &known.error;
-        let end = || time(known.end_ms);
-        let has_failed = self.retry_ms(known, by) > 0;
-        let is_due = self.due_ms(known, by) <= now_ms;
+        let end = known.ends_at;
+        let has_failed = self.retry_at(known, by).is_some();
+        let is_due = self.due_at(known, by) <= Some(now);
         Some(match known.pair {
-            Some(_) if known.end_ms <= now_ms => format!(
-                "the certificate of {name} expired at {}: {}",
-                end(),
+            Some(_) if known.ends_at <= now => format!(
+                "the certificate of {name} expired at {end:.0}: {}",
                 if has_failed {
                     error
                 } else {
@@ -65,8 +63,7 @@ impl State {
             ),
             None if has_failed => format!("{name} has no certificate: {error}"),
             Some(_) if has_failed && is_due => format!(
-                "the certificate of {name} expires at {}, and its renewal has failed: {error}",
-                end()
+                "the certificate of {name} expires at {end:.0}, and its renewal has failed: {error}"
             ),
             Some(_) if has_failed && known.record.is_some() => {
                 format!("the TXT record for {name} can't be removed: {error}")
@@ -95,12 +92,20 @@ pub fn of_secret(
     service: &str,
     site: usize,
     certificate: &[u8],
-    now_ms: i64,
+    now: Timestamp,
 ) -> CertificateSummary {
     let leaf = site::leaf(certificate);
     let problem = leaf.as_ref().map_or_else(ToString::to_string, |leaf| {
-        expiry(leaf.valid.start * 1000, leaf.valid.end * 1000, now_ms)
+        expiry(
+            Timestamp::from_secs(leaf.valid.start),
+            Timestamp::from_secs(leaf.valid.end),
+            now,
+        )
     });
+    let ends_at = leaf
+        .as_ref()
+        .ok()
+        .map(|leaf| Timestamp::from_secs(leaf.valid.end));
     let leaf = leaf.unwrap_or_default();
     CertificateSummary {
         id: match site {
@@ -111,8 +116,8 @@ pub fn of_secret(
         services: vec![service.to_owned()],
         source: "secret".to_owned(),
         issuer: leaf.issuer,
-        end_ms: leaf.valid.end * 1000,
-        renew_ms: 0,
+        ends_at,
+        renew_at: None,
         is_pending: false,
         problem,
     }
@@ -125,11 +130,11 @@ pub fn of_secret(
 pub fn check_secrets<'a>(
     rules: &HttpRules,
     read: impl Fn(&str) -> Option<&'a [u8]>,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Result<()> {
     if let Some(tls) = &rules.tls
         && let Some((certificate, key)) = read(&tls.certificate).zip(read(&tls.key))
-        && let Err(error) = site::check(certificate, key, rules.names(), now_ms)
+        && let Err(error) = site::check(certificate, key, rules.names(), now.into())
     {
         return Err(Error::Invalid(format!(
             "can't use the secrets `{}` and `{}` for TLS: {error}",
@@ -148,18 +153,14 @@ pub fn check_secrets<'a>(
 }
 
 /// The problem with a certificate that clients refuse, or soon will; empty for none.
-fn expiry(start: i64, end: i64, now: i64) -> String {
+fn expiry(start: Timestamp, end: Timestamp, now: Timestamp) -> String {
     let (what, at) = match now {
         _ if now >= end => ("expired at", end),
         _ if now < start => ("is not valid before", start),
-        _ if end - now < WARNING_MS.min((end - start) / 6) => ("expires at", end),
+        _ if end - now < WARNING_PERIOD.min((end - start) / 6) => ("expires at", end),
         _ => return String::new(),
     };
-    format!("its certificate {what} {}: deploy a new one", time(at))
-}
-
-fn time(ms: i64) -> Timestamp {
-    Timestamp::from_second(ms / 1000).unwrap_or(Timestamp::MAX)
+    format!("its certificate {what} {at:.0}: deploy a new one")
 }
 
 #[cfg(test)]
@@ -175,7 +176,8 @@ mod tests {
             (90, -1, "not valid before"),
             (6, 4, ""),
         ] {
-            let found = expiry(0, days * 24 * HOUR, today * 24 * HOUR);
+            let day = |number: i64| Timestamp::from_secs(number * 86_400);
+            let found = expiry(day(0), day(days), day(today));
             assert!(
                 found.contains(expected) && found.is_empty() == expected.is_empty(),
                 "{found}"
@@ -186,14 +188,14 @@ mod tests {
     #[test]
     fn a_certificate_must_be_current_and_fit_its_key_and_hosts() {
         let root = crate::keys::new_root().unwrap();
-        let now = crate::store::now_ms();
+        let now = crate::store::now();
         let pair = crate::keys::sign(&root, "*.a.org").unwrap();
-        let check = |key: &str, host: &str, at| {
+        let check = |key: &str, host: &str, at: Timestamp| {
             site::check(
                 pair.certificate_pem.as_bytes(),
                 key.as_bytes(),
                 [&host.to_owned()],
-                at,
+                at.into(),
             )
             .err()
         };
@@ -211,7 +213,7 @@ mod tests {
             Some(site::SiteError::Mismatch)
         );
         assert!(matches!(
-            check(&pair.key_pem, "x.a.org", 2 * now),
+            check(&pair.key_pem, "x.a.org", Timestamp::MAX),
             Some(site::SiteError::Expired(_))
         ));
     }

@@ -85,7 +85,7 @@ pub fn check<'a>(
     certificate: &[u8],
     key: &[u8],
     hosts: impl IntoIterator<Item = &'a String>,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Result<Leaf, SiteError> {
     let leaf = leaf(certificate)?;
     let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<_, _>>();
@@ -98,7 +98,7 @@ pub fn check<'a>(
             rustls::Error::InconsistentKeys(_) => SiteError::Mismatch,
             _ => SiteError::Certificate,
         })?;
-    if leaf.valid.end <= now_ms / 1000 {
+    if leaf.valid.end <= now.as_second() {
         return Err(SiteError::Expired(
             Timestamp::from_second(leaf.valid.end).unwrap_or_default(),
         ));

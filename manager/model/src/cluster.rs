@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use spec::Timestamp;
 use spec::backup::{BackupOf, History, Repository};
 
 use crate::volume::{BackupHistory, BackupPolicy};
@@ -156,6 +157,7 @@ pub struct RootCa {
 
 /// An old root, trusted until every node has a certificate from the new one.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct RootRotation {
     /// SHA-256 of the old root, hexadecimal.
     #[prost(string, tag = "1")]
@@ -163,9 +165,9 @@ pub struct RootRotation {
     /// The new root, signed by the old one, PEM.
     #[prost(string, tag = "2")]
     pub cross_signed_pem: String,
-    /// When it began: milliseconds since 1970 (UTC).
-    #[prost(int64, tag = "3")]
-    pub started_ms: i64,
+    /// When it began.
+    #[prost(message, required, tag = "3")]
+    pub started_at: Timestamp,
 }
 
 /// What lets nodes in.
@@ -181,14 +183,14 @@ pub struct JoinTokens {
 
 /// A revoked certificate.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct Revocation {
     /// The node that had it. All of its certificates are revoked.
     #[prost(string, tag = "1")]
     pub node_id: String,
-    /// When the last of them expires, so that this entry can be removed: milliseconds since 1970
-    /// (UTC).
-    #[prost(int64, tag = "2")]
-    pub until_ms: i64,
+    /// When the last of them expires, so that this entry can be removed.
+    #[prost(message, required, tag = "2")]
+    pub until: Timestamp,
 }
 
 /// The default validity of certificates, in seconds: 90 days.

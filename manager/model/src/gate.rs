@@ -1,5 +1,7 @@
 //! What waits for what.
 
+use spec::Timestamp;
+
 /// A gate that has opened. It stays open for these two revisions, whatever happens to the
 /// dependency later.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
@@ -23,20 +25,21 @@ pub struct Latch {
 
 /// A service's wait at its gate.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct GateWait {
     /// Revision of the service that waits.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
-    /// Since when: milliseconds since 1970 (UTC).
-    #[prost(int64, tag = "2")]
-    pub since_ms: i64,
+    /// When the wait began.
+    #[prost(message, required, tag = "2")]
+    pub since: Timestamp,
     /// When the wait times out. Extended by time without a leader, and by time in which images are
     /// pulled.
-    #[prost(int64, tag = "3")]
-    pub deadline_ms: i64,
+    #[prost(message, required, tag = "3")]
+    pub deadline: Timestamp,
     /// When a leader last looked.
-    #[prost(int64, tag = "4")]
-    pub counted_ms: i64,
+    #[prost(message, required, tag = "4")]
+    pub counted_at: Timestamp,
     /// What it waits for, for people: `db service_healthy 1/2`.
     #[prost(string, tag = "5")]
     pub message: String,

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use spec::Timestamp;
+
 use crate::{Meta, Platform};
 
 /// How the names of these images begin.
@@ -10,6 +12,7 @@ pub const CLUSTER_PREFIX: &str = "cluster.local/";
 /// One version of an image that was pushed to the cluster. Its content is in the image stores of
 /// nodes, not in the managers' log.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct ClusterImage {
     /// Its name and the digest of its configuration: `cluster.local/web:2@sha256:...`.
     #[prost(string, tag = "1")]
@@ -26,10 +29,9 @@ pub struct ClusterImage {
     /// The ID of the manager that it was pushed to.
     #[prost(string, tag = "5")]
     pub origin: String,
-    /// When its name was removed or given to another image: milliseconds since 1970 (UTC). `None`
-    /// while the name refers to it.
-    #[prost(int64, optional, tag = "6")]
-    pub superseded_ms: Option<i64>,
+    /// When its name was removed or given to another image. `None` while the name refers to it.
+    #[prost(message, optional, tag = "6")]
+    pub superseded_at: Option<Timestamp>,
     /// The IDs of the nodes that have it, sorted.
     #[prost(string, repeated, tag = "7")]
     pub nodes: Vec<String>,
@@ -80,7 +82,7 @@ impl ClusterImage {
     /// Whether a service with the image `reference` runs this one.
     pub fn is_meant_by(&self, reference: &str) -> bool {
         let Some((name, image_id)) = reference.split_once('@') else {
-            return self.superseded_ms.is_none() && self.has_name(reference);
+            return self.superseded_at.is_none() && self.has_name(reference);
         };
         let repository = self.name().split_once(':').map(|(untagged, _)| untagged);
         image_id == self.image_id() && (name == self.name() || Some(name) == repository)
@@ -89,6 +91,8 @@ impl ClusterImage {
 
 #[cfg(test)]
 mod tests {
+    use spec::Timestamp;
+
     use super::ClusterImage;
 
     #[test]
@@ -102,10 +106,13 @@ mod tests {
             ("cluster.local/web:latest@sha256:bb", false, false),
             ("cluster.local/db:latest@sha256:aa", false, false),
         ] {
-            for (superseded_ms, expected) in [(None, while_current), (Some(5), when_superseded)] {
+            for (superseded_at, expected) in [
+                (None, while_current),
+                (Some(Timestamp::from_secs(5)), when_superseded),
+            ] {
                 let image = ClusterImage {
                     id: "cluster.local/web:latest@sha256:aa".to_owned(),
-                    superseded_ms,
+                    superseded_at,
                     ..ClusterImage::default()
                 };
                 assert_eq!(image.is_meant_by(reference), expected, "{reference}");

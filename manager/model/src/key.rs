@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use spec::Timestamp;
+
 /// The record of a deploy key. It has nothing secret: the holder has a certificate with this ID.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct DeployKey {
     /// Random, so that a new key with the same name doesn't make a revoked one valid again.
     #[prost(string, tag = "1")]
@@ -20,9 +23,9 @@ pub struct DeployKey {
     /// What the stack may use beyond its own objects, as `KIND=VALUE`; sorted.
     #[prost(string, repeated, tag = "5")]
     pub allowances: Vec<String>,
-    /// When it expires: milliseconds since 1970 (UTC).
-    #[prost(int64, tag = "6")]
-    pub expires_ms: i64,
+    /// When it expires.
+    #[prost(message, required, tag = "6")]
+    pub expires_at: Timestamp,
     /// The actor who created the key.
     #[prost(string, tag = "7")]
     pub creator: String,

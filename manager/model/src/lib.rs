@@ -34,6 +34,7 @@ pub mod storage;
 pub mod task;
 pub mod template;
 pub mod volume;
+pub mod wire;
 
 pub use alerting::Alerting;
 pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume, is_anonymous_volume_of};
@@ -72,6 +73,7 @@ pub use service::{
     UpdateOrder, VirtualAddress,
 };
 pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
+pub use spec::Timestamp;
 pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec};
 pub use storage::{NodeStorage, ProjectSite};
 pub use task::{Cause, Health, Task, TaskAddress, TaskState, TaskStatus};

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+use spec::Timestamp;
+
 use crate::{Meta, NodeStorage};
 
 /// A machine of the cluster.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct Node {
     /// Given by the certificate authority, never used again.
     #[prost(string, tag = "1")]
@@ -34,11 +37,10 @@ pub struct Node {
     /// nodes by it.
     #[prost(uint32, tag = "8")]
     pub number: u32,
-    /// Since when it is leaving the cluster or being removed: milliseconds since 1970 (UTC); `None`
-    /// otherwise. Its tasks stop before their successors start. A manager that doesn't know this
-    /// field drains the node.
-    #[prost(int64, optional, tag = "9")]
-    pub leaving_ms: Option<i64>,
+    /// Since when it is leaving the cluster or being removed; `None` otherwise. Its tasks stop
+    /// before their successors start. A manager that doesn't know this field drains the node.
+    #[prost(message, optional, tag = "9")]
+    pub leaving_since: Option<Timestamp>,
     /// Whether it waits for approval. Until then it gets no tasks, and only the addresses of the
     /// managers.
     #[prost(bool, tag = "10")]
@@ -197,6 +199,7 @@ impl NodeStatus {
 
 /// The certificate that a node was last given.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct Certificate {
     /// The serial number of the certificate, in hexadecimal.
     #[prost(string, tag = "1")]
@@ -204,15 +207,15 @@ pub struct Certificate {
     /// The role that it vouches for.
     #[prost(enumeration = "NodeRole", tag = "2")]
     pub role: i32,
-    /// End of its life: milliseconds since 1970 (UTC).
-    #[prost(int64, tag = "3")]
-    pub not_after_ms: i64,
+    /// End of its life.
+    #[prost(message, required, tag = "3")]
+    pub not_after: Timestamp,
     /// SHA-256 of the root that issued it, hexadecimal.
     #[prost(string, tag = "4")]
     pub issuer: String,
-    /// Beginning of its life: milliseconds since 1970 (UTC).
-    #[prost(int64, tag = "5")]
-    pub not_before_ms: i64,
+    /// Beginning of its life.
+    #[prost(message, required, tag = "5")]
+    pub not_before: Timestamp,
 }
 
 /// A manager's place in the Raft group.

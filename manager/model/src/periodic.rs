@@ -1,11 +1,15 @@
 //! The work that a host or a cluster repeats by itself, as `minictl system jobs` lists it.
 
+use std::time::Duration;
+
+use spec::Timestamp;
 use spec::backup::{BackupOf, Duty, History, Plan};
 
 use crate::volume::StoredAttempt;
 
-/// One periodic job, with its last result. Times are milliseconds since 1970 (UTC).
+/// One periodic job, with its last result.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct PeriodicJob {
     /// The kind of work that the job does.
     #[prost(enumeration = "PeriodicWork", tag = "1")]
@@ -17,8 +21,8 @@ pub struct PeriodicJob {
     #[prost(message, optional, tag = "3")]
     pub last: Option<StoredAttempt>,
     /// When it is due next; `None` if that is not known.
-    #[prost(int64, optional, tag = "4")]
-    pub due_ms: Option<i64>,
+    #[prost(message, optional, tag = "4")]
+    pub due_at: Option<Timestamp>,
 }
 
 /// The kinds of periodic jobs.
@@ -51,9 +55,9 @@ impl PeriodicWork {
 }
 
 impl PeriodicJob {
-    /// Describes a job that is due again `interval_ms` after it has ended.
+    /// Describes a job that is due again `interval` after it has ended.
     pub fn every(
-        interval_ms: i64,
+        interval: Duration,
         work: PeriodicWork,
         subject: String,
         last: Option<StoredAttempt>,
@@ -61,7 +65,7 @@ impl PeriodicJob {
         PeriodicJob {
             work: work.into(),
             subject,
-            due_ms: last.as_ref().map(|last| last.ended_ms + interval_ms),
+            due_at: last.as_ref().map(|last| last.ended_at + interval),
             last,
         }
     }
@@ -71,7 +75,7 @@ impl PeriodicJob {
         of: &BackupOf,
         history: &History,
         plan: &Plan,
-        now_ms: i64,
+        now: Timestamp,
     ) -> Vec<PeriodicJob> {
         let mut duties = vec![
             (Duty::BackUp, PeriodicWork::MakeBackup),
@@ -84,7 +88,7 @@ impl PeriodicJob {
             work: work.into(),
             subject: of.to_string(),
             last: history.last_attempt(duty).map(Into::into),
-            due_ms: history.due_ms(duty, plan, now_ms),
+            due_at: history.due_at(duty, plan, now),
         };
         duties.into_iter().map(describe).collect()
     }

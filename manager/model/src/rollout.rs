@@ -1,7 +1,10 @@
 //! Rollouts: the replacement of a service's tasks by those of its newest revision.
 
+use spec::Timestamp;
+
 /// A rollout. It is stored, so that a new leader continues it.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct Rollout {
     /// The state of the rollout.
     #[prost(enumeration = "RolloutState", tag = "1")]
@@ -12,12 +15,12 @@ pub struct Rollout {
     /// The revision that it came from.
     #[prost(uint64, tag = "3")]
     pub from: u64,
-    /// When it began: milliseconds since 1970 (UTC).
-    #[prost(int64, tag = "4")]
-    pub started_ms: i64,
+    /// When it began.
+    #[prost(message, required, tag = "4")]
+    pub started_at: Timestamp,
     /// When it ended; `None` before.
-    #[prost(int64, optional, tag = "5")]
-    pub completed_ms: Option<i64>,
+    #[prost(message, optional, tag = "5")]
+    pub completed_at: Option<Timestamp>,
     /// What it waits for, or why it stopped, for people.
     #[prost(string, tag = "6")]
     pub message: String,
@@ -25,8 +28,8 @@ pub struct Rollout {
     #[prost(string, repeated, tag = "7")]
     pub failed: Vec<String>,
     /// When the last batch began.
-    #[prost(int64, optional, tag = "8")]
-    pub last_batch_ms: Option<i64>,
+    #[prost(message, optional, tag = "8")]
+    pub last_batch_at: Option<Timestamp>,
     /// Why it is being rolled back, for people; empty if a person requested it.
     #[prost(string, tag = "9")]
     pub reason: String,

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use spec::Timestamp;
+
 use crate::{ContainerSpec, GateWait, Latch, Meta, PortSpec, Resources, Rollout};
 
 /// A service: its specification, and the managers' state of it.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct Service {
     /// Drawn when it was made.
     #[prost(string, tag = "1")]
@@ -49,9 +52,9 @@ pub struct Service {
     /// Why it can't be allocated, for people; empty if it can.
     #[prost(string, tag = "14")]
     pub trouble: String,
-    /// The next scheduled run: milliseconds since 1970 (UTC); `None` for none.
-    #[prost(int64, optional, tag = "15")]
-    pub next_run_ms: Option<i64>,
+    /// The next scheduled run; `None` for none.
+    #[prost(message, optional, tag = "15")]
+    pub next_run: Option<Timestamp>,
     /// A text for people that names the nodes that delay the end of old tasks; empty if none does.
     #[prost(string, tag = "16")]
     pub holdup: String,
@@ -551,10 +554,11 @@ pub struct Autoscale {
 
 /// What the autoscaler did last.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct Autoscaled {
-    /// When: milliseconds since 1970 (UTC).
-    #[prost(int64, tag = "1")]
-    pub at_ms: i64,
+    /// When the number of replicas was changed.
+    #[prost(message, required, tag = "1")]
+    pub at: Timestamp,
     /// The number of replicas before the change.
     #[prost(uint64, tag = "2")]
     pub from: u64,

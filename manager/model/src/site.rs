@@ -1,8 +1,10 @@
-//! The certificates that are obtained for sites. Times are milliseconds since 1970 (UTC).
+//! The certificates that are obtained for sites.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::Ipv4Addr;
+
+use spec::Timestamp;
 
 use crate::{HttpRules, Meta};
 
@@ -127,6 +129,7 @@ pub struct DnsRecord {
 
 /// The certificate of one name, and how obtaining it has gone.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct SiteCertificate {
     /// The name, such as `example.org` or `*.example.org`.
     #[prost(string, tag = "1")]
@@ -141,17 +144,17 @@ pub struct SiteCertificate {
     #[prost(string, tag = "4")]
     pub directory: String,
     /// When it was obtained.
-    #[prost(int64, tag = "5")]
-    pub issued_ms: i64,
+    #[prost(message, required, tag = "5")]
+    pub issued_at: Timestamp,
     /// The time when the certificate expires.
-    #[prost(int64, tag = "6")]
-    pub end_ms: i64,
-    /// When it is renewed; 0 if a person has asked for that.
-    #[prost(int64, tag = "7")]
-    pub renew_ms: i64,
+    #[prost(message, required, tag = "6")]
+    pub ends_at: Timestamp,
+    /// When it is renewed; `None` if a person has asked for that.
+    #[prost(message, optional, tag = "7")]
+    pub renew_at: Option<Timestamp>,
     /// When to ask the authority about that time (RFC 9773).
-    #[prost(int64, tag = "8")]
-    pub advice_ms: i64,
+    #[prost(message, required, tag = "8")]
+    pub advice_at: Timestamp,
     /// The order in progress.
     #[prost(message, optional, tag = "9")]
     pub order: Option<AcmeOrder>,
@@ -168,14 +171,14 @@ pub struct SiteCertificate {
     #[prost(uint32, tag = "13")]
     pub rejections: u32,
     /// No attempt is made before this time, unless the settings change.
-    #[prost(int64, tag = "14")]
-    pub retry_ms: i64,
+    #[prost(message, optional, tag = "14")]
+    pub retry_at: Option<Timestamp>,
     /// The [`Issuer::generation`] of the last failure.
     #[prost(uint64, tag = "15")]
     pub generation: u64,
     /// The times of its recent orders.
-    #[prost(int64, repeated, tag = "16")]
-    pub ordered_ms: Vec<i64>,
+    #[prost(message, repeated, tag = "16")]
+    pub order_times: Vec<Timestamp>,
     /// The name of the authority that has issued it.
     #[prost(string, tag = "17")]
     pub issuer: String,
@@ -183,6 +186,7 @@ pub struct SiteCertificate {
 
 /// A certificate, as people see it.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message, serde::Serialize)]
+#[prost(prost_path = "crate::wire")]
 pub struct CertificateSummary {
     /// Unique in a list.
     #[prost(string, tag = "1")]
@@ -199,12 +203,14 @@ pub struct CertificateSummary {
     /// The name of its authority; empty if there is no certificate yet.
     #[prost(string, tag = "5")]
     pub issuer: String,
-    /// When it expires; 0 if there is none yet.
-    #[prost(int64, tag = "6")]
-    pub end_ms: i64,
-    /// When the next attempt to obtain one is due; 0 for a secret.
-    #[prost(int64, tag = "7")]
-    pub renew_ms: i64,
+    /// When it expires; `None` if there is none yet.
+    #[prost(message, optional, tag = "6")]
+    #[serde(rename = "end_ms", with = "spec::timestamp::zero_for_none")]
+    pub ends_at: Option<Timestamp>,
+    /// When the next attempt to obtain one is due; `None` for a secret.
+    #[prost(message, optional, tag = "7")]
+    #[serde(rename = "renew_ms", with = "spec::timestamp::zero_for_none")]
+    pub renew_at: Option<Timestamp>,
     /// Whether a new one is needed now, and is likely to come soon.
     #[prost(bool, tag = "8")]
     pub is_pending: bool,

@@ -1,10 +1,15 @@
 //! A unit of work: one attempt to run a container.
 
+use std::time::Duration;
+
+use spec::Timestamp;
+
 use crate::Meta;
 
 /// One attempt to run one slot of a service. It is assigned to a node once, and its state only
 /// moves forward.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct Task {
     /// Drawn when it was made.
     #[prost(string, tag = "1")]
@@ -33,15 +38,15 @@ pub struct Task {
     /// How many restarts the slot had before, within the window of the restart policy.
     #[prost(uint32, tag = "10")]
     pub attempt: u32,
-    /// When this window began: milliseconds since 1970 (UTC).
-    #[prost(int64, tag = "11")]
-    pub window_ms: i64,
-    /// It is not started before: milliseconds since 1970 (UTC); 0 for at once.
-    #[prost(int64, tag = "12")]
-    pub not_before_ms: i64,
+    /// When this window began.
+    #[prost(message, required, tag = "11")]
+    pub window_start: Timestamp,
+    /// It is not started before this time; `None` if it starts at once.
+    #[prost(message, optional, tag = "12")]
+    pub not_before: Option<Timestamp>,
     /// The delay after the task that it restarts, in milliseconds; 0 for none.
-    #[prost(int64, tag = "18")]
-    pub delay_ms: i64,
+    #[prost(uint64, tag = "18")]
+    pub delay_ms: u64,
     /// The run of a job that the task belongs to.
     #[prost(uint64, tag = "13")]
     pub job_iteration: u64,
@@ -51,10 +56,9 @@ pub struct Task {
     /// Its host ports, as allocated.
     #[prost(message, repeated, tag = "15")]
     pub ports: Vec<crate::PortSpec>,
-    /// Since when it is draining, before it is stopped: milliseconds since 1970 (UTC); `None` if it
-    /// isn't.
-    #[prost(int64, optional, tag = "16")]
-    pub draining_ms: Option<i64>,
+    /// Since when it is draining, before it is stopped; `None` if it isn't.
+    #[prost(message, optional, tag = "16")]
+    pub draining_since: Option<Timestamp>,
     /// Volumes (by name) and paths that its node had before. If one that the task mounts is
     /// missing, the node rejects the task instead of creating it.
     #[prost(string, repeated, tag = "17")]
@@ -73,13 +77,14 @@ pub struct Task {
 
 /// A task's observed state.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct TaskStatus {
     /// How far it has come.
     #[prost(enumeration = "TaskState", tag = "1")]
     pub state: i32,
-    /// When that was seen: milliseconds since 1970 (UTC).
-    #[prost(int64, tag = "2")]
-    pub at_ms: i64,
+    /// When that was seen.
+    #[prost(message, required, tag = "2")]
+    pub at: Timestamp,
     /// A message that says what is going on.
     #[prost(string, tag = "3")]
     pub message: String,
@@ -101,9 +106,9 @@ pub struct TaskStatus {
     /// Whether it can receive requests.
     #[prost(bool, tag = "9")]
     pub routable: bool,
-    /// When it was first seen running, by the clock of `at_ms`; `None` if it never was.
-    #[prost(int64, optional, tag = "10")]
-    pub running_ms: Option<i64>,
+    /// When it was first seen running, by the clock of `at`; `None` if it never was.
+    #[prost(message, optional, tag = "10")]
+    pub running_since: Option<Timestamp>,
     /// The paths in the container of the anonymous volumes that its slot keeps, including those
     /// that the image declares. See [`crate::anonymous_volume`].
     #[prost(string, repeated, tag = "11")]
@@ -114,25 +119,25 @@ pub struct TaskStatus {
 }
 
 impl TaskStatus {
-    /// Carries `running_ms` over from an earlier status of the same task.
+    /// Carries `running_since` over from an earlier status of the same task.
     #[must_use]
     pub fn after(mut self, earlier: &TaskStatus) -> Self {
-        let seen_now = (self.state() == TaskState::Running).then_some(self.at_ms);
-        self.running_ms = earlier.running_ms.or(self.running_ms).or(seen_now);
+        let seen_now = (self.state() == TaskState::Running).then_some(self.at);
+        self.running_since = earlier.running_since.or(self.running_since).or(seen_now);
         self
     }
 
     /// Whether it ended through no fault of its own. A task that is interrupted right after its
     /// start may well be the reason.
     pub fn was_interrupted(&self) -> bool {
-        const STARTUP_MS: i64 = 5_000;
-        self.cause() == Cause::Interrupted && self.ran_ms() >= STARTUP_MS
+        const STARTUP_TIME: Duration = Duration::from_secs(5);
+        self.cause() == Cause::Interrupted && self.run_time() >= STARTUP_TIME
     }
 
-    /// How long an ended task ran, in milliseconds, as far as is known.
-    pub fn ran_ms(&self) -> i64 {
-        self.running_ms
-            .map_or(0, |running_ms| (self.at_ms - running_ms).max(0))
+    /// How long an ended task ran, as far as is known.
+    pub fn run_time(&self) -> Duration {
+        self.running_since
+            .map_or(Duration::ZERO, |since| self.at - since)
     }
 }
 
@@ -227,6 +232,16 @@ impl TaskState {
 }
 
 impl Task {
+    /// Whether it must not start yet, because it restarts another task after a delay.
+    pub fn is_delayed(&self, now: Timestamp) -> bool {
+        self.delayed_until(now).is_some()
+    }
+
+    /// Returns the end of its delay; `None` if it has none, or if that is over.
+    pub fn delayed_until(&self, now: Timestamp) -> Option<Timestamp> {
+        self.not_before.filter(|not_before| *not_before > now)
+    }
+
     /// Whether its process is running, as far as is known.
     pub fn is_live(&self) -> bool {
         matches!(

@@ -2,14 +2,17 @@
 //! must know it. Then the task drains, and when every node knows that too, it is told to stop. A
 //! task without requests stops at once.
 
+use std::time::Duration;
+
 use model::{Revision, Service, Task};
+use spec::Timestamp;
 use store::View;
 
 use crate::service::slots::{NodeCondition, is_runnable, node_condition, serves};
 use crate::{Acks, allocator};
 
-/// Nodes that need longer than this to program a change are named in the status, in milliseconds.
-pub(crate) const SLOW_ACK_MS: i64 = 10_000;
+/// Nodes that need longer than this to program a change are named in the status.
+pub(crate) const SLOW_ACK: Duration = Duration::from_secs(10);
 
 /// The next step in stopping a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,8 +30,8 @@ pub(crate) enum Step {
 pub(crate) struct Wait {
     /// The version that tells it.
     pub(crate) version: u64,
-    /// When the change was made: milliseconds since 1970 (UTC).
-    pub(crate) since_ms: i64,
+    /// When the change was made.
+    pub(crate) since: Timestamp,
 }
 
 /// The next step for a task that has to stop. `successor` is the task that replaces it, if that one
@@ -43,15 +46,15 @@ pub(crate) fn next(view: &View, acks: &Acks, task: &Task, successor: Option<&Tas
     {
         return Step::Wait(Wait {
             version: successor.meta.version,
-            since_ms: successor.meta.updated_ms,
+            since: successor.meta.updated_at,
         });
     }
-    match task.draining_ms {
+    match task.draining_since {
         None => Step::Drain,
         _ if is_known(task.meta.version) => Step::End,
-        Some(since_ms) => Step::Wait(Wait {
+        Some(since) => Step::Wait(Wait {
             version: task.meta.version,
-            since_ms,
+            since,
         }),
     }
 }
@@ -78,7 +81,7 @@ pub(crate) fn is_balanced(service: &Service, revision: Option<&Revision>) -> boo
 }
 
 fn may_be_sent_to(view: &View, task: &Task) -> bool {
-    let is_leaving = task.draining_ms.is_some()
+    let is_leaving = task.draining_since.is_some()
         && task.is_live()
         && !matches!(
             node_condition(view, &task.node_id),
@@ -114,11 +117,11 @@ mod tests {
         let mut task = Task {
             node_id: "n1".into(),
             desired_state: TaskState::Running.into(),
-            draining_ms: (draining_ms > 0).then_some(draining_ms),
+            draining_since: Timestamp::from_field(draining_ms),
             ..Task::default()
         };
         task.meta.version = version;
-        task.meta.updated_ms = 70;
+        task.meta.updated_at = Timestamp::from_millis(70);
         task.status.set_state(TaskState::Running);
         task.status.routable = true;
         task
@@ -126,7 +129,12 @@ mod tests {
 
     #[test]
     fn step_by_step() {
-        let wait = |version, since_ms| Step::Wait(Wait { version, since_ms });
+        let wait = |version, since_ms| {
+            Step::Wait(Wait {
+                version,
+                since: Timestamp::from_millis(since_ms),
+            })
+        };
         let acks = Acks::new([("n1".to_owned(), 5)].into());
         let check = |what: &str, edit: fn(&mut Task), task: Task, after: Option<u64>, expected| {
             let mut task = task;

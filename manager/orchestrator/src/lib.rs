@@ -82,7 +82,7 @@
 //! ```text
 //! rollout, scale, drain, rebalance:  the new task can receive requests
 //!    ├─ acks          every live node has programmed the version in which this became so
-//!    ├─ draining      Task.draining_ms is committed; every stream that tells of the service wakes
+//!    ├─ draining      Task.draining_since is committed; every stream that tells of the service wakes
 //!    ├─ acks          every live node has programmed that version too: no new connections anywhere
 //!    ├─ Shutdown      is committed; the task's own node waits for its open connections, and then sends the signal
 //! ```

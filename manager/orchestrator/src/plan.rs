@@ -1,5 +1,6 @@
 //! What a decision comes to.
 
+use spec::Timestamp;
 use store::Change;
 
 /// Draws a new id each time.
@@ -10,8 +11,8 @@ pub type Ids<'a> = &'a mut dyn FnMut() -> String;
 pub struct Plan {
     /// The changes, in order.
     pub changes: Vec<Change>,
-    /// When to plan again even if nothing has changed: milliseconds since 1970 (UTC).
-    pub recheck_ms: Option<i64>,
+    /// When to plan again even if nothing has changed.
+    pub next_check: Option<Timestamp>,
     /// The lowest version that nodes still have to program. Plan again when all of them have.
     pub unacknowledged: Option<u64>,
 }
@@ -23,8 +24,8 @@ impl Plan {
     }
 
     /// Looks again at that time, or earlier.
-    pub fn recheck_at(&mut self, at_ms: i64) {
-        self.recheck_ms = Some(self.recheck_ms.map_or(at_ms, |known| known.min(at_ms)));
+    pub fn recheck_at(&mut self, at: Timestamp) {
+        self.next_check = Some(self.next_check.map_or(at, |known| known.min(at)));
     }
 
     /// Waits until nodes have programmed a version, or an earlier one.
@@ -38,8 +39,8 @@ impl Plan {
     /// Takes over another plan.
     pub fn extend(&mut self, other: Plan) {
         self.changes.extend(other.changes);
-        if let Some(at_ms) = other.recheck_ms {
-            self.recheck_at(at_ms);
+        if let Some(at) = other.next_check {
+            self.recheck_at(at);
         }
         if let Some(version) = other.unacknowledged {
             self.wait_for(version);

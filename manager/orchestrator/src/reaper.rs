@@ -7,8 +7,10 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use model::{Service, Task, TaskState};
+use spec::Timestamp;
 use store::{Change, View};
 
 use crate::plan::Plan;
@@ -19,22 +21,22 @@ use crate::service::slots::{
 
 /// The default number of ended tasks that a slot keeps.
 const DEFAULT_HISTORY: u32 = 5;
-/// How long the tasks of an unused slot are kept, in milliseconds.
-const UNUSED_MS: i64 = 600_000;
+/// How long the tasks of an unused slot are kept.
+const KEEP_UNUSED_FOR: Duration = Duration::from_mins(10);
 /// The number of newest revisions that are always kept.
 const KEPT_REVISIONS: usize = 10;
 
 /// Removes old tasks and revisions of a service. [`crate::service::reconcile`] does this when there
 /// is nothing else to do.
-pub fn reap(view: &View, service_id: &str, now_ms: i64) -> Plan {
+pub fn reap(view: &View, service_id: &str, now: Timestamp) -> Plan {
     match view.services().get(service_id) {
-        Some(service) => forget(view, service, &Slots::of(view, service_id), now_ms),
+        Some(service) => forget(view, service, &Slots::of(view, service_id), now),
         None => Plan::default(),
     }
 }
 
 /// Plans the removal of a service's old tasks and revisions, given its slots.
-pub(crate) fn forget(view: &View, service: &Service, slots: &Slots<'_>, now_ms: i64) -> Plan {
+pub(crate) fn forget(view: &View, service: &Service, slots: &Slots<'_>, now: Timestamp) -> Plan {
     let mut plan = Plan::default();
     let history = view
         .cluster()
@@ -52,10 +54,10 @@ pub(crate) fn forget(view: &View, service: &Service, slots: &Slots<'_>, now_ms: 
             let mut is_removed =
                 is_forgotten(service, task) || (is_past(task) && remembered >= history);
             if !is_removed && !is_used && is_past(task) {
-                let until_ms = task.meta.updated_ms + UNUSED_MS;
-                is_removed = until_ms <= now_ms;
+                let until = task.meta.updated_at + KEEP_UNUSED_FOR;
+                is_removed = until <= now;
                 if !is_removed {
-                    plan.recheck_at(until_ms);
+                    plan.recheck_at(until);
                 }
             }
             if is_removed {

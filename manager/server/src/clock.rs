@@ -1,11 +1,10 @@
 //! The time, as objects carry it.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
-/// Milliseconds since 1970 (UTC).
-pub(crate) fn now_ms() -> i64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+use spec::Timestamp;
+
+/// Returns the time by this host's clock.
+pub(crate) fn now() -> Timestamp {
+    SystemTime::now().into()
 }

@@ -10,21 +10,22 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use api::v1::EventRecord;
 use identity::DataKey;
 use prost::Message;
+use spec::Timestamp;
 use sys::files::{self, if_there};
 
-const DAY_MS: i64 = 86_400_000;
+const DAY: Duration = Duration::from_hours(24);
 /// A segment ends at this size, or after a day.
 const SEGMENT_BYTES: usize = 256 << 10;
 /// The limits of all segments together.
 const MAX_BYTES: u64 = 64 << 20;
-const MAX_AGE_MS: i64 = 30 * DAY_MS;
+const MAX_AGE: Duration = Duration::from_hours(30 * 24);
 
-/// The journal of events on a manager's disk. Its methods block. Times are milliseconds since 1970
-/// (UTC).
+/// The journal of events on a manager's disk. Its methods block.
 pub(crate) struct EventJournal {
     directory: PathBuf,
     key: DataKey,
@@ -34,14 +35,14 @@ pub(crate) struct EventJournal {
 struct OpenSegment {
     file: File,
     bytes: usize,
-    began_ms: i64,
+    began_at: Timestamp,
 }
 
 struct Segment {
     path: PathBuf,
     first_version: u64,
     bytes: u64,
-    written_ms: i64,
+    written_at: Timestamp,
 }
 
 impl EventJournal {
@@ -65,15 +66,15 @@ impl EventJournal {
     }
 
     /// Adds records that come after [`Self::last_version`].
-    pub(crate) fn append(&self, records: &[EventRecord], now_ms: i64) -> io::Result<()> {
+    pub(crate) fn append(&self, records: &[EventRecord], now: Timestamp) -> io::Result<()> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         for record in records {
             let has_room = |segment: &OpenSegment| {
-                segment.bytes < SEGMENT_BYTES && now_ms - segment.began_ms < DAY_MS
+                segment.bytes < SEGMENT_BYTES && now - segment.began_at < DAY
             };
             let mut segment = match open.take().filter(has_room) {
                 Some(segment) => segment,
-                None => self.begin_segment(record.version, now_ms)?,
+                None => self.begin_segment(record.version, now)?,
             };
             let sealed = self.key.seal(&record.encode_to_vec());
             let length = u32::try_from(sealed.len()).map_err(io::Error::other)?;
@@ -86,11 +87,15 @@ impl EventJournal {
     }
 
     /// The next records after a version, from one segment; none at the end. With version 0, they
-    /// begin some time before `since_ms`.
-    pub(crate) fn read(&self, after_version: u64, since_ms: i64) -> io::Result<Vec<EventRecord>> {
+    /// begin some time before `since`.
+    pub(crate) fn read(
+        &self,
+        after_version: u64,
+        since: Timestamp,
+    ) -> io::Result<Vec<EventRecord>> {
         let segments = self.segments()?;
         let earlier = segments.iter().take_while(|segment| match after_version {
-            0 => segment.written_ms < since_ms,
+            0 => segment.written_at < since,
             _ => segment.first_version <= after_version,
         });
         for segment in segments.iter().skip(earlier.count().saturating_sub(1)) {
@@ -106,18 +111,18 @@ impl EventJournal {
     }
 
     /// Removes the segments that are beyond the limits, but never the newest.
-    pub(crate) fn prune(&self, now_ms: i64) -> io::Result<()> {
+    pub(crate) fn prune(&self, now: Timestamp) -> io::Result<()> {
         let mut bytes = SEGMENT_BYTES as u64;
         for segment in self.segments()?.iter().rev().skip(1) {
             bytes += segment.bytes;
-            if bytes > MAX_BYTES || now_ms - segment.written_ms > MAX_AGE_MS {
+            if bytes > MAX_BYTES || now - segment.written_at > MAX_AGE {
                 files::remove(&segment.path)?;
             }
         }
         Ok(())
     }
 
-    fn begin_segment(&self, version: u64, now_ms: i64) -> io::Result<OpenSegment> {
+    fn begin_segment(&self, version: u64, now: Timestamp) -> io::Result<OpenSegment> {
         // Without its parents: a late write must not bring back the directory of a demoted manager.
         if !self.directory.is_dir() {
             DirBuilder::new().mode(0o700).create(&self.directory)?;
@@ -129,11 +134,11 @@ impl EventJournal {
             .truncate(true)
             .mode(0o600)
             .open(path)?;
-        self.prune(now_ms)?;
+        self.prune(now)?;
         Ok(OpenSegment {
             file,
             bytes: 0,
-            began_ms: now_ms,
+            began_at: now,
         })
     }
 
@@ -147,7 +152,7 @@ impl EventJournal {
                     path,
                     first_version,
                     bytes: file.len(),
-                    written_ms: file.mtime().saturating_mul(1000),
+                    written_at: Timestamp::from_secs(file.mtime()),
                 });
             }
         }
@@ -172,18 +177,18 @@ impl EventJournal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::now_ms;
+    use crate::clock::now;
 
-    fn append(journal: &EventJournal, version: u64, now_ms: i64) {
+    fn append(journal: &EventJournal, version: u64, now: Timestamp) {
         let record = EventRecord {
             version,
             ..EventRecord::default()
         };
-        journal.append(&[record], now_ms).unwrap();
+        journal.append(&[record], now).unwrap();
     }
 
-    fn versions(journal: &EventJournal, since_ms: i64) -> Vec<u64> {
-        let next = |after: &u64| Some(journal.read(*after, since_ms).unwrap().first()?.version);
+    fn versions(journal: &EventJournal, since: Timestamp) -> Vec<u64> {
+        let next = |after: &u64| Some(journal.read(*after, since).unwrap().first()?.version);
         std::iter::successors(next(&0), next).collect()
     }
 
@@ -198,13 +203,13 @@ mod tests {
             let directory = tempfile::tempdir().unwrap();
             let key = DataKey::generate();
             let journal = EventJournal::new(directory.path().join("events"), key.clone());
-            (1..=2).for_each(|version| append(&journal, version, 0));
+            (1..=2).for_each(|version| append(&journal, version, Timestamp::EPOCH));
             let segment = journal.segments().unwrap().remove(0);
             resize(&segment, length);
             let journal = EventJournal::new(journal.directory, key);
             (journal.last_version().unwrap() + 1..=3)
-                .for_each(|version| append(&journal, version, 0));
-            assert_eq!(versions(&journal, 0), [1, 2, 3], "{length}");
+                .for_each(|version| append(&journal, version, Timestamp::EPOCH));
+            assert_eq!(versions(&journal, Timestamp::EPOCH), [1, 2, 3], "{length}");
             if length > segment.bytes + 8 {
                 break;
             }
@@ -215,14 +220,16 @@ mod tests {
     fn the_oldest_segments_are_removed_by_size_and_by_age() {
         let directory = tempfile::tempdir().unwrap();
         let journal = EventJournal::new(directory.path().to_owned(), DataKey::generate());
-        let day = |number: i64| now_ms() + number * (DAY_MS + 1000);
+        let day = |number: i64| {
+            Timestamp::from_secs(now().as_secs() + number * (DAY.as_secs().cast_signed() + 1))
+        };
         (1..=4).for_each(|version| append(&journal, version, day(version as i64)));
         assert_eq!(versions(&journal, day(-1)), [1, 2, 3, 4]);
         assert_eq!(versions(&journal, day(1)), [4]);
         resize(&journal.segments().unwrap()[1], MAX_BYTES);
         append(&journal, 5, day(29));
-        assert_eq!(versions(&journal, 0), [3, 4, 5]);
+        assert_eq!(versions(&journal, Timestamp::EPOCH), [3, 4, 5]);
         journal.prune(day(31)).unwrap();
-        assert_eq!(versions(&journal, 0), [5]);
+        assert_eq!(versions(&journal, Timestamp::EPOCH), [5]);
     }
 }

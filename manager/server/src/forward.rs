@@ -23,7 +23,7 @@ use crate::access::MAX_ID_LENGTH;
 use crate::access::{Caller, Connection, Refusal, admit};
 use crate::actor;
 use crate::budget::Budgets;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::complete_body::CompleteBody;
 use crate::handlers::for_keys;
 use crate::manager::{Leader, Manager};
@@ -178,7 +178,7 @@ impl Gateway {
             request.headers(),
             self.manager.cluster_id(),
             &self.manager.replica().view(),
-            now_ms(),
+            now(),
         )
     }
 

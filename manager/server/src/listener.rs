@@ -18,7 +18,7 @@ use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
 use crate::access::{Connection, is_revoked};
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::replica::Replica;
 use crate::tls::Tls;
 use crate::unauthenticated::{
@@ -313,7 +313,7 @@ impl Incoming {
     /// A valid deploy key has the same limits on its connections as a worker.
     fn role(&self, replica: &Replica) -> Option<Role> {
         if let Some(id) = &self.connection.key {
-            return keys::valid(&replica.view(), id, now_ms())
+            return keys::valid(&replica.view(), id, now())
                 .is_ok()
                 .then_some(Role::Worker);
         }

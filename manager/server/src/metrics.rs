@@ -142,7 +142,9 @@ impl Manager {
                 (
                     "mini_certificate_end_seconds",
                     "When a certificate ends; 0 before it is issued.",
-                    certificate.end_ms.unsigned_abs() / 1000,
+                    certificate
+                        .ends_at
+                        .map_or(0, |time| time.as_secs().unsigned_abs()),
                 ),
                 (
                     "mini_certificate_problem",

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::{
     Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision,
-    Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
+    Secret, Service, SiteCertificate, Stack, Task, Timestamp, Volume, VolumeOperation,
 };
 
 /// The kind of an event.
@@ -31,8 +31,8 @@ pub struct Event {
     pub object: EventObject,
     /// The actor who requested the change; `None` for the cluster itself.
     pub actor: Option<Arc<str>>,
-    /// The time of its transaction: milliseconds since 1970 (UTC).
-    pub at_ms: i64,
+    /// The time of its transaction.
+    pub at: Timestamp,
 }
 
 /// The object of an event, shared with the tables.

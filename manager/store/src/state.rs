@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, Vector};
 use model::{
     Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, FEATURE_LEVEL, Network, Node,
-    Revision, Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
+    Revision, Secret, Service, SiteCertificate, Stack, Task, Timestamp, Volume, VolumeOperation,
 };
 
 use crate::change::{Action, Change, Kind, Object, Removal};
@@ -237,7 +237,7 @@ impl State {
         let Transaction {
             request_id,
             term,
-            at_ms,
+            at,
             changes,
             actor,
             ..
@@ -250,7 +250,7 @@ impl State {
             let before = self.clone();
             match changes
                 .into_iter()
-                .map(|change| self.change(change, at_ms, actor.clone()))
+                .map(|change| self.change(change, at, actor.clone()))
                 .collect::<Result<Vec<_>, _>>()
             {
                 Ok(events) => (None, events),
@@ -293,7 +293,7 @@ impl State {
     fn change(
         &mut self,
         change: Change,
-        at_ms: i64,
+        at: Timestamp,
         actor: Option<Arc<str>>,
     ) -> Result<Event, Refusal> {
         let unknown = || Refusal::invalid("a change of a kind that this version does not know");
@@ -301,11 +301,11 @@ impl State {
         let (kind, object) = match change.action.ok_or_else(unknown)? {
             Action::Create(Object { kind }) => (
                 EventKind::Created,
-                self.create(kind.ok_or_else(unknown)?, version, at_ms)?,
+                self.create(kind.ok_or_else(unknown)?, version, at)?,
             ),
             Action::Update(Object { kind }) => (
                 EventKind::Updated,
-                self.update(kind.ok_or_else(unknown)?, version, at_ms)?,
+                self.update(kind.ok_or_else(unknown)?, version, at)?,
             ),
             Action::Remove(removal) => (
                 EventKind::Removed,
@@ -317,66 +317,72 @@ impl State {
             actor,
             kind,
             object,
-            at_ms,
+            at,
         })
     }
 
-    fn create(&mut self, object: Kind, version: u64, at_ms: i64) -> Result<EventObject, Refusal> {
+    fn create(
+        &mut self,
+        object: Kind,
+        version: u64,
+        at: Timestamp,
+    ) -> Result<EventObject, Refusal> {
         match object {
             Kind::Cluster(cluster) => {
                 if !self.clusters.is_empty() {
                     return Err(Refusal::invalid("there is a cluster already"));
                 }
-                create(&mut self.clusters, cluster, version, at_ms)
+                create(&mut self.clusters, cluster, version, at)
             }
-            Kind::Alerting(alerting) => create(&mut self.alerting, alerting, version, at_ms),
-            Kind::Node(node) => create(&mut self.nodes, *node, version, at_ms),
-            Kind::Task(task) => create(&mut self.tasks, task, version, at_ms),
-            Kind::Config(config) => create(&mut self.configs, config, version, at_ms),
-            Kind::Service(service) => create(&mut self.services, *service, version, at_ms),
-            Kind::Revision(revision) => create(&mut self.revisions, *revision, version, at_ms),
-            Kind::Stack(stack) => create(&mut self.stacks, stack, version, at_ms),
-            Kind::Deployment(deployment) => {
-                create(&mut self.deployments, *deployment, version, at_ms)
-            }
-            Kind::Secret(secret) => create(&mut self.secrets, secret, version, at_ms),
-            Kind::ClusterImage(image) => create(&mut self.images, image, version, at_ms),
-            Kind::DataClaim(claim) => create(&mut self.claims, claim, version, at_ms),
-            Kind::Volume(volume) => create(&mut self.volumes, *volume, version, at_ms),
+            Kind::Alerting(alerting) => create(&mut self.alerting, alerting, version, at),
+            Kind::Node(node) => create(&mut self.nodes, *node, version, at),
+            Kind::Task(task) => create(&mut self.tasks, task, version, at),
+            Kind::Config(config) => create(&mut self.configs, config, version, at),
+            Kind::Service(service) => create(&mut self.services, *service, version, at),
+            Kind::Revision(revision) => create(&mut self.revisions, *revision, version, at),
+            Kind::Stack(stack) => create(&mut self.stacks, stack, version, at),
+            Kind::Deployment(deployment) => create(&mut self.deployments, *deployment, version, at),
+            Kind::Secret(secret) => create(&mut self.secrets, secret, version, at),
+            Kind::ClusterImage(image) => create(&mut self.images, image, version, at),
+            Kind::DataClaim(claim) => create(&mut self.claims, claim, version, at),
+            Kind::Volume(volume) => create(&mut self.volumes, *volume, version, at),
             Kind::VolumeOperation(operation) => {
-                create(&mut self.operations, *operation, version, at_ms)
+                create(&mut self.operations, *operation, version, at)
             }
             Kind::SiteCertificate(certificate) => {
-                create(&mut self.certificates, *certificate, version, at_ms)
+                create(&mut self.certificates, *certificate, version, at)
             }
-            Kind::Network(network) => create(&mut self.networks, network, version, at_ms),
+            Kind::Network(network) => create(&mut self.networks, network, version, at),
         }
     }
 
-    fn update(&mut self, object: Kind, version: u64, at_ms: i64) -> Result<EventObject, Refusal> {
+    fn update(
+        &mut self,
+        object: Kind,
+        version: u64,
+        at: Timestamp,
+    ) -> Result<EventObject, Refusal> {
         match object {
-            Kind::Cluster(cluster) => update(&mut self.clusters, cluster, version, at_ms),
-            Kind::Alerting(alerting) => update(&mut self.alerting, alerting, version, at_ms),
-            Kind::Node(node) => update(&mut self.nodes, *node, version, at_ms),
-            Kind::Task(task) => update(&mut self.tasks, task, version, at_ms),
-            Kind::Config(config) => update(&mut self.configs, config, version, at_ms),
-            Kind::Service(service) => update(&mut self.services, *service, version, at_ms),
-            Kind::Revision(revision) => update(&mut self.revisions, *revision, version, at_ms),
-            Kind::Stack(stack) => update(&mut self.stacks, stack, version, at_ms),
-            Kind::Deployment(deployment) => {
-                update(&mut self.deployments, *deployment, version, at_ms)
-            }
-            Kind::Secret(secret) => update(&mut self.secrets, secret, version, at_ms),
-            Kind::ClusterImage(image) => update(&mut self.images, image, version, at_ms),
-            Kind::DataClaim(claim) => update(&mut self.claims, claim, version, at_ms),
-            Kind::Volume(volume) => update(&mut self.volumes, *volume, version, at_ms),
+            Kind::Cluster(cluster) => update(&mut self.clusters, cluster, version, at),
+            Kind::Alerting(alerting) => update(&mut self.alerting, alerting, version, at),
+            Kind::Node(node) => update(&mut self.nodes, *node, version, at),
+            Kind::Task(task) => update(&mut self.tasks, task, version, at),
+            Kind::Config(config) => update(&mut self.configs, config, version, at),
+            Kind::Service(service) => update(&mut self.services, *service, version, at),
+            Kind::Revision(revision) => update(&mut self.revisions, *revision, version, at),
+            Kind::Stack(stack) => update(&mut self.stacks, stack, version, at),
+            Kind::Deployment(deployment) => update(&mut self.deployments, *deployment, version, at),
+            Kind::Secret(secret) => update(&mut self.secrets, secret, version, at),
+            Kind::ClusterImage(image) => update(&mut self.images, image, version, at),
+            Kind::DataClaim(claim) => update(&mut self.claims, claim, version, at),
+            Kind::Volume(volume) => update(&mut self.volumes, *volume, version, at),
             Kind::VolumeOperation(operation) => {
-                update(&mut self.operations, *operation, version, at_ms)
+                update(&mut self.operations, *operation, version, at)
             }
             Kind::SiteCertificate(certificate) => {
-                update(&mut self.certificates, *certificate, version, at_ms)
+                update(&mut self.certificates, *certificate, version, at)
             }
-            Kind::Network(network) => update(&mut self.networks, network, version, at_ms),
+            Kind::Network(network) => update(&mut self.networks, network, version, at),
         }
     }
 
@@ -407,14 +413,14 @@ fn create<T: Stored>(
     table: &mut Table<T>,
     mut object: T,
     version: u64,
-    at_ms: i64,
+    at: Timestamp,
 ) -> Result<EventObject, Refusal>
 where
     Arc<T>: Into<EventObject>,
 {
     table.check_create(&object)?;
     let meta = object.meta_mut();
-    (meta.version, meta.created_ms, meta.updated_ms) = (version, at_ms, at_ms);
+    (meta.version, meta.created_at, meta.updated_at) = (version, at, at);
     Ok(table.put(object).into())
 }
 
@@ -422,17 +428,17 @@ fn update<T: Stored>(
     table: &mut Table<T>,
     mut object: T,
     version: u64,
-    at_ms: i64,
+    at: Timestamp,
 ) -> Result<EventObject, Refusal>
 where
     Arc<T>: Into<EventObject>,
 {
     table.check_update(&object)?;
-    let created_ms = table
+    let created_at = table
         .get(object.id())
-        .map_or(at_ms, |known| known.meta().created_ms);
+        .map_or(at, |known| known.meta().created_at);
     let meta = object.meta_mut();
-    (meta.version, meta.created_ms, meta.updated_ms) = (version, created_ms, at_ms);
+    (meta.version, meta.created_at, meta.updated_at) = (version, created_at, at);
     Ok(table.put(object).into())
 }
 

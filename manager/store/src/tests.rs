@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::{
     Cluster, Config, ConfigSpec, Deployment, Network, Node, Revision, Secret, SecretSpec, Service,
-    Stack, StackSpec, Task,
+    Stack, StackSpec, Task, Timestamp,
 };
 use proptest::prelude::*;
 use prost::Message;
@@ -39,7 +39,7 @@ fn task(id: &str, node: &str) -> Task {
 fn transaction(changes: Vec<Change>) -> Transaction {
     Transaction {
         changes,
-        at_ms: 1000,
+        at: Timestamp::from_secs(1),
         ..Transaction::default()
     }
 }
@@ -123,7 +123,10 @@ fn transactions_are_applied_completely_or_not_at_all() {
         .configs()
         .named("renamed")
         .expect("under its new name");
-    assert_eq!((renamed.meta.version, renamed.meta.created_ms), (20, 1000));
+    assert_eq!(
+        (renamed.meta.version, renamed.meta.created_at),
+        (20, Timestamp::from_secs(1))
+    );
     let clusters = vec![
         Change::create(Cluster {
             id: "x".into(),
@@ -237,7 +240,7 @@ fn groups_follow_their_objects() {
 fn watchers_see_all_events_or_have_to_list_again() {
     let mut ring = EventRing::new(3);
     let event = |version| Event {
-        at_ms: 0,
+        at: Timestamp::EPOCH,
         version,
         actor: None,
         kind: EventKind::Created,
@@ -291,7 +294,7 @@ fn everything() -> Transaction {
         },
         revoked: vec![model::Revocation {
             node_id: "gone".into(),
-            until_ms: 5,
+            until: Timestamp::from_millis(5),
         }],
         feature_level: GOLDEN_LEVEL.into(),
         ..Cluster::default()
@@ -365,7 +368,7 @@ fn everything() -> Transaction {
         actor: String::new(),
         feature_level: 1,
         term: 3,
-        at_ms: 1_700_000_000_000,
+        at: Timestamp::from_secs(1_700_000_000),
         changes: vec![
             Change::create(cluster),
             Change::create(node),

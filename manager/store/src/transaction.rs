@@ -1,9 +1,12 @@
 //! Transactions: changes that are applied together or not at all.
 
+use model::Timestamp;
+
 use crate::change::Change;
 
 /// Changes that are applied together or not at all.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "model::wire")]
 pub struct Transaction {
     /// Chosen by the client. A second transaction with the same ID changes nothing and gets the
     /// same reply, unless the first was refused. May be empty.
@@ -15,9 +18,9 @@ pub struct Transaction {
     /// The term of the leader that has built it. It is refused in another term.
     #[prost(uint64, tag = "3")]
     pub term: u64,
-    /// The leader's time: milliseconds since 1970 (UTC).
-    #[prost(int64, tag = "4")]
-    pub at_ms: i64,
+    /// The leader's time.
+    #[prost(message, required, tag = "4")]
+    pub at: Timestamp,
     /// The changes, in order.
     #[prost(message, repeated, tag = "5")]
     pub changes: Vec<Change>,

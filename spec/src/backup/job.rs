@@ -10,6 +10,7 @@ use super::history::History;
 use super::ownership::Wanted;
 use super::record::Consent;
 use super::subject::BackupOf;
+use crate::Timestamp;
 
 /// Work on one repository.
 #[derive(Serialize, Deserialize)]
@@ -63,8 +64,9 @@ pub struct Directory {
 pub struct Save {
     /// Directories that don't change.
     pub sources: Vec<Directory>,
-    /// The instant that they show: milliseconds since 1970 (UTC).
-    pub taken_ms: i64,
+    /// The instant that they show.
+    #[serde(rename = "taken_ms")]
+    pub taken_at: Timestamp,
     /// What a person has allowed.
     pub consent: Option<Consent>,
 }

@@ -4,9 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::history::History;
 use super::record::{Backup, Cause, Consent, Failure};
+use crate::Timestamp;
 
 /// The value that, in place of a time, asks for the newest backup.
-pub const LATEST: i64 = i64::MAX;
+pub const LATEST: Timestamp = Timestamp::MAX;
 
 /// Makes an [ID for the writer of backups](Backup::owner_id) from other IDs. It has only
 /// hexadecimal digits, by which repositories tell it from temporary files.
@@ -42,7 +43,7 @@ pub fn permit(
     history.require_backups(backups, owner_id)
 }
 
-/// Names one of the backups of a repository. Times are milliseconds since 1970 (UTC).
+/// Names one of the backups of a repository.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Wanted {
     /// The one that was made last.
@@ -51,20 +52,20 @@ pub enum Wanted {
     /// has taken the place of the one in its state.
     OfWriter,
     /// The last one until this time.
-    Until(i64),
+    Until(Timestamp),
     /// The one that shows exactly this instant, because it was made together with another one.
-    Instant(i64),
+    Instant(Timestamp),
     /// The one whose ID begins like this.
     Id(String),
 }
 
 impl Wanted {
     /// Reads the two fields of a request: an ID, which may be empty, and a time or [`LATEST`].
-    pub fn new(id: &str, until_ms: i64) -> Wanted {
-        match until_ms {
+    pub fn new(id: &str, until: Timestamp) -> Wanted {
+        match until {
             _ if !id.is_empty() => Wanted::Id(id.to_owned()),
             LATEST => Wanted::Latest,
-            _ => Wanted::Until(until_ms),
+            _ => Wanted::Until(until),
         }
     }
 }
@@ -106,15 +107,15 @@ pub fn choose<'a>(
         .filter(|backup| Some(&*backup.owner_id) == owner);
     match *wanted {
         _ if backups.is_empty() => Err(missing("it has no backups")),
-        Wanted::Instant(ms) => {
-            let found = backups.iter().rfind(|backup| backup.taken_ms == ms);
-            own.rfind(|backup| backup.taken_ms == ms).or(found).ok_or_else(|| missing(
+        Wanted::Instant(time) => {
+            let found = backups.iter().rfind(|backup| backup.taken_at == time);
+            own.rfind(|backup| backup.taken_at == time).or(found).ok_or_else(|| missing(
                 "it has no backup from the same instant as the other volumes of its service; choose another time, or restore each with --only",
             ))
         }
-        Wanted::Until(ms) => own
-            .filter(|backup| backup.taken_ms <= ms)
-            .max_by_key(|backup| backup.taken_ms)
+        Wanted::Until(time) => own
+            .filter(|backup| backup.taken_at <= time)
+            .max_by_key(|backup| backup.taken_at)
             .ok_or_else(|| missing("all of its backups are newer")),
         _ => own
             .next_back()
@@ -133,10 +134,10 @@ mod tests {
             ("a3", "ours", 30),
             ("b1", "theirs", 30),
         ];
-        let backup = |(id, owner_id, taken_ms): (&str, &str, i64)| Backup {
+        let backup = |(id, owner_id, seconds): (&str, &str, i64)| Backup {
             id: id.to_owned(),
             owner_id: owner_id.to_owned(),
-            taken_ms,
+            taken_at: Timestamp::from_secs(seconds),
             ..Backup::default()
         };
         rows.map(backup).into()
@@ -144,7 +145,7 @@ mod tests {
 
     fn after_a_backup() -> History {
         History {
-            good_ms: Some(1),
+            last_good: Some(Timestamp::from_millis(1)),
             ..History::default()
         }
     }
@@ -160,9 +161,18 @@ mod tests {
         let old = after_a_backup();
         // The second backup was made while the clock was ahead.
         assert_eq!(chosen(Wanted::Latest, "ours", &old), Some("a3"));
-        assert_eq!(chosen(Wanted::Until(30), "ours", &old), Some("a3"));
-        assert_eq!(chosen(Wanted::Until(9), "ours", &old), None);
-        assert_eq!(chosen(Wanted::Instant(30), "ours", &old), Some("a3"));
+        assert_eq!(
+            chosen(Wanted::Until(Timestamp::from_secs(30)), "ours", &old),
+            Some("a3")
+        );
+        assert_eq!(
+            chosen(Wanted::Until(Timestamp::from_secs(9)), "ours", &old),
+            None
+        );
+        assert_eq!(
+            chosen(Wanted::Instant(Timestamp::from_secs(30)), "ours", &old),
+            Some("a3")
+        );
         assert_eq!(chosen(Wanted::Id("b".into()), "ours", &old), Some("b1"));
         assert_eq!(chosen(Wanted::Id("a".into()), "ours", &old), None);
         assert_eq!(chosen(Wanted::Latest, "third", &new), Some("b1"));

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Timestamp;
+
 /// One backup: a snapshot, in restic's words.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -13,8 +15,9 @@ pub struct Backup {
     /// Counts the backups of a repository from 1, so that their order doesn't depend on clocks. It
     /// is 0 for those that other programs or older versions have made.
     pub number: u64,
-    /// The instant that it shows: milliseconds since 1970 (UTC).
-    pub taken_ms: i64,
+    /// The instant that it shows.
+    #[serde(rename = "taken_ms")]
+    pub taken_at: Timestamp,
     /// Tells apart the volumes that have had the same name, and the clusters that have used one
     /// destination. It is the ID of the volume, unless a restored cluster has given it another.
     pub owner_id: String,
@@ -32,8 +35,8 @@ pub struct Backup {
 
 impl Backup {
     /// Returns the key by which backups are sorted, oldest first.
-    pub fn order(&self) -> (u64, i64) {
-        (self.number, self.taken_ms)
+    pub fn order(&self) -> (u64, Timestamp) {
+        (self.number, self.taken_at)
     }
 
     /// Returns the beginning of its ID, as lists show it.

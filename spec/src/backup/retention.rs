@@ -1,15 +1,15 @@
 //! Decides which backups of a volume expire.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
 use super::record::Backup;
+use crate::Timestamp;
 
-const HOUR_MS: i64 = 3_600_000;
-const DAY_MS: i64 = 24 * HOUR_MS;
+const DAY: Duration = Duration::from_hours(24);
 
 /// A backup has shrunk if it is smaller than this part of the one before.
 const FRACTION: u64 = 4;
@@ -44,7 +44,7 @@ pub fn expired<'a>(
     keep: Keep,
     proven: &[&str],
     shrunk_from: Option<&Backup>,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Vec<&'a Backup> {
     if keep == Keep::default() {
         return Vec::new();
@@ -53,7 +53,7 @@ pub fn expired<'a>(
     let newest_first: Vec<&Backup> = complete.rev().collect();
     let last = newest_first.iter().take(keep.last.max(1) as usize);
     let mut kept: BTreeSet<&str> = last.map(|backup| backup.id.as_str()).collect();
-    kept.extend(kept_by_calendar(newest_first, keep, now_ms));
+    kept.extend(kept_by_calendar(newest_first, keep, now));
 
     let oldest_kept = backups.iter().find(|backup| kept.contains(&*backup.id));
     let stays = |backup: &Backup| {
@@ -66,40 +66,48 @@ pub fn expired<'a>(
 }
 
 /// Returns the number of the hour, day or other period that a time is in.
-type PeriodOf = fn(i64) -> i64;
+type PeriodOf = fn(Timestamp) -> i64;
 
-fn kept_by_calendar(mut backups: Vec<&Backup>, keep: Keep, now_ms: i64) -> Vec<&str> {
+fn kept_by_calendar(mut backups: Vec<&Backup>, keep: Keep, now: Timestamp) -> Vec<&str> {
     if (Keep { last: 0, ..keep }) == Keep::default() {
         return Vec::new();
     }
     // Otherwise a backup right after an accident would replace the good one of the same day. Those
     // from the future stay too, because it may be our own clock that is wrong.
-    let recent = backups
-        .iter()
-        .filter(|backup| backup.taken_ms > now_ms - DAY_MS);
+    let recent = backups.iter().filter(|backup| backup.taken_at > now - DAY);
     let mut kept: Vec<&str> = recent.map(|backup| backup.id.as_str()).collect();
 
-    backups.retain(|backup| backup.taken_ms <= now_ms);
-    backups.sort_by_key(|backup| std::cmp::Reverse(backup.taken_ms));
+    backups.retain(|backup| backup.taken_at <= now);
+    backups.sort_by_key(|backup| std::cmp::Reverse(backup.taken_at));
     let rules: [(u32, PeriodOf); 5] = [
-        (keep.hourly, |ms| ms.div_euclid(HOUR_MS)),
-        (keep.daily, |ms| ms.div_euclid(DAY_MS)),
+        (keep.hourly, hour_of),
+        (keep.daily, day_of),
         // Weeks begin on Monday, and 1970 began on a Thursday.
-        (keep.weekly, |ms| (ms.div_euclid(DAY_MS) + 3).div_euclid(7)),
+        (keep.weekly, |time| (day_of(time) + 3).div_euclid(7)),
         (keep.monthly, month_of),
-        (keep.yearly, |ms| month_of(ms).div_euclid(12)),
+        (keep.yearly, |time| month_of(time).div_euclid(12)),
     ];
     for (count, period_of) in rules {
-        let periods = backups.chunk_by(|a, b| period_of(a.taken_ms) == period_of(b.taken_ms));
+        let periods = backups.chunk_by(|a, b| period_of(a.taken_at) == period_of(b.taken_at));
         let newest = periods.take(count as usize).map(|period| period[0]);
         kept.extend(newest.map(|backup| backup.id.as_str()));
     }
     kept
 }
 
+/// Counts the hours since 1970.
+fn hour_of(time: Timestamp) -> i64 {
+    time.as_secs().div_euclid(3600)
+}
+
+/// Counts the days since 1970.
+fn day_of(time: Timestamp) -> i64 {
+    hour_of(time).div_euclid(24)
+}
+
 /// Counts the months since the year 0.
-fn month_of(ms: i64) -> i64 {
-    let date = TimeZone::UTC.to_datetime(Timestamp::from_millisecond(ms).unwrap_or_default());
+fn month_of(time: Timestamp) -> i64 {
+    let date = TimeZone::UTC.to_datetime(time.into());
     i64::from(date.year()) * 12 + i64::from(date.month()) - 1
 }
 
@@ -112,12 +120,16 @@ pub fn shrunk_from<'a>(full: Option<&'a Backup>, new: &Backup) -> Option<&'a Bac
 mod tests {
     use super::*;
 
+    fn midnight(day: i64) -> Timestamp {
+        Timestamp::from_secs(day * 86_400)
+    }
+
     /// Backups in the order in which they were made. Each has its day as its ID.
     fn made_on(days: &[i64]) -> Vec<Backup> {
         let backup = |(day, number): (&i64, u64)| Backup {
             id: day.to_string(),
             number,
-            taken_ms: day * DAY_MS,
+            taken_at: midnight(*day),
             ..Backup::default()
         };
         days.iter().zip(1..).map(backup).collect()
@@ -144,7 +156,7 @@ mod tests {
     #[test]
     fn the_last_backup_of_each_period_stays() {
         let backups = made_on(&[1, 3, 4, 10, 11, 30, 31, 400]);
-        let gone = |keep| ids(expired(&backups, keep, &[], None, 400 * DAY_MS)).join(" ");
+        let gone = |keep| ids(expired(&backups, keep, &[], None, midnight(400))).join(" ");
         assert_eq!(gone(Keep::default()), "");
         assert_eq!(gone(last(6)), "1 3");
         assert_eq!(gone(daily(3)), "1 3 4 10 11");
@@ -161,7 +173,7 @@ mod tests {
     #[test]
     fn a_wrong_clock_costs_no_good_backup() {
         let gone = |days: &[i64], keep, today: i64| {
-            ids(expired(&made_on(days), keep, &[], None, today * DAY_MS)).join(" ")
+            ids(expired(&made_on(days), keep, &[], None, midnight(today))).join(" ")
         };
         assert_eq!(gone(&[1, 2, 400, 3], daily(3), 3), "");
         assert_eq!(gone(&[1, 400, 3], last(1), 3), "1 400");
@@ -172,16 +184,16 @@ mod tests {
     #[test]
     fn proven_and_full_backups_stay_and_incomplete_ones_do_not_count() {
         let mut backups = made_on(&[1, 2, 3, 4]);
-        let now_ms = 4 * DAY_MS;
+        let now = midnight(4);
         assert_eq!(
-            ids(expired(&backups, last(1), &["2"], None, now_ms)),
+            ids(expired(&backups, last(1), &["2"], None, now)),
             ["1", "3"]
         );
         let full = Some(&backups[1]);
-        assert_eq!(ids(expired(&backups, last(1), &[], full, now_ms)), ["3"]);
+        assert_eq!(ids(expired(&backups, last(1), &[], full, now)), ["3"]);
         backups[0].is_incomplete = true;
         backups[2].is_incomplete = true;
-        assert_eq!(ids(expired(&backups, last(2), &[], None, now_ms)), ["1"]);
+        assert_eq!(ids(expired(&backups, last(2), &[], None, now)), ["1"]);
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Schedules of jobs and backups: the five fields of cron(5), in UTC or in a named time zone.
 
-use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, TimeZone};
+
+use crate::Timestamp;
 
 /// A schedule that can't be read, or is never due.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -73,7 +74,7 @@ impl Schedule {
     /// Parses a schedule. The error says which field is wrong.
     pub fn parse(text: &str) -> Result<Schedule, ScheduleError> {
         let schedule = Schedule::read(text)?;
-        match schedule.next_after(0) {
+        match schedule.next_after(Timestamp::EPOCH) {
             Some(_) => Ok(schedule),
             None => Err(ScheduleError::Never),
         }
@@ -107,13 +108,18 @@ impl Schedule {
         })
     }
 
-    /// The next run after a time, in milliseconds since 1970 (UTC); `None` if there is none in the
-    /// next 50 years.
-    pub fn next_after(&self, ms: i64) -> Option<i64> {
-        let Some(zone) = &self.zone else {
-            return self.next_on_clock(ms);
+    /// The next run after a time; `None` if there is none in the next 50 years.
+    pub fn next_after(&self, time: Timestamp) -> Option<Timestamp> {
+        let next_ms = match &self.zone {
+            Some(zone) => self.next_in_zone(zone, time.as_millis()),
+            None => self.next_on_clock(time.as_millis()),
         };
-        let offset = zone.to_offset(Timestamp::from_millisecond(ms).ok()?);
+        next_ms.map(Timestamp::from_millis)
+    }
+
+    /// Returns the next run by the clocks of a zone. Times are milliseconds since 1970 (UTC).
+    fn next_in_zone(&self, zone: &TimeZone, ms: i64) -> Option<i64> {
+        let offset = zone.to_offset(jiff::Timestamp::from_millisecond(ms).ok()?);
         let offset_ms = i64::from(offset.seconds()) * 1000;
         // The clock may just have been changed, or may be changed before the next run.
         let mut shown_ms = ms + offset_ms - MAX_SHIFT_MS;
@@ -130,7 +136,7 @@ impl Schedule {
 
     /// Returns the instants of a run that is due when the clocks of a zone show a time.
     fn instants(&self, zone: &TimeZone, shown_ms: i64) -> Option<Vec<i64>> {
-        let shown = TimeZone::UTC.to_datetime(Timestamp::from_millisecond(shown_ms).ok()?);
+        let shown = TimeZone::UTC.to_datetime(jiff::Timestamp::from_millisecond(shown_ms).ok()?);
         let has_every_hour = (0..24).all(|hour| self.hours.has(hour));
         let offsets = match zone.to_ambiguous_timestamp(shown).offset() {
             AmbiguousOffset::Unambiguous { offset, .. } => vec![offset],

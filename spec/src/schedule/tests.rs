@@ -1,3 +1,5 @@
+use crate::Timestamp;
+
 use super::{Date, Schedule};
 
 /// Milliseconds of `YYYY-MM-DD HH:MM[:SS]`, found by counting days: the inverse of what is tested.
@@ -81,8 +83,8 @@ fn next_time_is_found() {
     ] {
         let parsed = Schedule::parse(schedule).expect(schedule);
         assert_eq!(
-            parsed.next_after(at(after)),
-            Some(at(next)),
+            parsed.next_after(Timestamp::from_millis(at(after))),
+            Some(Timestamp::from_millis(at(next))),
             "{schedule} after {after}"
         );
     }
@@ -145,19 +147,26 @@ fn every_day_of_eight_centuries_has_its_date() {
 #[test]
 fn times_at_the_ends_of_the_range_do_no_harm() {
     let schedule = Schedule::parse("@hourly").expect("a schedule");
-    assert_eq!(schedule.next_after(i64::MAX), None);
-    assert!(schedule.next_after(i64::MIN / 2).is_some());
-    assert_eq!(schedule.next_after(-1), Some(0));
+    assert_eq!(schedule.next_after(Timestamp::MAX), None);
+    assert!(
+        schedule
+            .next_after(Timestamp::from_millis(i64::MIN / 2))
+            .is_some()
+    );
+    assert_eq!(
+        schedule.next_after(Timestamp::from_millis(-1)),
+        Some(Timestamp::EPOCH)
+    );
 }
 
 #[test]
 fn a_time_zone_follows_its_summer_time() {
     fn check(schedule: &str, from: &str, expected: &[&str]) {
         let schedule = Schedule::parse(&format!("CRON_TZ=Europe/Berlin {schedule}")).unwrap();
-        let mut ms = from.parse::<jiff::Timestamp>().unwrap().as_millisecond();
+        let mut time: Timestamp = from.parse::<jiff::Timestamp>().unwrap().into();
         for expected in expected {
-            ms = schedule.next_after(ms).unwrap();
-            let next = jiff::Timestamp::from_millisecond(ms).unwrap();
+            time = schedule.next_after(time).unwrap();
+            let next = jiff::Timestamp::from(time);
             assert_eq!(next.strftime("%m-%d %H:%M").to_string(), *expected);
         }
     }

@@ -11,6 +11,7 @@ use consensus::{
     StateMachine, Timings, Transport, TransportError,
 };
 use identity::{DataKey, Vault};
+use model::Timestamp;
 use prost::Message;
 use store::{Batch, Change, Transaction};
 use wal::{Cipher, Log, Options, RealDisk, Writer};
@@ -107,7 +108,7 @@ pub(crate) async fn append(home: &Path, raft_id: u64, entries: impl Iterator<Ite
         }
         let transaction = Transaction {
             term,
-            at_ms: 1_700_000_000_000,
+            at: Timestamp::from_secs(1_700_000_000),
             changes,
             ..Transaction::default()
         };

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use api::v1::ListTasksRequest;
 use api::v1::control_client::ControlClient;
-use model::{Task, TaskState, TaskStatus};
+use model::{Task, TaskState, TaskStatus, Timestamp};
 use store::Change;
 
 use crate::cluster::group::{eventually, free_port};
@@ -114,7 +114,7 @@ fn task(number: usize) -> Task {
         desired_state: TaskState::Running.into(),
         status: TaskStatus {
             state: TaskState::Running.into(),
-            at_ms: 1_700_000_000_000,
+            at: Timestamp::from_secs(1_700_000_000),
             message: "started".to_owned(),
             ..TaskStatus::default()
         },

@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use model::{Node, NodeState, Resources, Revision, SpreadPreference, Task, TaskState};
+use model::{Node, NodeState, Resources, Revision, SpreadPreference, Task, TaskState, Timestamp};
 use orchestrator::Plan;
 use orchestrator::scheduler::Scheduler;
 use store::{Change, Event, State, Transaction};
@@ -87,7 +87,7 @@ fn measure(change: impl Fn(&mut Revision)) -> f64 {
             ..Plan::default()
         };
         let begun = Instant::now();
-        scheduler.place(&state, &mut plan, 1000);
+        scheduler.place(&state, &mut plan, Timestamp::from_secs(1));
         took += begun.elapsed();
         let events = commit(&mut state, plan.changes);
         let begun = Instant::now();

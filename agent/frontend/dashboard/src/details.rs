@@ -4,6 +4,7 @@ use api::overview::Subject;
 use api::v1::{Details, Fact, Link, ServiceSummary, VolumeSummary};
 use console::instant::{age, last_verified};
 use history::SiteInfo;
+use spec::Timestamp;
 
 /// Describes a site. Its `service` is missing if it belongs to a project on a node of a cluster.
 pub(crate) fn of_site(site: &SiteInfo, service: Option<&ServiceSummary>) -> Details {
@@ -40,8 +41,12 @@ pub(crate) fn of_volume(volume: &VolumeSummary) -> Details {
 
 /// Describes the last verified backup, such as `2h ago, read back 2h ago`.
 pub(crate) fn last_backup(volume: &VolumeSummary) -> String {
-    match last_verified(volume.verified_ms, volume.drilled_ms) {
-        Some(verified) => format!("{} ago, {verified}", age(volume.backup_ms)),
+    let read_back_at = Timestamp::from_field(volume.verified_ms);
+    match last_verified(read_back_at, Timestamp::from_field(volume.drilled_ms)) {
+        Some(verified) => format!(
+            "{} ago, {verified}",
+            age(Timestamp::from_millis(volume.backup_ms))
+        ),
         None if volume.has_backups => "none verified yet".to_owned(),
         None => "none scheduled".to_owned(),
     }

@@ -13,6 +13,7 @@ use api::v1::{Details, GetHostRequest, HistoryQuery, Overview, SubjectRef, Watch
 use diagnosis::{Kind, Problem};
 use engine::Engine;
 use model::NodeRole;
+use spec::Timestamp;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
@@ -22,7 +23,7 @@ use crate::board::Board;
 use crate::error::{Error, Result};
 use crate::headline::Headline;
 use crate::host::Host;
-use crate::now_ms;
+use crate::now;
 
 /// A leader that sends nothing for this long is taken for lost. It sends something every two
 /// seconds.
@@ -304,11 +305,11 @@ impl Dashboard {
                     cause,
                 )];
             }
-            let sent_ms = overview.now_ms;
-            state.clock_offset_ms = sent_ms - now_ms();
+            let sent_at = Timestamp::from_millis(overview.now_ms);
+            state.clock_offset_ms = sent_at.as_millis() - now().as_millis();
             state.board.apply(overview);
             let problems = state.problems.iter().chain(others);
-            state.headline = Some(Headline::of(&state.board.objects, problems, sent_ms));
+            state.headline = Some(Headline::of(&state.board.objects, problems, sent_at));
             state.stale.clear();
         });
     }

@@ -4,6 +4,7 @@ use api::overview::{Phase, Subject};
 use api::v1::{RequestCount, ServiceSummary};
 use diagnosis::{Kind, Problem};
 use serde::Serialize;
+use spec::Timestamp;
 
 use crate::board::Objects;
 use crate::host::HOST_ID;
@@ -40,12 +41,12 @@ impl Headline {
     pub(crate) fn of<'a>(
         objects: &Objects,
         list: impl Iterator<Item = &'a Problem> + Clone,
-        now_ms: i64,
+        now: Timestamp,
     ) -> Headline {
         let parts = if objects.is_host() {
             host_parts(objects)
         } else {
-            cluster_parts(objects, now_ms)
+            cluster_parts(objects, now)
         };
         let problems = list.clone().filter(|problem| problem.needs_action());
         let notices =
@@ -95,7 +96,7 @@ fn host_parts(objects: &Objects) -> Vec<String> {
     ]
 }
 
-fn cluster_parts(objects: &Objects, now_ms: i64) -> Vec<String> {
+fn cluster_parts(objects: &Objects, now: Timestamp) -> Vec<String> {
     let nodes = objects.nodes.values();
     let services = objects.services.values();
     let managers = nodes.clone().filter(|node| node.role != "worker");
@@ -122,7 +123,7 @@ fn cluster_parts(objects: &Objects, now_ms: i64) -> Vec<String> {
         ..=MAX_UPDATES => parts.extend(updates),
         count => parts.push(format!("{count} updates")),
     }
-    parts.extend(objects.requests.map(|count| failed_requests(count, now_ms)));
+    parts.extend(objects.requests.map(|count| failed_requests(count, now)));
     parts
 }
 
@@ -139,9 +140,9 @@ fn progress(service: &ServiceSummary) -> Option<String> {
 }
 
 /// Names the time that was really counted, which is shorter after a change of the leader.
-fn failed_requests(count: RequestCount, now_ms: i64) -> String {
+fn failed_requests(count: RequestCount, now: Timestamp) -> String {
     let failed = plural(count.failed, "failed request");
-    match ((now_ms - count.since_ms) / 1000).max(0) {
+    match (now - Timestamp::from_millis(count.since_ms)).as_secs() {
         seconds @ ..60 => format!("{failed} in {} s", seconds / 10 * 10 + 10),
         seconds => format!("{failed} in {} min", (seconds + 30) / 60),
     }
@@ -210,7 +211,7 @@ mod tests {
                 "the node is down",
             ),
         ];
-        let well = Headline::of(&objects, list[..1].iter(), 298_000);
+        let well = Headline::of(&objects, list[..1].iter(), Timestamp::from_secs(298));
         assert_eq!(well.notices[0].text, "blog: went back");
         assert_eq!(
             well.text,
@@ -222,7 +223,7 @@ mod tests {
             nodes: vec![node("b", "manager", "the node is down")],
             ..Overview::default()
         });
-        let unwell = Headline::of(&objects, list.iter(), 0);
+        let unwell = Headline::of(&objects, list.iter(), Timestamp::EPOCH);
         assert_eq!(
             unwell.text,
             "1 of 2 managers · 2 of 3 nodes · 2 of 3 tasks · blog updating 1/3"

@@ -44,6 +44,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use spec::Timestamp;
 use tokio::io::unix::AsyncFd;
 
 pub use actions::{Action, Offer, Plan, shell_arguments};
@@ -64,8 +65,8 @@ pub use session::{Access, Session};
 pub use shell::fuzz_terminal;
 pub use text::printable;
 
-fn now_ms() -> i64 {
-    jiff::Timestamp::now().as_millisecond()
+fn now() -> Timestamp {
+    jiff::Timestamp::now().into()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -7,8 +7,8 @@ use std::time::Duration;
 use api::overview::Subject;
 use api::v1::{LogsReply, LogsRequest};
 use engine::LogOptions;
-use jiff::Timestamp;
 use serde::Serialize;
+use spec::Timestamp;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -32,8 +32,9 @@ const SEARCH_TAIL: u64 = 10_000;
 /// One line of a log, or a notice about the log.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct LogLine {
-    /// Milliseconds since 1970 (UTC); 0 for a notice.
-    pub at_ms: i64,
+    /// When it was written; the epoch for a notice.
+    #[serde(rename = "at_ms")]
+    pub at: Timestamp,
     /// `web.1@node2`; empty for a notice.
     pub source: String,
     /// The text of the line, made [printable](crate::printable).
@@ -50,7 +51,7 @@ pub(crate) async fn follow(
     replies: mpsc::Sender<Reply>,
 ) {
     let tail = if search.is_empty() { TAIL } else { SEARCH_TAIL };
-    let time = period.map(|period| period.time(Timestamp::now()));
+    let time = period.map(|period| period.time(jiff::Timestamp::now()));
     let options = LogOptions {
         follow: time.is_none(),
         tail: time.is_none().then_some(tail),
@@ -114,8 +115,8 @@ async fn read_cluster(
     let mut request = LogsRequest {
         follow: options.follow,
         tail: options.tail,
-        since_ms: options.since.map_or(0, Timestamp::as_millisecond),
-        until_ms: options.until.map_or(0, Timestamp::as_millisecond),
+        since_ms: options.since.map_or(0, jiff::Timestamp::as_millisecond),
+        until_ms: options.until.map_or(0, jiff::Timestamp::as_millisecond),
         // The tasks of an earlier time may have been removed since.
         archived: !options.follow && !matches!(subject, Subject::Task(_)),
         ..LogsRequest::default()
@@ -200,7 +201,7 @@ impl Batch {
             if self.search.is_empty() || text.to_lowercase().contains(&self.search) {
                 let source = format!("{}@{}", piece.task_name, piece.node_name);
                 self.push(LogLine {
-                    at_ms: piece.at_ns / 1_000_000,
+                    at: Timestamp::from_millis(piece.at_ns / 1_000_000),
                     source: printable(source.trim_end_matches('@')),
                     text,
                 });
@@ -214,7 +215,7 @@ impl Batch {
     fn push(&mut self, line: LogLine) {
         self.bytes += line.text.len();
         // The logs of a host's containers arrive one after the other.
-        let is_earlier = |other: &LogLine| line.at_ms == 0 || other.at_ms <= line.at_ms;
+        let is_earlier = |other: &LogLine| line.at == Timestamp::EPOCH || other.at <= line.at;
         let place = self
             .lines
             .iter()

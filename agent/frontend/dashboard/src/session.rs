@@ -20,7 +20,7 @@ use crate::panel::{Panel, shorten_digests};
 use crate::protocol::{Reply, Request};
 use crate::recorded::{self, Chart, Period, RequestFilter, RequestTables, Trends};
 use crate::text::printable;
-use crate::{details, logs, now_ms, shell};
+use crate::{details, logs, now, shell};
 
 /// The longest time without a message, so that a view can tell a quiet cluster from a lost
 /// connection.
@@ -228,7 +228,7 @@ async fn send_board(dashboard: Dashboard, access: Access, replies: mpsc::Sender<
         let has_more = {
             let state = state.borrow_and_update();
             let (mut overview, has_more) = state.board.next(&mut cursor);
-            overview.now_ms = now_ms() + state.clock_offset_ms;
+            overview.now_ms = now().as_millis() + state.clock_offset_ms;
             room.send(Reply::Board {
                 overview,
                 headline: state.headline.as_ref().filter(|_| !has_more).cloned(),

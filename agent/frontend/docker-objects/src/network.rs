@@ -79,7 +79,7 @@ pub fn show(network: &Network, part: Option<&Value>) -> Value {
     let mut shown = json!({
         "Name": spec.name,
         "Id": network.id,
-        "Created": time(network.meta.created_ms),
+        "Created": time(network.meta.created_at),
         "Scope": "swarm",
         "Driver": "overlay",
         "EnableIPv4": true,

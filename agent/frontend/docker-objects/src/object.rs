@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use jiff::Timestamp;
 use model::Meta;
 use serde_json::{Value, json};
+use spec::Timestamp;
 
 use crate::error::{Invalid, Result};
 
@@ -13,8 +13,8 @@ pub fn object(id: &str, meta: &Meta, fields: Value) -> Value {
     let mut object = without_nulls(fields);
     object["ID"] = json!(id);
     object["Version"] = json!({ "Index": meta.version });
-    object["CreatedAt"] = json!(time(meta.created_ms));
-    object["UpdatedAt"] = json!(time(meta.updated_ms));
+    object["CreatedAt"] = json!(time(meta.created_at));
+    object["UpdatedAt"] = json!(time(meta.updated_at));
     object
 }
 
@@ -47,10 +47,9 @@ pub(crate) fn without_nulls(mut object: Value) -> Value {
     object
 }
 
-/// Milliseconds since 1970 in RFC 3339; `None` for 0.
-pub(crate) fn time(ms: i64) -> Option<String> {
-    let time = Timestamp::from_millisecond(ms).ok()?;
-    (ms != 0).then(|| time.to_string())
+/// A time in RFC 3339; `None` for one that was never set.
+pub(crate) fn time(time: Timestamp) -> Option<String> {
+    (time != Timestamp::EPOCH).then(|| time.to_string())
 }
 
 /// `None` for an empty or zero value.

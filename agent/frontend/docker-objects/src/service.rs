@@ -90,8 +90,8 @@ fn current_rollout(service: &Service) -> Option<&Rollout> {
 pub fn show_rollout(rollout: &Rollout) -> Value {
     without_nulls(json!({
         "State": rollout.state().to_string(),
-        "StartedAt": time(rollout.started_ms),
-        "CompletedAt": time(rollout.completed_ms()),
+        "StartedAt": time(rollout.started_at),
+        "CompletedAt": rollout.completed_at.and_then(time),
         "Message": rollout.message,
     }))
 }

@@ -86,7 +86,7 @@ impl Entry<'_> {
         );
         let ports: Vec<_> = self.task.ports.iter().map(translate::show_port).collect();
         without_nulls(json!({
-            "Timestamp": time(status.at_ms).or(time(self.task.meta.updated_ms)),
+            "Timestamp": time(status.at).or(time(self.task.meta.updated_at)),
             "State": status.state().to_string(),
             "Message": status.message,
             // Docker's clients show only this field, so it also says why a task is waiting.
@@ -112,7 +112,7 @@ pub fn desired_state(task: &Task) -> TaskState {
     match task.desired_state() {
         // Proxies choose tasks by this state, and must not send new requests to one that is
         // draining.
-        TaskState::Running if task.draining_ms.is_some() => TaskState::Shutdown,
+        TaskState::Running if task.draining_since.is_some() => TaskState::Shutdown,
         TaskState::Running if task.job_iteration > 0 => TaskState::Complete,
         state => state,
     }

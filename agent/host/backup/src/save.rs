@@ -1,6 +1,5 @@
 //! Makes a backup, reads it back, and deletes those that have expired.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -113,9 +112,7 @@ fn upload(
     let number = listing.backups.last().map_or(0, |last| last.number) + 1;
     let mut snapshot = SnapshotOptions::default().to_snapshot()?;
     snapshot.tags = tags::of(&job.repository.owner_id, number, &mounts(request));
-    snapshot.time = Timestamp::from_millisecond(request.taken_ms)
-        .map_err(io::Error::other)?
-        .to_zoned(TimeZone::UTC);
+    snapshot.time = Timestamp::from(request.taken_at).to_zoned(TimeZone::UTC);
     let mut options = BackupOptions::default();
     // A file that is written through a mapping can change and keep its times.
     options.parent_opts.force = true;
@@ -160,8 +157,8 @@ fn expire(repository: &Repository, lock: &Lock, job: &Job, full: Option<&Backup>
     // The new backup, which always stays, is the last one that was read back.
     let drilled = job.repository.history.drilled.as_ref();
     let proven: Vec<&str> = drilled.iter().map(|proof| &*proof.backup_id).collect();
-    let now_ms = Timestamp::now().as_millisecond();
-    let old = expired(&own, job.repository.destination.keep, &proven, full, now_ms);
+    let now = Timestamp::now().into();
+    let old = expired(&own, job.repository.destination.keep, &proven, full, now);
     if old.is_empty() {
         return Ok(());
     }

@@ -34,7 +34,7 @@ pub(crate) fn describe(snapshot: &SnapshotFile) -> Backup {
         number: values(NUMBER)
             .find_map(|text| text.parse().ok())
             .unwrap_or(0),
-        taken_ms: snapshot.time.timestamp().as_millisecond(),
+        taken_at: snapshot.time.timestamp().into(),
         owner_id: values(VOLUME).next().unwrap_or_default().to_owned(),
         host: snapshot.hostname.clone(),
         bytes: summary.map_or(0, |summary| summary.total_bytes_processed),

@@ -7,6 +7,8 @@
 //! running, and renews certificates. It ends when no such container is left, and so does the
 //! ingress, unless the host is a node that serves stacks with it.
 
+use model::Timestamp;
+
 mod call;
 mod controller;
 mod error;
@@ -22,6 +24,6 @@ pub use services::{check, create};
 pub use store::Certificates;
 pub use trial::{Trial, counters};
 
-fn now_ms() -> i64 {
-    jiff::Timestamp::now().as_millisecond()
+fn now() -> Timestamp {
+    jiff::Timestamp::now().into()
 }

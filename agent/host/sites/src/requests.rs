@@ -31,7 +31,7 @@ impl SiteRequests {
         let mut earlier = std::mem::take(&mut self.histories);
         for site in &stats.services {
             let mut history = earlier.remove(&site.service).unwrap_or_default();
-            history.record(PROXY, counters(site), self.now_ms());
+            history.record(PROXY, counters(site), self.began.elapsed());
             self.histories.insert(site.service.clone(), history);
         }
     }
@@ -45,17 +45,9 @@ impl SiteRequests {
             };
             let container = containers.iter().find(serves)?;
             let logs = format!("minictl logs {}", container.name());
-            history.check(site_subject(service), &logs, self.now_ms())
+            history.check(site_subject(service), &logs, self.began.elapsed())
         };
         self.histories.iter().filter_map(check).collect()
-    }
-
-    fn now_ms(&self) -> i64 {
-        self.began
-            .elapsed()
-            .as_millis()
-            .try_into()
-            .unwrap_or(i64::MAX)
     }
 }
 

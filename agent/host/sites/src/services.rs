@@ -120,7 +120,7 @@ pub fn check<'a>(
         ));
     }
     for site in wanted {
-        acme::check_secrets(&site.rules, &read, crate::now_ms())?;
+        acme::check_secrets(&site.rules, &read, crate::now())?;
     }
     check_conflicts(engine, project, wanted)?;
     check_cluster(engine, project, wanted)

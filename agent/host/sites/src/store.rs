@@ -12,7 +12,7 @@ use sys::files::{self, Durable};
 use sys::lock::Lock;
 
 use crate::error::Error;
-use crate::{now_ms, services};
+use crate::{now, services};
 
 const DAMAGED: &str = "it is damaged; restore it from a backup, or remove it to begin with default settings and a new root";
 
@@ -79,7 +79,7 @@ impl Certificates<'_> {
         state: &acme::State,
         containers: &[Container],
     ) -> Vec<CertificateSummary> {
-        let mut all = state.summaries(now_ms());
+        let mut all = state.summaries(now());
         // A failure of the disk can't be stored like others.
         if all.iter().any(|summary| summary.is_pending)
             && let Err(error) = self.edit(|_| {})
@@ -101,7 +101,7 @@ impl Certificates<'_> {
                     continue;
                 };
                 let summary =
-                    |content: &[u8]| acme::of_secret(&service.service, index, content, now_ms());
+                    |content: &[u8]| acme::of_secret(&service.service, index, content, now());
                 all.push(match fs::read(file) {
                     Ok(content) => summary(&content),
                     Err(error) => CertificateSummary {

@@ -84,7 +84,7 @@ fn save(
     consent: Option<Consent>,
     cancellation: &Cancellation,
 ) -> Outcome {
-    let taken_ms = jiff::Timestamp::now().as_millisecond();
+    let taken_at = jiff::Timestamp::now().into();
     let store = engine.images().store()?;
     let blobs = store.staging().map_err(failed)?;
     let memory = StateDirectory::new(engine)?;
@@ -122,7 +122,7 @@ fn save(
 
     let action = Action::Save(Save {
         sources,
-        taken_ms,
+        taken_at,
         consent,
     });
     let mut report = engine

@@ -4,11 +4,13 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use std::time::{Duration, SystemTime};
 
 use api::v1::UiTokenReply;
 use dashboard::web::{Listener, TokenKey};
 use dashboard::{Dashboard, Setup};
 use engine::Engine;
+use spec::Timestamp;
 use sys::files::{self, Durable};
 use tokio::sync::watch;
 use tonic::Status;
@@ -71,11 +73,9 @@ impl Ui {
                 "a token must be valid for some time, such as --expires 1h",
             ));
         }
-        let expires_ms = jiff::Timestamp::now()
-            .as_millisecond()
-            .saturating_add_unsigned(valid_ms);
+        let expires_at = Timestamp::from(SystemTime::now()) + Duration::from_millis(valid_ms);
         Ok(UiTokenReply {
-            token: self.key.borrow().sign(expires_ms),
+            token: self.key.borrow().sign(expires_at),
             url: self.url.clone(),
         })
     }

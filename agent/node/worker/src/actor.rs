@@ -190,7 +190,7 @@ impl Actor {
         let wanted = Desired {
             desired: task.desired_state(),
             assigned: true,
-            draining: task.draining_ms.is_some(),
+            draining: task.draining_since.is_some(),
         };
         let found = self.found.remove(&task.id);
         let entry = self
@@ -266,7 +266,7 @@ impl Actor {
         if self.state.time_without_managers() < in_place::GRACE {
             return;
         }
-        let now_ms = jiff::Timestamp::now().as_millisecond();
+        let now = jiff::Timestamp::now().into();
         let due = self.unreported_crashes().filter_map(|(id, entry)| {
             let task = self
                 .assignments
@@ -275,7 +275,7 @@ impl Actor {
                 .filter(|task| !task.status.state().is_final())?;
             let revision = self.assignments.assigned_task(task).ok()?.revision;
             let task = entry.restarted.as_deref().unwrap_or(task);
-            in_place::restart(task, &revision.task, &entry.status, now_ms)
+            in_place::restart(task, &revision.task, &entry.status, now)
         });
         for counted in due.collect::<Vec<_>>() {
             let task = counted.id.clone();
@@ -345,7 +345,7 @@ impl Actor {
             match step(entry.wanted, &entry.status, &entry.observed) {
                 Step::Become(mut status) => {
                     tracing::debug!(task, from = %entry.status.state(), to = %status.state(), error = status.error, "task");
-                    status.at_ms = jiff::Timestamp::now().as_millisecond();
+                    status.at = jiff::Timestamp::now().into();
                     entry.status = status.after(&entry.status);
                     if entry.wanted.assigned {
                         self.state.report(task, &entry.status);

@@ -105,7 +105,7 @@ impl Entry {
     pub(crate) fn stops_serving(&mut self) -> bool {
         let health = self.observed.health();
         let serves = health.is_some_and(|health| health != Health::Unhealthy);
-        let has_served = self.status.running_ms.is_some() && !self.status.state().is_final();
+        let has_served = self.status.running_since.is_some() && !self.status.state().is_final();
         if serves || self.withdrawn || !has_served {
             return false;
         }

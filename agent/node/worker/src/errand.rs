@@ -12,6 +12,7 @@ use api::v1::{
     NodeLogs,
 };
 use prost::Message;
+use spec::Timestamp;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
@@ -196,8 +197,8 @@ async fn logs(
     let options = LogOptions {
         follow: request.follow,
         tail: request.tail,
-        since_ms: request.since_ms,
-        until_ms: request.until_ms,
+        since: Timestamp::from_field(request.since_ms),
+        until: Timestamp::from_field(request.until_ms),
     };
     let opened = match (&request.archived, container) {
         (Some(which), _) => executor.archived_logs(which.clone(), options),

@@ -10,6 +10,7 @@ use api::v1::task_access::What;
 use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec, Problem, TaskSockets};
 use bytes::Bytes;
 use model::TaskAddress;
+use spec::Timestamp;
 use tokio::sync::mpsc;
 use tokio::sync::oneshot;
 
@@ -235,10 +236,10 @@ pub struct LogOptions {
     pub follow: bool,
     /// The last lines only.
     pub tail: Option<u64>,
-    /// The start, in milliseconds since 1970 (UTC); 0 for no limit.
-    pub since_ms: i64,
-    /// The end; 0 for no limit.
-    pub until_ms: i64,
+    /// The start; `None` for no limit.
+    pub since: Option<Timestamp>,
+    /// The end; `None` for no limit.
+    pub until: Option<Timestamp>,
 }
 
 /// A log being read. Reading ends when this is dropped.

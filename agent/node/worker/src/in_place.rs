@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use model::restart::{self, RestartDecision};
 use model::{Task, TaskSpec, TaskState, TaskStatus};
+use spec::Timestamp;
 
 /// How long a node leaves restarts to the managers, which may only be electing a leader.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
@@ -17,7 +18,7 @@ pub(crate) fn restart(
     task: &Task,
     spec: &TaskSpec,
     status: &TaskStatus,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Option<Task> {
     // A task with a lease may have a successor, and its volume may have failed over. Only the
     // managers count the runs of a job.
@@ -27,12 +28,12 @@ pub(crate) fn restart(
     }
     let mut task = task.clone();
     task.status = status.clone();
-    task.meta.updated_ms = status.at_ms;
-    if restart::next(&spec.restart, &task, now_ms) != RestartDecision::Now {
+    task.meta.updated_at = status.at;
+    if restart::next(&spec.restart, &task, now) != RestartDecision::Now {
         return None;
     }
-    task.delay_ms = restart::pause_ms(&spec.restart, &task);
-    (task.attempt, task.window_ms) = restart::history(&spec.restart, &task, now_ms);
+    task.delay_ms = spec::duration::whole_millis(restart::pause(&spec.restart, &task));
+    (task.attempt, task.window_start) = restart::history(&spec.restart, &task, now);
     Some(task)
 }
 
@@ -47,8 +48,8 @@ mod tests {
         let mut status = TaskStatus::default();
         status.set_state(end);
         let restarted = (0..60).filter_map(|second| {
-            task = restart(&task, &spec, &status, second * 1000)?;
-            status.at_ms = second * 1000;
+            task = restart(&task, &spec, &status, Timestamp::from_secs(second))?;
+            status.at = Timestamp::from_secs(second);
             Some(second)
         });
         restarted.collect()

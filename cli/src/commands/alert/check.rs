@@ -1,5 +1,7 @@
 //! `minictl alert check`.
 
+use std::time::Duration;
+
 use diagnosis::{Problem, Subject};
 use jiff::Timestamp;
 
@@ -34,11 +36,14 @@ fn check_with(store: Store, invocation: &Invocation) -> Result<(), Failure> {
     };
     list.retain(Problem::needs_action);
     let explain = |subject: &Subject| Report::of(subject.clone(), &list).to_string();
-    let now_ms = Timestamp::now().as_millisecond();
+    let now = Timestamp::now().into();
     let document = store.record(|document| {
-        document
-            .tracker
-            .observe(&list, document.after_ms, now_ms, explain)
+        document.tracker.observe(
+            &list,
+            Duration::from_millis(document.after_ms),
+            now,
+            explain,
+        )
     })?;
     deliver(&store, &document)
 }

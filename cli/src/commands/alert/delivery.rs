@@ -63,6 +63,8 @@ fn headline(notice: &Notice) -> Notice {
 
 #[cfg(test)]
 mod tests {
+    use spec::Timestamp;
+
     use super::*;
 
     /// Queues notices about `a`, `b` and `c`, and sends them. Returns the accepted messages, what
@@ -75,7 +77,7 @@ mod tests {
                 text: "...".to_owned(),
                 ..Notice::default()
             };
-            tracker.push(notice, 0);
+            tracker.push(notice, Timestamp::EPOCH);
         }
         let mut accepted = Vec::new();
         let (receipt, error) = send_queue(&tracker, |notices, _| {

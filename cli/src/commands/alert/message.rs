@@ -68,7 +68,7 @@ fn text(notices: &[Notice], omitted: usize, source: &str) -> String {
             Status::Resolved => format!("Resolved: {what}"),
             Status::Test => "Test message".to_owned(),
         };
-        let time = Timestamp::from_millisecond(notice.time_ms).unwrap_or_default();
+        let time = Timestamp::from(notice.time);
         text += &format!("[{source}] {headline}, {}\n", time.strftime("%F %R UTC"));
     }
     for notice in notices {
@@ -89,6 +89,8 @@ fn text(notices: &[Notice], omitted: usize, source: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use diagnosis::{Kind, Object, Problem, Subject};
 
     use super::*;
@@ -98,7 +100,12 @@ mod tests {
         let node = |number| Subject::Node(Object::new("", &format!("node{number}")));
         let found = (0..count).map(|number| Problem::new(node(number), Kind::Disk, problem));
         let mut tracker = Tracker::default();
-        tracker.observe(&found.collect::<Vec<_>>(), 0, 0, |_| String::new());
+        tracker.observe(
+            &found.collect::<Vec<_>>(),
+            Duration::ZERO,
+            spec::Timestamp::EPOCH,
+            |_| String::new(),
+        );
         Message::of(&tracker.queue, 0, "prod", format)
     }
 

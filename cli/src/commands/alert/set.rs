@@ -11,7 +11,7 @@ use crate::arguments::alert::SetArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
-const DEFAULT_AFTER_MS: i64 = 120_000;
+const DEFAULT_AFTER_MS: u64 = 120_000;
 /// The name of a cluster in its messages, unless it is given one.
 const CLUSTER_NAME: &str = "cluster";
 
@@ -44,9 +44,7 @@ pub(crate) fn set(args: &SetArgs, invocation: &Invocation) -> Outcome {
             name: args.name.clone().unwrap_or(old.name),
             webhook: webhook.clone().unwrap_or(old.webhook),
             format: args.format.unwrap_or(old.format),
-            after_ms: args
-                .after
-                .map_or(old.after_ms, |ms| ms.try_into().unwrap_or(i64::MAX)),
+            after_ms: args.after.unwrap_or(old.after_ms),
             heartbeat: if args.heartbeat.is_some() {
                 heartbeat.clone()
             } else {

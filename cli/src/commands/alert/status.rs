@@ -1,5 +1,7 @@
 //! `minictl alert status`.
 
+use std::time::Duration;
+
 use spec::duration::rough;
 
 use super::store::OFF;
@@ -18,7 +20,7 @@ pub(crate) fn status(args: &StatusArgs, invocation: &Invocation) -> Outcome {
         ("Name:", stored.name),
         ("Webhook:", stored.webhook.to_string()),
         ("Format:", format!("{:?}", stored.format).to_lowercase()),
-        ("After:", rough(stored.after_ms)),
+        ("After:", rough(Duration::from_millis(stored.after_ms))),
         (
             "Heartbeat:",
             stored

@@ -28,7 +28,7 @@ pub(super) struct Document {
     pub(super) format: Format,
     pub(super) heartbeat: Option<SecretUrl>,
     /// How long a problem must last.
-    pub(super) after_ms: i64,
+    pub(super) after_ms: u64,
     pub(super) tracker: Tracker,
     /// Why the last request to the webhook or the heartbeat URL has failed.
     pub(super) error: Option<String>,
@@ -186,8 +186,7 @@ fn update(
     let prepare = || {
         let stored = client.get_alerting(GetAlertingRequest {})?;
         let new = change(&stored.document)?;
-        let interval =
-            |document: &Document| (document.after_ms.unsigned_abs() / 4).clamp(1000, 30_000);
+        let interval = |document: &Document| (document.after_ms / 4).clamp(1000, 30_000);
         Ok(Alerting {
             interval_ms: new.as_ref().map_or(0, interval),
             failing: new

@@ -21,7 +21,7 @@ pub(crate) fn test(args: &TestArgs, invocation: &Invocation) -> Outcome {
     let document = store.record(|document| {
         id = document
             .tracker
-            .push(Notice::default(), Timestamp::now().as_millisecond());
+            .push(Notice::default(), Timestamp::now().into());
         document.error = None;
     })?;
     match store {

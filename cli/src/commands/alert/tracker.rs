@@ -1,14 +1,17 @@
-//! Decides when a problem is reported, and when its end is. Pure. Times are milliseconds since
-//! 1970 (UTC). The state only changes when a problem comes, goes or is reported.
+//! Decides when a problem is reported, and when its end is. Pure. The state only changes
+//! when a problem comes, goes or is reported.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use diagnosis::{Kind, Problem, Subject};
 use serde::{Deserialize, Serialize};
+use spec::Timestamp;
+use spec::duration::whole_millis;
 
 /// How long a problem is remembered after it has gone. If it comes back meanwhile, its times add
 /// up.
-const MEMORY_MS: i64 = 30 * 60_000;
+const MEMORY: Duration = Duration::from_mins(30);
 /// The maximum number of queued notices. Older ones are only counted.
 const MAX_QUEUED: usize = 100;
 /// The maximum number of notices of one check that get the text of `why`, which is long.
@@ -34,9 +37,10 @@ pub(super) struct Tracker {
 pub(super) struct Course {
     is_present: bool,
     /// When it last came or went.
-    changed_ms: i64,
+    #[serde(rename = "changed_ms")]
+    changed_at: Timestamp,
     /// For how long it was present before that, since it was last resolved.
-    earlier_ms: i64,
+    earlier_ms: u64,
     is_firing: bool,
     was_resolved: bool,
 }
@@ -47,7 +51,8 @@ pub(super) struct Course {
 pub(super) struct Notice {
     /// It grows, and stays the same if the notice is sent again.
     pub(super) id: i64,
-    pub(super) time_ms: i64,
+    #[serde(rename = "time_ms")]
+    pub(super) time: Timestamp,
     pub(super) status: Status,
     pub(super) subject: String,
     pub(super) problems: Vec<String>,
@@ -79,13 +84,13 @@ pub(super) struct Receipt {
 }
 
 impl Tracker {
-    /// Takes a list of problems, and queues the notices that are due. `after_ms` is how long a
+    /// Takes a list of problems, and queues the notices that are due. `after` is how long a
     /// problem must last. `explain` returns the text of `why` for a subject.
     pub(super) fn observe(
         &mut self,
         list: &[Problem],
-        after_ms: i64,
-        now_ms: i64,
+        after: Duration,
+        now: Timestamp,
         explain: impl Fn(&Subject) -> String,
     ) {
         let mut found = BTreeMap::<String, Vec<&Problem>>::new();
@@ -110,12 +115,12 @@ impl Tracker {
                 if !is_present && !is_complete {
                     return true;
                 }
-                if let Some(status) = problem.step(is_present, after_ms, now_ms) {
+                if let Some(status) = problem.step(is_present, after, now) {
                     due.entry((status, subject.clone()))
                         .or_default()
                         .push(kind.clone());
                 }
-                is_present || now_ms - problem.changed_ms < MEMORY_MS
+                is_present || now - problem.changed_at < MEMORY
             });
             !known.is_empty()
         });
@@ -137,17 +142,17 @@ impl Tracker {
                     notice.why = cut(explain(&problem.subject));
                 }
             }
-            self.push(notice, now_ms);
+            self.push(notice, now);
         }
     }
 
     /// Queues a notice, and returns its ID.
-    pub(super) fn push(&mut self, notice: Notice, now_ms: i64) -> i64 {
+    pub(super) fn push(&mut self, notice: Notice, now: Timestamp) -> i64 {
         // With the time, IDs are not used again after alerts were switched off and on.
-        self.last_id = now_ms.max(self.last_id + 1);
+        self.last_id = now.as_millis().max(self.last_id + 1);
         self.queue.push(Notice {
             id: self.last_id,
-            time_ms: now_ms,
+            time: now,
             ..notice
         });
         if self.queue.len() > MAX_QUEUED {
@@ -178,26 +183,27 @@ impl Course {
     }
 
     /// Returns what has to be reported.
-    fn step(&mut self, is_present: bool, after_ms: i64, now_ms: i64) -> Option<Status> {
+    fn step(&mut self, is_present: bool, after: Duration, now: Timestamp) -> Option<Status> {
         // The clock may have been set back, or be that of another leader.
-        self.changed_ms = self.changed_ms.min(now_ms);
+        self.changed_at = self.changed_at.min(now);
         if is_present != self.is_present {
             if self.is_present {
-                self.earlier_ms += now_ms - self.changed_ms;
+                self.earlier_ms += whole_millis(now - self.changed_at);
             }
-            (self.is_present, self.changed_ms) = (is_present, now_ms);
+            (self.is_present, self.changed_at) = (is_present, now);
         }
-        let unchanged_ms = now_ms - self.changed_ms;
-        let (begin, quiet_ms) = if self.was_resolved {
-            (Status::Flapping, MEMORY_MS)
+        let unchanged = now - self.changed_at;
+        let (begin, quiet) = if self.was_resolved {
+            (Status::Flapping, MEMORY)
         } else {
-            (Status::Firing, after_ms.min(MEMORY_MS))
+            (Status::Firing, after.min(MEMORY))
         };
-        if is_present && !self.is_firing && self.earlier_ms + unchanged_ms >= after_ms {
+        let earlier = Duration::from_millis(self.earlier_ms);
+        if is_present && !self.is_firing && earlier + unchanged >= after {
             self.is_firing = true;
             return Some(begin);
         }
-        if !is_present && self.is_firing && unchanged_ms >= quiet_ms {
+        if !is_present && self.is_firing && unchanged >= quiet {
             (self.is_firing, self.was_resolved, self.earlier_ms) = (false, true, 0);
             return Some(Status::Resolved);
         }
@@ -224,13 +230,18 @@ mod tests {
             let problem =
                 |kind: &Kind| Problem::new(Subject::Host, *kind, format!("for {minute} minutes"));
             let found: Vec<Problem> = kinds.iter().map(problem).collect();
-            tracker.observe(&found, 120_000, minute * 60_000, Subject::to_string);
+            tracker.observe(
+                &found,
+                Duration::from_mins(2),
+                Timestamp::from_secs(minute * 60),
+                Subject::to_string,
+            );
         }
         assert!(tracker.problems.is_empty());
         let show = |notice: &Notice| {
             format!(
                 "{} {:?} {}",
-                notice.time_ms / 60_000,
+                notice.time.as_secs() / 60,
                 notice.status,
                 notice.problems.join("+")
             )
@@ -276,12 +287,17 @@ mod tests {
         let found: Vec<Problem> = (0..130)
             .map(|number| Problem::new(node(number), Kind::Disk, ""))
             .collect();
-        tracker.observe(&found, 0, 0, Subject::to_string);
+        tracker.observe(&found, Duration::ZERO, Timestamp::EPOCH, Subject::to_string);
         let sent = tracker.clone();
         assert_eq!((sent.queue.len(), sent.omitted), (100, 30));
-        tracker.observe(&found, 0, 5000, Subject::to_string);
+        tracker.observe(
+            &found,
+            Duration::ZERO,
+            Timestamp::from_secs(5),
+            Subject::to_string,
+        );
         assert_eq!(tracker, sent, "nothing has to be stored");
-        let id = tracker.push(Notice::default(), 0);
+        let id = tracker.push(Notice::default(), Timestamp::EPOCH);
         tracker.acknowledge(&Receipt {
             accepted: sent.queue.iter().map(|notice| notice.id).collect(),
             given_up: Vec::new(),

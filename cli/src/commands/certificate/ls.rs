@@ -55,8 +55,8 @@ fn row(certificate: &CertificateSummary) -> Value {
         "Services": certificate.services.join(","),
         "Source": certificate.source,
         "Issuer": certificate.issuer,
-        "Expires": time(certificate.end_ms),
-        "Renews": time(certificate.renew_ms),
+        "Expires": time(certificate.ends_at),
+        "Renews": time(certificate.renew_at),
         "Status": status,
     })
 }

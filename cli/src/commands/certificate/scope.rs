@@ -1,13 +1,13 @@
 //! Whose certificates a command is about, and waiting for them.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use api::v1::{CertificatesReply, CertificatesRequest};
 use client::Client;
 use console::{print_error, print_stderr, warn};
-use jiff::Timestamp;
 use model::http::Site;
 use model::{CertificateSummary, ServiceSpec};
+use spec::Timestamp;
 
 use crate::failure::{Failure, Outcome};
 use crate::invocation::{Invocation, Sites};
@@ -78,7 +78,8 @@ impl Scope<'_> {
         limit: Option<Duration>,
     ) -> Outcome {
         let is_valid = |certificate: &CertificateSummary| {
-            !must_be_new && certificate.end_ms > Timestamp::now().as_millisecond()
+            let now = Timestamp::from(SystemTime::now());
+            !must_be_new && certificate.ends_at.is_some_and(|end| end > now)
         };
         let began = Instant::now();
         let mut found = Vec::new();
@@ -108,7 +109,7 @@ impl Scope<'_> {
                 ("", valid) if valid || !certificate.is_pending => print_stderr(&format!(
                     "{name} has a certificate from {} until {}\n",
                     certificate.issuer,
-                    time(certificate.end_ms)
+                    time(certificate.ends_at)
                 )),
                 (problem, true) => warn(problem),
                 (problem, false) => {
@@ -119,7 +120,7 @@ impl Scope<'_> {
                         }
                         _ => format!(
                             "{problem}\nThe next attempt is at {}, or now with `minictl certificate renew '{name}'`",
-                            time(certificate.renew_ms)
+                            time(certificate.renew_at)
                         ),
                     });
                 }
@@ -129,10 +130,7 @@ impl Scope<'_> {
     }
 }
 
-/// Milliseconds since 1970 (UTC), or 0 for none.
-pub(super) fn time(ms: i64) -> String {
-    Timestamp::from_millisecond(ms)
-        .ok()
-        .filter(|_| ms > 0)
-        .map_or("-".to_owned(), |time| format!("{time:.0}"))
+/// Formats a time to the second, or `-` for none.
+pub(super) fn time(time: Option<Timestamp>) -> String {
+    time.map_or("-".to_owned(), |time| format!("{time:.0}"))
 }

@@ -3,6 +3,7 @@
 use api::v1::ListClusterBackupsRequest;
 use console::instant::last_verified;
 use console::warn;
+use spec::Timestamp;
 
 use super::repository::RepositoryArgs;
 use crate::backups::listing::Listed;
@@ -39,7 +40,7 @@ pub(crate) fn list(args: &Args, invocation: &Invocation) -> Outcome {
         backups: reply.backups.into_iter().map(Into::into).collect(),
         warnings: reply.warnings,
         owner_id: reply.owner_id,
-        last_verified: reply.verified_ms.and_then(|ms| last_verified(ms, 0)),
+        last_verified: last_verified(reply.verified_ms.and_then(Timestamp::from_field), None),
     };
     listed.print("cluster", args.format.as_deref())?;
     Ok(0)

@@ -10,6 +10,7 @@ use client::Client;
 use console::instant::{age, time};
 use model::reason::sentences;
 use model::{Health, Task, TaskState};
+use spec::Timestamp;
 
 use crate::cluster_volumes;
 use crate::failure::{Failure, Outcome, print};
@@ -33,8 +34,8 @@ pub(super) fn follow(client: &Client) -> Outcome {
                     "Restored {} on {} as of {} ({} ago)\n",
                     volume.name,
                     volume.node,
-                    time(volume.rewound_to_ms),
-                    age(volume.rewound_to_ms)
+                    time(Timestamp::from_millis(volume.rewound_to_ms)),
+                    age(Timestamp::from_millis(volume.rewound_to_ms))
                 ))?;
             }
         }

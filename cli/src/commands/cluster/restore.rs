@@ -107,7 +107,7 @@ fn messages(args: &Args, old_nodes: Requested) -> Result<Vec<RestoreRequest>, Fa
         init: Some(init),
         repository: args.repository.given()?,
         backup_id: args.choice.backup.clone().unwrap_or_default(),
-        at_ms: args.choice.at.unwrap_or(LATEST),
+        at_ms: args.choice.at.unwrap_or(LATEST).as_millis(),
         old_nodes: old_nodes.into(),
         start_empty: args.start_empty,
         ..RestoreRequest::default()
@@ -128,8 +128,8 @@ fn show(restored: RestoreReply) -> Result<(), Failure> {
         print(&format!(
             "Restored the cluster from backup {}, as of {} ({} ago)\n",
             backup.short_id(),
-            time(backup.taken_ms),
-            age(backup.taken_ms)
+            time(backup.taken_at),
+            age(backup.taken_at)
         ))?;
     }
     print(&init_message(&InitReply {

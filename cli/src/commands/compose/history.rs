@@ -67,6 +67,6 @@ fn row(deployment: &Deployment, status: &str, is_running: bool, is_for_people: b
         "Images": images.into_iter().collect::<Vec<_>>().join(","),
         "Error": deployment.error.as_deref().unwrap_or_default(),
         "Current": is_running,
-        "Time": moment_of(deployment.time.as_millisecond()),
+        "Time": moment_of(spec::Timestamp::from(deployment.time)),
     })
 }

@@ -155,14 +155,11 @@ fn action(what: What) -> &'static str {
 
 /// Managers of earlier versions send no time, and removed objects don't have that of their removal.
 fn time(event: &WatchEvent, meta: Meta, now: Timestamp) -> Timestamp {
-    let ms = match event.at_ms {
-        0 if event.what() != What::Removed => meta.updated_ms,
-        ms => ms,
-    };
-    match Timestamp::from_millisecond(ms) {
-        Ok(time) if ms > 0 => time,
-        _ => now,
-    }
+    let changed_at = (event.what() != What::Removed).then_some(meta.updated_at);
+    let known = spec::Timestamp::from_field(event.at_ms).or(changed_at);
+    known
+        .filter(|time| *time > spec::Timestamp::EPOCH)
+        .map_or(now, Timestamp::from)
 }
 
 fn learn(object: &Object, names: &mut Names) {
@@ -253,7 +250,7 @@ mod tests {
             assert_eq!(event.object()["Version"], 7);
         }
         let meta = Meta {
-            updated_ms: 1_500,
+            updated_at: spec::Timestamp::from_millis(1_500),
             ..Meta::default()
         };
         let task = Task {

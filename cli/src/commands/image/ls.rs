@@ -142,10 +142,10 @@ fn rows(image: &ImageSummary, full: bool, now: Timestamp) -> Vec<Value> {
 fn cluster_row(view: ImageView, full: bool, now: Timestamp) -> Value {
     let image = view.image.unwrap_or_default();
     let (repository, tag) = split(image.name());
-    let pushed = Timestamp::from_millisecond(image.meta.created_ms).unwrap_or(now);
+    let pushed = Timestamp::from(image.meta.created_at);
     json!({
         "Repository": repository,
-        "Tag": if image.superseded_ms.is_none() { tag.as_str() } else { NONE },
+        "Tag": if image.superseded_at.is_none() { tag.as_str() } else { NONE },
         "ID": short_id(image.image_id(), full),
         "Pushed": age::ago(pushed, now),
         "Size": decimal(image.blobs.iter().map(|blob| blob.size).sum()),

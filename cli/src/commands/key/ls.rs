@@ -1,10 +1,12 @@
 //! `minictl key ls`.
 
+use std::time::SystemTime;
+
 use api::v1::ListKeysRequest;
-use jiff::Timestamp;
 use model::DeployKey;
 use model::key::Resource;
 use serde_json::{Value, json};
+use spec::Timestamp;
 
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
@@ -50,7 +52,7 @@ pub(crate) fn list(args: &Args, invocation: &Invocation) -> Outcome {
 
 fn row(key: &DeployKey) -> Value {
     let access = match key.read_only {
-        _ if key.expires_ms <= Timestamp::now().as_millisecond() => "expired",
+        _ if key.expires_at <= SystemTime::now().into() => "expired",
         true => "read-only",
         false => "deploy",
     };
@@ -62,7 +64,7 @@ fn row(key: &DeployKey) -> Value {
         "Name": key.name,
         "Stack": key.stack,
         "Access": access,
-        "Expires": moment_of(key.expires_ms / 1000 * 1000),
+        "Expires": moment_of(Timestamp::from_secs(key.expires_at.as_secs())),
         "CreatedBy": key.creator,
         "Quotas": quotas.join(","),
         "Allows": key.allowances.join(","),

@@ -92,10 +92,9 @@ pub(crate) fn prune(
     names: &mut Vec<String>,
 ) -> Result<(), Failure> {
     let may_go = |network: &Network| {
-        let created = jiff::Timestamp::from_millisecond(network.meta.created_ms);
         !network.spec.attachable
             && network.spec.name != INGRESS
-            && created.is_ok_and(|created| !spec.keeps(created, &network.spec.labels))
+            && !spec.keeps(network.meta.created_at.into(), &network.spec.labels)
     };
     let removed = invocation.ask_manager(|client| {
         let reply = client.list_networks(ListNetworksRequest {})?;

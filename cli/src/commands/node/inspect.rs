@@ -3,7 +3,6 @@
 use api::v1::{GetClusterRequest, NodeView};
 use client::Client;
 use docker_objects::object::extended;
-use jiff::Timestamp;
 use model::{Node, NodeRole};
 use serde_json::{Value, json};
 use spec::units::binary;
@@ -52,19 +51,13 @@ pub(crate) fn object_of(client: &Client, name: &str) -> Result<Value, Failure> {
     Ok(extended(docker, extra(&node, &view)))
 }
 
-fn time(ms: i64) -> String {
-    Timestamp::from_millisecond(ms)
-        .unwrap_or_default()
-        .to_string()
-}
-
 /// What Docker doesn't show.
 fn extra(node: &Node, view: &NodeView) -> Value {
     let mut object = json!({
         "Spec": { "Membership": membership(node), "Witness": node.spec.is_witness() },
         "Description": { "KernelVersion": node.description.kernel },
         "Status": { "Detail": node.status.message },
-        "Certificate": { "Serial": node.certificate.serial, "Role": node.certificate.role().to_string(), "NotAfter": time(node.certificate.not_after_ms) },
+        "Certificate": { "Serial": node.certificate.serial, "Role": node.certificate.role().to_string(), "NotAfter": node.certificate.not_after.to_string() },
     });
     let problems: Vec<&str> = view
         .problems
@@ -86,7 +79,7 @@ fn pretty(node: &Node, view: &NodeView) -> String {
     let mut table = Table::bare();
     table.row(["ID:", &node.id]);
     table.row(["Hostname:", &node.description.hostname]);
-    table.row(["Joined at:", &time(node.meta.created_ms)]);
+    table.row(["Joined at:", &node.meta.created_at.to_string()]);
     table.row(["Status:", &node.status.state().to_string()]);
     if !node.status.message.is_empty() {
         table.row(["  Message:", &node.status.message]);
@@ -132,6 +125,9 @@ fn pretty(node: &Node, view: &NodeView) -> String {
         &binary(u64::try_from(node.description.resources.memory_bytes).unwrap_or(0)),
     ]);
     table.row(["Version:", &node.description.version]);
-    table.row(["Certificate until:", &time(node.certificate.not_after_ms)]);
+    table.row([
+        "Certificate until:",
+        &node.certificate.not_after.to_string(),
+    ]);
     format!("{table}\n")
 }

@@ -37,7 +37,7 @@ pub(crate) fn inspect(args: &Args, invocation: &Invocation) -> Outcome {
                 secret.id,
                 secret.spec.name,
                 crate::output::joined(&secret.spec.labels),
-                moment_of(secret.meta.created_ms)
+                moment_of(secret.meta.created_at)
             ))
         });
     }

@@ -54,7 +54,7 @@ pub(crate) fn move_slot(args: &Args, invocation: &Invocation) -> Outcome {
         .unwrap_or_default()
         .service
         .unwrap_or_default();
-    let before = service.rollout.as_ref().map(|rollout| rollout.started_ms);
+    let before = service.rollout.as_ref().map(|rollout| rollout.started_at);
     let ended = args
         .wait
         .with(&client, &ChangedService { service, before })?;

@@ -4,6 +4,7 @@ use api::v1::{GetServiceRequest, ServiceReply, ServiceView, UpdateServiceRequest
 use client::Client;
 use console::warn;
 use model::{Service, ServiceSpec};
+use spec::Timestamp;
 use waiting::{Target, WaitOptions, WaitOutcome, report, wait_for};
 
 use crate::failure::{Failure, Outcome};
@@ -26,7 +27,7 @@ pub(super) fn get_reply(client: &Client, name: &str) -> Result<ServiceReply, Fai
 pub(crate) struct ChangedService {
     pub(super) service: Service,
     /// When the rollout began that it had before.
-    pub(super) before: Option<i64>,
+    pub(super) before: Option<Timestamp>,
 }
 
 /// Changes the spec of a service. Repeats that if another client has changed it meanwhile.
@@ -38,7 +39,7 @@ pub(crate) fn change(
     let mut before = None;
     let prepare = || -> Result<_, Failure> {
         let (service, _) = get(client, name)?;
-        before = service.rollout.as_ref().map(|rollout| rollout.started_ms);
+        before = service.rollout.as_ref().map(|rollout| rollout.started_at);
         let mut spec = service.spec;
         change(&mut spec)?;
         Ok(UpdateServiceRequest {

@@ -99,7 +99,7 @@ fn row(deployment: &Deployment, view: &StackView, plain: bool) -> Value {
     } else {
         deployment.number.to_string()
     };
-    let created = Timestamp::from_millisecond(deployment.meta.created_ms).unwrap_or_default();
+    let created = Timestamp::from(deployment.meta.created_at);
     let images = deployment.spec.services.iter().map(|service| {
         let image = &service.task.container.image;
         image
@@ -119,7 +119,7 @@ fn row(deployment: &Deployment, view: &StackView, plain: bool) -> Value {
         "Images": images.join(","),
         "Error": error,
         "Current": current,
-        "Time": moment_of(deployment.meta.created_ms),
+        "Time": moment_of(deployment.meta.created_at),
     })
 }
 

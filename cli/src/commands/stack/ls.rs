@@ -54,7 +54,7 @@ pub(crate) fn list(args: &Args, invocation: &Invocation) -> Outcome {
 
 fn row(view: &StackView) -> Value {
     let stack = view.stack.clone().unwrap_or_default();
-    let updated = Timestamp::from_millisecond(stack.meta.updated_ms).unwrap_or_default();
+    let updated = Timestamp::from(stack.meta.updated_at);
     json!({
         "Name": stack.name,
         "Services": view.services.len(),

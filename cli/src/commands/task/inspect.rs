@@ -78,11 +78,11 @@ fn extra(task: &Task, view: &TaskView) -> Value {
         "Revision": task.revision,
         "Image": view.image,
         "NodeName": view.node_name,
-        "Draining": task.draining_ms.is_some(),
+        "Draining": task.draining_since.is_some(),
         "Reason": task.reason,
         "Waiting": view.waiting.clone().unwrap_or_default().to_string(),
         "Attempt": task.attempt,
-        "NotBefore": moment_of(task.not_before_ms),
+        "NotBefore": moment_of(task.not_before),
         "Status": {
             "Health": status.health().to_string(),
             "Routable": status.routable,

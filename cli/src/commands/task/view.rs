@@ -147,7 +147,7 @@ fn in_order(tasks: Vec<TaskView>) -> Vec<(bool, TaskView)> {
             (view.service_name.clone(), task.slot, view.name.clone())
         };
         key(one, first).cmp(&key(other, second)).then_with(|| {
-            let age = |task: &Task| (task.is_wanted(), task.meta.created_ms, task.id.clone());
+            let age = |task: &Task| (task.is_wanted(), task.meta.created_at, task.id.clone());
             age(other).cmp(&age(one))
         })
     });
@@ -212,12 +212,12 @@ pub(crate) fn current(task: &Task, waiting: &str, node_is_down: bool, now: Times
         let state = if node_is_down { "Unknown" } else { &state };
         return format!("{state} (waiting: {waiting})");
     }
-    let (state, since_ms) = if let Some(since_ms) = task.draining_ms.filter(|_| task.is_live()) {
-        ("Draining".to_owned(), since_ms)
+    let (state, since) = if let Some(since) = task.draining_since.filter(|_| task.is_live()) {
+        ("Draining".to_owned(), since)
     } else {
-        (state, task.status.at_ms)
+        (state, task.status.at)
     };
-    let since = Timestamp::from_millisecond(since_ms).unwrap_or_default();
+    let since = Timestamp::from(since);
     // Its state since then is unknown.
     let unknown = if node_is_down && !task.status.state().is_final() {
         " (node is down)"
@@ -250,12 +250,12 @@ mod tests {
                 slot,
                 desired_state: desired.into(),
                 meta: Meta {
-                    created_ms,
+                    created_at: spec::Timestamp::from_millis(created_ms),
                     ..Meta::default()
                 },
                 status: TaskStatus {
                     state: state.into(),
-                    at_ms: 1_000,
+                    at: spec::Timestamp::from_secs(1),
                     ..TaskStatus::default()
                 },
                 ..Task::default()
@@ -293,7 +293,7 @@ mod tests {
     fn a_state_tells_why_it_lasts() {
         fn check(state: TaskState, draining_ms: i64, waiting: &str, expected: &str) {
             let task = Task {
-                draining_ms: (draining_ms > 0).then_some(draining_ms),
+                draining_since: spec::Timestamp::from_field(draining_ms),
                 ..task(&view("a", 1, state, TaskState::Running, 0))
             };
             let now = Timestamp::from_millisecond(61_000).unwrap();

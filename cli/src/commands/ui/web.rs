@@ -7,6 +7,7 @@ use dashboard::web::{Listener, TokenKey};
 use dashboard::{Access, Dashboard};
 use nix::sys::signal::Signal;
 use remote::Caller;
+use spec::Timestamp;
 use tokio::sync::watch;
 
 use crate::failure::{Failure, Outcome};
@@ -29,7 +30,7 @@ pub(super) async fn serve(
     let key = TokenKey::random()?;
     let signals = Signals::watch()?;
     let mut signals = signals.stream()?;
-    let _page = caller.show_page(listener.address()?, &key.sign(i64::MAX))?;
+    let _page = caller.show_page(listener.address()?, &key.sign(Timestamp::MAX))?;
     let (_keys, key) = watch::channel(key);
     tokio::spawn(listener.serve(dashboard, access, key));
     while matches!(signals.next().await?, Signal::SIGWINCH | Signal::SIGCONT) {}

@@ -4,6 +4,7 @@ use client::Client;
 use console::instant::{last_verified, last_verified_in};
 use console::warn;
 use model::OperationKind;
+use spec::Timestamp;
 
 use super::cluster;
 use crate::arguments::volume::backups::BackupsArgs;
@@ -41,7 +42,10 @@ fn in_cluster(args: &BackupsArgs, client: &Client) -> Result<Listed, Failure> {
         warnings: (report.results.into_iter())
             .flat_map(|result| result.warnings)
             .collect(),
-        last_verified: last_verified(summary.verified_ms, summary.drilled_ms),
+        last_verified: last_verified(
+            Timestamp::from_field(summary.verified_ms),
+            Timestamp::from_field(summary.drilled_ms),
+        ),
         // An older manager doesn't say.
         owner_id: Some(summary.backup_owner)
             .filter(|id| !id.is_empty())

@@ -42,7 +42,7 @@ pub(crate) fn extract(args: &ExtractArgs, invocation: &Invocation) -> Outcome {
         browser.extract(&path, target).map_err(failed)?;
     }
     if !is_stream {
-        let instant = time(browser.backup().taken_ms);
+        let instant = time(browser.backup().taken_at);
         print(&format!("Extracted {} as of {instant}\n", target.display()))?;
     }
     Ok(0)

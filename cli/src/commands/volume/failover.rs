@@ -15,12 +15,12 @@ pub(crate) fn fail_over(args: FailoverArgs, invocation: &Invocation) -> Outcome 
     };
     let done = cluster::run(&invocation.client()?, &request)?;
     let names = done.volumes.join(", ");
-    let taken_ms = done.operation.taken_ms;
+    let taken_at = done.operation.taken_at.unwrap_or_default();
     print(&format!(
         "Failed over to the copy of {names} on {}. It is {} old: changes after {} are missing.\n",
         done.node,
-        age(taken_ms),
-        time(taken_ms)
+        age(taken_at),
+        time(taken_at)
     ))?;
     Ok(0)
 }

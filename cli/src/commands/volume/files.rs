@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use backup::Entry;
 use console::instant::time;
 use serde_json::{Value, json};
+use spec::Timestamp;
 use spec::units::decimal;
 
 use crate::arguments::volume::backups::FilesArgs;
@@ -50,7 +51,7 @@ fn row(entry: &Entry) -> Value {
         "Owner": format!("{}:{}", attributes.uid, attributes.gid),
         "Size": decimal(entry.bytes),
         "Bytes": entry.bytes,
-        "Modified": time(attributes.modified.0.saturating_mul(1000)),
+        "Modified": time(Timestamp::from_secs(attributes.modified.0)),
         // The names come from a container, and may contain control characters.
         "Path": format!("/{}", entry.path.display()).replace(char::is_control, "?"),
     })

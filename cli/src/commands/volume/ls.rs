@@ -7,6 +7,7 @@ use console::warn;
 use engine::docker::volume::{FILTERS, labels, matching};
 use engine::{Engine, Volume};
 use serde_json::{Value, json};
+use spec::Timestamp;
 use spec::backup::History;
 use spec::units::decimal;
 
@@ -105,9 +106,9 @@ pub(crate) fn show(
 }
 
 fn row((volume, history): (&Volume, Option<History>)) -> Value {
-    let backup = history.as_ref().map(|history| match history.good_ms {
+    let backup = history.as_ref().map(|history| match history.last_good {
         None => "none yet".to_owned(),
-        Some(taken_ms) => format!("{} ago", age(taken_ms)),
+        Some(taken_at) => format!("{} ago", age(taken_at)),
     });
     let verified = history.as_ref().and_then(last_verified_in);
     json!({
@@ -180,22 +181,26 @@ fn cluster_row(volume: &VolumeSummary) -> Value {
             text
         }
     };
-    let copies = volume
-        .copies
-        .iter()
-        .map(|copy| match (copy.taken_ms, copy.note.as_str()) {
-            (0, note) => format!("{} ({note})", copy.node),
-            (taken_ms, "") => format!("{} ({})", copy.node, age(taken_ms)),
-            (taken_ms, note) => format!("{} ({}, {note})", copy.node, age(taken_ms)),
-        });
-    let backup = match (volume.backup_ms, volume.has_backups) {
-        (0, true) => "none yet".to_owned(),
-        (0, false) => String::new(),
-        (taken_ms, _) => format!("{} ago", age(taken_ms)),
+    let copies = volume.copies.iter().map(|copy| {
+        match (Timestamp::from_field(copy.taken_ms), copy.note.as_str()) {
+            (None, note) => format!("{} ({note})", copy.node),
+            (Some(taken_at), "") => format!("{} ({})", copy.node, age(taken_at)),
+            (Some(taken_at), note) => format!("{} ({}, {note})", copy.node, age(taken_at)),
+        }
+    });
+    let backup = match (Timestamp::from_field(volume.backup_ms), volume.has_backups) {
+        (None, true) => "none yet".to_owned(),
+        (None, false) => String::new(),
+        (Some(taken_at), _) => format!("{} ago", age(taken_at)),
     };
-    let status = match volume.rewound_to_ms {
-        0 => volume.status.clone(),
-        taken_ms => format!("{}; went back to {}", volume.status, time(taken_ms)),
+    let verified = last_verified(
+        Timestamp::from_field(volume.verified_ms),
+        Timestamp::from_field(volume.drilled_ms),
+    );
+    let rewound_to = Timestamp::from_field(volume.rewound_to_ms);
+    let status = match rewound_to {
+        None => volume.status.clone(),
+        Some(taken_at) => format!("{}; went back to {}", volume.status, time(taken_at)),
     };
     json!({
         "Name": volume.name,
@@ -204,9 +209,9 @@ fn cluster_row(volume: &VolumeSummary) -> Value {
         "Users": or_dash(volume.users.join(", ")),
         "Copies": or_dash(copies.collect::<Vec<_>>().join(", ")),
         "Backup": or_dash(backup),
-        "Verified": or_dash(last_verified(volume.verified_ms, volume.drilled_ms).unwrap_or_default()),
+        "Verified": or_dash(verified.unwrap_or_default()),
         "Status": or_dash(status),
         "Problems": volume.problems.join("; "),
-        "WentBackTo": moment_of(volume.rewound_to_ms),
+        "WentBackTo": moment_of(rewound_to),
     })
 }

@@ -22,12 +22,12 @@ pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
         Some(_) => Some(invocation.client()?),
         None => args.repository.managers(&args.volume, invocation)?,
     };
-    let (what, taken_ms) = if let Some(client) = managers {
+    let (what, taken_at) = if let Some(client) = managers {
         let node = args.repository.scope.node.as_ref();
         let request = VolumeRequest {
             to: args.to.clone().unwrap_or_default(),
             snapshot: args.snapshot.clone().unwrap_or_default(),
-            at_ms: args.choice.at.unwrap_or_default(),
+            at: args.choice.at,
             backup_id: args.choice.backup.clone().unwrap_or_default(),
             source: args.from.clone().unwrap_or_default(),
             only: args.only,
@@ -37,7 +37,7 @@ pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
         };
         let done = cluster::run(&client, &request)?;
         let what = format!("{} on {}", done.volumes.join(", "), done.node);
-        (what, done.operation.taken_ms)
+        (what, done.operation.taken_at.unwrap_or_default())
     } else {
         let engine = invocation.engine()?;
         let restore = on_host(args, &engine, &invocation.caller)?;
@@ -46,8 +46,8 @@ pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
     };
     print(&format!(
         "Restored {what} as of {} ({} ago)\n",
-        time(taken_ms),
-        age(taken_ms)
+        time(taken_at),
+        age(taken_at)
     ))?;
     print("Files that were replaced are kept: see `minictl volume snapshots`\n")?;
     Ok(0)

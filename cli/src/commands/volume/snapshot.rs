@@ -15,7 +15,7 @@ use crate::invocation::Invocation;
 pub(crate) fn snapshot(args: SnapshotArgs, invocation: &Invocation) -> Outcome {
     let name = args
         .name
-        .unwrap_or_else(|| snapshot_name("", jiff::Timestamp::now().as_millisecond()));
+        .unwrap_or_else(|| snapshot_name("", jiff::Timestamp::now().into()));
     let max_pause_ms = args.max_pause.map(|ms| ms.max(1));
     let (volumes, paused) = if let Some(client) = args.scope.managers(&args.volume, invocation)? {
         let request = VolumeRequest {

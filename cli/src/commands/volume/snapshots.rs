@@ -4,6 +4,7 @@ use console::instant::{age, time};
 use engine::Engine;
 use engine::copies::{Place, StoredCopy};
 use serde_json::{Value, json};
+use spec::Timestamp;
 use spec::volume::REPLICA;
 
 use super::cluster;
@@ -50,7 +51,7 @@ pub(crate) fn list(args: &SnapshotsArgs, invocation: &Invocation) -> Outcome {
                 row(
                     &volume.name,
                     &snapshot.name,
-                    snapshot.taken_ms,
+                    Timestamp::from_field(snapshot.taken_ms),
                     &snapshot.node,
                     "",
                 )
@@ -64,7 +65,7 @@ pub(crate) fn list(args: &SnapshotsArgs, invocation: &Invocation) -> Outcome {
             let path = copy.volume.path.to_string_lossy();
             let name = name_of(&copy).filter(|name| managers.is_none() || *name != REPLICA);
             rows.extend(
-                name.map(|name| row(&copy.volume.name, name, copy.info.taken_ms, node, &path)),
+                name.map(|name| row(&copy.volume.name, name, copy.info.taken_at, node, &path)),
             );
             known.push(copy.volume.name);
         }
@@ -88,10 +89,10 @@ pub(crate) fn list(args: &SnapshotsArgs, invocation: &Invocation) -> Outcome {
     Ok(0)
 }
 
-fn row(volume: &str, name: &str, taken_ms: i64, node: &str, path: &str) -> Value {
-    let (time, age) = match taken_ms {
-        0 => ("unusable".to_owned(), "-".to_owned()),
-        _ => (time(taken_ms), age(taken_ms)),
+fn row(volume: &str, name: &str, taken_at: Option<Timestamp>, node: &str, path: &str) -> Value {
+    let (time, age) = match taken_at {
+        None => ("unusable".to_owned(), "-".to_owned()),
+        Some(taken_at) => (time(taken_at), age(taken_at)),
     };
     json!({"Volume": volume, "Name": name, "Time": time, "Age": age, "Node": node, "Path": path})
 }
@@ -107,8 +108,13 @@ fn name_of(copy: &StoredCopy) -> Option<&str> {
 /// A snapshot on this host, and after it those of other volumes that show the same instant. If
 /// several volumes have had the same name, `NAME@TIME` chooses among their snapshots.
 pub(super) fn find(engine: &Engine, volume: &str, name: &str) -> Result<Vec<StoredCopy>, Failure> {
-    let exact =
-        |copy: &StoredCopy| Some(format!("{}@{}", name_of(copy)?, time(copy.info.taken_ms)));
+    let exact = |copy: &StoredCopy| {
+        Some(format!(
+            "{}@{}",
+            name_of(copy)?,
+            time(copy.info.taken_at.unwrap_or_default())
+        ))
+    };
     let named = engine
         .copies()
         .list()?

@@ -33,7 +33,7 @@ pub(super) fn services(
         reply.map(|reply| reply.services)
     };
     let mut tasks = tasks(client, "", "", "")?;
-    tasks.sort_by_key(|view| Reverse(view.task.as_ref().map(|task| task.meta.created_ms)));
+    tasks.sort_by_key(|view| Reverse(view.task.as_ref().map(|task| task.meta.created_at)));
     let is_service = |view: &ServiceView, name: &str| {
         let service = view.service.as_ref();
         service.is_some_and(|service| service.spec.name == name || is_id(&service.id, name))
@@ -164,7 +164,7 @@ fn telling_task<'a>(tasks: &[&'a Task]) -> Option<&'a Task> {
         tasks.iter().any(|other| {
             other.slot == task.slot
                 && other.revision != task.revision
-                && other.meta.created_ms > task.meta.created_ms
+                && other.meta.created_at > task.meta.created_at
         })
     };
     let failed = tasks
@@ -212,7 +212,7 @@ mod tests {
                 revision,
                 ..Task::default()
             };
-            next.meta.created_ms = 1;
+            next.meta.created_at = spec::Timestamp::from_millis(1);
             assert_eq!(
                 telling_task(&[&next, &failed]).map(has_failed),
                 Some(expected)

@@ -9,36 +9,41 @@
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
+use spec::Timestamp;
+
 use crate::{RestartCondition, RestartPolicy, Task, TaskState};
 
-/// The default delay before a restart, in milliseconds.
-pub const DEFAULT_DELAY_MS: u64 = 5_000;
-/// A task that ran for this long has worked, in milliseconds.
-pub const WORKED_MS: i64 = 10_000;
-/// The maximum delay, unless the policy's own is longer, in milliseconds.
-pub const MAX_DELAY_MS: i64 = 300_000;
+/// The default delay before a restart.
+pub const DEFAULT_DELAY: Duration = Duration::from_secs(5);
+/// A task that ran for this long has worked.
+pub const WORKED_AFTER: Duration = Duration::from_secs(10);
+/// The maximum delay, unless the policy's own is longer.
+pub const MAX_DELAY: Duration = Duration::from_mins(5);
 
 /// What follows a task that has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestartDecision {
     /// Start another task at once.
     Now,
-    /// Restart at that time: milliseconds since 1970 (UTC).
-    At(i64),
+    /// Restart at that time.
+    At(Timestamp),
     /// Start no other task, for this reason.
     Never(String),
 }
 
 /// Decides whether and when a task that has ended is restarted.
-pub fn next(policy: &RestartPolicy, task: &Task, now_ms: i64) -> RestartDecision {
+pub fn next(policy: &RestartPolicy, task: &Task, now: Timestamp) -> RestartDecision {
     if let Some(reason) = refusal(policy, task) {
         return RestartDecision::Never(reason);
     }
     // A task that could not be prepared may end before its own delay is over.
-    let ended_ms = task.meta.updated_ms.max(task.not_before_ms).min(now_ms);
-    let due_ms = ended_ms + pause_ms(policy, task);
-    if due_ms > now_ms {
-        RestartDecision::At(due_ms)
+    let not_before = task.not_before.unwrap_or_default();
+    let ended_at = task.meta.updated_at.max(not_before).min(now);
+    let due_at = ended_at + pause(policy, task);
+    if due_at > now {
+        RestartDecision::At(due_at)
     } else {
         RestartDecision::Now
     }
@@ -55,19 +60,19 @@ pub fn of_job(policy: RestartPolicy) -> RestartPolicy {
     }
 }
 
-/// The values of `attempt` and `window_ms` for the successor of a task that has ended.
-pub fn history(policy: &RestartPolicy, task: &Task, now_ms: i64) -> (u32, i64) {
+/// The values of `attempt` and `window_start` for the successor of a task that has ended.
+pub fn history(policy: &RestartPolicy, task: &Task, now: Timestamp) -> (u32, Timestamp) {
     match counted(policy, task) {
-        0 => (1, now_ms),
-        attempts => (attempts.saturating_add(1), task.window_ms),
+        0 => (1, now),
+        attempts => (attempts.saturating_add(1), task.window_start),
     }
 }
 
 /// Whether a task has failed or waits after a failure, and a person has repeated the command since.
 /// It is then replaced at once, whatever its policy says. See [`crate::Service::retry_version`].
-pub fn is_retried(task: &Task, retry_version: u64, now_ms: i64) -> bool {
+pub fn is_retried(task: &Task, retry_version: u64, now: Timestamp) -> bool {
     let has_failed = matches!(task.status.state(), TaskState::Failed | TaskState::Rejected);
-    (1..=retry_version).contains(&task.meta.version) && (has_failed || task.not_before_ms > now_ms)
+    (1..=retry_version).contains(&task.meta.version) && (has_failed || task.is_delayed(now))
 }
 
 fn refusal(policy: &RestartPolicy, task: &Task) -> Option<String> {
@@ -85,9 +90,8 @@ fn refusal(policy: &RestartPolicy, task: &Task) -> Option<String> {
 
 /// How many restarts of the slot count when this task ends.
 fn counted(policy: &RestartPolicy, task: &Task) -> u32 {
-    let window_ms = i64::try_from(policy.window_ms).unwrap_or(i64::MAX);
-    let passed = task.meta.updated_ms.saturating_sub(task.window_ms);
-    if window_ms != 0 && passed >= window_ms {
+    let window = Duration::from_millis(policy.window_ms);
+    if !window.is_zero() && task.meta.updated_at - task.window_start >= window {
         0
     } else {
         task.attempt
@@ -95,17 +99,13 @@ fn counted(policy: &RestartPolicy, task: &Task) -> u32 {
 }
 
 /// The delay between the end of a task and its restart.
-pub fn pause_ms(policy: &RestartPolicy, task: &Task) -> i64 {
-    let delay_ms = match policy.delay_ms {
-        0 => DEFAULT_DELAY_MS,
-        delay_ms => delay_ms,
-    };
-    let delay_ms = i64::try_from(delay_ms)
-        .unwrap_or(i64::MAX / 4)
-        .min(i64::MAX / 4);
-    if task.status.ran_ms() >= WORKED_MS {
-        return if policy.delay_ms == 0 { 0 } else { delay_ms };
+pub fn pause(policy: &RestartPolicy, task: &Task) -> Duration {
+    let own_delay = (policy.delay_ms != 0).then(|| Duration::from_millis(policy.delay_ms));
+    if task.status.run_time() >= WORKED_AFTER {
+        return own_delay.unwrap_or_default();
     }
-    let doubled_ms = task.delay_ms.saturating_mul(2);
-    doubled_ms.min(MAX_DELAY_MS).max(delay_ms)
+    let doubled = 2 * Duration::from_millis(task.delay_ms);
+    doubled
+        .min(MAX_DELAY)
+        .max(own_delay.unwrap_or(DEFAULT_DELAY))
 }

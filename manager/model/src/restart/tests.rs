@@ -1,6 +1,11 @@
 //! SwarmKit's cases of the restart supervisor: any, on failure, none, delay, attempts, window; and
 //! the pauses that grow.
 
+use std::time::Duration;
+
+use spec::Timestamp;
+use spec::duration::whole_millis;
+
 use crate::{RestartCondition, RestartPolicy, Task, TaskState};
 
 use super::{RestartDecision, history, next, of_job};
@@ -12,15 +17,17 @@ fn policy(condition: RestartCondition) -> RestartPolicy {
     }
 }
 
-/// Returns a task that was created at 0, and ended at `ended_ms` after it ran for `ran_ms`.
-fn ended(state: TaskState, ended_ms: i64, ran_ms: i64) -> Task {
+fn at(millis: i64) -> Timestamp {
+    Timestamp::from_millis(millis)
+}
+
+/// Returns a task that was created at 0, and ended at `ended_at` after it ran for `ran_ms`.
+fn ended(state: TaskState, ended_at: Timestamp, ran_ms: u64) -> Task {
     let mut task = Task::default();
     task.status.state = state.into();
-    task.status.at_ms = ended_ms;
-    if ran_ms > 0 {
-        task.status.running_ms = Some(ended_ms - ran_ms);
-    }
-    task.meta.updated_ms = ended_ms;
+    task.status.at = ended_at;
+    task.status.running_since = Some(ended_at - Duration::from_millis(ran_ms));
+    task.meta.updated_at = ended_at;
     task
 }
 
@@ -39,13 +46,16 @@ fn conditions() {
         (None, Failed, false),
     ];
     for (condition, state, again) in table {
-        let verdict = next(&policy(condition), &ended(state, 1000, 500), 1000);
+        let verdict = next(&policy(condition), &ended(state, at(1000), 500), at(1000));
         let is_again = !matches!(verdict, RestartDecision::Never(_));
         assert_eq!(is_again, again, "{condition:?} {state}: {verdict:?}");
     }
     let job = of_job(policy(Any));
-    let done = ended(Complete, 1000, 500);
-    assert!(matches!(next(&job, &done, 1000), RestartDecision::Never(_)));
+    let done = ended(Complete, at(1000), 500);
+    assert!(matches!(
+        next(&job, &done, at(1000)),
+        RestartDecision::Never(_)
+    ));
 }
 
 #[test]
@@ -66,7 +76,7 @@ fn delays() {
             1_000,
             500,
             1_000,
-            RestartDecision::At(6_000),
+            RestartDecision::At(at(6_000)),
         ),
         (
             "one that worked",
@@ -82,7 +92,7 @@ fn delays() {
             1_000,
             500,
             1_000,
-            RestartDecision::At(1_200),
+            RestartDecision::At(at(1_200)),
         ),
         (
             "an own pause holds for one that worked",
@@ -90,7 +100,7 @@ fn delays() {
             60_000,
             10_000,
             60_000,
-            RestartDecision::At(60_200),
+            RestartDecision::At(at(60_200)),
         ),
         (
             "a pause that is over",
@@ -106,7 +116,7 @@ fn delays() {
             1_000,
             500,
             1_000,
-            RestartDecision::At(601_000),
+            RestartDecision::At(at(601_000)),
         ),
         (
             "a clock that was ahead",
@@ -114,12 +124,12 @@ fn delays() {
             9_000,
             500,
             1_000,
-            RestartDecision::At(6_000),
+            RestartDecision::At(at(6_000)),
         ),
     ];
     for (what, policy, ended_ms, ran_ms, now_ms, expected) in table {
-        let task = ended(TaskState::Failed, ended_ms, ran_ms);
-        assert_eq!(next(&policy, &task, now_ms), expected, "{what}");
+        let task = ended(TaskState::Failed, at(ended_ms), ran_ms);
+        assert_eq!(next(&policy, &task, at(now_ms)), expected, "{what}");
     }
 }
 
@@ -127,27 +137,23 @@ fn delays() {
 fn pauses_grow_while_tasks_fail_quickly() {
     let policy = policy(RestartCondition::Any);
     let mut pauses = Vec::new();
-    let mut task = ended(TaskState::Failed, 100, 50);
-    let mut now_ms = 100;
+    let mut task = ended(TaskState::Failed, at(100), 50);
+    let mut now = at(100);
     for _ in 0..9 {
-        let RestartDecision::At(due_ms) = next(&policy, &task, now_ms) else {
+        let RestartDecision::At(due_at) = next(&policy, &task, now) else {
             panic!("{task:?} is followed");
         };
-        pauses.push((due_ms - now_ms) / 1000);
-        task = ended(TaskState::Failed, due_ms + 100, 50);
+        pauses.push((due_at - now).as_secs());
+        task = ended(TaskState::Failed, due_at + Duration::from_millis(100), 50);
         // A busy leader creates it only when most of the delay is over.
-        task.meta.created_ms = due_ms - 15;
-        task.delay_ms = due_ms - now_ms;
-        task.not_before_ms = due_ms;
-        now_ms = due_ms + 100;
+        task.meta.created_at = due_at - Duration::from_millis(15);
+        task.delay_ms = whole_millis(due_at - now);
+        task.not_before = Some(due_at);
+        now = due_at + Duration::from_millis(100);
     }
     assert_eq!(pauses, [5, 10, 20, 40, 80, 160, 300, 300, 300]);
-    task.status.running_ms = Some(task.status.at_ms - 20_000);
-    assert_eq!(
-        next(&policy, &task, now_ms),
-        RestartDecision::Now,
-        "it worked"
-    );
+    task.status.running_since = Some(task.status.at - Duration::from_secs(20));
+    assert_eq!(next(&policy, &task, now), RestartDecision::Now, "it worked");
 }
 
 #[test]
@@ -168,13 +174,16 @@ fn attempts_within_the_window() {
         (policy(2, 5_000), 2, 1_000, 6_000, Some((1, 6_000))),
         (policy(2, 5_000), 1, 1_000, 5_000, Some((2, 1_000))),
     ];
-    for (row, (policy, attempt, window_ms, ended_ms, expected)) in table.into_iter().enumerate() {
-        let mut task = ended(TaskState::Failed, ended_ms, 100);
-        (task.attempt, task.window_ms) = (attempt, window_ms);
-        let followed = match next(&policy, &task, ended_ms) {
+    for (row, (policy, attempt, first_ms, ended_ms, expected)) in table.into_iter().enumerate() {
+        let ended_at = at(ended_ms);
+        let mut task = ended(TaskState::Failed, ended_at, 100);
+        task.attempt = attempt;
+        task.window_start = at(first_ms);
+        let followed = match next(&policy, &task, ended_at) {
             RestartDecision::Never(_) => None,
-            _ => Some(history(&policy, &task, ended_ms)),
+            _ => Some(history(&policy, &task, ended_at)),
         };
+        let expected = expected.map(|(attempt, first_ms)| (attempt, at(first_ms)));
         assert_eq!(followed, expected, "row {row}");
     }
 }

@@ -1,16 +1,18 @@
 //! The stored forms of the types of [`spec::backup`], which documents their fields.
 
+use spec::Timestamp;
 use spec::backup::{Attempt, Backup, Cause, Failure, History, Outcome, Proof, Report};
 
 /// The stored form of [`Backup`].
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct StoredBackup {
     /// Its ID in the repository.
     #[prost(string, tag = "1")]
     pub id: String,
     /// The instant that it shows.
-    #[prost(int64, tag = "2")]
-    pub taken_ms: i64,
+    #[prost(message, required, tag = "2")]
+    pub taken_at: Timestamp,
     /// The ID under which it was written.
     #[prost(string, tag = "3")]
     pub owner_id: String,
@@ -36,19 +38,20 @@ pub struct StoredBackup {
 
 /// The stored form of [`History`].
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct BackupHistory {
     /// The destination that this is about.
     #[prost(string, tag = "1")]
     pub to: String,
     /// Since when backups go there.
-    #[prost(int64, tag = "2")]
-    pub since_ms: i64,
+    #[prost(message, required, tag = "2")]
+    pub since: Timestamp,
     /// The instant that the last good backup shows.
-    #[prost(int64, optional, tag = "3")]
-    pub good_ms: Option<i64>,
+    #[prost(message, optional, tag = "3")]
+    pub last_good: Option<Timestamp>,
     /// When the last attempt has ended.
-    #[prost(int64, optional, tag = "4")]
-    pub tried_ms: Option<i64>,
+    #[prost(message, optional, tag = "4")]
+    pub tried_at: Option<Timestamp>,
     /// Why that has failed.
     #[prost(string, tag = "5")]
     pub error: String,
@@ -77,16 +80,17 @@ pub struct BackupHistory {
     #[prost(uint32, tag = "13")]
     pub next_part: u32,
     /// When the part before that was read.
-    #[prost(int64, optional, tag = "14")]
-    pub part_read_ms: Option<i64>,
+    #[prost(message, optional, tag = "14")]
+    pub part_read_at: Option<Timestamp>,
 }
 
 /// The stored form of [`Attempt`].
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct StoredAttempt {
     /// When it has ended.
-    #[prost(int64, tag = "1")]
-    pub ended_ms: i64,
+    #[prost(message, required, tag = "1")]
+    pub ended_at: Timestamp,
     /// Why it has failed.
     #[prost(string, optional, tag = "2")]
     pub error: Option<String>,
@@ -94,13 +98,14 @@ pub struct StoredAttempt {
 
 /// The stored form of [`Proof`].
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct BackupProof {
     /// The ID of the backup.
     #[prost(string, tag = "1")]
     pub backup_id: String,
     /// When it was found to be good.
-    #[prost(int64, tag = "2")]
-    pub at_ms: i64,
+    #[prost(message, required, tag = "2")]
+    pub at: Timestamp,
 }
 
 /// The stored form of [`Cause`].
@@ -189,12 +194,12 @@ impl BackupResult {
 impl BackupHistory {
     /// Stores the history of the backups that go `to` a destination.
     pub fn new(to: String, history: History) -> BackupHistory {
-        let proof = |Proof { backup_id, at_ms }| BackupProof { backup_id, at_ms };
+        let proof = |Proof { backup_id, at }| BackupProof { backup_id, at };
         BackupHistory {
             to,
-            since_ms: history.since_ms,
-            good_ms: history.good_ms,
-            tried_ms: history.tried_ms,
+            since: history.since,
+            last_good: history.last_good,
+            tried_at: history.tried_at,
             error: history.error,
             cause: BackupFault::from(history.cause).into(),
             damage: history.damage.map(Into::into),
@@ -204,21 +209,21 @@ impl BackupHistory {
             read_back: history.read_back.map(Into::into),
             drill: history.drill.map(Into::into),
             next_part: history.next_part,
-            part_read_ms: history.part_read_ms,
+            part_read_at: history.part_read_at,
         }
     }
 }
 
 impl From<&BackupHistory> for History {
     fn from(stored: &BackupHistory) -> History {
-        let attempt = |StoredAttempt { ended_ms, error }| Attempt { ended_ms, error };
-        let proof = |BackupProof { backup_id, at_ms }| Proof { backup_id, at_ms };
+        let attempt = |StoredAttempt { ended_at, error }| Attempt { ended_at, error };
+        let proof = |BackupProof { backup_id, at }| Proof { backup_id, at };
         let cause = stored.cause().into();
         let stored = stored.clone();
         History {
-            since_ms: stored.since_ms,
-            good_ms: stored.good_ms,
-            tried_ms: stored.tried_ms,
+            since: stored.since,
+            last_good: stored.last_good,
+            tried_at: stored.tried_at,
             error: stored.error,
             cause,
             damage: stored.damage.map(attempt),
@@ -228,14 +233,14 @@ impl From<&BackupHistory> for History {
             read_back: stored.read_back.map(attempt),
             drill: stored.drill.map(attempt),
             next_part: stored.next_part,
-            part_read_ms: stored.part_read_ms,
+            part_read_at: stored.part_read_at,
         }
     }
 }
 
 impl From<Attempt> for StoredAttempt {
-    fn from(Attempt { ended_ms, error }: Attempt) -> StoredAttempt {
-        StoredAttempt { ended_ms, error }
+    fn from(Attempt { ended_at, error }: Attempt) -> StoredAttempt {
+        StoredAttempt { ended_at, error }
     }
 }
 
@@ -245,7 +250,7 @@ impl From<Backup> for StoredBackup {
         StoredBackup {
             mounts: mounts.map(|path| path.display().to_string()).collect(),
             id: backup.id,
-            taken_ms: backup.taken_ms,
+            taken_at: backup.taken_at,
             owner_id: backup.owner_id,
             host: backup.host,
             bytes: backup.bytes,
@@ -261,7 +266,7 @@ impl From<StoredBackup> for Backup {
         Backup {
             mounts: stored.mounts.into_iter().map(Into::into).collect(),
             id: stored.id,
-            taken_ms: stored.taken_ms,
+            taken_at: stored.taken_at,
             owner_id: stored.owner_id,
             host: stored.host,
             bytes: stored.bytes,

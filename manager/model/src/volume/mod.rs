@@ -1,4 +1,6 @@
-//! Volumes as objects of the cluster. Times are milliseconds since 1970 (UTC).
+//! Volumes as objects of the cluster.
+
+use std::time::Duration;
 
 mod backups;
 mod object;
@@ -22,6 +24,6 @@ pub use orders::{
 pub use policy::{BackupPolicy, DrillPolicy, ReplicationPolicy, Retention, VolumePolicy};
 pub use writer::VolumeWriter;
 
-/// How long a task with a lease may run after its node has last asked the managers, in
-/// milliseconds. It is long enough to find a new leader.
-pub const LEASE_MS: u64 = 30_000;
+/// How long a task with a lease may run after its node has last asked the managers.
+/// It is long enough to find a new leader.
+pub const LEASE: Duration = Duration::from_secs(30);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use spec::Timestamp;
 use spec::volume::DIRECTORY_LABEL;
 
 use super::backups::BackupHistory;
@@ -10,6 +11,7 @@ use crate::Meta;
 /// A named volume with its copies. It exists for as long as a node reports anything of it.
 /// Different nodes can have different volumes with the same name.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct Volume {
     /// Follows from its name and the time of its creation.
     #[prost(string, tag = "1")]
@@ -48,20 +50,20 @@ pub struct Volume {
     #[prost(string, tag = "12")]
     pub stay_reason: String,
     /// When it was last moved, failed over or restored; `None` for never.
-    #[prost(int64, optional, tag = "13")]
-    pub moved_ms: Option<i64>,
+    #[prost(message, optional, tag = "13")]
+    pub moved_at: Option<Timestamp>,
     /// The instant that the volume went back to, if its last move, failover or restore has
     /// discarded later changes. Otherwise `None`.
-    #[prost(int64, optional, tag = "14")]
-    pub rewound_to_ms: Option<i64>,
+    #[prost(message, optional, tag = "14")]
+    pub rewound_to: Option<Timestamp>,
     /// The highest generation that the managers know of. Each move, failover and restore begins a
     /// higher one, and nodes store it with the files. A copy with a higher generation than this
     /// shows that the managers were restored from a backup, and have missed a relocation.
     #[prost(uint64, tag = "15")]
     pub generation: u64,
     /// Since when its node is down, gone, or has a failed disk.
-    #[prost(int64, optional, tag = "16")]
-    pub lost_ms: Option<i64>,
+    #[prost(message, optional, tag = "16")]
+    pub lost_at: Option<Timestamp>,
     /// Whether its node has left the cluster in working order, and has taken the newest files
     /// along.
     #[prost(bool, tag = "17")]
@@ -125,10 +127,11 @@ pub struct Holding {
 
 /// A copy of a volume on another node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct Replica {
-    /// The instant that it shows; 0 if it is incomplete or damaged.
-    #[prost(int64, tag = "1")]
-    pub taken_ms: i64,
+    /// The instant that it shows; `None` if it is incomplete or damaged.
+    #[prost(message, optional, tag = "1")]
+    pub taken_at: Option<Timestamp>,
     /// Whether it has failed its checksum.
     #[prost(bool, tag = "2")]
     pub damaged: bool,
@@ -142,13 +145,14 @@ pub struct Replica {
 
 /// A snapshot of a volume.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct VolumeSnapshot {
     /// The name of the snapshot.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// The instant that it shows; 0 if it is damaged.
-    #[prost(int64, tag = "2")]
-    pub taken_ms: i64,
+    /// The instant that it shows; `None` if it is damaged.
+    #[prost(message, optional, tag = "2")]
+    pub taken_at: Option<Timestamp>,
     /// The IDs of all volumes that have a snapshot of that instant.
     #[prost(string, repeated, tag = "3")]
     pub group: Vec<String>,
@@ -159,22 +163,23 @@ pub struct VolumeSnapshot {
 
 /// A node whose files of a volume no longer count.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct FormerNode {
     /// Its name, which stays the same if its host joins again.
     #[prost(string, tag = "1")]
     pub name: String,
     /// The time since which the node's files no longer count.
-    #[prost(int64, tag = "2")]
-    pub since_ms: i64,
+    #[prost(message, required, tag = "2")]
+    pub since: Timestamp,
     /// The IDs of all volumes that have left it then.
     #[prost(string, repeated, tag = "3")]
     pub group: Vec<String>,
-    /// The instant of the copy that has taken over. Anything later is only on this node. It is 0
-    /// after a restore, whose files may have nothing in common with those of this node.
-    #[prost(int64, tag = "4")]
-    pub copied_ms: i64,
+    /// The instant of the copy that has taken over. Anything later is only on this node. It is
+    /// `None` after a restore, whose files may have nothing in common with those of this node.
+    #[prost(message, optional, tag = "4")]
+    pub copied_at: Option<Timestamp>,
     /// Whether the node only got its files from a relocation that was not committed. No task has
-    /// written to them, so they may be much older than `since_ms`.
+    /// written to them, so they may be much older than `since`.
     #[prost(bool, tag = "5")]
     pub never_used: bool,
 }
@@ -218,8 +223,8 @@ impl Volume {
     }
 
     /// The instant that the replica of a node shows, if that is complete.
-    pub fn replica_ms(&self, node_id: &str) -> Option<i64> {
-        Some(self.on(node_id)?.replica?.taken_ms).filter(|ms| *ms > 0)
+    pub fn replica_time(&self, node_id: &str) -> Option<Timestamp> {
+        self.on(node_id)?.replica?.taken_at
     }
 
     /// Returns the volume's snapshot with this name, and the node that has it.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use spec::Timestamp;
 use spec::backup::{Consent, Duty};
 
 use super::backups::{BackupResult, StoredBackup};
@@ -10,6 +11,7 @@ use crate::Meta;
 
 /// What a person or the managers want done.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct VolumeRequest {
     /// The kind of operation that is requested.
     #[prost(enumeration = "OperationKind", tag = "1")]
@@ -26,9 +28,9 @@ pub struct VolumeRequest {
     /// The name of a snapshot.
     #[prost(string, tag = "5")]
     pub snapshot: String,
-    /// A restore uses the last backup until this time; 0 if it doesn't.
-    #[prost(int64, tag = "6")]
-    pub at_ms: i64,
+    /// A restore uses the last backup until this time; `None` if it doesn't.
+    #[prost(message, optional, tag = "6")]
+    pub at: Option<Timestamp>,
     /// Restore or back up only this volume, although others belong with it.
     #[prost(bool, tag = "7")]
     pub only: bool,
@@ -97,7 +99,7 @@ impl VolumeRequest {
     pub fn uses_backups(&self) -> bool {
         match self.kind() {
             OperationKind::Restore => {
-                self.snapshot.is_empty() && (self.at_ms != 0 || !self.backup_id.is_empty())
+                self.snapshot.is_empty() && (self.at.is_some() || !self.backup_id.is_empty())
             }
             kind => kind == OperationKind::ListBackups || kind.is_duty(),
         }
@@ -152,6 +154,7 @@ pub enum OperationPhase {
 
 /// An operation on the volumes of a service. It is removed some time after its end.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct VolumeOperation {
     /// Drawn when it was made.
     #[prost(string, tag = "1")]
@@ -178,14 +181,14 @@ pub struct VolumeOperation {
     #[prost(enumeration = "OperationPhase", tag = "8")]
     pub phase: i32,
     /// The time when the current phase began.
-    #[prost(int64, tag = "9")]
-    pub phase_ms: i64,
+    #[prost(message, required, tag = "9")]
+    pub phase_since: Timestamp,
     /// The last report of the node whose turn it is.
     #[prost(message, required, tag = "10")]
     pub report: StepReport,
     /// The instant that the new copies show.
-    #[prost(int64, tag = "11")]
-    pub taken_ms: i64,
+    #[prost(message, optional, tag = "11")]
+    pub taken_at: Option<Timestamp>,
     /// The slots that have to run afterwards.
     #[prost(message, repeated, tag = "18")]
     pub slots: Vec<SlotRef>,
@@ -203,9 +206,9 @@ pub struct VolumeOperation {
     #[prost(string, repeated, tag = "16")]
     pub source_ids: Vec<String>,
     /// The instant of the backup that each volume is restored from, by the ID of the volume.
-    /// `taken_ms` is the earliest of these.
-    #[prost(btree_map = "string, int64", tag = "17")]
-    pub restored_ms: BTreeMap<String, i64>,
+    /// `taken_at` is the earliest of these.
+    #[prost(btree_map = "string, message", tag = "17")]
+    pub restored_to: BTreeMap<String, Timestamp>,
 }
 
 /// A slot of a service. It is displayed as `db.1`, or as `db` for a global service.
@@ -243,6 +246,7 @@ pub enum Direction<'a> {
 
 /// A node's report on its part in an operation.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct StepReport {
     /// The ID of the operation.
     #[prost(string, tag = "1")]
@@ -259,9 +263,9 @@ pub struct StepReport {
     /// How much it has sent.
     #[prost(uint64, tag = "5")]
     pub bytes: u64,
-    /// The instant that its copies show; 0 if it makes none.
-    #[prost(int64, tag = "6")]
-    pub taken_ms: i64,
+    /// The instant that its copies show; `None` if it makes none.
+    #[prost(message, optional, tag = "6")]
+    pub taken_at: Option<Timestamp>,
     /// How long it has frozen containers.
     #[prost(uint64, tag = "7")]
     pub paused_ms: u64,

@@ -1,5 +1,6 @@
 //! What the managers want of a node's volumes. Orders follow from the state, and are not stored.
 
+use spec::Timestamp;
 use spec::backup::Wanted;
 
 use super::backups::BackupHistory;
@@ -54,6 +55,7 @@ pub struct StandbyImage {
 
 /// A node's part in one phase of an operation.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct StepOrder {
     /// The ID of the operation.
     #[prost(string, tag = "1")]
@@ -68,8 +70,8 @@ pub struct StepOrder {
     #[prost(message, repeated, tag = "4")]
     pub volumes: Vec<Volume>,
     /// The instant that the copies to activate must show.
-    #[prost(int64, tag = "5")]
-    pub taken_ms: i64,
+    #[prost(message, optional, tag = "5")]
+    pub taken_at: Option<Timestamp>,
     /// Where to send the volumes.
     #[prost(message, required, tag = "6")]
     pub target: VolumePeer,
@@ -100,7 +102,7 @@ impl StepOrder {
         if self.automatic {
             return Wanted::OfWriter;
         }
-        Wanted::new(&self.request.backup_id, self.request.at_ms)
+        Wanted::new(&self.request.backup_id, self.request.at.unwrap_or_default())
     }
 }
 

@@ -19,6 +19,7 @@ mod slices;
 mod tests;
 
 use model::{Service, Task, TaskState};
+use spec::Timestamp;
 use store::View;
 
 use crate::Plan;
@@ -36,14 +37,14 @@ pub(crate) use ports::{is_shareable, kept_ports, port_taken_error};
 /// Allocates what networks, nodes and services lack, and frees what they no longer need. Call it
 /// again when a network, a node or a service that is not [allocated](is_allocated) was added or
 /// removed, and when a task with a network was assigned to a node or has ended.
-pub fn allocate(view: &View, now_ms: i64) -> Plan {
+pub fn allocate(view: &View, now: Timestamp) -> Plan {
     let mut plan = Plan::default();
     let hosts = HostRanges::of(view);
     let mut networks = networks::allocate(view, &hosts);
     let mut shortages = slices::Shortages::new();
     if !networks.is_empty() {
         numbers::allocate(view, &mut plan);
-        shortages = slices::allocate(view, &mut networks, now_ms, &mut plan);
+        shortages = slices::allocate(view, &mut networks, now, &mut plan);
     }
     networks::report_overlaps(&mut networks, &hosts);
     networks::write_changes(view, &networks, &mut plan);

@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 
 use ipnet::{IpNet, Ipv4Net};
 use model::{ClusterSpec, Network, NetworkSpec, Node, Service};
+use spec::Timestamp;
 use store::{Change, View};
 
 use super::hosts::{HostRanges, overlaps};
@@ -70,8 +71,8 @@ pub(super) fn allocate(view: &View, hosts: &HostRanges<'_>) -> Networks {
     let mut taken = UsedRanges::new(&all, hosts);
     // One that is only being made was made last.
     let age = |network: &Network| match network.meta.version {
-        0 => i64::MAX,
-        _ => network.meta.created_ms,
+        0 => Timestamp::MAX,
+        _ => network.meta.created_at,
     };
     let mut missing: Vec<_> = all
         .values()

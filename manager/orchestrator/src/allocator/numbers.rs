@@ -20,7 +20,7 @@ pub(super) fn allocate(view: &View, plan: &mut Plan) {
             missing.push(node);
         }
     }
-    missing.sort_by_key(|node| (node.meta.created_ms, &node.id));
+    missing.sort_by_key(|node| (node.meta.created_at, &node.id));
     let mut free = (1..).filter(|number| !taken.contains(number));
     for (node, number) in missing.into_iter().take(MAX_PER_PLAN).zip(&mut free) {
         plan.changes.push(Change::update(Node {

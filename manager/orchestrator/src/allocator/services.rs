@@ -24,7 +24,7 @@ pub(super) fn allocate(view: &View, networks: &Networks, shortages: &Shortages, 
         .filter(|service| !service.removing)
         .collect();
     services.sort_by(|one, other| {
-        let age = |service: &Service| service.meta.created_ms;
+        let age = |service: &Service| service.meta.created_at;
         (age(one), &one.id).cmp(&(age(other), &other.id))
     });
     let names = ids_by_name(networks);

@@ -2,6 +2,7 @@ use std::collections::BTreeSet;
 
 use model::*;
 use proptest::prelude::*;
+use spec::Timestamp;
 use store::{Change, State, Transaction};
 
 use super::{INGRESS, allocate, is_allocated};
@@ -10,7 +11,7 @@ fn commit(state: &mut State, at_ms: i64, changes: Vec<Change>) {
     state.advance(1, state.version() + 1);
     let applied = state.apply(Transaction {
         changes,
-        at_ms,
+        at: Timestamp::from_millis(at_ms),
         ..Transaction::default()
     });
     assert_eq!(applied.reply.refusal, None);
@@ -18,10 +19,10 @@ fn commit(state: &mut State, at_ms: i64, changes: Vec<Change>) {
 
 /// Commits what the allocator gives, after which it has nothing more to give.
 fn settle(state: &mut State) {
-    let plan = allocate(state, 0);
+    let plan = allocate(state, Timestamp::EPOCH);
     commit(state, 9, plan.changes);
     assert_eq!(
-        allocate(state, 0).changes,
+        allocate(state, Timestamp::EPOCH).changes,
         [],
         "planning twice changes nothing"
     );
@@ -456,7 +457,7 @@ fn a_service_whose_ports_lead_nowhere_says_so() {
             service("host", &["host"], &[(82, 82)]),
         ],
     );
-    let plan = allocate(&state, 0);
+    let plan = allocate(&state, Timestamp::EPOCH);
     commit(&mut state, 9, plan.changes);
     let told: Vec<_> = state
         .services()

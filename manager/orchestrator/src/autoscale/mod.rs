@@ -1,15 +1,17 @@
 //! How many replicas a service should have, from what its tasks use.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{Autoscale, Autoscaled, Replicated, Resources, Service, ServiceMode, Task, TaskState};
+use spec::Timestamp;
 use store::{Change, View};
 
 #[cfg(test)]
 mod tests;
 
 /// The default pause between two changes.
-const COOLDOWN_MS: u64 = 60_000;
+const COOLDOWN: Duration = Duration::from_mins(1);
 /// Nothing changes while the usage is this close to its target.
 const TOLERANCE: f64 = 0.1;
 /// The rounding error of a quotient.
@@ -35,7 +37,7 @@ pub fn decide(
     view: &View,
     service: &Service,
     usage: &BTreeMap<String, Usage>,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Option<Autoscaled> {
     let scale = service.spec.autoscale.as_ref()?;
     let Some(ServiceMode::Replicated(mode)) = &service.spec.mode else {
@@ -50,10 +52,10 @@ pub fn decide(
     let limits = Limits::of(scale);
     let (to, reason) = match limits.outside(from) {
         Some(decided) => decided,
-        None => by_use(view, service, scale, from, limits, usage, now_ms)?,
+        None => by_use(view, service, scale, from, limits, usage, now)?,
     };
     (to != from).then(|| Autoscaled {
-        at_ms: now_ms,
+        at: now,
         from,
         to,
         reason: format!("{reason}: {from} -> {to}"),
@@ -106,21 +108,21 @@ fn by_use(
     replicas: u64,
     limits: Limits,
     usage: &BTreeMap<String, Usage>,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Option<(u64, String)> {
     let cooldown = match scale.cooldown_ms {
-        0 => COOLDOWN_MS,
-        requested => requested,
+        0 => COOLDOWN,
+        requested => Duration::from_millis(requested),
     };
     if let Some(last) = &service.autoscaled
-        && now_ms.saturating_sub(last.at_ms) < i64::try_from(cooldown).unwrap_or(i64::MAX)
+        && now - last.at < cooldown
     {
         return None;
     }
     let running: Vec<&Task> = view
         .tasks_of(&service.id)
         .map(|task| &**task)
-        .filter(|task| task.is_wanted() && task.draining_ms.is_none())
+        .filter(|task| task.is_wanted() && task.draining_since.is_none())
         .filter(|task| task.status.state() == TaskState::Running)
         .collect();
     if running.len() as u64 != replicas {

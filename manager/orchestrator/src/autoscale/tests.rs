@@ -1,14 +1,16 @@
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{
     Autoscale, Autoscaled, GateWait, Replicated, Resources, Rollout, RolloutState, Service,
     ServiceMode, Task, TaskState,
 };
+use spec::Timestamp;
 use store::{Change, State, Transaction};
 
 use super::{Usage, decide};
 
-const NOW_MS: i64 = 10_000_000;
+const NOW: Timestamp = Timestamp::from_millis(10_000_000);
 
 fn service(replicas: u64, scale: Autoscale) -> Service {
     let mut service = Service {
@@ -67,7 +69,7 @@ fn decided(service: &Service, running: usize, usage: &[Usage]) -> Option<Autosca
         .enumerate()
         .map(|(at, usage)| (format!("t{at}"), *usage))
         .collect();
-    decide(&state, service, &usage, NOW_MS)
+    decide(&state, service, &usage, NOW)
 }
 
 fn check(replicas: u64, scale: Autoscale, usage: &[Usage], expected: Option<(u64, &str)>) {
@@ -202,7 +204,7 @@ fn two_changes_keep_apart() {
             },
         );
         service.autoscaled = Some(Autoscaled {
-            at_ms: NOW_MS - ago_ms,
+            at: NOW - Duration::from_millis(ago_ms),
             ..Autoscaled::default()
         });
         let found = decided(&service, 3, &[cpus(1.0); 3]);

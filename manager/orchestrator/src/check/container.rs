@@ -1,6 +1,7 @@
 //! Checks of a service's container that depend on the cluster. The others are in [`spec`].
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::mistake::Mistake;
 use model::image::CLUSTER_PREFIX;
@@ -11,7 +12,7 @@ use store::View;
 /// The smallest amount of CPU: a thousandth of a processor, as in Docker.
 const MIN_NANO_CPUS: i64 = 1_000_000;
 /// Updates and drains wait for a task that takes longer to stop.
-const LONG_GRACE_MS: u64 = 60 * 60 * 1000;
+const LONG_GRACE: Duration = Duration::from_hours(1);
 
 /// Refuses files that are not there.
 pub(super) fn files_of(view: &View, container: &ContainerSpec) -> Result<(), Mistake> {
@@ -26,7 +27,7 @@ pub(super) fn files_of(view: &View, container: &ContainerSpec) -> Result<(), Mis
 pub(super) fn warn(spec: &ServiceSpec, warnings: &mut Vec<String>) {
     let container = &spec.task.container;
     if let Some(grace_ms) = container.stop_grace_ms
-        && grace_ms > LONG_GRACE_MS
+        && Duration::from_millis(grace_ms) > LONG_GRACE
     {
         warnings.push(format!(
             "a task may take {} minutes to stop, and updates wait for that",

@@ -48,7 +48,7 @@ pub(super) fn with_data(view: &View, volume: &Volume) -> Option<String> {
     );
     let can_move = volume.directory().is_none();
     let mut holdings = volume.holdings.iter();
-    let has_replica = holdings.any(|holding| volume.replica_ms(&holding.node_id).is_some());
+    let has_replica = holdings.any(|holding| volume.replica_time(&holding.node_id).is_some());
     Some(if !is_lost && can_move {
         format!(
             "let that node run it again, or take it elsewhere with `minictl volume move {name} NODE`"
@@ -59,7 +59,7 @@ pub(super) fn with_data(view: &View, volume: &Volume) -> Option<String> {
         format!(
             "`minictl volume ls` says why {name} is not restored, and `minictl service move --without-data` gives it up"
         )
-    } else if is_lost && volume.backups.good_ms.is_some() {
+    } else if is_lost && volume.backups.last_good.is_some() {
         format!(
             "bring that node back, or start it on a backup with `minictl volume restore {name} --at latest`"
         )

@@ -226,7 +226,7 @@ fn anonymous_volumes<'a>(
 /// Whether a task has had a process; `None` while that is not known.
 fn has_started(task: &Task) -> Option<bool> {
     let status = &task.status;
-    if task.is_live() || status.exit_code.is_some() || status.running_ms.is_some() {
+    if task.is_live() || status.exit_code.is_some() || status.running_since.is_some() {
         return Some(true);
     }
     match status.state() {

@@ -98,7 +98,7 @@ pub fn state(view: &View, task: &Task) -> Option<EndpointState> {
     if !node.status.gets_traffic() || !task.is_live() || !task.status.routable {
         return None;
     }
-    if task.draining_ms.is_some() || task.desired_state() > TaskState::Running {
+    if task.draining_since.is_some() || task.desired_state() > TaskState::Running {
         return Some(EndpointState::Draining);
     }
     let serves =

@@ -1,4 +1,5 @@
 use model::*;
+use spec::Timestamp;
 use store::{Change, State, Transaction};
 
 use super::of;
@@ -8,7 +9,7 @@ struct Is {
     state: TaskState,
     desired: TaskState,
     routable: bool,
-    draining_ms: Option<i64>,
+    draining_since: Option<Timestamp>,
     node: &'static str,
     addresses: &'static str,
 }
@@ -17,7 +18,7 @@ const SERVES: Is = Is {
     state: TaskState::Running,
     desired: TaskState::Running,
     routable: true,
-    draining_ms: None,
+    draining_since: None,
     node: "up",
     addresses: "blog_front=10.0.0.240",
 };
@@ -110,7 +111,7 @@ fn state(web: &Service, tasks: &[Is]) -> State {
             slot: at as u64 + 1,
             node_id: is.node.to_owned(),
             desired_state: is.desired.into(),
-            draining_ms: is.draining_ms,
+            draining_since: is.draining_since,
             ..Task::default()
         };
         task.status.state = is.state.into();
@@ -154,7 +155,7 @@ fn only_tasks_that_serve_are_endpoints() {
     let check = |is: Is, expected: Option<EndpointState>| {
         let told = format!(
             "{} {} {} {:?}",
-            is.state, is.desired, is.routable, is.draining_ms
+            is.state, is.desired, is.routable, is.draining_since
         );
         let web = web();
         let found = of(&state(&web, &[is]), &web).expect("it is on networks");
@@ -227,7 +228,7 @@ fn only_tasks_that_serve_are_endpoints() {
     );
     check(
         Is {
-            draining_ms: Some(7),
+            draining_since: Some(Timestamp::from_millis(7)),
             ..SERVES
         },
         Some(Draining),
@@ -246,7 +247,7 @@ fn only_tasks_that_serve_are_endpoints() {
     };
     check(ended, None);
     let lost = Is {
-        draining_ms: Some(7),
+        draining_since: Some(Timestamp::from_millis(7)),
         node: "down",
         ..SERVES
     };

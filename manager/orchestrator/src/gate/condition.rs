@@ -7,6 +7,7 @@ use model::{
     Dependency, DependencyCondition, GateSpec, Health, NodeState, RestartCondition, RolloutState,
     Service, ServiceMode, Task, TaskState,
 };
+use spec::Timestamp;
 use store::View;
 
 use crate::restart::{self, RestartDecision};
@@ -41,12 +42,12 @@ impl DependencyStatus {
     }
 }
 
-/// Checks one dependency of a service that has been waiting since `since_ms`.
+/// Checks one dependency of a service. `since` is when the service began to wait.
 pub(super) fn dependency_status(
     view: &View,
     service: &Service,
     dependency: &Dependency,
-    since_ms: i64,
+    since: Timestamp,
 ) -> DependencyStatus {
     let condition = dependency.condition();
     let name = short_name(view, service, &dependency.service);
@@ -77,7 +78,7 @@ pub(super) fn dependency_status(
         DependencyCondition::Healthy => healthy(view, on, &tasks),
         DependencyCondition::CompletedSuccessfully => completed(view, on, &tasks),
     };
-    let (moving, stands) = rollout(on, since_ms);
+    let (moving, stands) = rollout(on, since);
     let text = format!("{}/{}", count.have, count.want);
     DependencyStatus {
         is_met: count.is_enough() && moving.is_none(),
@@ -115,11 +116,11 @@ pub(crate) fn has_given_up(view: &View, service: &Service, task: &Task) -> Optio
         TaskState::Failed | TaskState::Rejected | TaskState::Complete
     );
     let is_retried = task.revision == service.revision
-        && restart::is_retried(task, service.retry_version, i64::MAX);
+        && restart::is_retried(task, service.retry_version, Timestamp::MAX);
     if !ended || is_retried || has_done(view, service, task) {
         return None;
     }
-    match restart::next(&policy(view, service, task), task, i64::MAX) {
+    match restart::next(&policy(view, service, task), task, Timestamp::MAX) {
         RestartDecision::Never(reason) => Some(reason),
         RestartDecision::Now | RestartDecision::At(_) => None,
     }
@@ -134,7 +135,7 @@ pub(crate) fn has_done(view: &View, service: &Service, task: &Task) -> bool {
 /// Whether a task is running, is not unhealthy, and isn't about to stop.
 pub(crate) fn is_healthy(view: &View, task: &Task) -> bool {
     task.is_wanted()
-        && task.draining_ms.is_none()
+        && task.draining_since.is_none()
         && task.desired_state() == TaskState::Running
         && task.status.state() == TaskState::Running
         && task.status.health() != Health::Unhealthy
@@ -284,7 +285,7 @@ fn is_current(on: &Service, task: &Task) -> bool {
 }
 
 /// What dependents wait for in a rollout, and whether a person must act first.
-fn rollout(on: &Service, since_ms: i64) -> (Option<&'static str>, bool) {
+fn rollout(on: &Service, since: Timestamp) -> (Option<&'static str>, bool) {
     let Some(rollout) = &on.rollout else {
         return (None, false);
     };
@@ -294,7 +295,7 @@ fn rollout(on: &Service, since_ms: i64) -> (Option<&'static str>, bool) {
         RolloutState::RollingBack => (Some("its update is rolled back"), false),
         RolloutState::Paused => (Some("its update is paused"), true),
         RolloutState::RollbackPaused => (Some("its rollback is paused"), true),
-        RolloutState::RolledBack if rollout.completed_ms > Some(since_ms) => {
+        RolloutState::RolledBack if rollout.completed_at > Some(since) => {
             (Some("its update was rolled back"), true)
         }
         RolloutState::RolledBack => (None, false),

@@ -1,7 +1,10 @@
 //! Rule 9 of "Gates" in `docs/guides/services.md`: how long a gate is waited for.
 
+use std::time::Duration;
+
 use model::DependencyCondition::Healthy;
 use model::TaskState;
+use spec::Timestamp;
 
 use super::GateStatus;
 use super::scene::{Scene, on, state, web_on_db};
@@ -10,11 +13,11 @@ use super::scene::{Scene, on, state, web_on_db};
 fn gate_point_09_a_wait_ends_at_its_deadline_which_stands_still_without_a_leader() {
     let mut scene = web_on_db();
     scene.edit("web", |web| web.spec.gate.timeout_ms = 60_000);
-    let start_ms = scene.now_ms;
+    let start = scene.now;
     let wait = |gate: GateStatus| gate.waiting.expect("a wait");
     let gate = scene.update_gate("web");
-    assert_eq!(gate.recheck_ms, Some(start_ms + 5_000));
-    assert_eq!(wait(gate).deadline_ms, start_ms + 60_000);
+    assert_eq!(gate.next_check, Some(start + Duration::from_secs(5)));
+    assert_eq!(wait(gate).deadline, start + Duration::from_mins(1));
 
     // (later, what is left, when it was last written down)
     for (later_ms, left_ms, counted_ms) in [
@@ -29,27 +32,27 @@ fn gate_point_09_a_wait_ends_at_its_deadline_which_stands_still_without_a_leader
         (-1_000_000, 45_000, 2_625_001),
         (10_000, 35_000, 2_635_001),
     ] {
-        scene.now_ms += later_ms;
+        scene.now = Timestamp::from_millis(scene.now.as_millis() + later_ms);
         let wait = wait(scene.update_gate("web"));
-        assert_eq!(wait.deadline_ms - scene.now_ms, left_ms);
-        assert_eq!(wait.counted_ms - start_ms, counted_ms);
+        assert_eq!(wait.deadline - scene.now, Duration::from_millis(left_ms));
+        assert_eq!(wait.counted_at - start, Duration::from_millis(counted_ms));
         assert!(!wait.expired);
-        assert_eq!(wait.since_ms, start_ms);
+        assert_eq!(wait.since, start);
     }
     for _ in 0..6 {
-        scene.now_ms += 5_000;
+        scene.now += Duration::from_secs(5);
         assert!(!wait(scene.update_gate("web")).expired);
     }
     let gate = scene.gate("web");
-    assert_eq!(gate.recheck_ms, Some(scene.now_ms + 5_000));
-    scene.now_ms += 5_000;
+    assert_eq!(gate.next_check, Some(scene.now + Duration::from_secs(5)));
+    scene.now += Duration::from_secs(5);
     let gate = scene.update_gate("web");
-    assert_eq!(gate.recheck_ms, None);
+    assert_eq!(gate.next_check, None);
     assert!(wait(gate).expired);
 
     // A deadline that has passed has passed; a quiet cluster writes nothing more.
     let known = scene.service_of("web");
-    scene.now_ms += 50_000;
+    scene.now += Duration::from_secs(50);
     let gate = scene.update_gate("web");
     assert!(!gate.open && wait(gate).expired);
     assert_eq!(scene.service_of("web"), known);
@@ -69,12 +72,12 @@ fn gate_point_09_the_time_in_which_images_are_pulled_does_not_count() {
     scene.task("db", 1, state(TaskState::Preparing));
     scene.task("db", 2, |_| {});
     // What is left of the time after some of it, in seconds.
-    let left = |scene: &mut Scene, after_s: i64| {
-        scene.now_ms += after_s * 1_000;
+    let left = |scene: &mut Scene, after_s: u64| {
+        scene.now += Duration::from_secs(after_s);
         ["web", "proxy"].map(|name| {
             let wait = scene.update_gate(name).waiting.expect("a wait");
             assert!(!wait.expired);
-            (wait.deadline_ms - scene.now_ms) / 1_000
+            (wait.deadline - scene.now).as_secs()
         })
     };
     assert_eq!(left(&mut scene, 0), [300, 300]);
@@ -96,19 +99,13 @@ fn gate_point_09_the_time_in_which_images_are_pulled_does_not_count() {
     });
     scene.task("db", 1, state(TaskState::Starting));
     assert_eq!(
-        scene
-            .update_gate("web")
-            .waiting
-            .map(|wait| wait.deadline_ms),
-        Some(scene.now_ms + 300_000)
+        scene.update_gate("web").waiting.map(|wait| wait.deadline),
+        Some(scene.now + Duration::from_mins(5))
     );
-    scene.now_ms += 5_000;
+    scene.now += Duration::from_secs(5);
     assert_eq!(
-        scene
-            .update_gate("web")
-            .waiting
-            .map(|wait| wait.deadline_ms),
-        Some(scene.now_ms + 295_000)
+        scene.update_gate("web").waiting.map(|wait| wait.deadline),
+        Some(scene.now + Duration::from_secs(295))
     );
 
     // A short wait does not end while something is pulled.
@@ -116,13 +113,13 @@ fn gate_point_09_the_time_in_which_images_are_pulled_does_not_count() {
     scene.edit("web", |web| web.spec.gate.timeout_ms = 2_000);
     scene.task("db", 1, state(TaskState::Preparing));
     assert_eq!(
-        scene.update_gate("web").recheck_ms,
-        Some(scene.now_ms + 2_000)
+        scene.update_gate("web").next_check,
+        Some(scene.now + Duration::from_secs(2))
     );
-    scene.now_ms += 2_000;
+    scene.now += Duration::from_secs(2);
     assert_eq!(
-        scene.update_gate("web").recheck_ms,
-        Some(scene.now_ms + 2_000)
+        scene.update_gate("web").next_check,
+        Some(scene.now + Duration::from_secs(2))
     );
 }
 
@@ -130,9 +127,12 @@ fn gate_point_09_the_time_in_which_images_are_pulled_does_not_count() {
 fn gate_point_09_another_revision_waits_anew() {
     let mut scene = web_on_db();
     scene.update_gate("web");
-    scene.now_ms += 5_000;
-    let since = |gate: GateStatus| gate.waiting.expect("a wait").since_ms;
-    assert_eq!(since(scene.update_gate("web")), scene.now_ms - 5_000);
+    scene.now += Duration::from_secs(5);
+    let since = |gate: GateStatus| gate.waiting.expect("a wait").since;
+    assert_eq!(
+        since(scene.update_gate("web")),
+        scene.now - Duration::from_secs(5)
+    );
     scene.update("web");
-    assert_eq!(since(scene.gate("web")), scene.now_ms);
+    assert_eq!(since(scene.gate("web")), scene.now);
 }

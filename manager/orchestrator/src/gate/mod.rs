@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use model::{DependencyCondition, GateWait, Latch, Service, ServiceMode, Task, TaskState};
+use spec::Timestamp;
 use store::View;
 
 use crate::service::slots::is_runnable;
@@ -25,13 +26,12 @@ mod tests;
 
 pub use condition::required;
 
-/// The default time that a service waits, in milliseconds.
-pub const DEFAULT_TIMEOUT_MS: i64 = 300_000;
-/// How often the time waited is stored, in milliseconds.
-pub const COUNT_INTERVAL_MS: i64 = 5_000;
-/// A longer time between two checks doesn't count as waiting, because there was no leader, in
-/// milliseconds.
-pub const MAX_COUNT_GAP_MS: i64 = 10_000;
+/// The default time that a service waits.
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_mins(5);
+/// How often the time waited is stored.
+pub const COUNT_INTERVAL: Duration = Duration::from_secs(5);
+/// A longer time between two checks doesn't count as waiting, because there was no leader.
+pub const MAX_COUNT_GAP: Duration = Duration::from_secs(10);
 
 /// The state of a service's gate. `latches` and `waiting` are to be stored in the service.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -42,12 +42,12 @@ pub struct GateStatus {
     pub latches: Vec<Latch>,
     /// The wait, while the gate is closed and a task waits for it.
     pub waiting: Option<GateWait>,
-    /// When to check again even if nothing has changed: milliseconds since 1970 (UTC).
-    pub recheck_ms: Option<i64>,
+    /// When to check again even if nothing has changed.
+    pub next_check: Option<Timestamp>,
 }
 
 /// Looks whether the gate of a service is open.
-pub fn status(view: &View, service: &Service, now_ms: i64) -> GateStatus {
+pub fn status(view: &View, service: &Service, now: Timestamp) -> GateStatus {
     let mut latches = kept(service);
     if service.spec.depends_on.is_empty() {
         return GateStatus {
@@ -59,7 +59,7 @@ pub fn status(view: &View, service: &Service, now_ms: i64) -> GateStatus {
     let always = service.spec.gate.always;
     if !always && is_released(view, service) {
         if !is_latched(service) {
-            let statuses = dependency_statuses(view, service, now_ms);
+            let statuses = dependency_statuses(view, service, now);
             latch(view, service, &mut latches, &statuses, false);
         }
         return GateStatus {
@@ -68,8 +68,8 @@ pub fn status(view: &View, service: &Service, now_ms: i64) -> GateStatus {
             ..GateStatus::default()
         };
     }
-    let wait = count(view, service, now_ms);
-    let statuses = dependency_statuses(view, service, wait.since_ms);
+    let wait = count(view, service, now);
+    let statuses = dependency_statuses(view, service, wait.since);
     if statuses.iter().all(|status| status.opens(wait.expired)) {
         latch(view, service, &mut latches, &statuses, true);
         return GateStatus {
@@ -88,15 +88,15 @@ pub fn status(view: &View, service: &Service, now_ms: i64) -> GateStatus {
         brief: briefs.join(", "),
         ..wait
     });
-    let recheck_ms = waiting
+    let next_check = waiting
         .as_ref()
         .filter(|wait| !wait.expired)
-        .map(|wait| wait.deadline_ms.min(wait.counted_ms + COUNT_INTERVAL_MS));
+        .map(|wait| wait.deadline.min(wait.counted_at + COUNT_INTERVAL));
     GateStatus {
         open: false,
         latches,
         waiting,
-        recheck_ms,
+        next_check,
     }
 }
 
@@ -109,7 +109,7 @@ pub fn degraded(view: &View, service: &Service) -> Vec<String> {
             && condition::find(view, &dependency.service).is_none_or(|on| !moves(on))
     });
     latched
-        .map(|dependency| condition::dependency_status(view, service, dependency, i64::MAX))
+        .map(|dependency| condition::dependency_status(view, service, dependency, Timestamp::MAX))
         .filter(|status| !status.is_enough)
         .map(|status| status.text)
         .collect()
@@ -121,8 +121,8 @@ fn moves(on: &Service) -> bool {
 }
 
 /// Formats a duration like a clock: `00:12`, `1:02:03`.
-pub fn clock(ms: i64) -> String {
-    let seconds = Duration::from_millis(u64::try_from(ms).unwrap_or(0)).as_secs();
+pub fn clock(duration: Duration) -> String {
+    let seconds = duration.as_secs();
     let hours = seconds / 3600;
     let minutes = seconds / 60 % 60;
     let seconds = seconds % 60;
@@ -202,26 +202,26 @@ fn latch(
     }
 }
 
-fn dependency_statuses(view: &View, service: &Service, since_ms: i64) -> Vec<DependencyStatus> {
+fn dependency_statuses(view: &View, service: &Service, since: Timestamp) -> Vec<DependencyStatus> {
     let dependencies = service.spec.depends_on.iter();
     dependencies
-        .map(|dependency| condition::dependency_status(view, service, dependency, since_ms))
+        .map(|dependency| condition::dependency_status(view, service, dependency, since))
         .collect()
 }
 
 /// Updates the wait. Time without a leader doesn't count, nor does time in which images are pulled.
-fn count(view: &View, service: &Service, now_ms: i64) -> GateWait {
+fn count(view: &View, service: &Service, now: Timestamp) -> GateWait {
     let known = service.waiting.as_ref();
     let Some(known) = known.filter(|wait| wait.revision == service.revision) else {
-        let timeout_ms = match service.spec.gate.timeout_ms {
-            0 => DEFAULT_TIMEOUT_MS,
-            requested => i64::try_from(requested).unwrap_or(i64::MAX),
+        let timeout = match service.spec.gate.timeout_ms {
+            0 => DEFAULT_TIMEOUT,
+            requested => Duration::from_millis(requested),
         };
         return GateWait {
             revision: service.revision,
-            since_ms: now_ms,
-            deadline_ms: now_ms.saturating_add(timeout_ms),
-            counted_ms: now_ms,
+            since: now,
+            deadline: now + timeout,
+            counted_at: now,
             ..GateWait::default()
         };
     };
@@ -229,17 +229,18 @@ fn count(view: &View, service: &Service, now_ms: i64) -> GateWait {
     if wait.expired {
         return wait;
     }
-    let gap_ms = now_ms.saturating_sub(wait.counted_ms);
-    let is_due = gap_ms >= COUNT_INTERVAL_MS || now_ms >= wait.deadline_ms;
-    if gap_ms.saturating_abs() > MAX_COUNT_GAP_MS || (is_due && condition::pulls(view, service)) {
+    let gap = now - wait.counted_at;
+    let is_due = gap >= COUNT_INTERVAL || now >= wait.deadline;
+    if now.abs_diff(wait.counted_at) > MAX_COUNT_GAP || (is_due && condition::pulls(view, service))
+    {
         // This also works backwards: the clock of a new leader may differ, but the remaining time
         // stays the same.
-        wait.deadline_ms = wait.deadline_ms.saturating_add(gap_ms);
-        wait.counted_ms = now_ms;
-    } else if gap_ms >= COUNT_INTERVAL_MS {
-        wait.counted_ms = now_ms;
+        wait.deadline = now + (wait.deadline - wait.counted_at);
+        wait.counted_at = now;
+    } else if gap >= COUNT_INTERVAL {
+        wait.counted_at = now;
     }
-    wait.expired = now_ms >= wait.deadline_ms;
+    wait.expired = now >= wait.deadline;
     wait
 }
 

@@ -1,11 +1,13 @@
 //! The rules of "Gates" in `docs/guides/services.md`, by number; those that a plan decides are
 //! beside [`crate::stack`], the one that people see beside [`crate::status`].
 
+use std::time::Duration;
+
 use model::DependencyCondition::{CompletedSuccessfully, Healthy, Started};
 use model::{GateSpec, NodeState, RestartCondition, RolloutState, TaskState};
 
 use super::scene::{Scene, job, on, replicas, state, web_on_db};
-use super::{DEFAULT_TIMEOUT_MS, GateStatus};
+use super::{DEFAULT_TIMEOUT, GateStatus};
 
 fn message(gate: &GateStatus) -> &str {
     gate.waiting.as_ref().map_or("", |wait| &wait.message)
@@ -302,11 +304,11 @@ fn gate_point_03_an_optional_dependency_that_is_missing_or_failed_lets_through_w
     scene.forget_tasks("cache");
     let fresh = |scene: &mut Scene| scene.update_gate("web").open;
     assert!(!fresh(&mut scene));
-    for _ in 0..DEFAULT_TIMEOUT_MS / 5_000 - 1 {
-        scene.now_ms += 5_000;
+    for _ in 0..DEFAULT_TIMEOUT.as_secs() / 5 - 1 {
+        scene.now += Duration::from_secs(5);
         assert!(!fresh(&mut scene));
     }
-    scene.now_ms += 5_000;
+    scene.now += Duration::from_secs(5);
     assert!(fresh(&mut scene));
     assert!(
         scene.service_of("web").latches[0]
@@ -352,7 +354,7 @@ fn gate_point_04_an_update_waits_for_the_new_revision_and_stays_when_that_fails(
         assert_eq!(message(&scene.gate("web")), expected);
     }
     // It is back and well, and not what was waited for.
-    scene.now_ms += 1_000;
+    scene.now += Duration::from_secs(1);
     scene.rollout_is("db", RolloutState::RolledBack);
     scene.tasks("db", |task| task.revision = 1);
     let gate = scene.update_gate("web");
@@ -449,7 +451,7 @@ fn gate_point_06_a_gate_that_nothing_waits_at_is_not_waited_at() {
     scene.task("web", 1, |_| {});
     let gate = scene.gate("web");
     assert!(!gate.open);
-    assert_eq!((gate.waiting, gate.recheck_ms), (None, None));
+    assert_eq!((gate.waiting, gate.next_check), (None, None));
 
     // A dependency that was added to what runs holds nothing that runs, nor its restarts.
     scene.edit("web", |web| web.spec.gate.always = false);

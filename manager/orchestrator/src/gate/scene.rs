@@ -4,16 +4,17 @@ use model::{
     Dependency, DependencyCondition, Health, Node, NodeState, Replicated, ReplicatedJob, Resources,
     Revision, Rollout, RolloutState, Service, ServiceMode, Stack, Task, TaskState,
 };
+use spec::Timestamp;
 use store::{Change, State, Transaction};
 
 use super::GateStatus;
 use crate::{Acks, Ids, Plan, service};
 
-pub(crate) const START_MS: i64 = 1_000_000;
+pub(crate) const START: Timestamp = Timestamp::from_millis(1_000_000);
 
 pub(crate) struct Scene {
     pub(crate) state: State,
-    pub(crate) now_ms: i64,
+    pub(crate) now: Timestamp,
     drawn: u64,
 }
 
@@ -21,7 +22,7 @@ impl Scene {
     pub(crate) fn new() -> Self {
         let mut scene = Scene {
             state: State::default(),
-            now_ms: START_MS,
+            now: START,
             drawn: 0,
         };
         for node in ["n1", "n2", "n3"] {
@@ -40,7 +41,7 @@ impl Scene {
     pub(crate) fn apply(&mut self, changes: Vec<Change>) {
         self.state.advance(1, self.state.version() + 1);
         let applied = self.state.apply(Transaction {
-            at_ms: self.now_ms,
+            at: self.now,
             changes,
             ..Transaction::default()
         });
@@ -98,7 +99,7 @@ impl Scene {
     /// Gives a service its next revision, with a rollout that has begun.
     pub(crate) fn update(&mut self, name: &str) {
         let from = self.service_of(name).revision;
-        let started_ms = self.now_ms;
+        let started_at = self.now;
         self.edit(name, |service| {
             service.spec.task.container.image = format!("{name}:{}", from + 1);
             service.revision = from + 1;
@@ -106,7 +107,7 @@ impl Scene {
                 state: RolloutState::Updating.into(),
                 from,
                 to: from + 1,
-                started_ms,
+                started_at,
                 ..Rollout::default()
             });
         });
@@ -115,14 +116,14 @@ impl Scene {
     }
 
     pub(crate) fn rollout_is(&mut self, name: &str, state: RolloutState) {
-        let now_ms = self.now_ms;
+        let now = self.now;
         self.edit(name, |service| {
             let rollout = service.rollout.as_mut().expect("a rollout");
             rollout.set_state(state);
             if state == RolloutState::RolledBack {
                 service.revision = rollout.from;
             }
-            rollout.completed_ms = Some(now_ms);
+            rollout.completed_at = Some(now);
         });
     }
 
@@ -168,7 +169,7 @@ impl Scene {
 
     /// Looks at a gate.
     pub(crate) fn gate(&self, name: &str) -> GateStatus {
-        super::status(&self.state, &self.service_of(name), self.now_ms)
+        super::status(&self.state, &self.service_of(name), self.now)
     }
 
     /// Looks at a gate and remembers what was seen, as [`service::reconcile`] does.
@@ -189,9 +190,8 @@ impl Scene {
     /// Lets the managers work on a service until there is nothing more to do.
     pub(crate) fn reconcile(&mut self, name: &str) {
         for _ in 0..20 {
-            let Plan { changes, .. } = self.ask(|state, now_ms, ids| {
-                service::reconcile(state, name, &Acks::all(), now_ms, ids)
-            });
+            let Plan { changes, .. } =
+                self.ask(|state, now, ids| service::reconcile(state, name, &Acks::all(), now, ids));
             if changes.is_empty() {
                 return;
             }
@@ -201,13 +201,13 @@ impl Scene {
     }
 
     /// Asks something that draws ids.
-    pub(crate) fn ask<R>(&mut self, question: impl FnOnce(&State, i64, Ids<'_>) -> R) -> R {
+    pub(crate) fn ask<R>(&mut self, question: impl FnOnce(&State, Timestamp, Ids<'_>) -> R) -> R {
         let drawn = &mut self.drawn;
         let mut ids = || {
             *drawn += 1;
             format!("id{drawn:04}")
         };
-        question(&self.state, self.now_ms, &mut ids)
+        question(&self.state, self.now, &mut ids)
     }
 
     /// What the tasks of a service are to be, by slot and revision.

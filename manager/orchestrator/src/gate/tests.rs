@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use model::DependencyCondition::{CompletedSuccessfully, Healthy, Started};
 use model::{Latch, TaskState};
 
@@ -62,7 +64,7 @@ fn a_service_without_dependencies_waits_for_nothing() {
     let gate = scene.gate("web");
     assert!(gate.open);
     assert_eq!(
-        (gate.latches, gate.waiting, gate.recheck_ms),
+        (gate.latches, gate.waiting, gate.next_check),
         (vec![], None, None)
     );
 }
@@ -109,13 +111,12 @@ fn looking_twice_changes_nothing() {
 #[test]
 fn time_is_told_in_minutes_and_hours() {
     for (ms, told) in [
-        (-5, "00:00"),
         (0, "00:00"),
         (12_999, "00:12"),
         (288_000, "04:48"),
         (3_599_000, "59:59"),
         (3_723_000, "1:02:03"),
     ] {
-        assert_eq!(clock(ms), told);
+        assert_eq!(clock(Duration::from_millis(ms)), told);
     }
 }

@@ -11,9 +11,11 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::image::CLUSTER_PREFIX;
 use model::{ClusterImage, Node, NodeState, Service};
+use spec::Timestamp;
 use store::{Change, View};
 
 use crate::constraint::Constraint;
@@ -30,12 +32,12 @@ pub struct ImageInUse {
     pub service: String,
 }
 
-/// How long an unused image stays after its name was pushed again, in milliseconds. Somebody may be
+/// How long an unused image stays after its name was pushed again. Somebody may be
 /// about to deploy it.
-const SUPERSEDED_GRACE_MS: i64 = 3_600_000;
-/// [`ClusterImage::superseded_ms`] of an image that a person has removed, so that its grace period
+const SUPERSEDED_GRACE: Duration = Duration::from_hours(1);
+/// [`ClusterImage::superseded_at`] of an image that a person has removed, so that its grace period
 /// is over.
-const REMOVED_MS: i64 = 1;
+const REMOVED_AT: Timestamp = Timestamp::from_millis(1);
 /// How many characters of a node's error are stored.
 const MAX_FAILURE_CHARS: usize = 500;
 
@@ -96,16 +98,16 @@ pub fn services_of<'v>(
 }
 
 /// Adds an image that its origin has. The image that had its name is superseded.
-pub fn add(view: &View, pushed: &ClusterImage, now_ms: i64) -> Vec<Change> {
+pub fn add(view: &View, pushed: &ClusterImage, now: Timestamp) -> Vec<Change> {
     let mut changes = Vec::new();
     if let Some(current) = find(view, pushed.name()).filter(|current| current.id != pushed.id) {
         changes.push(Change::update(ClusterImage {
-            superseded_ms: Some(now_ms),
+            superseded_at: Some(now),
             ..ClusterImage::clone(current)
         }));
     }
     let mut image = ClusterImage {
-        superseded_ms: None,
+        superseded_at: None,
         nodes: vec![pushed.origin.clone()],
         failures: BTreeMap::new(),
         ..pushed.clone()
@@ -149,7 +151,7 @@ pub fn remove(view: &View, reference: &str) -> Result<Vec<Change>, ImageInUse> {
             });
         }
         let nameless = ClusterImage {
-            superseded_ms: Some(REMOVED_MS),
+            superseded_at: Some(REMOVED_AT),
             ..ClusterImage::clone(image)
         };
         changes.push(if is_referenced(view, &nameless) {
@@ -166,12 +168,12 @@ pub fn remove(view: &View, reference: &str) -> Result<Vec<Change>, ImageInUse> {
 pub fn reconcile(
     view: &View,
     inventories: &BTreeMap<String, Inventory>,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Vec<Change> {
     let changes = view.images().iter().filter_map(|known| {
         let is_old = known
-            .superseded_ms
-            .is_some_and(|since_ms| since_ms + SUPERSEDED_GRACE_MS <= now_ms);
+            .superseded_at
+            .is_some_and(|since| since + SUPERSEDED_GRACE <= now);
         if is_old && !is_referenced(view, known) {
             return Some(Change::remove(&**known));
         }

@@ -7,7 +7,7 @@ const OLD: &str = "cluster.local/web:1@sha256:aa";
 const NEW: &str = "cluster.local/web:1@sha256:bb";
 const NAME: &str = "cluster.local/web:1";
 const PRIVATE: &str = "example.com/private:1@sha256:cc";
-const NOW: i64 = 10 * SUPERSEDED_GRACE_MS;
+const NOW: Timestamp = Timestamp::from_secs(10 * 3600);
 
 fn commit(state: &mut State, changes: Vec<Change>) {
     state.advance(1, state.version() + 1);
@@ -175,9 +175,12 @@ fn a_rollout_waits_until_its_nodes_have_the_image_or_have_failed() {
 
 #[test]
 fn a_superseded_image_goes_when_nothing_refers_to_it() {
-    let later = NOW + SUPERSEDED_GRACE_MS;
+    let later = NOW + SUPERSEDED_GRACE;
     let mut state = cluster();
-    assert_eq!(reconcile(&state, &BTreeMap::new(), later - 1), []);
+    assert_eq!(
+        reconcile(&state, &BTreeMap::new(), later - Duration::from_millis(1)),
+        []
+    );
     let mut in_use = state.clone();
     deploy(&mut in_use, "w1", OLD, NEW, &[]);
     assert_eq!(reconcile(&in_use, &BTreeMap::new(), later), []);

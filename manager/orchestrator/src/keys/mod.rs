@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 
 use model::key::Resource;
 use model::{DeployKey, ServiceSpec, StackSpec};
+use spec::Timestamp;
 use store::View;
 
 use crate::stack::{self, StackError};
@@ -133,10 +134,10 @@ pub fn create(view: &View, mut key: DeployKey) -> Result<DeployKey, KeyError> {
 }
 
 /// The key with this ID, unless it was revoked or has expired.
-pub fn valid<'a>(view: &'a View, id: &str, now_ms: i64) -> Result<&'a DeployKey, KeyError> {
+pub fn valid<'a>(view: &'a View, id: &str, now: Timestamp) -> Result<&'a DeployKey, KeyError> {
     match view.deploy_keys().iter().find(|key| key.id == id) {
         None => Err(KeyError::Revoked),
-        Some(key) if key.expires_ms <= now_ms => Err(KeyError::Expired(key.name.clone())),
+        Some(key) if key.expires_at <= now => Err(KeyError::Expired(key.name.clone())),
         Some(key) => Ok(key),
     }
 }

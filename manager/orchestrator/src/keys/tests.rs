@@ -80,7 +80,7 @@ fn key(stack: &str, allowances: &str) -> DeployKey {
         name: "new".into(),
         stack: stack.into(),
         allowances: allowances.split_whitespace().map(Into::into).collect(),
-        expires_ms: 1000,
+        expires_at: Timestamp::from_secs(1),
         ..DeployKey::default()
     }
 }
@@ -234,17 +234,23 @@ fn a_stack_with_a_key_shares_its_prefix_with_no_other() {
             Err(KeyError::Stack(StackError::Overlap(..)))
         ));
     }
-    let refused = crate::stack::deploy(&view, &spec("shop_eu", ""), "", 0, &mut String::new);
+    let refused = crate::stack::deploy(
+        &view,
+        &spec("shop_eu", ""),
+        "",
+        Timestamp::EPOCH,
+        &mut String::new,
+    );
     assert!(matches!(refused, Err(StackError::Overlap(..))));
 }
 
 #[test]
 fn a_key_is_valid_until_it_expires_or_is_removed() {
     let view = cluster();
-    assert!(valid(&view, "id", 999).is_ok());
+    assert!(valid(&view, "id", Timestamp::from_millis(999)).is_ok());
     assert_eq!(
-        valid(&view, "id", 1000),
+        valid(&view, "id", Timestamp::from_secs(1)),
         Err(KeyError::Expired("ci".into()))
     );
-    assert_eq!(valid(&view, "ci", 0), Err(KeyError::Revoked));
+    assert_eq!(valid(&view, "ci", Timestamp::EPOCH), Err(KeyError::Revoked));
 }

@@ -8,7 +8,9 @@ mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
+use spec::Timestamp;
 use store::change::Action;
 use store::{Change, Event, Kind, Object, Transaction, View};
 
@@ -23,12 +25,12 @@ use timers::Timers;
 /// After this number of changes, the rest waits for the next round, so that commits can begin. Each
 /// stack still gets one service planned.
 const MAX_CHANGES: usize = 10_000;
-/// The minimum delay before something is planned again, in milliseconds.
-pub const MIN_PAUSE_MS: i64 = 10;
-/// The maximum delay before a refused plan is made again, in milliseconds.
-const MAX_BACKOFF_MS: i64 = 1000;
-/// A clock that goes back by more milliseconds than this has jumped.
-const JUMP_MS: i64 = 5000;
+/// The minimum delay before something is planned again.
+pub const MIN_PAUSE: Duration = Duration::from_millis(10);
+/// The maximum delay before a refused plan is made again.
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// A clock that goes back by more than this has jumped.
+const CLOCK_JUMP: Duration = Duration::from_secs(5);
 
 /// What a round needs from the leader, besides the state and the time.
 pub trait Leader {
@@ -78,7 +80,7 @@ pub struct Planner {
     unacknowledged: BTreeMap<String, u64>,
     /// How many plans in a row were not committed.
     refused: BTreeMap<Key, u32>,
-    last_round_ms: i64,
+    last_round: Timestamp,
 }
 
 impl Planner {
@@ -87,13 +89,13 @@ impl Planner {
         !self.unacknowledged.is_empty()
     }
 
-    /// When the next round is due without an event: milliseconds since 1970 (UTC).
-    pub fn next_due(&self) -> Option<i64> {
+    /// When the next round is due without an event.
+    pub fn next_due(&self) -> Option<Timestamp> {
         self.timers.next()
     }
 
     /// Notes what became of a plan. After repeated refusals, the delay before the next one doubles.
-    pub fn settle(&mut self, key: Key, outcome: Outcome, now_ms: i64) {
+    pub fn settle(&mut self, key: Key, outcome: Outcome, now: Timestamp) {
         if outcome == Outcome::Done {
             self.refused.remove(&key);
             return self.mark_dirty(key);
@@ -103,9 +105,8 @@ impl Planner {
         if outcome == Outcome::Overtaken && *times == 1 {
             self.mark_dirty(key);
         } else {
-            let pause = MIN_PAUSE_MS << (*times).min(10);
-            self.timers
-                .set(key, Some(now_ms + pause.min(MAX_BACKOFF_MS)));
+            let pause = MIN_PAUSE * 2_u32.pow((*times).min(10));
+            self.timers.set(key, Some(now + pause.min(MAX_BACKOFF)));
         }
     }
 
@@ -128,21 +129,21 @@ impl Planner {
         view: &View,
         new_events: Option<Vec<Arc<[Event]>>>,
         acks: &Acks,
-        now_ms: i64,
+        now: Timestamp,
     ) -> Round {
         // After the clock has gone back, all timers are too late.
-        let has_gone_back = now_ms < std::mem::replace(&mut self.last_round_ms, now_ms) - JUMP_MS;
+        let has_gone_back = now < std::mem::replace(&mut self.last_round, now) - CLOCK_JUMP;
         self.process_events(view, new_events.filter(|_| !has_gone_back));
         self.process_acks(view, acks.of_all(view));
-        for key in self.timers.take(now_ms) {
+        for key in self.timers.take(now) {
             self.mark_dirty(key);
         }
-        let of_volumes = self.plan_volumes(leader, view, now_ms);
-        let shared = self.shared(view, now_ms);
-        let mut work = speculate(view, &shared.changes, now_ms).unwrap_or_else(|| view.clone());
+        let of_volumes = self.plan_volumes(leader, view, now);
+        let shared = self.shared(view, now);
+        let mut work = speculate(view, &shared.changes, now).unwrap_or_else(|| view.clone());
         let mut of_services = BTreeMap::<String, Vec<Change>>::new();
-        let waiting = self.place_waiting(leader, &work, now_ms);
-        if let Some(placed) = speculate(&work, &waiting, now_ms) {
+        let waiting = self.place_waiting(leader, &work, now);
+        if let Some(placed) = speculate(&work, &waiting, now) {
             work = placed;
             for change in waiting {
                 if let Some(id) = service_of(&change).map(str::to_owned) {
@@ -150,7 +151,7 @@ impl Planner {
                 }
             }
         }
-        self.scale(leader, &work, &mut of_services, now_ms);
+        self.scale(leader, &work, &mut of_services, now);
         let mut count = 0;
         let mut later = Vec::new();
         for (turn, id) in in_turns(&work, std::mem::take(&mut self.dirty.services)) {
@@ -158,7 +159,7 @@ impl Planner {
                 later.push(id);
                 continue;
             }
-            match self.plan_service(leader, view, &work, &id, acks, now_ms) {
+            match self.plan_service(leader, view, &work, &id, acks, now) {
                 Some(changes) => {
                     count += changes.len();
                     of_services.entry(id).or_default().extend(changes);
@@ -209,13 +210,18 @@ impl Planner {
 
     /// Services are only planned on these changes after they are committed, so that no task can
     /// follow a volume that has not moved.
-    fn plan_volumes(&mut self, leader: &mut impl Leader, view: &View, now_ms: i64) -> Option<Pack> {
+    fn plan_volumes(
+        &mut self,
+        leader: &mut impl Leader,
+        view: &View,
+        now: Timestamp,
+    ) -> Option<Pack> {
         // Whatever may let a task be placed may also concern volumes.
         if !self.waiting {
             return None;
         }
-        let plan = volumes::reconcile(view, now_ms, &mut || leader.new_id());
-        self.timers.set(Key::Volumes, again(&plan, now_ms));
+        let plan = volumes::reconcile(view, now, &mut || leader.new_id());
+        self.timers.set(Key::Volumes, again(&plan, now));
         (!plan.is_empty()).then(|| Pack {
             keys: vec![Key::Volumes],
             steps: vec![plan.changes],
@@ -223,26 +229,26 @@ impl Planner {
     }
 
     /// Plans that concern several services: allocations, and changes of stacks.
-    fn shared(&mut self, view: &View, now_ms: i64) -> SharedChanges {
+    fn shared(&mut self, view: &View, now: Timestamp) -> SharedChanges {
         let mut shared = SharedChanges::default();
         if std::mem::take(&mut self.dirty.allocation) {
-            let plan = allocator::allocate(view, now_ms);
-            self.timers.set(Key::Allocation, again(&plan, now_ms));
+            let plan = allocator::allocate(view, now);
+            self.timers.set(Key::Allocation, again(&plan, now));
             if !plan.is_empty() {
                 shared.keys.push(Key::Allocation);
                 shared.changes.extend(plan.changes);
             }
         }
         for id in std::mem::take(&mut self.dirty.stacks) {
-            let plan = stack::reconcile(view, &id, now_ms);
+            let plan = stack::reconcile(view, &id, now);
             let key = Key::Stack(id);
-            self.timers.set(key.clone(), again(&plan, now_ms));
+            self.timers.set(key.clone(), again(&plan, now));
             if !plan.is_empty() {
                 shared.keys.push(key);
                 shared.changes.extend(plan.changes);
             }
         }
-        if speculate(view, &shared.changes, now_ms).is_none() {
+        if speculate(view, &shared.changes, now).is_none() {
             // Both change the same object, so the stack is planned after the allocation is
             // committed.
             let allocation = shared.keys.contains(&Key::Allocation);
@@ -253,25 +259,25 @@ impl Planner {
             if allocation {
                 self.dirty.allocation = false;
                 shared.keys.push(Key::Allocation);
-                shared.changes = allocator::allocate(view, now_ms).changes;
+                shared.changes = allocator::allocate(view, now).changes;
             }
         }
         shared
     }
 
-    fn place_waiting(&mut self, leader: &impl Leader, work: &View, now_ms: i64) -> Vec<Change> {
+    fn place_waiting(&mut self, leader: &impl Leader, work: &View, now: Timestamp) -> Vec<Change> {
         if !std::mem::take(&mut self.waiting) {
             return Vec::new();
         }
         let mut plan = Plan::default();
         leader.measure_placement(|| {
-            plan = self.scheduler.place_pending(work, now_ms);
+            plan = self.scheduler.place_pending(work, now);
             plan.changes
                 .iter()
                 .filter(|change| is_placed(change))
                 .count()
         });
-        self.timers.set(Key::Waiting, again(&plan, now_ms));
+        self.timers.set(Key::Waiting, again(&plan, now));
         plan.changes
     }
 
@@ -283,9 +289,9 @@ impl Planner {
         work: &View,
         id: &str,
         acks: &Acks,
-        now_ms: i64,
+        now: Timestamp,
     ) -> Option<Vec<Change>> {
-        let mut plan = service::reconcile(work, id, acks, now_ms, &mut || leader.new_id());
+        let mut plan = service::reconcile(work, id, acks, now, &mut || leader.new_id());
         match plan.unacknowledged {
             Some(version) => self.unacknowledged.insert(id.to_owned(), version),
             None => self.unacknowledged.remove(id),
@@ -296,17 +302,17 @@ impl Planner {
         }
         if plan.changes.iter().any(is_created_task) {
             leader.measure_placement(|| {
-                self.scheduler.place(work, &mut plan, now_ms);
+                self.scheduler.place(work, &mut plan, now);
                 plan.changes
                     .iter()
                     .filter(|change| is_placed(change))
                     .count()
             });
         } else if !plan.is_empty() {
-            self.scheduler.place(work, &mut plan, now_ms);
+            self.scheduler.place(work, &mut plan, now);
         }
         self.timers
-            .set(Key::Service(id.to_owned()), again(&plan, now_ms));
+            .set(Key::Service(id.to_owned()), again(&plan, now));
         Some(plan.changes)
     }
 
@@ -316,14 +322,14 @@ impl Planner {
         leader: &impl Leader,
         work: &View,
         of_services: &mut BTreeMap<String, Vec<Change>>,
-        now_ms: i64,
+        now: Timestamp,
     ) {
         let ids: Vec<String> = self.dirty.scaled().cloned().collect();
         for id in ids {
             let Some((known, usage)) = work.services().get(&id).zip(leader.usage(work, &id)) else {
                 continue;
             };
-            let Some(decided) = autoscale::decide(work, known, &usage, now_ms) else {
+            let Some(decided) = autoscale::decide(work, known, &usage, now) else {
                 continue;
             };
             self.dirty.services.remove(&id);
@@ -381,22 +387,21 @@ fn gather(
 }
 
 /// The view with these changes; `None` if they contradict each other.
-fn speculate(view: &View, changes: &[Change], now_ms: i64) -> Option<View> {
+fn speculate(view: &View, changes: &[Change], now: Timestamp) -> Option<View> {
     let mut work = view.clone();
     if changes.is_empty() {
         return Some(work);
     }
     let applied = work.apply(Transaction {
-        at_ms: now_ms,
+        at: now,
         changes: changes.to_vec(),
         ..Transaction::default()
     });
     applied.reply.refusal.is_none().then_some(work)
 }
 
-fn again(plan: &Plan, now_ms: i64) -> Option<i64> {
-    plan.recheck_ms
-        .map(|at_ms| at_ms.max(now_ms + MIN_PAUSE_MS))
+fn again(plan: &Plan, now: Timestamp) -> Option<Timestamp> {
+    plan.next_check.map(|at| at.max(now + MIN_PAUSE))
 }
 
 fn is_created_task(change: &Change) -> bool {

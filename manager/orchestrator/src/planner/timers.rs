@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use spec::Timestamp;
+
 /// What is planned for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Key {
@@ -20,32 +22,32 @@ pub enum Key {
 /// A set of timers, with one time for each key.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
-    at: BTreeMap<Key, i64>,
-    order: BTreeSet<(i64, Key)>,
+    at: BTreeMap<Key, Timestamp>,
+    order: BTreeSet<(Timestamp, Key)>,
 }
 
 impl Timers {
     /// Sets or clears the time of a key. It replaces an earlier one.
-    pub(super) fn set(&mut self, key: Key, at_ms: Option<i64>) {
+    pub(super) fn set(&mut self, key: Key, at: Option<Timestamp>) {
         if let Some(before) = self.at.remove(&key) {
             self.order.remove(&(before, key.clone()));
         }
-        if let Some(at_ms) = at_ms {
-            self.at.insert(key.clone(), at_ms);
-            self.order.insert((at_ms, key));
+        if let Some(at) = at {
+            self.at.insert(key.clone(), at);
+            self.order.insert((at, key));
         }
     }
 
     /// When the first is due.
-    pub(super) fn next(&self) -> Option<i64> {
-        self.order.first().map(|(at_ms, _)| *at_ms)
+    pub(super) fn next(&self) -> Option<Timestamp> {
+        self.order.first().map(|(at, _)| *at)
     }
 
     /// Takes out what is due.
-    pub(super) fn take(&mut self, now_ms: i64) -> Vec<Key> {
+    pub(super) fn take(&mut self, now: Timestamp) -> Vec<Key> {
         let mut due = Vec::new();
-        while let Some((at_ms, _)) = self.order.first()
-            && *at_ms <= now_ms
+        while let Some((at, _)) = self.order.first()
+            && *at <= now
             && let Some((_, key)) = self.order.pop_first()
         {
             self.at.remove(&key);
@@ -57,6 +59,8 @@ impl Timers {
 
 #[cfg(test)]
 mod tests {
+    use spec::Timestamp;
+
     use super::{Key, Timers};
 
     #[test]
@@ -64,14 +68,20 @@ mod tests {
         let service = |id: &str| Key::Service(id.to_owned());
         let mut timers = Timers::default();
         assert_eq!(timers.next(), None);
-        timers.set(service("a"), Some(20));
-        timers.set(service("b"), Some(10));
-        timers.set(service("a"), Some(5));
-        assert_eq!(timers.next(), Some(5));
-        assert_eq!(timers.take(4), []);
-        assert_eq!(timers.take(10), [service("a"), service("b")]);
-        assert_eq!((timers.take(100), timers.next()), (vec![], None));
-        timers.set(service("a"), Some(1));
+        timers.set(service("a"), Some(Timestamp::from_millis(20)));
+        timers.set(service("b"), Some(Timestamp::from_millis(10)));
+        timers.set(service("a"), Some(Timestamp::from_millis(5)));
+        assert_eq!(timers.next(), Some(Timestamp::from_millis(5)));
+        assert_eq!(timers.take(Timestamp::from_millis(4)), []);
+        assert_eq!(
+            timers.take(Timestamp::from_millis(10)),
+            [service("a"), service("b")]
+        );
+        assert_eq!(
+            (timers.take(Timestamp::from_millis(100)), timers.next()),
+            (vec![], None)
+        );
+        timers.set(service("a"), Some(Timestamp::from_millis(1)));
         timers.set(service("a"), None);
         assert_eq!(timers.next(), None);
     }

@@ -16,16 +16,19 @@ pub mod errors;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use model::rollout::RolloutWait;
 use model::{Canary, FailureAction, Rollout, RolloutState, UpdateConfig};
+use spec::Timestamp;
 
-use crate::drain::SLOW_ACK_MS;
+use crate::drain::SLOW_ACK;
 use crate::gate::clock;
 
-/// The default time for which a new task is monitored, in milliseconds.
-pub const DEFAULT_MONITOR_MS: i64 = 5_000;
-/// A new task that needs longer than this to start is named in the status, in milliseconds.
-pub const SLOW_MS: i64 = 60_000;
+/// The default time for which a new task is monitored.
+pub const DEFAULT_MONITOR: Duration = Duration::from_secs(5);
+/// A new task that needs longer than this to start is named in the status.
+pub const SLOW_AFTER: Duration = Duration::from_mins(1);
 
 /// What a rollout looks at.
 #[derive(Clone, Debug)]
@@ -42,8 +45,8 @@ pub struct RolloutContext<'a> {
     pub proven: bool,
     /// Every slot of the service.
     pub slots: &'a [SlotProgress],
-    /// Milliseconds since 1970 (UTC).
-    pub now_ms: i64,
+    /// The current time.
+    pub now: Timestamp,
 }
 
 /// Whether tasks of the new revision may start.
@@ -77,13 +80,12 @@ pub enum Stage {
         /// before others that are running.
         tried: bool,
     },
-    /// Its new task is not running yet, since: milliseconds since 1970 (UTC).
-    Begun(i64),
-    /// Nodes have to program a change before its old task stops, since: milliseconds since 1970
-    /// (UTC).
-    Leaving(i64),
-    /// Its new task is running, since: milliseconds since 1970 (UTC).
-    Running(i64),
+    /// Its new task is not running yet, since this time.
+    Begun(Timestamp),
+    /// Nodes have to program a change before its old task stops, since this time.
+    Leaving(Timestamp),
+    /// Its new task is running, since this time.
+    Running(Timestamp),
     /// Nothing is left to do: its task was already of this revision, or its failure has been
     /// counted.
     Settled,
@@ -100,8 +102,8 @@ pub enum RolloutStep {
         kind: RolloutWait,
         /// What the rollout waits for, as text for people.
         reason: String,
-        /// When to check again even if nothing has changed: milliseconds since 1970 (UTC).
-        until_ms: Option<i64>,
+        /// When to check again even if nothing has changed.
+        until: Option<Timestamp>,
     },
     /// Pause, for this reason, until a person acts.
     Pause(String),
@@ -133,13 +135,13 @@ pub fn advance(context: &RolloutContext<'_>) -> RolloutStep {
         }
     }
     let tally = Tally::of(context);
-    if tally.old.is_empty() && tally.under_way == 0 && tally.watched_until_ms.is_none() {
+    if tally.old.is_empty() && tally.under_way == 0 && tally.watched_until.is_none() {
         return RolloutStep::Done;
     }
     let wait = |reason: String| RolloutStep::Wait {
         kind: RolloutWait::Other,
         reason,
-        until_ms: tally.until_ms,
+        until: tally.until,
     };
     if let Some(late) = tally.late {
         return wait(format!("{}; {late}", progress(context)));
@@ -160,7 +162,7 @@ pub fn advance(context: &RolloutContext<'_>) -> RolloutStep {
         _ => RolloutStep::Wait {
             kind: RolloutWait::Tasks,
             reason: progress(context),
-            until_ms: tally.until_ms,
+            until: tally.until,
         },
     })
 }
@@ -174,7 +176,7 @@ fn try_canaries(context: &RolloutContext<'_>, tally: &Tally<'_>, canary: Canary)
         return step;
     }
     let mut kind = RolloutWait::Other;
-    let mut until_ms = tally.until_ms;
+    let mut until = tally.until;
     let is_watched = started >= most && tally.unready == 0;
     let reason = match (context.gate, tally.slow) {
         (Gate::Closed(what) | Gate::Expired(what), _) if started < most => {
@@ -190,24 +192,24 @@ fn try_canaries(context: &RolloutContext<'_>, tally: &Tally<'_>, canary: Canary)
             )
         }
         _ => {
-            let for_ms = i64::try_from(canary.for_ms).unwrap_or(i64::MAX / 4);
-            let since_ms = tally.running_since_ms.max(context.rollout.last_batch_ms());
-            let due_ms = since_ms.saturating_add(for_ms.min(i64::MAX / 4));
-            if due_ms <= context.now_ms {
+            let trial = Duration::from_millis(canary.for_ms);
+            let last_batch_at = context.rollout.last_batch_at.unwrap_or_default();
+            let due_at = tally.running_since.max(last_batch_at) + trial;
+            if due_at <= context.now {
                 return RolloutStep::Approve;
             }
-            until_ms = Some(until_ms.map_or(due_ms, |known| known.min(due_ms)));
+            until = Some(until.map_or(due_at, |known| known.min(due_at)));
             format!(
                 "{}, which are canaries: they are watched for {}",
                 progress(context),
-                clock(for_ms)
+                clock(trial)
             )
         }
     };
     RolloutStep::Wait {
         kind,
         reason,
-        until_ms,
+        until,
     }
 }
 
@@ -227,11 +229,11 @@ pub fn progress_message(done: usize, all: usize, revision: u64) -> String {
     format!("{done} of {all} tasks are of revision {revision}")
 }
 
-/// The time for which a new task is monitored, in milliseconds.
-pub fn monitor_ms(config: &UpdateConfig) -> i64 {
+/// The time for which a new task is monitored.
+pub fn monitor_period(config: &UpdateConfig) -> Duration {
     match config.monitor_ms {
-        0 => DEFAULT_MONITOR_MS,
-        own => i64::try_from(own).unwrap_or(i64::MAX / 4).min(i64::MAX / 4),
+        0 => DEFAULT_MONITOR,
+        own => Duration::from_millis(own),
     }
 }
 
@@ -264,9 +266,9 @@ struct Tally<'a> {
     /// Whether the rollout waits until the first new task is proven.
     is_first_watched: bool,
     /// Since when all new tasks that run do.
-    running_since_ms: i64,
-    watched_until_ms: Option<i64>,
-    until_ms: Option<i64>,
+    running_since: Timestamp,
+    watched_until: Option<Timestamp>,
+    until: Option<Timestamp>,
     slow: Option<&'a str>,
     /// What nodes have not programmed for long.
     late: Option<&'a str>,
@@ -274,42 +276,42 @@ struct Tally<'a> {
 
 impl<'a> Tally<'a> {
     fn of(context: &RolloutContext<'a>) -> Self {
-        let delay_ms = i64::try_from(context.config.delay_ms).unwrap_or(i64::MAX / 4);
-        let monitor_ms = monitor_ms(&context.config);
+        let delay = Duration::from_millis(context.config.delay_ms);
+        let monitor = monitor_period(&context.config);
         let mut tally = Tally::default();
         for (place, slot) in context.slots.iter().enumerate() {
             match slot.stage {
                 Stage::Settled => {}
                 Stage::Old { .. } => tally.old.push(place),
-                Stage::Leaving(since_ms) => {
+                Stage::Leaving(since) => {
                     tally.under_way += 1;
                     tally.unready += 1;
-                    match since_ms.saturating_add(SLOW_ACK_MS) {
-                        due_ms if due_ms > context.now_ms => tally.recheck_at(due_ms),
+                    match since + SLOW_ACK {
+                        due_at if due_at > context.now => tally.recheck_at(due_at),
                         _ => tally.late = tally.late.or(Some(&slot.note)),
                     }
                 }
-                Stage::Begun(since_ms) => {
+                Stage::Begun(since) => {
                     tally.under_way += 1;
                     tally.unready += 1;
-                    match since_ms.saturating_add(SLOW_MS) {
-                        due_ms if due_ms > context.now_ms => tally.recheck_at(due_ms),
+                    match since + SLOW_AFTER {
+                        due_at if due_at > context.now => tally.recheck_at(due_at),
                         _ => tally.slow = tally.slow.or(Some(&slot.note)),
                     }
                 }
-                Stage::Running(since_ms) => {
-                    tally.running_since_ms = tally.running_since_ms.max(since_ms);
-                    let rested_ms = since_ms.saturating_add(delay_ms.min(i64::MAX / 4));
-                    let watched_ms = since_ms.saturating_add(monitor_ms);
-                    if rested_ms > context.now_ms {
+                Stage::Running(since) => {
+                    tally.running_since = tally.running_since.max(since);
+                    let rested_at = since + delay;
+                    let watched_until = since + monitor;
+                    if rested_at > context.now {
                         tally.under_way += 1;
-                        tally.recheck_at(rested_ms);
+                        tally.recheck_at(rested_at);
                     }
-                    if watched_ms > context.now_ms {
-                        tally.watched_until_ms = tally.watched_until_ms.max(Some(watched_ms));
+                    if watched_until > context.now {
+                        tally.watched_until = tally.watched_until.max(Some(watched_until));
                         if !context.proven {
                             tally.is_first_watched = true;
-                            tally.recheck_at(watched_ms);
+                            tally.recheck_at(watched_until);
                         }
                     }
                 }
@@ -324,14 +326,14 @@ impl<'a> Tally<'a> {
             // There is no delay after the last slot.
             tally.under_way = tally.unready;
         }
-        if let Some(watched_ms) = tally.watched_until_ms {
-            tally.recheck_at(watched_ms);
+        if let Some(watched_until) = tally.watched_until {
+            tally.recheck_at(watched_until);
         }
         tally
     }
 
-    fn recheck_at(&mut self, at_ms: i64) {
-        self.until_ms = Some(self.until_ms.map_or(at_ms, |known| known.min(at_ms)));
+    fn recheck_at(&mut self, at: Timestamp) {
+        self.until = Some(self.until.map_or(at, |known| known.min(at)));
     }
 
     /// How many slots may be begun.

@@ -1,16 +1,19 @@
 //! SwarmKit's cases of the updater: parallelism, delay, failure action, timeout, rollback.
 
+use std::time::Duration;
+
 use model::rollout::RolloutWait;
 use model::{Canary, FailureAction, Rollout, RolloutState, UpdateConfig};
+use spec::Timestamp;
 
 use super::{
-    Gate, RolloutContext, RolloutStep, SLOW_ACK_MS, SLOW_MS, SlotProgress, Stage, advance,
+    Gate, RolloutContext, RolloutStep, SLOW_ACK, SLOW_AFTER, SlotProgress, Stage, advance,
 };
 
 const OLD: Stage = old(true, false);
 const DEAD: Stage = old(false, false);
 const TRIED: Stage = old(true, true);
-const NOW: i64 = 100_000;
+const NOW: Timestamp = Timestamp::from_secs(100);
 
 const fn old(live: bool, tried: bool) -> Stage {
     Stage::Old { live, tried }
@@ -53,18 +56,23 @@ fn the_first_new_task_is_watched_before_others_follow() {
             });
             assert_eq!(got, expected, "{what}");
         };
-    let watched =
-        |done: &str, until_ms| wait(&format!("{done} tasks are of revision 2"), Some(until_ms));
-    let first = [Running(NOW - 1_000), OLD, OLD];
-    check("one runs", 1, false, &first, watched("1 of 3", NOW + 4_000));
+    let watched = |done: &str, until| wait(&format!("{done} tasks are of revision 2"), Some(until));
+    let first = [Running(NOW - Duration::from_secs(1)), OLD, OLD];
+    check(
+        "one runs",
+        1,
+        false,
+        &first,
+        watched("1 of 3", NOW + Duration::from_secs(4)),
+    );
     check("it is proven", 1, true, &first, RolloutStep::Start(vec![1]));
-    let two = [Running(NOW - 1_000), Begun(NOW), OLD];
+    let two = [Running(NOW - Duration::from_secs(1)), Begun(NOW), OLD];
     check(
         "one of two runs",
         2,
         false,
         &two,
-        watched("2 of 3", NOW + 4_000),
+        watched("2 of 3", NOW + Duration::from_secs(4)),
     );
     let failed = [Settled, OLD, OLD];
     check(
@@ -113,11 +121,11 @@ fn situation<'a>(
         canary: None,
         proven: true,
         slots,
-        now_ms: NOW,
+        now: NOW,
     }
 }
 
-fn wait(reason: &str, until_ms: Option<i64>) -> RolloutStep {
+fn wait(reason: &str, until: Option<Timestamp>) -> RolloutStep {
     let kind = match reason {
         _ if reason.ends_with("of revision 2") => RolloutWait::Tasks,
         _ if reason.ends_with("approved or cancelled") => RolloutWait::Approval,
@@ -126,14 +134,14 @@ fn wait(reason: &str, until_ms: Option<i64>) -> RolloutStep {
     RolloutStep::Wait {
         kind,
         reason: reason.to_owned(),
-        until_ms,
+        until,
     }
 }
 
 #[test]
 fn pace() {
     use Stage::{Begun, Leaving, Running, Settled};
-    let watched = Running(NOW - 5_000);
+    let watched = Running(NOW - Duration::from_secs(5));
     let table: &[(&str, u64, u64, &[Stage], RolloutStep)] = &[
         (
             "one at once",
@@ -168,7 +176,7 @@ fn pace() {
             1,
             0,
             &[Begun(NOW), OLD, OLD],
-            wait("1 of 3 tasks are of revision 2", Some(NOW + SLOW_MS)),
+            wait("1 of 3 tasks are of revision 2", Some(NOW + SLOW_AFTER)),
         ),
         (
             "the next as one runs",
@@ -181,22 +189,28 @@ fn pace() {
             "a pause",
             1,
             3_000,
-            &[Running(NOW - 1_000), OLD],
-            wait("1 of 2 tasks are of revision 2", Some(NOW + 2_000)),
+            &[Running(NOW - Duration::from_secs(1)), OLD],
+            wait(
+                "1 of 2 tasks are of revision 2",
+                Some(NOW + Duration::from_secs(2)),
+            ),
         ),
         (
             "a pause that is over",
             1,
             3_000,
-            &[Running(NOW - 3_000), OLD],
+            &[Running(NOW - Duration::from_secs(3)), OLD],
             RolloutStep::Start(vec![1]),
         ),
         (
             "watched to the end",
             1,
             0,
-            &[watched, Running(NOW - 1_000)],
-            wait("2 of 2 tasks are of revision 2", Some(NOW + 4_000)),
+            &[watched, Running(NOW - Duration::from_secs(1))],
+            wait(
+                "2 of 2 tasks are of revision 2",
+                Some(NOW + Duration::from_secs(4)),
+            ),
         ),
         (
             "no pause after the last",
@@ -210,7 +224,7 @@ fn pace() {
             "one that never gets to run is no failure",
             1,
             0,
-            &[Begun(NOW - SLOW_MS), OLD],
+            &[Begun(NOW - SLOW_AFTER), OLD],
             wait("slot 1 is preparing", None),
         ),
         (
@@ -225,23 +239,23 @@ fn pace() {
             1,
             0,
             &[Leaving(NOW), OLD],
-            wait("1 of 2 tasks are of revision 2", Some(NOW + SLOW_ACK_MS)),
+            wait("1 of 2 tasks are of revision 2", Some(NOW + SLOW_ACK)),
         ),
         (
             "nothing is begun while nodes are late",
             0,
             0,
-            &[Leaving(NOW - SLOW_ACK_MS), Begun(NOW), OLD],
+            &[Leaving(NOW - SLOW_ACK), Begun(NOW), OLD],
             wait(
                 "2 of 3 tasks are of revision 2; slot 1 is preparing",
-                Some(NOW + SLOW_MS),
+                Some(NOW + SLOW_AFTER),
             ),
         ),
         (
             "one that never gets to run leaves room for others",
             2,
             0,
-            &[Begun(NOW - SLOW_MS), OLD],
+            &[Begun(NOW - SLOW_AFTER), OLD],
             RolloutStep::Start(vec![1]),
         ),
     ];
@@ -362,10 +376,10 @@ fn canaries() {
         assert_eq!(got, expected, "{what}");
     };
     let open = Gate::Open;
-    let of = |told: &str, until_ms| {
+    let of = |told: &str, until| {
         wait(
             &format!("{told} tasks are of revision 2, which are canaries"),
-            until_ms,
+            until,
         )
     };
     check(
@@ -390,7 +404,7 @@ fn canaries() {
         0,
         open,
         &[Begun(NOW), OLD],
-        of("1 of 2", Some(NOW + SLOW_MS)),
+        of("1 of 2", Some(NOW + SLOW_AFTER)),
     );
     check(
         "they take over",
@@ -398,7 +412,7 @@ fn canaries() {
         0,
         open,
         &[Leaving(NOW), OLD],
-        of("1 of 2", Some(NOW + SLOW_ACK_MS)),
+        of("1 of 2", Some(NOW + SLOW_ACK)),
     );
     let asks =
         "1 of 2 tasks are of revision 2, which are canaries: it waits to be approved or cancelled";
@@ -407,7 +421,7 @@ fn canaries() {
         (1, 0),
         0,
         open,
-        &[Running(0), OLD],
+        &[Running(Timestamp::EPOCH), OLD],
         wait(asks, None),
     );
     let watched = "1 of 2 tasks are of revision 2, which are canaries: they are watched for 00:30";
@@ -416,15 +430,15 @@ fn canaries() {
         (1, 30_000),
         0,
         open,
-        &[Running(NOW - 29_000), OLD],
-        wait(watched, Some(NOW + 1_000)),
+        &[Running(NOW - Duration::from_secs(29)), OLD],
+        wait(watched, Some(NOW + Duration::from_secs(1))),
     );
     check(
         "watched for long enough",
         (1, 30_000),
         0,
         open,
-        &[Running(NOW - 30_000), OLD],
+        &[Running(NOW - Duration::from_secs(30)), OLD],
         RolloutStep::Approve,
     );
     check(
@@ -432,7 +446,7 @@ fn canaries() {
         (2, 0),
         0,
         open,
-        &[Running(0), Settled],
+        &[Running(Timestamp::EPOCH), Settled],
         RolloutStep::Done,
     );
     check(

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 
 use model::{Node, Revision};
+use spec::Timestamp;
 use store::View;
 
 use super::Scheduler;
@@ -18,7 +19,7 @@ use crate::data::{self, Location, Locator};
 /// move helps, or if tasks stay with their data.
 ///
 /// Each move makes the spread more even, so there is always a last one.
-pub(crate) fn crowded_node(view: &View, revision: &Revision, now_ms: i64) -> Option<String> {
+pub(crate) fn crowded_node(view: &View, revision: &Revision, now: Timestamp) -> Option<String> {
     let group = Group::known(view, revision);
     let service = view.services().get(&revision.service_id);
     let location = service.map_or_else(Location::default, |service| {
@@ -28,11 +29,11 @@ pub(crate) fn crowded_node(view: &View, revision: &Revision, now_ms: i64) -> Opt
         return None;
     }
     let node_set = Scheduler::new(view).node_set;
-    let to = Chooser::new(&node_set, &group, &location, &HashMap::new(), now_ms)
-        .next(&node_set, &group)?;
+    let to =
+        Chooser::new(&node_set, &group, &location, &HashMap::new(), now).next(&node_set, &group)?;
     let target = node_set.at(to);
     let to = target.node.as_deref()?;
-    if is_last_resort(&group, target, now_ms) {
+    if is_last_resort(&group, target, now) {
         return None;
     }
     let may_leave = |node: &Node, info: &NodeInfo| {

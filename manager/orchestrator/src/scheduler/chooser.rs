@@ -12,6 +12,9 @@
 use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
+use std::time::Duration;
+
+use spec::Timestamp;
 
 use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, passes};
 use super::group::Group;
@@ -21,7 +24,7 @@ use crate::data::Location;
 /// A node with this many recent failures of a service is only used if there is no other.
 const MAX_FAILURES: usize = 5;
 /// How long a failure counts.
-const FAILURE_WINDOW_MS: i64 = 5 * 60 * 1000;
+const FAILURE_WINDOW: Duration = Duration::from_mins(5);
 
 /// Chooses nodes for the tasks of one group. The caller adds each choice to the [`NodeSet`].
 pub(super) struct Chooser {
@@ -62,14 +65,14 @@ impl Chooser {
         group: &Group,
         location: &Location,
         replaced: &HashMap<usize, u32>,
-        now_ms: i64,
+        now: Timestamp,
     ) -> Self {
         let nodes: Vec<_> = node_set
             .nodes()
             .map(|(place, node, info)| Candidate {
                 place,
                 fit: location.allows(&node.id) && passes(STATIC_FILTERS, group, info),
-                failing: is_last_resort(group, info, now_ms),
+                failing: is_last_resort(group, info, now),
                 staying: info.wanted(group) - replaced.get(&place).unwrap_or(&0),
             })
             .collect();
@@ -100,11 +103,10 @@ impl Chooser {
 /// Returns whether a node is only used if there is no other: the service has failed there too often
 /// recently, or the packets of its tasks would be lost. That is no filter, because a task that
 /// belongs to the node or to its data still serves the visitors who arrive there.
-pub(super) fn is_last_resort(group: &Group, node: &NodeInfo, now_ms: i64) -> bool {
-    let after_ms = now_ms.saturating_sub(FAILURE_WINDOW_MS);
+pub(super) fn is_last_resort(group: &Group, node: &NodeInfo, now: Timestamp) -> bool {
+    let after = now - FAILURE_WINDOW;
     let is_cut_off = node.node.as_ref().is_some_and(|node| node.status.cut_off);
-    node.failures_after(group, after_ms) >= MAX_FAILURES
-        || (is_cut_off && !group.subnets.is_empty())
+    node.failures_after(group, after) >= MAX_FAILURES || (is_cut_off && !group.subnets.is_empty())
 }
 
 fn build_tree(

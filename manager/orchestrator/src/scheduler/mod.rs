@@ -18,8 +18,10 @@ mod with_data;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{Node, Resources, Revision, Task, TaskState};
+use spec::Timestamp;
 use store::change::Action;
 use store::{Change, Event, EventObject, Kind, Object, Stored, View};
 
@@ -34,8 +36,8 @@ use group::Group;
 use node_set::{NodeInfo, NodeSet};
 use with_data::DataPlacement;
 
-/// How long a pending task keeps its message before it is updated, in milliseconds.
-const REASON_INTERVAL_MS: i64 = 5000;
+/// How long a pending task keeps its message before it is updated.
+const REASON_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Tracks what every node runs, and which tasks wait for a node. All of this can be rebuilt from
 /// the store.
@@ -115,7 +117,7 @@ impl Scheduler {
     /// Assigns a node to every new task of a plan, or explains why there is none. If a task already
     /// has a node, it is assigned if it fits there. Tasks with data are left for
     /// [`Scheduler::place_pending`].
-    pub fn place(&mut self, view: &View, plan: &mut Plan, now_ms: i64) {
+    pub fn place(&mut self, view: &View, plan: &mut Plan, now: Timestamp) {
         let created = self.take_over_changes(view, &plan.changes);
         let mut groups: Vec<(Arc<Group>, Vec<usize>)> = Vec::new();
         let mut known = HashMap::<String, usize>::new();
@@ -148,10 +150,10 @@ impl Scheduler {
                 .filter_map(|at| created_task(&plan.changes[*at]))
                 .map(PendingTask::of)
                 .collect();
-            let decisions = self.decide(view, &group, &pending_tasks, now_ms);
+            let decisions = self.decide(view, &group, &pending_tasks, now);
             for (at, decision) in asking.into_iter().zip(decisions) {
                 if let Some(task) = created_task_mut(&mut plan.changes[at]) {
-                    decision.write(view, task, &group, now_ms);
+                    decision.write(view, task, &group, now);
                 }
             }
         }
@@ -159,7 +161,7 @@ impl Scheduler {
 
     /// Places the waiting tasks in the store, oldest first. Only changes are written. A changed
     /// explanation is written after some time, so that a full cluster doesn't write all the time.
-    pub fn place_pending(&mut self, view: &View, now_ms: i64) -> Plan {
+    pub fn place_pending(&mut self, view: &View, now: Timestamp) -> Plan {
         let mut plan = Plan::default();
         if self.settled {
             return plan;
@@ -175,9 +177,9 @@ impl Scheduler {
         }
         let mut groups: Vec<_> = groups.into_values().collect();
         for tasks in &mut groups {
-            tasks.sort_by_key(|task| (task.meta.created_ms, task.slot));
+            tasks.sort_by_key(|task| (task.meta.created_at, task.slot));
         }
-        groups.sort_by_key(|tasks| tasks.first().map(|task| task.meta.created_ms));
+        groups.sort_by_key(|tasks| tasks.first().map(|task| task.meta.created_at));
         let mut placement = DataPlacement::new(view);
         for tasks in groups {
             let Some(first) = tasks.first() else {
@@ -189,20 +191,20 @@ impl Scheduler {
                 .partition(|task| data::may_have_data(view, task));
             let mut decisions: Vec<Decision> = with_data
                 .iter()
-                .map(|task| placement.decide(self, &group, task, now_ms))
+                .map(|task| placement.decide(self, &group, task, now))
                 .collect();
             let pending_tasks: Vec<_> = others.iter().map(|task| PendingTask::of(task)).collect();
-            decisions.extend(self.decide(view, &group, &pending_tasks, now_ms));
+            decisions.extend(self.decide(view, &group, &pending_tasks, now));
             for (task, decision) in with_data.into_iter().chain(others).zip(decisions) {
                 if decision.is_recorded(task) {
                     continue;
                 }
-                if let Some(due_ms) = decision.postponed_until(task, now_ms) {
-                    plan.recheck_at(due_ms);
+                if let Some(due_at) = decision.postponed_until(task, now) {
+                    plan.recheck_at(due_at);
                     continue;
                 }
                 let mut task = Task::clone(task);
-                decision.write(view, &mut task, &group, now_ms);
+                decision.write(view, &mut task, &group, now);
                 self.planned.insert(task.id.clone());
                 plan.changes.push(Change::update(task));
             }
@@ -249,7 +251,7 @@ impl Scheduler {
         view: &View,
         group: &Arc<Group>,
         pending_tasks: &[PendingTask<'_>],
-        now_ms: i64,
+        now: Timestamp,
     ) -> Vec<Decision> {
         if let Some(reason) = unallocated(view, &group.service_id) {
             let reason = Arc::<str>::from(reason);
@@ -261,13 +263,8 @@ impl Scheduler {
             .map(|pending| (!pending.bound.is_empty()).then(|| self.bound(group, pending)))
             .collect();
         if decisions.iter().any(Option::is_none) {
-            let mut chooser = Chooser::new(
-                &self.node_set,
-                group,
-                &Location::default(),
-                &replaced,
-                now_ms,
-            );
+            let mut chooser =
+                Chooser::new(&self.node_set, group, &Location::default(), &replaced, now);
             let mut reason: Option<Arc<str>> = None;
             for (pending, decision) in pending_tasks.iter().zip(&mut decisions) {
                 if decision.is_some() {
@@ -296,7 +293,7 @@ impl Scheduler {
     ) -> HashMap<usize, u32> {
         let placed = view.tasks_of(&group.service_id).filter_map(|task| {
             let place = self.node_set.place_of_wanted(&task.id)?;
-            Some((task.slot, task.meta.created_ms, place))
+            Some((task.slot, task.meta.created_at, place))
         });
         let mut newest_first: Vec<_> = placed.collect();
         newest_first.sort_unstable_by(|a, b| b.cmp(a));
@@ -459,15 +456,15 @@ impl Decision {
     }
 
     /// When the message may be updated, if the task got its current one recently.
-    fn postponed_until(&self, task: &Task, now_ms: i64) -> Option<i64> {
+    fn postponed_until(&self, task: &Task, now: Timestamp) -> Option<Timestamp> {
         let has_reason =
             task.status.state() == TaskState::Pending && !task.status.message.is_empty();
-        let due_ms = task.status.at_ms.saturating_add(REASON_INTERVAL_MS);
+        let due_at = task.status.at + REASON_INTERVAL;
         let waits = matches!(self, Decision::Wait(_));
-        (waits && has_reason && (task.status.at_ms..due_ms).contains(&now_ms)).then_some(due_ms)
+        (waits && has_reason && (task.status.at..due_at).contains(&now)).then_some(due_at)
     }
 
-    fn write(self, view: &View, task: &mut Task, group: &Group, now_ms: i64) {
+    fn write(self, view: &View, task: &mut Task, group: &Group, now: Timestamp) {
         let (state, message) = match self {
             Decision::Assign(node_id, existing_data) => {
                 task.node_id = node_id;
@@ -480,7 +477,7 @@ impl Decision {
             Decision::Wait(reason) => (TaskState::Pending, reason.to_string()),
         };
         task.status.state = state.into();
-        task.status.at_ms = now_ms;
+        task.status.at = now;
         task.status.message = message;
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ipnet::Ipv4Net;
 use model::{Node, Resources, Task, TaskState};
+use spec::Timestamp;
 use store::Key;
 
 use super::group::{Group, HostPort, fixed};
@@ -36,8 +37,8 @@ pub(super) struct NodeInfo {
     pub(super) tasks: u32,
     /// The tasks of each revision, sorted.
     revisions: Vec<RevisionTasks>,
-    /// Failures by service: milliseconds since 1970 (UTC).
-    failures: Vec<(Key, i64)>,
+    /// The service and the time of each failure.
+    failures: Vec<(Key, Timestamp)>,
     /// How many tasks hold each port.
     ports: BTreeMap<HostPort, u32>,
 }
@@ -69,13 +70,13 @@ pub(super) struct TaskLoad {
 #[derive(Debug)]
 struct RareLoad {
     ports: Vec<HostPort>,
-    failed_ms: Option<i64>,
+    failed_at: Option<Timestamp>,
 }
 
 impl RareLoad {
-    fn of(ports: Vec<HostPort>, failed_ms: Option<i64>) -> Option<Box<Self>> {
-        let any = !ports.is_empty() || failed_ms.is_some();
-        any.then(|| Box::new(RareLoad { ports, failed_ms }))
+    fn of(ports: Vec<HostPort>, failed_at: Option<Timestamp>) -> Option<Box<Self>> {
+        let any = !ports.is_empty() || failed_at.is_some();
+        any.then(|| Box::new(RareLoad { ports, failed_at }))
     }
 }
 
@@ -88,8 +89,8 @@ impl TaskLoad {
         self.more.as_ref().map_or(&[], |more| &more.ports)
     }
 
-    fn failed_ms(&self) -> Option<i64> {
-        self.more.as_ref().and_then(|more| more.failed_ms)
+    fn failed_at(&self) -> Option<Timestamp> {
+        self.more.as_ref().and_then(|more| more.failed_at)
     }
 }
 
@@ -145,7 +146,7 @@ impl NodeSet {
         };
         let load = TaskLoad {
             group,
-            more: RareLoad::of(ports, failed.then_some(task.status.at_ms)),
+            more: RareLoad::of(ports, failed.then_some(task.status.at)),
             place: narrow(place),
             held,
             wanted: task.is_wanted(),
@@ -254,9 +255,8 @@ impl NodeInfo {
     }
 
     /// How many tasks of the group's service failed here after this time.
-    pub(super) fn failures_after(&self, group: &Group, after_ms: i64) -> usize {
-        let recent =
-            |(service, at_ms): &&(Key, i64)| *at_ms > after_ms && *service == group.service;
+    pub(super) fn failures_after(&self, group: &Group, after: Timestamp) -> usize {
+        let recent = |(service, at): &&(Key, Timestamp)| *at > after && *service == group.service;
         self.failures.iter().filter(recent).count()
     }
 
@@ -286,9 +286,9 @@ impl NodeInfo {
 
     fn add(&mut self, load: &TaskLoad) {
         let group = &load.group;
-        let failed = load.failed_ms();
+        let failed = load.failed_at();
         self.failures
-            .extend(failed.map(|at_ms| (group.service.clone(), at_ms)));
+            .extend(failed.map(|at| (group.service.clone(), at)));
         if !load.held {
             return;
         }
@@ -321,9 +321,9 @@ impl NodeInfo {
 
     fn subtract(&mut self, load: &TaskLoad) {
         let group = &load.group;
-        if let Some(failed_ms) = load.failed_ms() {
+        if let Some(failed_at) = load.failed_at() {
             let own =
-                |(service, at_ms): &(Key, i64)| *at_ms == failed_ms && *service == group.service;
+                |(service, at): &(Key, Timestamp)| *at == failed_at && *service == group.service;
             if let Some(at) = self.failures.iter().position(own) {
                 self.failures.swap_remove(at);
             }

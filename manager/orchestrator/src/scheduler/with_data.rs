@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{DataClaim, Task};
+use spec::Timestamp;
 use store::{Change, Transaction, View};
 
 use super::chooser::Chooser;
@@ -39,7 +40,7 @@ impl<'a> DataPlacement<'a> {
         scheduler: &mut Scheduler,
         group: &Arc<Group>,
         task: &Task,
-        now_ms: i64,
+        now: Timestamp,
     ) -> Decision {
         let view = self.view;
         let wait = |reason: String| Decision::Wait(Arc::from(reason));
@@ -55,7 +56,7 @@ impl<'a> DataPlacement<'a> {
         let pending = [PendingTask::of(task)];
         let replaced = scheduler.replaced(view, group, &pending);
         let nodes = &scheduler.node_set;
-        let place = Chooser::new(nodes, group, &location, &replaced, now_ms).next(nodes, group);
+        let place = Chooser::new(nodes, group, &location, &replaced, now).next(nodes, group);
         let place = place.or_else(|| {
             let place = nodes.find(location.last_resort(view)?)?;
             refusal(CAPACITY_FILTERS, group, nodes.at(place))

@@ -1,6 +1,7 @@
 //! Stores the specification that a user requests for a service.
 
 use model::{ContainerSpec, Rollout, RolloutState, Service, ServiceMode, ServiceSpec};
+use spec::Timestamp;
 use store::{Change, View};
 
 use super::approve::holding;
@@ -58,13 +59,13 @@ pub fn apply_spec(
     known: Option<&Service>,
     spec: ServiceSpec,
     stack_id: &str,
-    now_ms: i64,
+    now: Timestamp,
     ids: Ids<'_>,
 ) -> AppliedSpec {
     let spec = allocator::attach_ingress(view, spec);
     match known {
         None => create(spec, stack_id, ids),
-        Some(known) => update(view, known, spec, stack_id, now_ms),
+        Some(known) => update(view, known, spec, stack_id, now),
     }
 }
 
@@ -111,7 +112,7 @@ fn update(
     known: &Service,
     spec: ServiceSpec,
     stack_id: &str,
-    now_ms: i64,
+    now: Timestamp,
 ) -> AppliedSpec {
     let spec = carry_over(known, spec);
     let differs = revision::compared(&known.spec) != revision::compared(&spec);
@@ -129,15 +130,15 @@ fn update(
         service.generation += 1;
         let revises = !revision::is_same(&known.spec, &service.spec);
         if revises {
-            changes.extend(revise(view, known, &mut service, now_ms));
+            changes.extend(revise(view, known, &mut service, now));
         }
         let reruns = run_again(known, &mut service, revises);
         replaces_tasks = reruns || (revises && !service.spec.is_job());
-    } else if resume(&mut service, now_ms) {
+    } else if resume(&mut service, now) {
         details.push("rollout: continues".to_owned());
         replaces_tasks = true;
     }
-    if !differs && has_failed_tasks(view, known, now_ms) {
+    if !differs && has_failed_tasks(view, known, now) {
         service.retry_version = view
             .tasks_of(&known.id)
             .map(|task| task.meta.version)
@@ -172,12 +173,12 @@ fn update(
 }
 
 /// Whether a slot has given up, or waits after a failure. A scheduled job waits for its next run.
-fn has_failed_tasks(view: &View, service: &Service, now_ms: i64) -> bool {
+fn has_failed_tasks(view: &View, service: &Service, now: Timestamp) -> bool {
     let slots = Slots::of(view, &service.id);
     let mut newest = slots.iter().filter_map(|slot| SlotTasks::of(slot).newest);
     service.spec.schedule.is_empty()
         && newest.any(|task| {
-            task.revision == service.revision && restart::is_retried(task, u64::MAX, now_ms)
+            task.revision == service.revision && restart::is_retried(task, u64::MAX, now)
         })
 }
 
@@ -247,7 +248,7 @@ fn before(known: &Service, spec: &ServiceSpec) -> ServiceSpec {
 
 /// Gives a service a new revision, or returns to the revision that an unfinished update started
 /// from.
-fn revise(view: &View, known: &Service, service: &mut Service, now_ms: i64) -> Option<Change> {
+fn revise(view: &View, known: &Service, service: &mut Service, now: Timestamp) -> Option<Change> {
     let back = unfinished(known)
         .and_then(|rollout| view.revision(&known.id, rollout.from))
         .filter(|from| revision::is_of(from, &service.spec));
@@ -265,8 +266,7 @@ fn revise(view: &View, known: &Service, service: &mut Service, now_ms: i64) -> O
         .any(|task| is_runnable(task) && task.revision != number);
     service.revision = number;
     service.waiting = None;
-    service.rollout =
-        (is_left && !service.spec.is_job()).then(|| new_rollout(from, number, now_ms));
+    service.rollout = (is_left && !service.spec.is_job()).then(|| new_rollout(from, number, now));
     back.is_none()
         .then(|| Change::create(revision::of(service, number)))
 }
@@ -283,13 +283,13 @@ fn run_again(known: &Service, service: &mut Service, revises: bool) -> bool {
     }
     if service.spec.schedule != known.spec.schedule || service.spec.is_job() != known.spec.is_job()
     {
-        service.next_run_ms = None;
+        service.next_run = None;
     }
     runs
 }
 
 /// Resumes a paused rollout. Returns whether there was one.
-fn resume(service: &mut Service, now_ms: i64) -> bool {
+fn resume(service: &mut Service, now: Timestamp) -> bool {
     let Some(rollout) = &service.rollout else {
         return false;
     };
@@ -302,7 +302,7 @@ fn resume(service: &mut Service, now_ms: i64) -> bool {
         state: state.into(),
         reason: rollout.reason.clone(),
         approved: rollout.approved,
-        ..new_rollout(rollout.from, rollout.to, now_ms)
+        ..new_rollout(rollout.from, rollout.to, now)
     });
     true
 }

@@ -28,7 +28,7 @@ pub(super) fn restart_with_dependency(draft: &mut Draft<'_, '_>) -> bool {
     draft.service.spec.task.force += 1;
     draft.revise();
     draft.service.waiting = None;
-    let mut rollout = new_rollout(from, draft.service.revision, draft.now_ms);
+    let mut rollout = new_rollout(from, draft.service.revision, draft.now);
     rollout.message = reason;
     // What they run is what ran before.
     rollout.approved = true;

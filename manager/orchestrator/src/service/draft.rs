@@ -2,8 +2,10 @@
 //! committed together.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{Revision, Service, Task, TaskState};
+use spec::Timestamp;
 use store::{Change, View};
 
 use super::revision;
@@ -15,14 +17,14 @@ use crate::Acks;
 use crate::drain::{self, Step, Wait};
 use crate::plan::{Ids, Plan};
 
-/// How long to wait for tasks of a node that is down before they are orphaned, in milliseconds.
-pub(super) const ORPHAN_AFTER_MS: i64 = 300_000;
+/// How long to wait for tasks of a node that is down before they are orphaned.
+pub(super) const ORPHAN_AFTER: Duration = Duration::from_mins(5);
 
 /// A plan that is being made.
 pub(super) struct Draft<'a, 'i> {
     pub(super) view: &'a View,
     pub(super) acks: &'a Acks,
-    pub(super) now_ms: i64,
+    pub(super) now: Timestamp,
     /// The service as it will be.
     pub(super) service: Service,
     known: &'a Service,
@@ -32,7 +34,7 @@ pub(super) struct Draft<'a, 'i> {
     changed: BTreeMap<&'a str, Task>,
     removed: Vec<Change>,
     claims: Vec<Change>,
-    recheck_ms: Option<i64>,
+    next_check: Option<Timestamp>,
     /// What nodes have to program before a task stops, by task.
     waits: BTreeMap<&'a str, Wait>,
 }
@@ -42,13 +44,13 @@ impl<'a, 'i> Draft<'a, 'i> {
         view: &'a View,
         acks: &'a Acks,
         known: &'a Service,
-        now_ms: i64,
+        now: Timestamp,
         ids: Ids<'i>,
     ) -> Self {
         Draft {
             view,
             acks,
-            now_ms,
+            now,
             service: known.clone(),
             known,
             ids,
@@ -57,21 +59,21 @@ impl<'a, 'i> Draft<'a, 'i> {
             changed: BTreeMap::new(),
             removed: Vec::new(),
             claims: Vec::new(),
-            recheck_ms: None,
+            next_check: None,
             waits: BTreeMap::new(),
         }
     }
 
     /// Looks again at that time, or earlier.
-    pub(super) fn recheck_at(&mut self, at_ms: i64) {
-        self.recheck_ms = Some(self.recheck_ms.map_or(at_ms, |known| known.min(at_ms)));
+    pub(super) fn recheck_at(&mut self, at: Timestamp) {
+        self.next_check = Some(self.next_check.map_or(at, |known| known.min(at)));
     }
 
     /// Creates a task, and fills in its common fields.
     pub(super) fn add(&mut self, mut task: Task) {
         task.id = (self.ids)();
         task.service_id.clone_from(&self.service.id);
-        task.status.at_ms = self.now_ms;
+        task.status.at = self.now;
         self.created.push(task);
     }
 
@@ -99,7 +101,7 @@ impl<'a, 'i> Draft<'a, 'i> {
         if task.desired_state() >= desired {
             return;
         }
-        let now_ms = self.now_ms;
+        let now = self.now;
         let over = has_ended(task);
         let ended = self.change(task);
         ended.set_desired_state(desired);
@@ -111,7 +113,7 @@ impl<'a, 'i> Draft<'a, 'i> {
         }
         if ended.status.state() < TaskState::Assigned {
             ended.status.set_state(TaskState::Shutdown);
-            ended.status.at_ms = now_ms;
+            ended.status.at = now;
             "stopped before it was assigned to a node".clone_into(&mut ended.status.message);
         }
     }
@@ -135,14 +137,14 @@ impl<'a, 'i> Draft<'a, 'i> {
         };
         match step {
             Step::End => self.end(task, desired, reason),
-            Step::Drain => self.change(task).draining_ms = Some(self.now_ms),
+            Step::Drain => self.change(task).draining_since = Some(self.now),
             Step::Wait(wait) => drop(self.waits.insert(&task.id, wait)),
         }
     }
 
     /// Cancels the draining of a task.
     pub(super) fn take_back(&mut self, task: &'a Task) {
-        self.change(task).draining_ms = None;
+        self.change(task).draining_since = None;
     }
 
     /// What nodes have to program before a task of this slot stops.
@@ -150,12 +152,12 @@ impl<'a, 'i> Draft<'a, 'i> {
         let waits = slot
             .iter()
             .filter_map(|task| self.waits.get(task.id.as_str()));
-        waits.min_by_key(|wait| wait.since_ms).copied()
+        waits.min_by_key(|wait| wait.since).copied()
     }
 
     /// The names of nodes that have needed too long to program a change.
     pub(super) fn slow_nodes(&self, waits: impl Iterator<Item = Wait>) -> Vec<String> {
-        let slow_nodes = waits.filter(|wait| wait.since_ms + drain::SLOW_ACK_MS <= self.now_ms);
+        let slow_nodes = waits.filter(|wait| wait.since + drain::SLOW_ACK <= self.now);
         let newest = slow_nodes.map(|wait| wait.version).max();
         newest.map_or_else(Vec::new, |version| self.acks.missing(self.view, version))
     }
@@ -166,13 +168,13 @@ impl<'a, 'i> Draft<'a, 'i> {
         let is_running = is_runnable(task) && task.is_live();
         let reason = self.loss_reason(task);
         if is_running && !gone && !has_lease(self.view, task) {
-            let now_ms = self.now_ms.max(1);
+            let now = self.now;
             let lost = self.change(task);
             lost.status.error = may_still_run(&reason);
             // Other nodes send no new connections to a node that is down. If it comes back,
             // existing connections may finish.
-            if task.status.routable && task.draining_ms.is_none() {
-                lost.draining_ms = Some(now_ms);
+            if task.status.routable && task.draining_since.is_none() {
+                lost.draining_since = Some(now);
             }
         }
         self.end(task, TaskState::Shutdown, &reason);
@@ -201,12 +203,12 @@ impl<'a, 'i> Draft<'a, 'i> {
             NodeCondition::Down if may_live(self.view, task) => {}
             NodeCondition::Down => {
                 let nodes = self.view.nodes();
-                let down_ms = nodes
+                let down_at = nodes
                     .get(&task.node_id)
-                    .map_or(0, |node| node.meta.updated_ms);
-                let due_ms = down_ms.max(task.meta.updated_ms) + ORPHAN_AFTER_MS;
-                if due_ms > self.now_ms {
-                    self.recheck_at(due_ms)
+                    .map_or(Timestamp::EPOCH, |node| node.meta.updated_at);
+                let due_at = down_at.max(task.meta.updated_at) + ORPHAN_AFTER;
+                if due_at > self.now {
+                    self.recheck_at(due_at)
                 } else {
                     self.orphan(task)
                 }
@@ -219,7 +221,7 @@ impl<'a, 'i> Draft<'a, 'i> {
     }
 
     fn orphan(&mut self, task: &'a Task) {
-        let now_ms = self.now_ms;
+        let now = self.now;
         let may_run = node_condition(self.view, &task.node_id) == NodeCondition::Down
             && !has_lease(self.view, task);
         let error = if may_run {
@@ -229,7 +231,7 @@ impl<'a, 'i> Draft<'a, 'i> {
         };
         let orphan = self.change(task);
         orphan.status.set_state(TaskState::Orphaned);
-        orphan.status.at_ms = now_ms;
+        orphan.status.at = now;
         orphan.status.routable = false;
         orphan.status.error = error;
     }
@@ -237,8 +239,8 @@ impl<'a, 'i> Draft<'a, 'i> {
     /// Adds the removal of objects that nothing else in the draft changes.
     pub(super) fn remove(&mut self, removed: Plan) {
         self.removed.extend(removed.changes);
-        if let Some(at_ms) = removed.recheck_ms {
-            self.recheck_at(at_ms);
+        if let Some(at) = removed.next_check {
+            self.recheck_at(at);
         }
     }
 
@@ -280,7 +282,7 @@ impl<'a, 'i> Draft<'a, 'i> {
         changes.extend(self.removed);
         Plan {
             changes,
-            recheck_ms: self.recheck_ms,
+            next_check: self.next_check,
             unacknowledged,
         }
     }
@@ -292,11 +294,11 @@ impl<'a, 'i> Draft<'a, 'i> {
         self.service.holdup = drain::slow_nodes_message(&slow_nodes);
         let waits: Vec<Wait> = self.waits.values().copied().collect();
         for wait in &waits {
-            let due_ms = wait.since_ms + drain::SLOW_ACK_MS;
-            self.recheck_at(if due_ms > self.now_ms {
-                due_ms
+            let due_at = wait.since + drain::SLOW_ACK;
+            self.recheck_at(if due_at > self.now {
+                due_at
             } else {
-                self.now_ms + drain::SLOW_ACK_MS
+                self.now + drain::SLOW_ACK
             });
         }
         waits.iter().map(|wait| wait.version).min()

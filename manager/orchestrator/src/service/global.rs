@@ -1,6 +1,7 @@
 //! One task on each node that fits.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{Node, Task, TaskState};
 
@@ -12,8 +13,8 @@ use super::slots::{NodeCondition, SlotTasks, Slots, condition_of, node_condition
 use crate::rollout::Gate;
 use crate::scheduler;
 
-/// How soon to check again whether a full node has room, in milliseconds.
-pub(super) const RETRY_MS: i64 = 15_000;
+/// How soon to check again whether a full node has room.
+pub(super) const RETRY_AFTER: Duration = Duration::from_secs(15);
 
 /// What may be done with the tasks of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +95,7 @@ pub(super) fn slot_action<'a>(
             let suits = |revision| node.is_none_or(|node| rules.suits(revision, node));
             // An update drains the task of a node that the new revision doesn't run on.
             let stays = |task: &Task| {
-                suits(task.revision) && (task.draining_ms.is_none() || suits(rules.goal))
+                suits(task.revision) && (task.draining_since.is_none() || suits(rules.goal))
             };
             if current.newest.is_none_or(stays) {
                 return SlotAction::Reconcile;
@@ -133,7 +134,7 @@ pub(super) fn nodes_without_task<'a>(
         }
     }
     if is_full {
-        draft.recheck_at(draft.now_ms + RETRY_MS);
+        draft.recheck_at(draft.now + RETRY_AFTER);
     }
     nodes
 }

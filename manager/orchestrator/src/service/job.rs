@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{ReplicatedJob, Task, TaskState};
+use spec::Timestamp;
 
 use super::draft::Draft;
 use super::global::{self, SlotAction, slot_action};
@@ -52,7 +53,7 @@ pub(super) fn replicated<'a>(
             continue;
         }
         known.insert(number, slot);
-        let result = slot_result(rules, slot, run, draft.now_ms);
+        let result = slot_result(rules, slot, run, draft.now);
         if result != SlotResult::Missing {
             used.insert(number);
         }
@@ -115,7 +116,7 @@ pub(super) fn per_node<'a>(
         }
         let node_id = slot[0].node_id.as_str();
         known.insert(node_id, slot);
-        let result = slot_result(rules, slot, run, draft.now_ms);
+        let result = slot_result(rules, slot, run, draft.now);
         if result != SlotResult::Missing {
             used.insert(node_id);
         }
@@ -142,7 +143,7 @@ pub(super) fn is_running(
     slots: &Slots<'_>,
     job: Option<ReplicatedJob>,
     run: u64,
-    now_ms: i64,
+    now: Timestamp,
 ) -> bool {
     if run == 0 {
         return false;
@@ -151,7 +152,7 @@ pub(super) fn is_running(
     let mut failed = false;
     let mut done = 0;
     for slot in slots.iter() {
-        match slot_result(rules, slot, run, now_ms) {
+        match slot_result(rules, slot, run, now) {
             SlotResult::Active => active = true,
             SlotResult::Failed => failed = true,
             SlotResult::Done => done += 1,
@@ -163,7 +164,7 @@ pub(super) fn is_running(
 }
 
 /// What a slot has come to in a run.
-fn slot_result(rules: &Rules<'_>, slot: &[&Task], run: u64, now_ms: i64) -> SlotResult {
+fn slot_result(rules: &Rules<'_>, slot: &[&Task], run: u64, now: Timestamp) -> SlotResult {
     let of_run = || slot.iter().filter(|task| task.job_iteration == run);
     if of_run().any(|task| task.status.state() == TaskState::Complete) {
         return SlotResult::Done;
@@ -173,7 +174,7 @@ fn slot_result(rules: &Rules<'_>, slot: &[&Task], run: u64, now_ms: i64) -> Slot
         Some(task) if rules.retries(task) => SlotResult::Active,
         Some(task) if has_ended(task) && task.status.state() != TaskState::Orphaned => {
             let policy = rules.restart(task.revision);
-            match restart::next(&policy, task, now_ms) {
+            match restart::next(&policy, task, now) {
                 RestartDecision::Never(_) => SlotResult::Failed,
                 RestartDecision::Now | RestartDecision::At(_) => SlotResult::Active,
             }

@@ -41,6 +41,7 @@ pub(crate) mod slots;
 mod tests;
 
 use model::{Service, ServiceMode};
+use spec::Timestamp;
 use store::View;
 
 use crate::gate::{self, GateStatus};
@@ -60,14 +61,14 @@ pub(crate) use revision::is_of;
 pub use rollback::{RollbackError, cancel, roll_back, unfinished};
 
 /// Plans the next steps of a service. Call it again when the service, one of its tasks, a node or a
-/// dependency has changed, at [`Plan::recheck_ms`], and when all nodes have programmed
+/// dependency has changed, at [`Plan::next_check`], and when all nodes have programmed
 /// [`Plan::unacknowledged`]. If the service no longer exists, its remains are removed.
-pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now_ms: i64, ids: Ids<'_>) -> Plan {
+pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids: Ids<'_>) -> Plan {
     let slots = Slots::of(view, service_id);
     let Some(known) = view.services().get(service_id) else {
         return removal::remove_rest(view, service_id, &slots);
     };
-    let mut draft = Draft::new(view, acks, known, now_ms, ids);
+    let mut draft = Draft::new(view, acks, known, now, ids);
     draft.claim(data::record(view, known, &slots));
     if known.removing {
         removal::carry_on(&mut draft, &slots);
@@ -92,7 +93,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now_ms: i64, ids: I
     };
     // If something can't be allocated, tasks are created anyway, because they show the reason.
     let may_grow = is_allocated || !draft.service.trouble.is_empty();
-    let rules = Rules::new(view, &draft.service, &slots, open, now_ms);
+    let rules = Rules::new(view, &draft.service, &slots, open, now);
     for task in slots.tasks() {
         if !slots::is_runnable(task) {
             draft.wait_for_end(task);
@@ -114,7 +115,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now_ms: i64, ids: I
         None => {}
     }
     if draft.is_empty() {
-        let forgotten = reaper::forget(view, &draft.service, &slots, now_ms);
+        let forgotten = reaper::forget(view, &draft.service, &slots, now);
         draft.remove(forgotten);
     }
     draft.plan()
@@ -130,10 +131,10 @@ fn check_gate(draft: &mut Draft<'_, '_>) -> (bool, String) {
         open,
         latches,
         waiting,
-        recheck_ms,
-    } = gate::status(draft.view, &draft.service, draft.now_ms);
-    if let Some(at_ms) = recheck_ms {
-        draft.recheck_at(at_ms);
+        next_check,
+    } = gate::status(draft.view, &draft.service, draft.now);
+    if let Some(at) = next_check {
+        draft.recheck_at(at);
     }
     let message = waiting
         .as_ref()

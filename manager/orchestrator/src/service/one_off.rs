@@ -7,6 +7,8 @@
 //! The manager that serves the caller removes the job when the command has ended. If either of them
 //! is lost, [`reconcile`] does that a little later.
 
+use std::time::Duration;
+
 use model::{
     CommandLine, EndpointMode, EndpointSpec, HealthCheck, OneOff, ReplicatedJob, Resources,
     RestartCondition, RestartPolicy, STACK_LABEL, Service, ServiceMode, ServiceSpec, Task,
@@ -18,8 +20,8 @@ use super::slots::{NodeCondition, Slots, has_ended, node_condition, node_name};
 use crate::allocator::INGRESS;
 use crate::data;
 
-/// How long a command waits for a node, and how long it stays after its end, in milliseconds.
-const PATIENCE_MS: i64 = 60_000;
+/// How long a command waits for a node, and how long it stays after its end.
+const PATIENCE: Duration = Duration::from_mins(1);
 
 /// A command, and how it differs from its service.
 #[derive(Clone, Debug, Default)]
@@ -126,17 +128,17 @@ pub(super) fn reconcile<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
     if !has_ended(task) {
         end_with_node(draft, task);
     }
-    let since_ms = if has_ended(task) {
-        task.meta.updated_ms
+    let since = if has_ended(task) {
+        task.meta.updated_at
     } else if task.status.state() < TaskState::Assigned {
-        task.meta.created_ms
+        task.meta.created_at
     } else {
         return;
     };
-    if since_ms + PATIENCE_MS <= draft.now_ms {
+    if since + PATIENCE <= draft.now {
         draft.service.removing = true;
     } else {
-        draft.recheck_at(since_ms + PATIENCE_MS);
+        draft.recheck_at(since + PATIENCE);
     }
 }
 

@@ -2,8 +2,10 @@
 //! nothing else changes.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{RolloutState, Task};
+use spec::Timestamp;
 
 use super::draft::Draft;
 use super::rolling::KeptSlot;
@@ -12,9 +14,8 @@ use super::slot::{REBALANCED, replace};
 use super::slots::{NodeCondition, SlotTasks, condition_of, serves};
 use crate::scheduler;
 
-/// How long a service must be unchanged before a task is moved, and how often to check, in
-/// milliseconds.
-pub(super) const STABLE_MS: i64 = 60_000;
+/// How long a service must be unchanged before a task is moved, and how often to check.
+pub(super) const STABLE_AFTER: Duration = Duration::from_mins(1);
 
 /// Moves one task, if the service requests it and nothing else is in progress. `kept` has all
 /// slots.
@@ -39,14 +40,14 @@ pub(super) fn rebalance<'a>(
     if !may_be_uneven(draft, rules, &tasks) {
         return;
     }
-    let started_ms = tasks.iter().map(|task| task.meta.created_ms).max();
-    let due_ms = started_ms.unwrap_or(0) + STABLE_MS;
-    if due_ms > draft.now_ms {
-        draft.recheck_at(due_ms);
+    let started_at = tasks.iter().map(|task| task.meta.created_at).max();
+    let due_at = started_at.unwrap_or(Timestamp::EPOCH) + STABLE_AFTER;
+    if due_at > draft.now {
+        draft.recheck_at(due_at);
         return;
     }
-    let Some(node) = scheduler::crowded_node(draft.view, revision, draft.now_ms) else {
-        draft.recheck_at(draft.now_ms + STABLE_MS);
+    let Some(node) = scheduler::crowded_node(draft.view, revision, draft.now) else {
+        draft.recheck_at(draft.now + STABLE_AFTER);
         return;
     };
     let crowd = kept.iter().zip(&tasks).rev();

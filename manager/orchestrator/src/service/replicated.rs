@@ -124,7 +124,7 @@ fn slots_to_remove(
         let slot_use = match crowd {
             None => SlotUse::None,
             Some(_) if meant.clone().any(|task| serves(view, task)) => SlotUse::Serves,
-            Some(_) if meant.any(|task| task.draining_ms.is_some()) => SlotUse::Leaves,
+            Some(_) if meant.any(|task| task.draining_since.is_some()) => SlotUse::Leaves,
             Some(_) => SlotUse::Starts,
         };
         ranked.push((slot_use, Reverse(crowd), Reverse(slot[0].slot), place));

@@ -2,6 +2,7 @@
 
 use model::http::keep_secrets;
 use model::{Rollout, RolloutState, Service, ServiceSpec};
+use spec::Timestamp;
 use store::{Change, View};
 
 use super::draft::Draft;
@@ -35,7 +36,7 @@ spec::into_message!(RollbackError);
 pub fn roll_back(
     view: &View,
     service: &Service,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Result<Vec<Change>, RollbackError> {
     let name = &service.spec.name;
     if service.removing {
@@ -48,7 +49,7 @@ pub fn roll_back(
     if let Some(rollout) = unfinished(service)
         && let Some(spec) = spec_of(view, service, rollout.from)
     {
-        return_to(&mut next, spec, rollout.from, now_ms);
+        return_to(&mut next, spec, rollout.from, now);
         changes.push(Change::update(next));
         return Ok(changes);
     }
@@ -67,7 +68,7 @@ pub fn roll_back(
         .map(|known| known.number)
         .max();
     let number = known.unwrap_or_else(|| revision::next_number(view, service));
-    return_to(&mut next, previous.clone(), number, now_ms);
+    return_to(&mut next, previous.clone(), number, now);
     if known.is_none() {
         changes.push(Change::create(revision::of(&next, number)));
     }
@@ -78,7 +79,11 @@ pub fn roll_back(
 /// Cancels an update, and rolls back to the specification before it.
 ///
 /// Errors: no update is in progress or paused, or the service is being removed.
-pub fn cancel(view: &View, service: &Service, now_ms: i64) -> Result<Vec<Change>, RollbackError> {
+pub fn cancel(
+    view: &View,
+    service: &Service,
+    now: Timestamp,
+) -> Result<Vec<Change>, RollbackError> {
     let name = &service.spec.name;
     match &service.rollout {
         Some(rollout) if rollout.state() == RolloutState::RollingBack => {
@@ -89,7 +94,7 @@ pub fn cancel(view: &View, service: &Service, now_ms: i64) -> Result<Vec<Change>
             return Err(RollbackError::NoUpdate(name.clone()));
         }
     }
-    roll_back(view, service, now_ms)
+    roll_back(view, service, now)
 }
 
 /// Rolls back after a failed rollout, or pauses if the old revision no longer exists.
@@ -104,7 +109,7 @@ pub(super) fn roll_back_failed(draft: &mut Draft<'_, '_>, failed: &Rollout, reas
         }
         return;
     };
-    return_to(&mut draft.service, spec, failed.from, draft.now_ms);
+    return_to(&mut draft.service, spec, failed.from, draft.now);
     draft.service.previous = None;
     if let Some(rollout) = &mut draft.service.rollout {
         rollout.message = format!("revision {} has failed: {reason}", failed.to);
@@ -131,7 +136,7 @@ fn spec_of(view: &View, service: &Service, number: u64) -> Option<ServiceSpec> {
     }
 }
 
-fn return_to(service: &mut Service, mut spec: ServiceSpec, number: u64, now_ms: i64) {
+fn return_to(service: &mut Service, mut spec: ServiceSpec, number: u64, now: Timestamp) {
     if service.autoscaled.is_some() && spec.autoscale.is_some() {
         spec.mode.clone_from(&service.spec.mode);
     }
@@ -149,7 +154,7 @@ fn return_to(service: &mut Service, mut spec: ServiceSpec, number: u64, now_ms: 
         state: RolloutState::RollingBack.into(),
         to: number,
         from,
-        started_ms: now_ms,
+        started_at: now,
         ..Rollout::default()
     });
 }

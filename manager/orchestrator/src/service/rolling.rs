@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::rollout::RolloutWait;
 use model::{RestartCondition, Rollout, RolloutState, ServiceMode, Task, TaskState};
+use spec::Timestamp;
 
 use super::approve::holding;
 use super::draft::Draft;
@@ -13,7 +15,7 @@ use super::rollback;
 use super::rules::{Rules, update_config};
 use super::slot::replace;
 use super::slots::{SlotTasks, failure, has_ended, is_runnable, serves, slot_name};
-use crate::rollout::{self, Gate, RolloutContext, RolloutStep, SLOW_MS, SlotProgress, Stage};
+use crate::rollout::{self, Gate, RolloutContext, RolloutStep, SLOW_AFTER, SlotProgress, Stage};
 use crate::{drain, images};
 
 /// A slot after it was kept.
@@ -37,13 +39,13 @@ pub(super) fn continue_rollout<'a>(
     };
     let config = update_config(&draft.service);
     let canary = holding(&draft.service);
-    let monitor_ms = match canary {
+    let monitor = match canary {
         // Canaries are monitored for as long as the others wait for them.
-        Some(_) => i64::MAX,
-        None => rollout::monitor_ms(&config),
+        Some(_) => Duration::MAX,
+        None => rollout::monitor_period(&config),
     };
     for task in kept.iter().flat_map(|kept| kept.slot) {
-        if has_failed(rules, &rollout, monitor_ms, task) && !rollout.failed.contains(&task.id) {
+        if has_failed(rules, &rollout, monitor, task) && !rollout.failed.contains(&task.id) {
             rollout.failed.push(task.id.clone());
         }
     }
@@ -54,7 +56,7 @@ pub(super) fn continue_rollout<'a>(
             stage = Stage::Settled;
         }
         let note = match stage {
-            Stage::Begun(since_ms) if since_ms + SLOW_MS <= draft.now_ms => blocker(kept),
+            Stage::Begun(since) if since + SLOW_AFTER <= draft.now => blocker(kept),
             Stage::Leaving(_) => {
                 drain::slow_nodes_message(&draft.slow_nodes(draft.waits_for(kept.slot).into_iter()))
             }
@@ -62,8 +64,8 @@ pub(super) fn continue_rollout<'a>(
         };
         slots.push(SlotProgress { stage, note });
     }
-    let now_ms = draft.now_ms;
-    let missing_image = match rollout.last_batch_ms {
+    let now = draft.now;
+    let missing_image = match rollout.last_batch_at {
         None => images::awaited(draft.view, &draft.service),
         Some(_) => None,
     };
@@ -80,7 +82,7 @@ pub(super) fn continue_rollout<'a>(
             canary,
             proven: rules.proven,
             slots: &slots,
-            now_ms,
+            now,
         };
         (rollout::advance(&context), rollout::progress(&context))
     };
@@ -102,16 +104,14 @@ pub(super) fn continue_rollout<'a>(
             let is_old = |slot: &&SlotProgress| matches!(slot.stage, Stage::Old { .. });
             let old = slots.iter().filter(is_old).count() - batch.len();
             rollout.message = rollout::progress_message(slots.len() - old, slots.len(), rollout.to);
-            rollout.last_batch_ms = Some(now_ms);
+            rollout.last_batch_at = Some(now);
         }
         // Nothing is left to be approved.
         RolloutStep::Approve => {}
-        RolloutStep::Wait {
-            reason, until_ms, ..
-        } => {
+        RolloutStep::Wait { reason, until, .. } => {
             rollout.message = reason;
-            if let Some(until_ms) = until_ms {
-                draft.recheck_at(until_ms);
+            if let Some(until) = until {
+                draft.recheck_at(until);
             }
         }
         RolloutStep::Pause(reason) => {
@@ -141,7 +141,7 @@ pub(super) fn continue_rollout<'a>(
             } else {
                 RolloutState::Completed
             });
-            rollout.completed_ms = Some(now_ms);
+            rollout.completed_at = Some(now);
             rollout.message = match (returned, rollout.reason.as_str()) {
                 (false, _) => String::new(),
                 (true, "") => format!(
@@ -195,29 +195,29 @@ fn moving_rollout<'a>(
     draft.service.rollout = Some(Rollout {
         // A rollout to that revision has ended before.
         approved: true,
-        ..new_rollout(from, rules.goal, draft.now_ms)
+        ..new_rollout(from, rules.goal, draft.now)
     });
     None
 }
 
 /// A rollout that begins.
-pub(super) fn new_rollout(from: u64, to: u64, now_ms: i64) -> Rollout {
+pub(super) fn new_rollout(from: u64, to: u64, now: Timestamp) -> Rollout {
     Rollout {
         state: RolloutState::Updating.into(),
         to,
         from,
-        started_ms: now_ms,
+        started_at: now,
         ..Rollout::default()
     }
 }
 
 /// Whether a task of this rollout has failed while it was monitored. Its successors in the slot
 /// don't count again.
-fn has_failed(rules: &Rules<'_>, rollout: &Rollout, monitor_ms: i64, task: &Task) -> bool {
+fn has_failed(rules: &Rules<'_>, rollout: &Rollout, monitor: Duration, task: &Task) -> bool {
     if task.revision != rules.goal
         || !is_runnable(task)
         || task.attempt > 0
-        || task.meta.created_ms < rollout.started_ms
+        || task.meta.created_at < rollout.started_at
     {
         return false;
     }
@@ -227,7 +227,7 @@ fn has_failed(rules: &Rules<'_>, rollout: &Rollout, monitor_ms: i64, task: &Task
         TaskState::Complete => rules.restart(task.revision).condition() == RestartCondition::Any,
         _ => false,
     };
-    failed && task.status.ran_ms() < monitor_ms
+    failed && task.status.run_time() < monitor
 }
 
 fn stage<'a>(
@@ -241,17 +241,17 @@ fn stage<'a>(
         return Stage::Settled;
     };
     if let Some(wait) = draft.waits_for(kept.slot) {
-        return Stage::Leaving(wait.since_ms);
+        return Stage::Leaving(wait.since);
     }
     if rules.retries(newest) {
-        return Stage::Begun(draft.now_ms);
+        return Stage::Begun(draft.now);
     }
-    let is_new = newest.meta.created_ms >= rollout.started_ms;
+    let is_new = newest.meta.created_at >= rollout.started_at;
     if newest.revision == rules.goal && (!is_new || newest.attempt > 0 || has_ended(newest)) {
         return Stage::Settled;
     }
     if kept.changed {
-        return Stage::Begun(draft.now_ms);
+        return Stage::Begun(draft.now);
     }
     if newest.revision != rules.goal {
         return Stage::Old {
@@ -261,9 +261,14 @@ fn stage<'a>(
     }
     // The first new task runs beside the old one until it is proven.
     if serves(draft.view, newest) && (current.older.is_none() || !rules.proven) {
-        Stage::Running(newest.meta.updated_ms.min(draft.now_ms))
+        Stage::Running(newest.meta.updated_at.min(draft.now))
     } else {
-        Stage::Begun(newest.meta.created_ms.max(newest.not_before_ms))
+        Stage::Begun(
+            newest
+                .meta
+                .created_at
+                .max(newest.not_before.unwrap_or_default()),
+        )
     }
 }
 

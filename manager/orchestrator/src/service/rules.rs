@@ -3,11 +3,13 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{
     Node, RestartPolicy, Revision, RolloutState, Service, Task, TaskState, UpdateConfig,
     UpdateOrder,
 };
+use spec::Timestamp;
 use store::View;
 
 use super::slots::{NodeCondition, Slots, condition_of};
@@ -40,12 +42,12 @@ pub(super) struct Rules<'a> {
     has_own_data: bool,
     revisions: BTreeMap<u64, KnownRevision<'a>>,
     ready_nodes: OnceCell<usize>,
-    /// How long a new task is monitored, in milliseconds.
-    monitor_ms: i64,
+    /// How long a new task is monitored.
+    monitor: Duration,
     /// Whether a task of the goal is proven.
     pub(super) proven: bool,
     retry_version: u64,
-    now_ms: i64,
+    now: Timestamp,
 }
 
 struct KnownRevision<'a> {
@@ -59,7 +61,7 @@ impl<'a> Rules<'a> {
         service: &Service,
         slots: &Slots<'a>,
         open: bool,
-        now_ms: i64,
+        now: Timestamp,
     ) -> Self {
         let rolls_back = is_rolling_back(service);
         let known = |revision: &'a Arc<Revision>| {
@@ -78,7 +80,7 @@ impl<'a> Rules<'a> {
                 started.push(task.revision);
             }
         }
-        let monitor_ms = rollout::monitor_ms(&update_config(service));
+        let monitor = rollout::monitor_period(&update_config(service));
         Rules {
             view,
             goal: service.revision,
@@ -100,9 +102,9 @@ impl<'a> Rules<'a> {
             has_own_data: data::has_own_data(view, service),
             revisions: view.revisions_of(&service.id).map(known).collect(),
             ready_nodes: OnceCell::new(),
-            monitor_ms,
-            proven: stability::is_proven(slots.tasks(), service.revision, monitor_ms, now_ms),
-            now_ms,
+            monitor,
+            proven: stability::is_proven(slots.tasks(), service.revision, monitor, now),
+            now,
         }
     }
 
@@ -125,8 +127,7 @@ impl<'a> Rules<'a> {
 
     /// Whether a person has asked to try this task again.
     pub(super) fn retries(&self, task: &Task) -> bool {
-        task.revision == self.goal
-            && crate::restart::is_retried(task, self.retry_version, self.now_ms)
+        task.revision == self.goal && crate::restart::is_retried(task, self.retry_version, self.now)
     }
 
     /// The revision for the successor of a task.
@@ -196,15 +197,15 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// How long the old task stays although the new one serves, because the new revision is not
-    /// proven yet: milliseconds since 1970 (UTC). `None` if it may stop.
-    pub(super) fn stays_until(&self, older: &Task, newest: &Task) -> Option<i64> {
+    /// Until when the old task stays although the new one serves, because the new revision is not
+    /// proven yet. `None` if it may stop.
+    pub(super) fn stays_until(&self, older: &Task, newest: &Task) -> Option<Timestamp> {
         let is_first = !self.proven
             && newest.revision == self.goal
             && older.revision != self.goal
-            && older.draining_ms.is_none();
-        let left_ms = stability::unproven_ms(newest, self.monitor_ms, self.now_ms);
-        (is_first && left_ms > 0).then_some(self.now_ms + left_ms)
+            && older.draining_since.is_none();
+        let left = stability::time_until_proven(newest, self.monitor, self.now);
+        (is_first && !left.is_zero()).then_some(self.now + left)
     }
 
     /// Whether the limit of tasks per node allows one more task than there are slots.

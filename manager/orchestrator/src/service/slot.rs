@@ -9,6 +9,7 @@
 //! task is left alone until the node returns.
 
 use model::{Node, Task, TaskState};
+use spec::Timestamp;
 
 use super::draft::Draft;
 use super::rules::Rules;
@@ -65,8 +66,8 @@ pub(super) fn reconcile_slot<'a>(
 fn retry<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, slot: &[&'a Task], task: &'a Task) {
     let mut next = Task {
         attempt: 0,
-        window_ms: 0,
-        not_before_ms: 0,
+        window_start: Timestamp::EPOCH,
+        not_before: None,
         delay_ms: 0,
         ..successor_of(draft, rules, task, task.revision)
     };
@@ -142,21 +143,21 @@ pub(super) fn start_successor<'a>(
     task: &'a Task,
     beside: Option<&'a Task>,
 ) -> bool {
-    if task.not_before_ms > draft.now_ms {
-        draft.recheck_at(task.not_before_ms);
+    if let Some(not_before) = task.delayed_until(draft.now) {
+        draft.recheck_at(not_before);
         return false;
     }
     let policy = rules.restart(task.revision);
-    let not_before_ms = match restart::next(&policy, task, draft.now_ms) {
+    let not_before = match restart::next(&policy, task, draft.now) {
         RestartDecision::Never(_) => return false,
-        RestartDecision::Now => 0,
-        RestartDecision::At(at_ms) => at_ms,
+        RestartDecision::Now => None,
+        RestartDecision::At(at) => Some(at),
     };
     let mut next = successor_of(draft, rules, task, rules.kept(task));
-    next.not_before_ms = not_before_ms;
+    next.not_before = not_before;
     next.is_restart = true;
-    next.delay_ms = restart::pause_ms(&policy, task);
-    (next.attempt, next.window_ms) = restart::history(&policy, task, draft.now_ms);
+    next.delay_ms = spec::duration::whole_millis(restart::pause(&policy, task));
+    (next.attempt, next.window_start) = restart::history(&policy, task, draft.now);
     let desired = initial_state(draft, rules, slot, &next, beside);
     next.set_desired_state(desired);
     draft.add(next);
@@ -188,8 +189,8 @@ pub(super) fn initial_state<'a>(
     next: &Task,
     beside: Option<&'a Task>,
 ) -> TaskState {
-    if next.not_before_ms > draft.now_ms {
-        draft.recheck_at(next.not_before_ms);
+    if let Some(not_before) = next.delayed_until(draft.now) {
+        draft.recheck_at(not_before);
         return TaskState::Ready;
     }
     let view = draft.view;
@@ -234,7 +235,7 @@ fn reconcile_one<'a>(
             replace(draft, rules, slot, task, rules.goal, &reason);
             true
         }
-        TaskCondition::Active if task.draining_ms.is_some() => {
+        TaskCondition::Active if task.draining_since.is_some() => {
             draft.take_back(task);
             true
         }
@@ -296,7 +297,7 @@ fn reconcile_two<'a>(
 
 /// The newer of two tasks is no longer needed. The older one must serve before the newer one stops.
 fn keep_older<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, older: &'a Task, newest: &'a Task) {
-    if older.draining_ms.is_some() {
+    if older.draining_since.is_some() {
         draft.take_back(older);
         return;
     }
@@ -318,7 +319,7 @@ fn take_over<'a>(
     older: &'a Task,
     newest: &'a Task,
 ) -> bool {
-    if newest.draining_ms.is_some() {
+    if newest.draining_since.is_some() {
         draft.take_back(newest);
         return true;
     }
@@ -328,12 +329,12 @@ fn take_over<'a>(
         return true;
     }
     let serving = serves(draft.view, newest);
-    if let Some(until_ms) = rules.stays_until(older, newest)
+    if let Some(until) = rules.stays_until(older, newest)
         && serving
         && overlap
         && is_active(draft, rules, older)
     {
-        draft.recheck_at(until_ms);
+        draft.recheck_at(until);
         return false;
     }
     let first = stops_first(rules, older, newest);
@@ -348,7 +349,7 @@ fn take_over<'a>(
         draft.take_out(older, successor, TaskState::Shutdown, &reason);
         return true;
     }
-    if older.draining_ms.is_some() {
+    if older.draining_since.is_some() {
         // Its successor no longer serves, or has lost its node.
         draft.take_back(older);
         return true;
@@ -360,7 +361,7 @@ fn take_over<'a>(
 /// is no room for both.
 fn stops_first(rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
     !rules.may_overlap(older.revision, newest.revision)
-        || (older.draining_ms.is_some() && !rules.has_room(newest.revision))
+        || (older.draining_since.is_some() && !rules.has_room(newest.revision))
 }
 
 /// Whether a new task must run on another node than this one, so that they can't conflict.
@@ -403,9 +404,9 @@ fn successor_of(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task, revision:
         next.node_id.clone_from(&task.node_id);
     }
     if revision == task.revision {
-        (next.attempt, next.window_ms) = (task.attempt, task.window_ms);
-        if task.not_before_ms > draft.now_ms {
-            next.not_before_ms = task.not_before_ms;
+        (next.attempt, next.window_start) = (task.attempt, task.window_start);
+        if task.is_delayed(draft.now) {
+            next.not_before = task.not_before;
             next.delay_ms = task.delay_ms;
         }
     }

@@ -16,7 +16,7 @@ impl<'a> Slots<'a> {
     pub(crate) fn of(view: &'a View, service_id: &str) -> Self {
         let mut tasks: Vec<&Task> = view.tasks_of(service_id).map(Arc::as_ref).collect();
         tasks.sort_by(|one, other| {
-            let age = |task: &Task| (task.meta.created_ms, task.attempt);
+            let age = |task: &Task| (task.meta.created_at, task.attempt);
             (key(one), age(one), &one.id).cmp(&(key(other), age(other), &other.id))
         });
         Slots(tasks)
@@ -139,7 +139,7 @@ pub(crate) fn condition_of(node: &Node) -> NodeCondition {
         (NodeState::Down, _) => NodeCondition::Down,
         (NodeState::Disconnected, _) => NodeCondition::Gone,
         _ if node.pending => NodeCondition::Paused,
-        (_, Availability::Drain) if node.leaving_ms.is_some() => NodeCondition::Leaving,
+        (_, Availability::Drain) if node.leaving_since.is_some() => NodeCondition::Leaving,
         (_, Availability::Drain) => NodeCondition::Draining,
         (_, Availability::Pause) => NodeCondition::Paused,
         _ if node.disk_fault().is_some() => NodeCondition::Paused,
@@ -176,7 +176,7 @@ pub(crate) fn has_lease(view: &View, task: &Task) -> bool {
 pub(crate) fn serves(view: &View, task: &Task) -> bool {
     task.status.state() == TaskState::Running
         && task.status.routable
-        && task.draining_ms.is_none()
+        && task.draining_since.is_none()
         && !matches!(
             node_condition(view, &task.node_id),
             NodeCondition::Down | NodeCondition::Gone

@@ -7,60 +7,70 @@
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use model::{Health, Task, TaskState};
+use spec::Timestamp;
 
-/// A task without a node for this long counts as failing, in milliseconds.
-pub const UNPLACED_MS: i64 = 30_000;
+/// A task without a node for this long counts as failing.
+pub const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a running task still has to run before it is proven, in milliseconds.
-pub fn unproven_ms(task: &Task, monitor_ms: i64, now_ms: i64) -> i64 {
+/// How long a running task still has to run before it is proven.
+pub fn time_until_proven(task: &Task, monitor: Duration, now: Timestamp) -> Duration {
     let status = &task.status;
     let is_watched = status.state() == TaskState::Running
         && status.health() != Health::Healthy
-        && status.ran_ms() < monitor_ms;
+        && status.run_time() < monitor;
     if is_watched {
         // This uses the managers' clock, because the node's clock may differ.
-        (task.meta.updated_ms.min(now_ms) + monitor_ms - now_ms).max(0)
+        monitor.saturating_sub(now - task.meta.updated_at)
     } else {
-        0
+        Duration::ZERO
     }
 }
 
 /// Whether a task of this revision is proven, or was before it ended.
-pub fn is_proven(tasks: &[&Task], revision: u64, monitor_ms: i64, now_ms: i64) -> bool {
+pub fn is_proven(tasks: &[&Task], revision: u64, monitor: Duration, now: Timestamp) -> bool {
     tasks.iter().any(|task| {
         task.revision == revision
             && match task.status.state() {
-                TaskState::Running => unproven_ms(task, monitor_ms, now_ms) == 0,
-                _ => task.status.ran_ms() >= monitor_ms,
+                TaskState::Running => time_until_proven(task, monitor, now).is_zero(),
+                _ => task.status.run_time() >= monitor,
             }
     })
 }
 
 /// Whether a slot keeps failing. `tasks` are its tasks of one revision, oldest first. If a task ran
-/// for `worked_ms` before it failed, it had worked.
-pub fn keeps_failing(tasks: &[&Task], worked_ms: i64, monitor_ms: i64, now_ms: i64) -> bool {
+/// for `worked_for` before it failed, it had worked.
+pub fn keeps_failing(
+    tasks: &[&Task],
+    worked_for: Duration,
+    monitor: Duration,
+    now: Timestamp,
+) -> bool {
     let Some(newest) = tasks.last() else {
         return false;
     };
     if newest.status.state() <= TaskState::Pending {
-        return newest.meta.created_ms + UNPLACED_MS <= now_ms;
+        return newest.meta.created_at + PLACEMENT_TIMEOUT <= now;
     }
     // One that is being tried may turn out well.
-    if !has_ended(newest) && newest.not_before_ms <= now_ms {
+    if !has_ended(newest) && !newest.is_delayed(now) {
         return false;
     }
     let ended = tasks.iter().rev().skip_while(|task| !has_ended(task));
-    let failures = ended.take_while(|task| has_ended(task) && task.status.ran_ms() < worked_ms);
+    let failures = ended.take_while(|task| has_ended(task) && task.status.run_time() < worked_for);
     let (count, first) = failures.fold((0, None), |(count, _), task| (count + 1, Some(task)));
     let Some(first) = first else {
         return false;
     };
     // A single failure is normal, for example while a dependency starts, unless the next attempt is
     // far away.
-    let pause_ms = newest.not_before_ms - newest.meta.created_ms;
-    let is_hopeless = count > 1 || pause_ms >= 2 * monitor_ms.max(1);
-    is_hopeless && first.meta.updated_ms + monitor_ms <= now_ms
+    let pause = newest
+        .not_before
+        .map_or(Duration::ZERO, |start| start - newest.meta.created_at);
+    let is_hopeless = count > 1 || pause >= 2 * monitor.max(Duration::from_millis(1));
+    is_hopeless && first.meta.updated_at + monitor <= now
 }
 
 /// Whether a task has ended by itself.

@@ -1,34 +1,41 @@
+use std::time::Duration;
+
 use model::{Health, Meta, Task, TaskState};
+use spec::Timestamp;
 
-use super::{UNPLACED_MS, keeps_failing, unproven_ms};
+use super::{PLACEMENT_TIMEOUT, keeps_failing, time_until_proven};
 
-const MONITOR_MS: i64 = 5_000;
+const MONITOR: Duration = Duration::from_secs(5);
+
+fn at(millis: i64) -> Timestamp {
+    Timestamp::from_millis(millis)
+}
 
 /// A task that was made at `created_ms`, is to start `pause_ms` later, and came to its state at
 /// `updated_ms`.
 fn task(state: TaskState, created_ms: i64, pause_ms: i64, updated_ms: i64) -> Task {
     let mut task = Task {
         meta: Meta {
-            created_ms,
-            updated_ms,
+            created_at: at(created_ms),
+            updated_at: at(updated_ms),
             ..Meta::default()
         },
-        not_before_ms: created_ms + pause_ms,
+        not_before: Some(at(created_ms + pause_ms)),
         ..Task::default()
     };
     task.status.set_state(state);
-    task.status.at_ms = updated_ms;
+    task.status.at = at(updated_ms);
     task
 }
 
 #[test]
 fn a_task_is_proven_by_its_health_check_or_by_time() {
-    fn check(state: TaskState, health: Health, ran_ms: i64, now_ms: i64, expected: i64) {
+    fn check(state: TaskState, health: Health, ran_ms: i64, now_ms: i64, expected_ms: u128) {
         let mut task = task(state, 0, 0, 10_000);
         task.status.set_health(health);
-        task.status.running_ms = Some(10_000 - ran_ms);
-        let found = unproven_ms(&task, MONITOR_MS, now_ms);
-        assert_eq!(found, expected, "{state} {health} {ran_ms} {now_ms}");
+        task.status.running_since = Some(at(10_000 - ran_ms));
+        let found = time_until_proven(&task, MONITOR, at(now_ms)).as_millis();
+        assert_eq!(found, expected_ms, "{state} {health} {ran_ms} {now_ms}");
     }
     use Health::{Healthy, Unprobed};
     check(TaskState::Running, Unprobed, 0, 10_000, 5_000);
@@ -45,7 +52,7 @@ fn a_task_is_proven_by_its_health_check_or_by_time() {
 fn what_fails_again_and_again_is_not_waited_for() {
     fn check(what: &str, tasks: &[Task], now_ms: i64, expected: bool) {
         let tasks: Vec<&Task> = tasks.iter().collect();
-        let found = keeps_failing(&tasks, MONITOR_MS, MONITOR_MS, now_ms);
+        let found = keeps_failing(&tasks, MONITOR, MONITOR, at(now_ms));
         assert_eq!(found, expected, "{what}");
     }
     use TaskState::{Failed, Pending, Preparing, Ready, Rejected, Running};
@@ -74,14 +81,15 @@ fn what_fails_again_and_again_is_not_waited_for() {
     let far = [crashed.clone(), task(Ready, 200, 60_000, 300)];
     check("the next attempt is far away", &far, 5_200, true);
     let mut worked = task(Failed, 0, 0, 90_000);
-    worked.status.running_ms = Some(1_000);
+    worked.status.running_since = Some(at(1_000));
     let once = [crashed, worked, task(Ready, 90_000, 5_000, 90_100)];
     check("it worked in between", &once, 94_000, false);
     let of_job: Vec<&Task> = once.iter().collect();
-    assert!(keeps_failing(&of_job, i64::MAX, MONITOR_MS, 94_000));
+    assert!(keeps_failing(&of_job, Duration::MAX, MONITOR, at(94_000)));
     let pulls = [&loops[..2], &[task(Preparing, 5_400, 0, 5_500)]].concat();
     check("is being tried", &pulls, 60_000, false);
     let waits = [task(Pending, 0, 0, 0)];
-    check("no node yet", &waits, UNPLACED_MS - 1, false);
-    check("no node", &waits, UNPLACED_MS, true);
+    let unplaced_ms = (at(0) + PLACEMENT_TIMEOUT).as_millis();
+    check("no node yet", &waits, unplaced_ms - 1, false);
+    check("no node", &waits, unplaced_ms, true);
 }

@@ -7,6 +7,7 @@ use model::{
     Config, Deployment, DeploymentOutcome, Network, PortSpec, STACK_LABEL, Secret, Service,
     ServiceSpec, Stack, StackSpec, UpdateOrder,
 };
+use spec::Timestamp;
 use store::{Change, Transaction, View};
 
 use super::{
@@ -41,7 +42,7 @@ pub(super) struct Draft<'a, 'i> {
     /// The generation that each service will have, by name.
     generations: BTreeMap<String, u64>,
     warnings: Vec<String>,
-    now_ms: i64,
+    now: Timestamp,
     ids: Ids<'i>,
 }
 
@@ -51,7 +52,7 @@ pub(super) fn run(
     spec: &StackSpec,
     origin: &Origin<'_>,
     reason: &str,
-    now_ms: i64,
+    now: Timestamp,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
     check_name(view, &spec.name)?;
@@ -75,7 +76,7 @@ pub(super) fn run(
         warnings: Vec::new(),
         renewals: 0,
         generations: BTreeMap::new(),
-        now_ms,
+        now,
         ids,
     };
     let gone = no_longer_named(view, &draft.stack_id, &spec, origin);
@@ -171,7 +172,7 @@ impl Draft<'_, '_> {
         let services = self.view.services_of(&self.stack_id);
         let fewer = services.filter_map(|known| with_fewer_ports(known, spec, gone));
         let applied = ahead.apply(Transaction {
-            at_ms: self.now_ms,
+            at: self.now,
             changes: self.changes.iter().cloned().chain(fewer).collect(),
             ..Transaction::default()
         });
@@ -235,7 +236,7 @@ impl Draft<'_, '_> {
             ..Deployment::default()
         };
         let previous = records::newest(self.view, &stack.id);
-        let closed = previous.map(|previous| outcome::close(self.view, previous, self.now_ms));
+        let closed = previous.map(|previous| outcome::close(self.view, previous, self.now));
         let earlier = self
             .view
             .deployments_of(&stack.id)
@@ -324,7 +325,7 @@ fn deploy_service(
         known.map(|known| &**known),
         spec,
         &draft.stack_id,
-        draft.now_ms,
+        draft.now,
         &mut *draft.ids,
     );
     if matches!(origin, Origin::Kept { .. }) {

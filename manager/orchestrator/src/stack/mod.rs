@@ -5,6 +5,7 @@
 //! decide when tasks start, and the [`Judge`] decides how the deployment has ended.
 
 use model::{Deployment, Node, ServiceSpec, Stack, StackSpec};
+use spec::Timestamp;
 use store::{Change, Transaction, View};
 
 use crate::data;
@@ -46,10 +47,10 @@ pub fn deploy(
     view: &View,
     spec: &StackSpec,
     reason: &str,
-    now_ms: i64,
+    now: Timestamp,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
-    deploy::run(view, spec, &deploy::Origin::Asked, reason, now_ms, ids)
+    deploy::run(view, spec, &deploy::Origin::Asked, reason, now, ids)
 }
 
 /// The changes that make a stack of the project with its name. That project is no obstacle, and the
@@ -58,7 +59,7 @@ pub fn adopt(
     view: &View,
     spec: &StackSpec,
     adoption: &data::Adoption,
-    now_ms: i64,
+    now: Timestamp,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
     if view.stacks().named(&spec.name).is_some() {
@@ -73,12 +74,12 @@ pub fn adopt(
     };
     let mut afterwards = view.clone();
     afterwards.apply(Transaction {
-        at_ms: now_ms,
+        at: now,
         changes: vec![Change::update(node)],
         ..Transaction::default()
     });
     let origin = deploy::Origin::Adopted(adoption);
-    deploy::run(&afterwards, spec, &origin, "adopt", now_ms, ids)
+    deploy::run(&afterwards, spec, &origin, "adopt", now, ids)
 }
 
 /// The changes that return a stack to an earlier deployment, by default the last one that worked.
@@ -87,7 +88,7 @@ pub fn roll_back(
     view: &View,
     stack: &Stack,
     to: Option<u64>,
-    now_ms: i64,
+    now: Timestamp,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
     let mut kept: Vec<&Deployment> = view
@@ -129,14 +130,14 @@ pub fn roll_back(
     {
         let added = view
             .deployed_services_of(&stack.id)
-            .filter(|service| service.meta.created_ms > target.meta.created_ms);
+            .filter(|service| service.meta.created_at > target.meta.created_at);
         later.extend(added.map(|service| service.spec.name.clone()));
     }
     // A service that had left the file may stay as it was, but not one that was deployed again.
     let was_deployed_again = |name: &String| {
         let service = view.services().named(name);
         service.is_some_and(|service| {
-            service.meta.created_ms > target.meta.created_ms
+            service.meta.created_at > target.meta.created_at
                 || data::check_orphans(view, &target.spec.services, [&**service].into_iter())
                     .is_err()
         })
@@ -162,7 +163,7 @@ pub fn roll_back(
             warnings.push(format!("service `{}` keeps its current certificate and passwords; to use others, deploy them with `stack up`", service.name));
         }
     }
-    let mut plan = deploy::run(view, &spec, &origin, &reason, now_ms, ids)?;
+    let mut plan = deploy::run(view, &spec, &origin, &reason, now, ids)?;
     plan.warnings.extend(warnings);
     Ok(plan)
 }
@@ -180,7 +181,7 @@ pub fn remove(_view: &View, stack: &Stack) -> Vec<Change> {
 
 /// The next step to remove a stack, or networks that its newest deployment no longer lists. Call it
 /// when something of the stack, or a task of its services, has changed.
-pub fn reconcile(view: &View, stack_id: &str, _now_ms: i64) -> Plan {
+pub fn reconcile(view: &View, stack_id: &str, _now: Timestamp) -> Plan {
     match view.stacks().get(stack_id) {
         Some(stack) if stack.removing => removal::carry_on(view, stack),
         Some(stack) if stack.is_implicit() => implicit::remove_if_empty(view, stack),

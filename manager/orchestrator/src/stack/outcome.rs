@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use model::http::Site;
 use model::{Deployment, DeploymentOutcome, RolloutState, Service, ServiceSpec};
+use spec::Timestamp;
 use store::{Change, View};
 
 use super::traffic::{Answers, SiteCount, SiteWatch};
@@ -26,8 +27,8 @@ pub struct Observations<'a> {
     pub counts: &'a BTreeMap<String, SiteCount>,
     /// Whether the nodes were asked for `counts` just now.
     pub counts_are_fresh: bool,
-    /// Milliseconds since 1970 (UTC).
-    pub now_ms: i64,
+    /// The current time.
+    pub now: Timestamp,
 }
 
 /// What one look at the pending deployments has found.
@@ -42,8 +43,8 @@ pub struct Decisions {
 /// Gives pending deployments their results. A leader has one for its term.
 #[derive(Debug)]
 pub struct Judge {
-    /// When the leader began to count requests: milliseconds since 1970 (UTC).
-    since_ms: i64,
+    /// When the leader began to count requests.
+    since: Timestamp,
     /// The watches of sites, by deployment ID and then by service ID.
     watches: BTreeMap<String, BTreeMap<String, SiteWatch>>,
 }
@@ -57,10 +58,10 @@ pub fn pending(view: &View) -> impl Iterator<Item = &Deployment> {
 }
 
 impl Judge {
-    /// Creates the judge of a leader whose term began at `since_ms`.
-    pub fn new(since_ms: i64) -> Judge {
+    /// Creates the judge of a leader whose term began at `since`.
+    pub fn new(since: Timestamp) -> Judge {
         Judge {
-            since_ms,
+            since,
             watches: BTreeMap::new(),
         }
     }
@@ -76,13 +77,13 @@ impl Judge {
             let mut failing = Vec::new();
             for site in sites(view, deployment) {
                 let count = observed.counts.get(&site.id).copied().unwrap_or_default();
-                let is_inherited = deployment.meta.created_ms < self.since_ms;
+                let is_inherited = deployment.meta.created_at < self.since;
                 let watch = watches
                     .entry(site.id.clone())
                     .or_insert_with(|| SiteWatch::new(count, is_inherited));
-                if tasks_work && watch.is_due(observed.now_ms) {
+                if tasks_work && watch.is_due(observed.now) {
                     if observed.counts_are_fresh {
-                        watch.observe(count, observed.now_ms);
+                        watch.observe(count, observed.now);
                     } else {
                         decisions.needs_counts = true;
                     }
@@ -110,8 +111,8 @@ impl Judge {
 }
 
 /// Returns the record of a deployment as it is kept when the next one replaces it.
-pub(super) fn close(view: &View, deployment: &Deployment, now_ms: i64) -> Deployment {
-    let status_of = |service: &Service| status::of(view, service, now_ms);
+pub(super) fn close(view: &View, deployment: &Deployment, now: Timestamp) -> Deployment {
+    let status_of = |service: &Service| status::of(view, service, now);
     let mut closed = deployment.clone();
     if deployment.is_pending() {
         let states = states(view, deployment, &status_of);
@@ -292,7 +293,7 @@ fn state_of(
 }
 
 fn works(status: &ServiceStatus) -> bool {
-    status.converged && status.unproven_ms == 0
+    status.converged && status.unproven.is_zero()
 }
 
 /// Returns the services of a deployment that the HTTP ingress serves.

@@ -301,7 +301,7 @@ fn gate_point_11_a_stack_goes_against_the_order_in_which_it_came() {
         names
     };
     let step = |scene: &mut Scene| {
-        let plan = reconcile(&scene.state, &stack.id, scene.now_ms);
+        let plan = reconcile(&scene.state, &stack.id, scene.now);
         scene.apply(plan.changes);
     };
     for (ended, expected) in [
@@ -316,7 +316,7 @@ fn gate_point_11_a_stack_goes_against_the_order_in_which_it_came() {
         step(&mut scene);
         assert_eq!(going(&scene), expected);
         // Nothing more happens before those have ended.
-        assert!(reconcile(&scene.state, &stack.id, scene.now_ms).is_empty());
+        assert!(reconcile(&scene.state, &stack.id, scene.now).is_empty());
     }
     carry_on_until_gone(&mut scene, &stack.id);
     assert_eq!(scene.state.services().len(), 0);

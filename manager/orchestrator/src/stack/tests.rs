@@ -29,7 +29,7 @@ pub(super) fn stack(services: Vec<ServiceSpec>) -> StackSpec {
 }
 
 pub(super) fn plan(scene: &mut Scene, spec: &StackSpec) -> Result<DeploymentPlan, StackError> {
-    scene.ask(|state, now_ms, ids| deploy(state, spec, "stack up", now_ms, ids))
+    scene.ask(|state, now, ids| deploy(state, spec, "stack up", now, ids))
 }
 
 /// What a deployment did.
@@ -56,7 +56,7 @@ pub(super) fn carry_on(scene: &mut Scene) {
         for service in going {
             scene.reconcile(&service);
         }
-        let plan = reconcile(&scene.state, &id, scene.now_ms);
+        let plan = reconcile(&scene.state, &id, scene.now);
         if plan.is_empty() {
             return;
         }
@@ -390,7 +390,7 @@ fn a_stack_returns_to_an_earlier_deployment() {
     up(&mut scene, &second);
     let back = |scene: &mut Scene, to: Option<u64>| {
         let stack = known(scene);
-        scene.ask(|state, now_ms, ids| roll_back(state, &stack, to, now_ms, ids))
+        scene.ask(|state, now, ids| roll_back(state, &stack, to, now, ids))
     };
     let deploy = back(&mut scene, None).expect("a rollback");
     assert_eq!(deploy.deployment, 3);
@@ -494,7 +494,7 @@ fn a_rollback_passes_over_what_did_not_work() {
     kept.sort_unstable();
     let expected = [(1, ""), (2, told), (3, "")].map(|(number, told)| (number, told.to_owned()));
     assert_eq!(kept, expected);
-    let back = scene.ask(|state, now_ms, ids| roll_back(state, &shop, None, now_ms, ids));
+    let back = scene.ask(|state, now, ids| roll_back(state, &shop, None, now, ids));
     scene.apply(back.expect("a rollback").changes);
     assert_eq!(newest(&scene).reason, "rollback to 1");
 }
@@ -528,7 +528,7 @@ fn a_stack_that_goes_takes_everything_with_it() {
         .expect("it is in use");
     assert_eq!(network.stack_id, "");
     assert_eq!(network.spec.labels.len(), 0);
-    assert!(reconcile(&scene.state, &stack.id, scene.now_ms).is_empty());
+    assert!(reconcile(&scene.state, &stack.id, scene.now).is_empty());
 }
 
 pub(super) fn carry_on_until_gone(scene: &mut Scene, stack_id: &str) {
@@ -547,7 +547,7 @@ pub(super) fn carry_on_until_gone(scene: &mut Scene, stack_id: &str) {
         if scene.state.stacks().get(stack_id).is_none() {
             return;
         }
-        let plan = reconcile(&scene.state, stack_id, scene.now_ms);
+        let plan = reconcile(&scene.state, stack_id, scene.now);
         scene.apply(plan.changes);
     }
     panic!("the stack stays");
@@ -581,7 +581,7 @@ fn a_published_port_belongs_to_one_service_and_may_move_within_a_stack() {
     let told = "services `shop_a` and `shop_b` both publish port 80";
     refused(&mut scene, &both, told);
     up(&mut scene, &stack(vec![publishes("a"), service("b")]));
-    let given = allocator::allocate(&scene.state, scene.now_ms);
+    let given = allocator::allocate(&scene.state, scene.now);
     scene.apply(given.changes);
     let mut other = stack(vec![publishes("c")]);
     other.name = "other".into();

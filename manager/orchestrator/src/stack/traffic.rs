@@ -1,12 +1,16 @@
 //! Whether a site answers once the tasks of a deployment run. Running tasks are no success if most
 //! requests fail, as they do with a wrong port.
 
+use std::time::Duration;
+
+use spec::Timestamp;
+
 use crate::rollout::errors::Requests;
 
-/// The time between two counts, in milliseconds.
-const INTERVAL_MS: i64 = 2_000;
-/// How long new tasks may keep requests waiting, in milliseconds.
-const PATIENCE_MS: i64 = 60_000;
+/// The time between two counts.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// How long new tasks may keep requests waiting.
+const PATIENCE: Duration = Duration::from_mins(1);
 /// Fewer failures prove nothing.
 const MIN_FAILED: u64 = 3;
 
@@ -44,8 +48,8 @@ pub(super) struct SiteWatch {
 #[derive(Clone, Copy, Debug)]
 struct Sample {
     ended: Requests,
-    at_ms: i64,
-    first_at_ms: i64,
+    at: Timestamp,
+    first_at: Timestamp,
 }
 
 impl SiteWatch {
@@ -64,18 +68,18 @@ impl SiteWatch {
     }
 
     /// Whether it is time for the next count. It is also if the clock was set back.
-    pub(super) fn is_due(&self, now_ms: i64) -> bool {
-        let is_recent = |last: Sample| (0..INTERVAL_MS).contains(&(now_ms - last.at_ms));
+    pub(super) fn is_due(&self, now: Timestamp) -> bool {
+        let is_recent = |last: Sample| last.at.is_within(INTERVAL, now);
         self.answers == Answers::Unknown && !self.last.is_some_and(is_recent)
     }
 
     /// Takes a count from a time at which all tasks work.
-    pub(super) fn observe(&mut self, count: SiteCount, now_ms: i64) {
-        let first_at_ms = self.last.map_or(now_ms, |last| last.first_at_ms);
+    pub(super) fn observe(&mut self, count: SiteCount, now: Timestamp) {
+        let first_at = self.last.map_or(now, |last| last.first_at);
         let sample = Sample {
             ended: count.ended,
-            at_ms: now_ms,
-            first_at_ms,
+            at: now,
+            first_at,
         };
         let Some(last) = self.last.replace(sample) else {
             // A change that replaces no task can be over before the next request comes, so any
@@ -85,12 +89,12 @@ impl SiteWatch {
             }
             return;
         };
-        let watched_ms = now_ms - first_at_ms;
+        let watched_for = now - first_at;
         let recent = count.ended.since(last.ended);
         // A request that is still connecting to its first task is in neither count.
         let has_stalled = recent.total == 0
             && count.ended.since(self.before).total > 0
-            && watched_ms < 2 * INTERVAL_MS;
+            && watched_for < 2 * INTERVAL;
         let is_failing = recent.failed > recent.total / 2;
         if is_failing {
             self.failures += recent.failed;
@@ -98,7 +102,7 @@ impl SiteWatch {
             self.failures = 0;
         }
         let is_doubtful = count.waiting > 0 || has_stalled || is_failing;
-        if self.failures >= MIN_FAILED || (is_doubtful && watched_ms > PATIENCE_MS) {
+        if self.failures >= MIN_FAILED || (is_doubtful && watched_for > PATIENCE) {
             self.answers = Answers::Failing;
         } else if !is_doubtful {
             self.answers = Answers::Fine;
@@ -113,12 +117,12 @@ mod tests {
     /// Returns the answers of a watch that has seen these counts, each `(total, failed, waiting)`.
     fn answers(is_inherited: bool, counts: &[(u64, u64, u64)]) -> Answers {
         let mut watch = SiteWatch::new(SiteCount::default(), is_inherited);
-        let mut now_ms = 0;
+        let mut now = Timestamp::EPOCH;
         for &(total, failed, waiting) in counts {
-            assert!(watch.is_due(now_ms), "it has decided early: {counts:?}");
+            assert!(watch.is_due(now), "it has decided early: {counts:?}");
             let ended = Requests { total, failed };
-            watch.observe(SiteCount { ended, waiting }, now_ms);
-            now_ms += INTERVAL_MS;
+            watch.observe(SiteCount { ended, waiting }, now);
+            now += INTERVAL;
         }
         watch.answers()
     }

@@ -1,9 +1,11 @@
 //! How far a service has come, for people.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use model::ReasonKind::{self, Obstacle};
 use model::{Cause, Health, Reason, Rollout, RolloutState, Service, ServiceMode, Task, TaskState};
+use spec::Timestamp;
 use store::View;
 
 use crate::gate::condition;
@@ -15,8 +17,8 @@ use crate::{data, restart, rollout, stability};
 #[cfg(test)]
 mod tests;
 
-/// A pull that takes longer than this is named, in milliseconds.
-const SLOW_PULL_MS: i64 = 20_000;
+/// A pull that takes longer than this is named.
+const SLOW_PULL: Duration = Duration::from_secs(20);
 
 /// How far a service has come.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,8 +37,8 @@ pub struct ServiceStatus {
     pub images: Vec<String>,
     /// Whether everything is as it is wanted.
     pub converged: bool,
-    /// How long running tasks still have to run before they are proven, in milliseconds.
-    pub unproven_ms: i64,
+    /// How long running tasks still have to run before they are proven.
+    pub unproven: Duration,
     /// Whether it will not come to that by itself.
     pub failed: bool,
     /// Whether its tasks fail repeatedly, or find no node. They are still retried.
@@ -50,7 +52,7 @@ pub struct ServiceStatus {
 }
 
 /// How far a service has come.
-pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
+pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
     let tasks = Slots::of(view, &service.id);
     // Problems of tasks that are being removed don't matter.
     let remaining_slots = match &service.spec.mode {
@@ -70,22 +72,22 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
         done.filter(|task| condition::has_done(view, service, task))
             .count() as u64
     };
-    let monitor_ms = rollout::monitor_ms(&service.spec.update.unwrap_or_default());
+    let monitor = rollout::monitor_period(&service.spec.update.unwrap_or_default());
     let unproven = serving
         .iter()
-        .map(|task| stability::unproven_ms(task, monitor_ms, now_ms));
+        .map(|task| stability::time_until_proven(task, monitor, now));
     let mut status = ServiceStatus {
         running: serving.len() as u64,
         wanted: condition::wanted(view, service, &tasks),
         completed,
         current: serving.iter().filter(is_current).count() as u64,
         images: images(view, &serving),
-        unproven_ms: if is_job {
-            0
+        unproven: if is_job {
+            Duration::ZERO
         } else {
-            unproven.max().unwrap_or(0)
+            unproven.max().unwrap_or(Duration::ZERO)
         },
-        failing: is_failing(view, service, &remaining_slots, monitor_ms, now_ms),
+        failing: is_failing(view, service, &remaining_slots, monitor, now),
         ..ServiceStatus::default()
     };
     let is_left = |task: &&&Task| !moves(service) || task.revision == service.revision;
@@ -130,7 +132,7 @@ pub fn of(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
             }
         };
     status.stopping = stopping(view, service, status.converged);
-    status.reasons = reasons(view, service, &remaining_slots, &status, now_ms);
+    status.reasons = reasons(view, service, &remaining_slots, &status, now);
     let obstacles = |lines: Vec<String>| lines.into_iter().map(|line| Obstacle.with(line));
     status.reasons.splice(0..0, obstacles(data_waits));
     status.reasons.extend(obstacles(unreachable));
@@ -167,7 +169,7 @@ fn stopping(view: &View, service: &Service, is_converged: bool) -> u64 {
         |task: &Task| is_converged && !service.spec.is_job() && task.revision != service.revision;
     view.tasks_of(&service.id)
         .filter(|task| task.is_live() && slots::may_live(view, task))
-        .filter(|task| task.draining_ms.is_some() || !task.is_wanted() || is_outdated(task))
+        .filter(|task| task.draining_since.is_some() || !task.is_wanted() || is_outdated(task))
         .count() as u64
 }
 
@@ -218,28 +220,30 @@ fn data_waits(
 }
 
 /// What a task waits for, if it does.
-pub fn waiting(view: &View, task: &Task, now_ms: i64) -> Option<Reason> {
+pub fn waiting(view: &View, task: &Task, now: Timestamp) -> Option<Reason> {
     let detail = if let Some(wait) = data::wait_of(view, task) {
         wait.reason
     } else if !task.is_wanted() || task.is_live() {
         return None;
-    } else if task.not_before_ms > now_ms {
-        format!("starts in {}", clock(task.not_before_ms - now_ms + 999))
+    } else if let Some(start) = task.delayed_until(now) {
+        // Rounded up, so that it never shows zero.
+        let left = start - now + Duration::from_millis(999);
+        format!("starts in {}", clock(left))
     } else if task.status.state() <= TaskState::Pending && data::is_relocated(view, task) {
         return Some(ReasonKind::Progress.with(&task.status.message));
     } else if task.status.state() <= TaskState::Pending {
         task.status.message.clone()
-    } else if let Some(pull) = slow_pull(view, task, now_ms) {
+    } else if let Some(pull) = slow_pull(view, task, now) {
         pull
     } else {
-        return Some(gate_reason(gate_wait(view, task)?, now_ms));
+        return Some(gate_reason(gate_wait(view, task)?, now));
     };
     (!detail.is_empty()).then(|| Obstacle.with(detail))
 }
 
 /// The explanation for a task that has been preparing for long.
-fn slow_pull(view: &View, task: &Task, now_ms: i64) -> Option<String> {
-    if task.status.state() != TaskState::Preparing || now_ms - task.meta.updated_ms < SLOW_PULL_MS {
+fn slow_pull(view: &View, task: &Task, now: Timestamp) -> Option<String> {
+    if task.status.state() != TaskState::Preparing || now - task.meta.updated_at < SLOW_PULL {
         return None;
     }
     let image = &view
@@ -318,15 +322,15 @@ fn is_failing(
     view: &View,
     service: &Service,
     tasks: &Slots<'_>,
-    monitor_ms: i64,
-    now_ms: i64,
+    monitor: Duration,
+    now: Timestamp,
 ) -> bool {
     let keeps_failing = |slot: &[&Task]| {
         let Some(newest) = SlotTasks::of(slot).newest else {
             return false;
         };
         let is_tried = newest.status.state() > TaskState::Pending;
-        if restart::is_retried(newest, service.retry_version, now_ms)
+        if restart::is_retried(newest, service.retry_version, now)
             || condition::has_done(view, service, newest)
             || (is_tried && moves(service))
         {
@@ -336,19 +340,19 @@ fn is_failing(
             task.revision == service.revision && condition::is_of_run(service, task)
         };
         let current: Vec<&Task> = slot.iter().filter(is_current).copied().collect();
-        let worked_ms = if service.spec.is_job() {
-            i64::MAX
+        let worked_for = if service.spec.is_job() {
+            Duration::MAX
         } else {
-            monitor_ms
+            monitor
         };
-        stability::keeps_failing(&current, worked_ms, monitor_ms, now_ms)
+        stability::keeps_failing(&current, worked_for, monitor, now)
     };
     !is_scheduled(service) && !service.removing && tasks.iter().any(keeps_failing)
 }
 
 fn runs(view: &View, task: &Task) -> bool {
     task.status.state() == TaskState::Running
-        && task.draining_ms.is_none()
+        && task.draining_since.is_none()
         && slots::may_live(view, task)
 }
 
@@ -385,7 +389,7 @@ fn reasons(
     service: &Service,
     tasks: &Slots<'_>,
     status: &ServiceStatus,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Vec<Reason> {
     let mut newest_tasks = newest(view, service, tasks);
     // A successor that can't start matters too, although the task before it still runs.
@@ -424,11 +428,11 @@ fn reasons(
         reasons.push(Obstacle.with(&service.holdup));
     }
     if let Some(wait) = &service.waiting {
-        reasons.push(gate_reason(wait, now_ms));
+        reasons.push(gate_reason(wait, now));
     }
     let mut messages: BTreeMap<String, u64> = BTreeMap::new();
     for task in &newest_tasks {
-        let what = what_is_wrong(task).or_else(|| slow_pull(view, task, now_ms));
+        let what = what_is_wrong(task).or_else(|| slow_pull(view, task, now));
         if let Some(what) = what.filter(|_| data::wait_of(view, task).is_none()) {
             *messages.entry(what).or_default() += 1;
         }
@@ -503,14 +507,14 @@ fn before<'a>(tasks: &Slots<'a>, newest_tasks: &[&Task]) -> Vec<&'a Task> {
     found
 }
 
-fn gate_reason(wait: &model::GateWait, now_ms: i64) -> Reason {
+fn gate_reason(wait: &model::GateWait, now: Timestamp) -> Reason {
     let message = &wait.message;
     if wait.expired {
-        let waited = clock(wait.deadline_ms - wait.since_ms);
+        let waited = clock(wait.deadline - wait.since);
         return Obstacle.with(format!("gave up waiting after {waited}: {message}"));
     }
-    let waited = clock(now_ms - wait.since_ms);
-    let left = clock(wait.deadline_ms - now_ms);
+    let waited = clock(now - wait.since);
+    let left = clock(wait.deadline - now);
     ReasonKind::Gate.with(format!("{message}, {waited}, deadline {left}"))
 }
 
@@ -519,7 +523,7 @@ fn progress(newest_tasks: &[&Task], wanted: u64) -> String {
     let mut states: BTreeMap<TaskState, usize> = BTreeMap::new();
     let mut draining = 0;
     for task in newest_tasks {
-        match task.draining_ms {
+        match task.draining_since {
             None => *states.entry(task.status.state()).or_default() += 1,
             Some(_) => draining += 1,
         }

@@ -1,15 +1,18 @@
+use std::time::Duration;
+
 use model::DependencyCondition::Healthy;
 use model::reason::sentences;
 use model::{
     GateWait, Global, Health, NodeState, RestartCondition, Rollout, RolloutState, Service,
     ServiceMode, Task, TaskState, TaskStatus,
 };
+use spec::Timestamp;
 
 use super::{ServiceStatus, of, waiting};
 use crate::gate::scene::{Scene, job, on, replicas, state};
 
 fn status(scene: &Scene, name: &str) -> ServiceStatus {
-    of(&scene.state, &scene.service_of(name), scene.now_ms)
+    of(&scene.state, &scene.service_of(name), scene.now)
 }
 
 /// `set` makes the service `web` of three replicas and its tasks.
@@ -81,7 +84,9 @@ fn replicas_are_counted() {
     check(
         |scene| {
             run(scene, 1..=3);
-            scene.task("web", 4, |task| task.draining_ms = Some(1));
+            scene.task("web", 4, |task| {
+                task.draining_since = Some(Timestamp::from_millis(1))
+            });
         },
         (3, 3, "under way"),
         &["3 running, 1 draining"],
@@ -89,7 +94,9 @@ fn replicas_are_counted() {
     check(
         |scene| {
             run(scene, 1..=3);
-            scene.task("web", 4, |task| task.draining_ms = Some(1));
+            scene.task("web", 4, |task| {
+                task.draining_since = Some(Timestamp::from_millis(1))
+            });
             scene.edit("web", |web| web.holdup = "node n1 is late".into());
         },
         (3, 3, "under way"),
@@ -112,7 +119,7 @@ fn replicas_are_counted() {
         scene.service("web", |web| web.spec.mode = replicas(wanted));
         run(&mut scene, 1..=1);
         scene.task("web", 2, waits);
-        scene.now_ms += 600_000;
+        scene.now += Duration::from_mins(10);
         let found = status(&scene, "web");
         assert_eq!(
             (found.failing, sentences(&found.reasons)),
@@ -149,7 +156,7 @@ fn replicas_are_counted() {
 fn a_slot_runs_while_one_of_its_tasks_does() {
     let update = |scene: &mut Scene, new: TaskState| {
         run(scene, 1..=3);
-        scene.now_ms += 1;
+        scene.now += Duration::from_millis(1);
         scene.update("web");
         scene.task("web", 1, state(new));
     };
@@ -179,9 +186,12 @@ fn what_only_runs_for_the_moment_is_told() {
     scene.service("web", |_| {});
     scene.task("web", 1, |task| task.status.set_health(Health::Unprobed));
     let found = status(&scene, "web");
-    assert_eq!((found.converged, found.unproven_ms), (true, 5_000));
-    scene.now_ms += 5_000;
-    assert_eq!(status(&scene, "web").unproven_ms, 0);
+    assert_eq!(
+        (found.converged, found.unproven),
+        (true, Duration::from_secs(5))
+    );
+    scene.now += Duration::from_secs(5);
+    assert_eq!(status(&scene, "web").unproven, Duration::ZERO);
 
     scene.forget_tasks("web");
     let ended = |scene: &mut Scene, attempt: u32| {
@@ -193,7 +203,7 @@ fn what_only_runs_for_the_moment_is_told() {
                 task.set_desired_state(TaskState::Shutdown);
             }
         });
-        scene.now_ms += 5_000;
+        scene.now += Duration::from_secs(5);
     };
     ended(&mut scene, 0);
     assert!(!status(&scene, "web").failing);
@@ -262,7 +272,7 @@ fn reasons_are_told_once_with_how_many_they_are() {
                 task.status.exit_code = Some(137);
                 task.set_desired_state(TaskState::Shutdown);
             });
-            scene.now_ms += 1;
+            scene.now += Duration::from_millis(1);
             scene.task("web", 3, |task| {
                 state(TaskState::Ready)(task);
                 task.attempt = 1;
@@ -359,8 +369,8 @@ fn what_a_person_must_look_after_has_failed() {
         |scene| {
             scene.edit("web", |web| {
                 web.waiting = Some(GateWait {
-                    since_ms: scene_start(),
-                    deadline_ms: scene_start() + 300_000,
+                    since: scene_start(),
+                    deadline: scene_start() + Duration::from_mins(5),
                     message: "db service_healthy 1/2".into(),
                     expired: true,
                     ..GateWait::default()
@@ -373,8 +383,8 @@ fn what_a_person_must_look_after_has_failed() {
     );
 }
 
-fn scene_start() -> i64 {
-    crate::gate::scene::START_MS
+fn scene_start() -> Timestamp {
+    crate::gate::scene::START
 }
 
 #[test]
@@ -493,13 +503,13 @@ fn gate_point_12_who_waits_says_for_what_since_when_and_until_when() {
     });
     let told = |scene: &Scene| {
         let task = scene.state.tasks_of("web").next().expect("a task");
-        waiting(&scene.state, task, scene.now_ms)
+        waiting(&scene.state, task, scene.now)
             .unwrap_or_default()
             .to_string()
     };
     scene.update_gate("web");
     for _ in 0..3 {
-        scene.now_ms += 4_000;
+        scene.now += Duration::from_secs(4);
         scene.update_gate("web");
     }
     let expected = "waiting: db service_healthy 1/2, 00:12, deadline 04:48";
@@ -511,11 +521,13 @@ fn gate_point_12_who_waits_says_for_what_since_when_and_until_when() {
     scene.update_gate("web");
     assert_eq!(told(&scene), "");
     // Other things that a task waits for.
-    let now_ms = scene.now_ms;
-    scene.tasks("web", |task| task.not_before_ms = now_ms + 3_100);
+    let now = scene.now;
+    scene.tasks("web", |task| {
+        task.not_before = Some(now + Duration::from_millis(3100))
+    });
     assert_eq!(told(&scene), "starts in 00:04");
     scene.tasks("web", |task| {
-        task.not_before_ms = 0;
+        task.not_before = None;
         task.status.set_state(TaskState::Pending);
         task.status.message = "no suitable node".into();
     });
@@ -540,7 +552,7 @@ fn a_rollout_is_a_problem_only_if_it_is_held_up() {
             }),
             ..Service::default()
         };
-        let reasons = of(&store::View::default(), &service, 0).reasons;
+        let reasons = of(&store::View::default(), &service, Timestamp::EPOCH).reasons;
         assert_eq!(reasons[0].is_problem(), is_problem, "{reasons:?}");
     }
 }

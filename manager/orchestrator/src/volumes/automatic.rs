@@ -1,8 +1,11 @@
 //! What the managers do about volumes without being asked.
 
+use std::time::Duration;
+
 use super::obstacle::Obstacle;
-use model::volume::{BackupHistory, FormerNode, LEASE_MS, ReplicationPolicy};
+use model::volume::{BackupHistory, FormerNode, LEASE, ReplicationPolicy};
 use model::{DataClaim, OperationKind, Volume, VolumeOperation, VolumeRequest};
+use spec::Timestamp;
 use spec::backup::History;
 use spec::duration::rough;
 use store::{Change, View};
@@ -21,30 +24,30 @@ use crate::plan::{Ids, Plan};
 use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
 
 /// How long the result of an operation can be asked for.
-const KEEP_MS: i64 = 10 * 60_000;
+const KEEP_FOR: Duration = Duration::from_mins(10);
 
 /// How often the time limits of operations are checked.
-const TICK_MS: i64 = 1000;
+const TICK: Duration = Duration::from_secs(1);
 
 /// The pause after a failover that has failed.
-const RETRY_MS: i64 = 5000;
+const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// Plans one step, whose changes must be committed in one transaction. Call it again after every
-/// change of the state, and at [`Plan::recheck_ms`].
-pub fn reconcile(view: &View, now_ms: i64, ids: Ids<'_>) -> Plan {
+/// change of the state, and at [`Plan::next_check`].
+pub fn reconcile(view: &View, now: Timestamp, ids: Ids<'_>) -> Plan {
     let mut plan = Plan::default();
     for operation in view.operations().iter() {
-        let age_ms = now_ms - operation.phase_ms;
+        let age = now - operation.phase_since;
         plan.changes = if operation.has_ended() {
-            Vec::from_iter((age_ms >= KEEP_MS).then(|| Change::remove(&**operation)))
+            Vec::from_iter((age >= KEEP_FOR).then(|| Change::remove(&**operation)))
         } else {
-            advance(view, operation, now_ms)
+            advance(view, operation, now)
         };
-        let is_watched = !operation.has_ended() || age_ms < RETRY_MS;
+        let is_watched = !operation.has_ended() || age < RETRY_AFTER;
         plan.recheck_at(if is_watched {
-            now_ms + TICK_MS
+            now + TICK
         } else {
-            operation.phase_ms + KEEP_MS
+            operation.phase_since + KEEP_FOR
         });
         if !plan.is_empty() {
             return plan;
@@ -57,10 +60,10 @@ pub fn reconcile(view: &View, now_ms: i64, ids: Ids<'_>) -> Plan {
     plan.changes = view
         .volumes()
         .iter()
-        .flat_map(|volume| tidy(view, &policies, volume, now_ms))
+        .flat_map(|volume| tidy(view, &policies, volume, now))
         .collect();
     if plan.is_empty()
-        && let Some(operation) = next_operation(view, &policies, now_ms, &mut plan)
+        && let Some(operation) = next_operation(view, &policies, now, &mut plan)
     {
         plan.changes = create(
             view,
@@ -77,21 +80,21 @@ pub fn reconcile(view: &View, now_ms: i64, ids: Ids<'_>) -> Plan {
 fn next_operation(
     view: &View,
     policies: &Policies<'_>,
-    now_ms: i64,
+    now: Timestamp,
     timers: &mut Plan,
 ) -> Option<VolumeOperation> {
     let mut replicated = policies.replicated.iter();
-    let failed_over = replicated
-        .find_map(|(group, policy)| failover(view, policies, group, policy, now_ms)?.ok());
+    let failed_over =
+        replicated.find_map(|(group, policy)| failover(view, policies, group, policy, now)?.ok());
     let drained = || {
         view.volumes()
             .iter()
-            .find_map(|volume| evacuation(view, policies, volume, now_ms)?.ok())
+            .find_map(|volume| evacuation(view, policies, volume, now)?.ok())
     };
     failed_over
         .or_else(drained)
-        .or_else(|| recovery::next(view, policies, now_ms, timers))
-        .or_else(|| duties::next(view, policies, now_ms, timers))
+        .or_else(|| recovery::next(view, policies, now, timers))
+        .or_else(|| duties::next(view, policies, now, timers))
 }
 
 pub(super) fn request(kind: OperationKind, volume: &Volume) -> VolumeRequest {
@@ -108,7 +111,7 @@ pub(super) fn failover<'a>(
     policies: &Policies<'_>,
     group: &Group<'a>,
     policy: &ReplicationPolicy,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Option<Result<VolumeOperation, Obstacle>> {
     let volume = group.volumes[0];
     let is_needed =
@@ -118,8 +121,8 @@ pub(super) fn failover<'a>(
     }
     let mut failovers =
         operations_on(view, volume).filter(|operation| operation.kind() == OperationKind::Failover);
-    if let Some(failed) =
-        failovers.find(|earlier| !earlier.error.is_empty() && now_ms - earlier.phase_ms < RETRY_MS)
+    if let Some(failed) = failovers
+        .find(|earlier| !earlier.error.is_empty() && now - earlier.phase_since < RETRY_AFTER)
     {
         return Some(Err(Obstacle::Earlier(failed.error.clone())));
     } else if volume.left_behind {
@@ -150,18 +153,20 @@ pub(super) fn failover<'a>(
         policies,
         volume,
         &request(OperationKind::Failover, volume),
-        now_ms,
+        now,
     );
     Some(planned.and_then(|operation| {
         // Nothing was written after the leases had expired, so a late failover loses no more.
-        let last_write_ms = volume.lost_ms.map_or(now_ms, |lost_ms| {
-            now_ms.min(lost_ms + LEASE_MS.cast_signed())
-        });
-        let age_ms = last_write_ms - group.copy_ms(view, &operation.to).unwrap_or_default();
-        if age_ms.unsigned_abs() <= policy.failover_age_ms {
+        let last_write = volume
+            .lost_at
+            .map_or(now, |lost_at| now.min(lost_at + LEASE));
+        let copy_time = group.copy_time(view, &operation.to).unwrap_or_default();
+        if last_write.abs_diff(copy_time) <= Duration::from_millis(policy.failover_age_ms) {
             Ok(operation)
         } else {
-            Err(Obstacle::CopyTooOld { age: rough(age_ms) })
+            Err(Obstacle::CopyTooOld {
+                age: rough(last_write - copy_time),
+            })
         }
     }))
 }
@@ -172,7 +177,7 @@ pub(super) fn evacuation(
     view: &View,
     policies: &Policies<'_>,
     volume: &Volume,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Option<Result<VolumeOperation, Obstacle>> {
     let fails_over = || {
         let replication = policies.replication(volume);
@@ -202,7 +207,7 @@ pub(super) fn evacuation(
                 policies,
                 volume,
                 &request(OperationKind::Move, volume),
-                now_ms,
+                now,
             ),
         },
     )
@@ -222,7 +227,7 @@ pub(super) fn has_followers(view: &View, volume: &Volume) -> bool {
 }
 
 /// Brings the record of a volume in line with nodes, claims and policies.
-fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Vec<Change> {
+fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now: Timestamp) -> Vec<Change> {
     if relocation_of(view, known).is_some() {
         return Vec::new();
     }
@@ -245,12 +250,12 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Ve
     }
     let mut changes = Vec::new();
     if let Newest::LiveOn(node_id) = newest(view, known) {
-        changes = adopt(view, &mut volume, node_id, now_ms);
+        changes = adopt(view, &mut volume, node_id, now);
     }
     volume.generation = generation(&volume);
-    volume.lost_ms = is_lost(view, &volume.node_id).then(|| volume.lost_ms.unwrap_or(now_ms));
+    volume.lost_at = is_lost(view, &volume.node_id).then(|| volume.lost_at.unwrap_or(now));
     if let Some(node) = view.nodes().get(&volume.node_id) {
-        volume.left_behind = node.leaving_ms.is_some();
+        volume.left_behind = node.leaving_since.is_some();
     }
     let condition = node_condition(view, &volume.node_id);
     if matches!(condition, NodeCondition::Active | NodeCondition::Paused)
@@ -262,7 +267,7 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Ve
         .backup(known)
         .filter(|backup| backup.to != known.backups.to)
     {
-        volume.backups = BackupHistory::new(policy.to.clone(), History::since(now_ms));
+        volume.backups = BackupHistory::new(policy.to.clone(), History::since(now));
     }
     changes.extend((volume != *known).then(|| Change::update(volume)));
     changes
@@ -270,7 +275,7 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now_ms: i64) -> Ve
 
 /// Gives a volume to the node that has its newest data. Returns the changes that let its slots
 /// follow.
-fn adopt(view: &View, volume: &mut Volume, node_id: &str, now_ms: i64) -> Vec<Change> {
+fn adopt(view: &View, volume: &mut Volume, node_id: &str, now: Timestamp) -> Vec<Change> {
     let name = node_name(view, node_id);
     let was_relocated = volume
         .on(node_id)
@@ -282,9 +287,9 @@ fn adopt(view: &View, volume: &mut Volume, node_id: &str, now_ms: i64) -> Vec<Ch
             .retain(|former| former.name != volume.node_name);
         volume.former_nodes.push(FormerNode {
             name: volume.node_name.clone(),
-            since_ms: now_ms,
+            since: now,
             group: vec![volume.id.clone()],
-            copied_ms: now_ms,
+            copied_at: Some(now),
             never_used: false,
         });
     }

@@ -1,6 +1,8 @@
 //! Refuses policies and leases that could not be kept.
 
-use model::volume::{BackupPolicy, LEASE_MS, ReplicationPolicy};
+use std::time::Duration;
+
+use model::volume::{BackupPolicy, LEASE, ReplicationPolicy};
 use model::{
     ClusterBackups, MountKind, MountSpec, SecretSpec, ServiceMode, ServiceSpec, UpdateOrder,
 };
@@ -12,10 +14,10 @@ use store::View;
 use super::coverage::declared_mounts;
 use crate::data::{self, has_placeholder};
 
-const MIN_INTERVAL_MS: u64 = 1000;
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// About the time from the loss of a node until its volumes can fail over.
-const FAILOVER_MS: u64 = LEASE_MS + 20_000;
+const FAILOVER: Duration = LEASE.saturating_add(Duration::from_secs(20));
 
 /// A mistake in the replication, the backups or the leases of a service.
 #[derive(Debug, thiserror::Error)]
@@ -77,7 +79,7 @@ pub(crate) fn check(
     {
         warnings.push(format!(
             "its tasks are killed if the cluster has no leader for {}s; use three managers",
-            LEASE_MS / 1000
+            LEASE.as_secs()
         ));
     }
     for policy in &spec.volumes {
@@ -166,12 +168,14 @@ fn directory(view: &View, mount: &MountSpec) -> Result<(), PolicyError> {
 }
 
 fn replication(policy: &ReplicationPolicy) -> Result<(), PolicyError> {
-    let least_ms = policy.every_ms.saturating_add(FAILOVER_MS);
-    if policy.copies == 0 || policy.every_ms < MIN_INTERVAL_MS || policy.bandwidth == 0 {
+    let every = Duration::from_millis(policy.every_ms);
+    let max_age = Duration::from_millis(policy.failover_age_ms);
+    let least = every + FAILOVER;
+    if policy.copies == 0 || every < MIN_INTERVAL || policy.bandwidth == 0 {
         Err(PolicyError::EmptyReplication)
-    } else if (1..least_ms).contains(&policy.failover_age_ms) {
+    } else if !max_age.is_zero() && max_age < least {
         Err(PolicyError::MaxAgeTooLow {
-            least: rough(least_ms.cast_signed()),
+            least: rough(least),
         })
     } else {
         Ok(())

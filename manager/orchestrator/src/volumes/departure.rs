@@ -1,6 +1,7 @@
 //! Takes the volumes of a node elsewhere before it leaves the cluster or is removed.
 
 use model::{Availability, Node, OperationKind, Volume};
+use spec::Timestamp;
 use store::{Change, View};
 
 use super::automatic::{has_followers, request};
@@ -36,7 +37,7 @@ impl Departure {
 
 /// Plans the next step of handing over a node's volumes. Call it again until nothing is moving. A
 /// node that is lost has nothing to hand over.
-pub fn departure(view: &View, node: &Node, now_ms: i64) -> Departure {
+pub fn departure(view: &View, node: &Node, now: Timestamp) -> Departure {
     let mut departure = Departure::default();
     if is_lost(view, &node.id) || condition_of(node) == NodeCondition::Leaving {
         return departure;
@@ -63,7 +64,7 @@ pub fn departure(view: &View, node: &Node, now_ms: i64) -> Departure {
             &policies,
             volume,
             &request(OperationKind::Move, volume),
-            now_ms,
+            now,
         ) {
             why.to_string()
         } else {
@@ -85,7 +86,7 @@ pub fn departure(view: &View, node: &Node, now_ms: i64) -> Departure {
 /// Marks the volumes of a working node that is being removed. It takes their newest data along, so
 /// the managers must not fail over to an older copy by themselves.
 pub fn leave_behind(view: &View, node: &Node) -> Vec<Change> {
-    if node.leaving_ms.is_none() && is_lost(view, &node.id) {
+    if node.leaving_since.is_none() && is_lost(view, &node.id) {
         return Vec::new();
     }
     let own = view

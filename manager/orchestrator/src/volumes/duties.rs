@@ -1,6 +1,7 @@
 //! Begins the backups, checks and drills that are due.
 
 use model::{OperationKind, Volume, VolumeOperation, VolumeRequest};
+use spec::Timestamp;
 use spec::backup::{Duty, History};
 use store::View;
 
@@ -14,31 +15,31 @@ use crate::plan::Plan;
 pub(super) fn next(
     view: &View,
     policies: &Policies<'_>,
-    now_ms: i64,
+    now: Timestamp,
     timers: &mut Plan,
 ) -> Option<VolumeOperation> {
-    let due_ms = |volume: &Volume, duty| {
+    let due_at = |volume: &Volume, duty| {
         let policy = policies.backup(volume)?;
-        History::from(&volume.backups).due_ms(duty, &policy.plan(), now_ms)
+        History::from(&volume.backups).due_at(duty, &policy.plan(), now)
     };
     for (volume, _) in policies.backups.values() {
         for duty in Duty::ALL {
-            match due_ms(volume, duty) {
-                Some(due_ms) if due_ms > now_ms => timers.recheck_at(due_ms),
+            match due_at(volume, duty) {
+                Some(due_at) if due_at > now => timers.recheck_at(due_at),
                 Some(_) if may_begin(view, volume, duty) => {
                     let request = VolumeRequest {
                         kind: kind_of(duty).into(),
                         volume: volume.name.clone(),
                         ..VolumeRequest::default()
                     };
-                    let Ok(mut operation) = plan(view, policies, volume, &request, now_ms) else {
+                    let Ok(mut operation) = plan(view, policies, volume, &request, now) else {
                         continue;
                     };
                     // Volumes that are due together show one instant. The others have their own
                     // time.
                     let is_due = |id: &String| {
                         view.volumes().get(id).is_some_and(|other| {
-                            due_ms(other, duty).is_some_and(|due_ms| due_ms <= now_ms)
+                            due_at(other, duty).is_some_and(|due_at| due_at <= now)
                                 && may_begin(view, other, duty)
                         })
                     };

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use super::obstacle::Obstacle;
 use model::volume::Inheritance;
 use model::{Task, TaskState, Volume, VolumeOperation};
+use spec::Timestamp;
 use store::View;
 
 use super::newest::{
-    Freshness, Newest, copy_ms, earlier_volume, freshness, newest, offers_replica,
+    Freshness, Newest, copy_time, earlier_volume, freshness, newest, offers_replica,
 };
 use crate::data::{self, User};
 use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
@@ -119,7 +120,7 @@ impl<'a> Group<'a> {
 
     /// Says how new the copies of a node are, if it has all and they agree.
     pub(super) fn freshness(&self, view: &View, node_id: &str) -> Option<Freshness> {
-        self.copy_ms(view, node_id)?;
+        self.copy_time(view, node_id)?;
         let volumes = self.volumes.iter();
         volumes
             .filter_map(|volume| freshness(view, volume, node_id))
@@ -178,16 +179,19 @@ impl<'a> Group<'a> {
     }
 
     /// The instant that a node's replicas show, if it has all and they agree.
-    pub(super) fn replica_ms(&self, node_id: &str) -> Option<i64> {
-        self.common_instant(|volume| volume.replica_ms(node_id))
+    pub(super) fn replica_time(&self, node_id: &str) -> Option<Timestamp> {
+        self.common_instant(|volume| volume.replica_time(node_id))
     }
 
     /// The instant that a node's copies show, if it has all and they agree.
-    pub(super) fn copy_ms(&self, view: &View, node_id: &str) -> Option<i64> {
-        self.common_instant(|volume| copy_ms(view, volume, node_id))
+    pub(super) fn copy_time(&self, view: &View, node_id: &str) -> Option<Timestamp> {
+        self.common_instant(|volume| copy_time(view, volume, node_id))
     }
 
-    fn common_instant(&self, instant_of: impl Fn(&Volume) -> Option<i64>) -> Option<i64> {
+    fn common_instant(
+        &self,
+        instant_of: impl Fn(&Volume) -> Option<Timestamp>,
+    ) -> Option<Timestamp> {
         let mut instants = self.volumes.iter().map(|volume| instant_of(volume));
         let first = instants.next()??;
         instants.all(|other| other == Some(first)).then_some(first)

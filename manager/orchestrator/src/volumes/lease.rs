@@ -6,8 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use model::volume::LEASE_MS;
+use model::volume::LEASE;
 use model::{Node, NodeState, OperationKind, Service, Task, TaskState, VolumePolicy};
 use store::{Change, View};
 
@@ -16,7 +17,7 @@ use crate::data;
 use crate::service::slots::{has_lease, may_live};
 
 /// Covers the time that it takes to kill a container, and clocks that run at different speeds.
-const MARGIN_MS: u64 = 3000;
+const MARGIN: Duration = Duration::from_secs(3);
 
 /// Whether a task gets a lease. One that was told to stop keeps it, so that it can end in order.
 pub fn may_lease(view: &View, node_id: &str, task_id: &str, is_starting: bool) -> bool {
@@ -72,14 +73,14 @@ pub(super) fn is_awaited(node: &Node) -> bool {
 pub struct Fences {
     /// The time since which each node is down, by the ID and the version of the node, so that it
     /// can't have been up in between.
-    down_since_ms: BTreeMap<(String, u64), u64>,
+    down_since: BTreeMap<(String, u64), Duration>,
 }
 
 impl Fences {
-    /// Marks the nodes whose leases have expired. `clock_ms` is a monotonic clock, which must be
+    /// Marks the nodes whose leases have expired. `clock` is a monotonic clock, which must be
     /// read after the view was taken.
-    pub fn check(&mut self, view: &View, clock_ms: u64) -> Vec<Change> {
-        let before = std::mem::take(&mut self.down_since_ms);
+    pub fn check(&mut self, view: &View, clock: Duration) -> Vec<Change> {
+        let before = std::mem::take(&mut self.down_since);
         let down = view.nodes().iter().filter(|node| is_awaited(node));
         let matters = |node: &&Arc<Node>| {
             holds_leases(view, &node.id)
@@ -91,9 +92,9 @@ impl Fences {
         let mut changes = Vec::new();
         for known in down.filter(matters) {
             let key = (known.id.clone(), known.meta.version);
-            let since_ms = before.get(&key).copied().unwrap_or(clock_ms);
-            self.down_since_ms.insert(key, since_ms);
-            if clock_ms - since_ms >= LEASE_MS + MARGIN_MS {
+            let since = before.get(&key).copied().unwrap_or(clock);
+            self.down_since.insert(key, since);
+            if clock.saturating_sub(since) >= LEASE + MARGIN {
                 let mut node = Node::clone(known);
                 node.status.fenced = true;
                 changes.push(Change::update(node));

@@ -6,6 +6,7 @@
 
 use model::volume::{FormerNode, Holding};
 use model::{Node, Volume};
+use spec::Timestamp;
 use store::View;
 
 use super::group::{is_claimed, is_up};
@@ -58,7 +59,7 @@ pub(super) fn newest<'a>(view: &View, volume: &'a Volume) -> Newest<'a> {
 pub(super) struct Freshness {
     /// Instants can only be compared within a generation, because that has one clock.
     generation: u64,
-    taken_ms: i64,
+    taken_at: Timestamp,
 }
 
 /// Says how new the copy of a node is; `None` if it has no complete one.
@@ -70,16 +71,16 @@ pub(super) fn freshness(view: &View, volume: &Volume, node_id: &str) -> Option<F
     };
     Some(Freshness {
         generation,
-        taken_ms: copy_ms(view, volume, node_id)?,
+        taken_at: copy_time(view, volume, node_id)?,
     })
 }
 
 /// Returns the instant that the copy of a node shows; `None` if it has no complete one.
-pub(super) fn copy_ms(view: &View, volume: &Volume, node_id: &str) -> Option<i64> {
+pub(super) fn copy_time(view: &View, volume: &Volume, node_id: &str) -> Option<Timestamp> {
     match earlier_volume(view, volume, node_id) {
         // The two times are by different clocks, and no replica of these files is later than both.
-        Some(former) => Some(former.since_ms.max(former.copied_ms)),
-        None => volume.replica_ms(node_id),
+        Some(former) => Some(former.since).max(former.copied_at),
+        None => volume.replica_time(node_id),
     }
 }
 

@@ -193,7 +193,7 @@ impl Orders<'_> {
                 .max()
                 .unwrap_or(0),
             volumes,
-            taken_ms: operation.taken_ms,
+            taken_at: operation.taken_at,
             reuses_volumes: operation.reuses_volumes,
             target: self.peer(to),
             containers: containers.collect(),
@@ -332,7 +332,7 @@ fn is_surplus(view: &View, policies: &Policies<'_>, volume: &Volume, holding: &H
             let mut others = holders(view, group, policy.copies);
             others.retain(|other| {
                 other.id != holding.node_id
-                    && group.replica_ms(&other.id).is_some()
+                    && group.replica_time(&other.id).is_some()
                     && group.freshness(view, &other.id) >= freshness(view, volume, &holding.node_id)
             });
             others.len() >= policy.copies as usize

@@ -1,10 +1,13 @@
 //! Takes an operation from one phase to the next.
 
+use std::time::Duration;
+
 use super::obstacle::StepError;
 use model::OperationKind::{Backup, Failover, Move, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
 use model::volume::{BackupHistory, Direction, FormerNode, Inheritance, SlotRef};
 use model::{DataClaim, Service, StepReport, Task, TaskState, Volume, VolumeOperation};
+use spec::Timestamp;
 use spec::backup::{Cause, Failure, History, Report};
 use store::{Change, View};
 
@@ -19,17 +22,17 @@ use crate::service::slots::{
 use crate::{data, rollout, stability};
 
 /// How long tasks may take to stop, and to become healthy.
-const TASK_TIMEOUT_MS: i64 = 15 * 60_000;
+const TASK_TIMEOUT: Duration = Duration::from_mins(15);
 
 /// How long a slot may be without a task on the target.
-const PLACEMENT_TIMEOUT_MS: i64 = 60_000;
+const PLACEMENT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A slot that has failed this often on the target does not work there.
 const MAX_ATTEMPTS: usize = 3;
 
 /// The next step of an operation that has not ended; none if it has to wait.
-pub(super) fn advance(view: &View, operation: &VolumeOperation, now_ms: i64) -> Vec<Change> {
-    let mut step = Step::new(view, operation, now_ms);
+pub(super) fn advance(view: &View, operation: &VolumeOperation, now: Timestamp) -> Vec<Change> {
+    let mut step = Step::new(view, operation, now);
     if let Err(why) = step.advance() {
         step.fail(&why);
     }
@@ -40,7 +43,7 @@ pub(super) fn advance(view: &View, operation: &VolumeOperation, now_ms: i64) -> 
 pub fn cancel(
     view: &View,
     operation: &VolumeOperation,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Result<Vec<Change>, Refused> {
     if operation.phase() >= Activate {
         let why = if operation.kind().relocates() {
@@ -50,7 +53,7 @@ pub fn cancel(
         };
         return Err(Refused::Because(operation.request.volume.clone(), why));
     }
-    let mut step = Step::new(view, operation, now_ms);
+    let mut step = Step::new(view, operation, now);
     step.cause = Cause::Cancelled;
     step.fail(&StepError::Cancelled);
     Ok(step.changes())
@@ -63,7 +66,7 @@ fn must_leave(view: &View, node_id: &str) -> bool {
 
 struct Step<'a> {
     view: &'a View,
-    now_ms: i64,
+    now: Timestamp,
     known: &'a VolumeOperation,
     /// The volumes with their users on the source.
     group: Group<'a>,
@@ -76,12 +79,12 @@ struct Step<'a> {
 }
 
 impl<'a> Step<'a> {
-    fn new(view: &'a View, known: &'a VolumeOperation, now_ms: i64) -> Self {
+    fn new(view: &'a View, known: &'a VolumeOperation, now: Timestamp) -> Self {
         let group = Group::of(view, known, &known.from);
         let volumes = group.volumes.iter().copied().cloned().collect();
         Step {
             view,
-            now_ms,
+            now,
             known,
             group,
             operation: known.clone(),
@@ -105,13 +108,13 @@ impl<'a> Step<'a> {
                     node: node_name(view, actor),
                     error: known.report.error.clone(),
                 });
-            } else if known.report.taken_ms != 0 {
-                self.operation.taken_ms = known.report.taken_ms;
+            } else if known.report.taken_at.is_some() {
+                self.operation.taken_at = known.report.taken_at;
             }
             for result in known.report.results.iter().filter(|_| kind == Restore) {
-                let instant = result.backup.as_ref().map(|backup| backup.taken_ms);
-                let entry = instant.map(|taken_ms| (result.volume_id.clone(), taken_ms));
-                self.operation.restored_ms.extend(entry);
+                let instant = result.backup.as_ref().map(|backup| backup.taken_at);
+                let entry = instant.map(|taken_at| (result.volume_id.clone(), taken_at));
+                self.operation.restored_to.extend(entry);
             }
         }
         match phase {
@@ -126,7 +129,7 @@ impl<'a> Step<'a> {
             Stop => match self.running() {
                 None if kind == Move || self.leaves_working_node() => self.enter(Finish),
                 None => self.activate(),
-                Some(slot) if self.waited_ms() > TASK_TIMEOUT_MS => {
+                Some(slot) if self.waited() > TASK_TIMEOUT => {
                     return Err(StepError::SlotDoesNotStop { slot });
                 }
                 Some(_) => {}
@@ -195,13 +198,13 @@ impl<'a> Step<'a> {
             && !has_broken_disk(self.view, &known.from)
     }
 
-    fn waited_ms(&self) -> i64 {
-        self.now_ms - self.known.phase_ms
+    fn waited(&self) -> Duration {
+        self.now - self.known.phase_since
     }
 
     fn enter(&mut self, phase: OperationPhase) {
         self.operation.set_phase(phase);
-        self.operation.phase_ms = self.now_ms;
+        self.operation.phase_since = self.now;
         if phase != Ended {
             self.operation.report = StepReport::default();
         }
@@ -257,11 +260,13 @@ impl<'a> Step<'a> {
         }
         // With the time in it, the number also exceeds those that restored managers have forgotten.
         let highest = self.volumes.iter().map(generation).max().unwrap_or(0);
-        let next = highest.saturating_add(1).max(self.now_ms.unsigned_abs());
+        let next = highest
+            .saturating_add(1)
+            .max(self.now.as_millis().unsigned_abs());
         for volume in &mut self.volumes {
             volume.generation = next;
             if self.known.kind() == Restore && volume.inheritance() != Inheritance::None {
-                recovery::become_other_writer(volume, &self.known.id, self.now_ms);
+                recovery::become_other_writer(volume, &self.known.id, self.now);
             }
         }
         self.enter(Activate);
@@ -271,11 +276,11 @@ impl<'a> Step<'a> {
     fn former_node(&self, name: String) -> FormerNode {
         FormerNode {
             name,
-            since_ms: self.now_ms,
+            since: self.now,
             group: self.known.volume_ids.clone(),
-            copied_ms: match self.known.kind() {
-                Restore => 0,
-                _ => self.operation.taken_ms,
+            copied_at: match self.known.kind() {
+                Restore => None,
+                _ => self.operation.taken_at,
             },
             never_used: false,
         }
@@ -302,11 +307,15 @@ impl<'a> Step<'a> {
         for volume in &mut self.volumes {
             volume.former_nodes.retain(|node| node.name != node_name);
             (volume.node_id, volume.node_name) = (known.to.clone(), node_name.clone());
-            volume.moved_ms = Some(self.now_ms);
-            volume.rewound_to_ms = (known.kind() != Move)
-                .then(|| *known.restored_ms.get(&volume.id).unwrap_or(&known.taken_ms));
+            volume.moved_at = Some(self.now);
+            let instant = known
+                .restored_to
+                .get(&volume.id)
+                .copied()
+                .or(known.taken_at);
+            volume.rewound_to = instant.filter(|_| known.kind() != Move);
             volume.stay_reason.clear();
-            volume.lost_ms = None;
+            volume.lost_at = None;
             volume.left_behind = false;
             volume.set_inheritance(Inheritance::None);
             for former in volume
@@ -314,7 +323,7 @@ impl<'a> Step<'a> {
                 .iter_mut()
                 .filter(|_| known.kind() != Move)
             {
-                former.copied_ms = former.copied_ms.min(known.taken_ms);
+                former.copied_at = former.copied_at.min(known.taken_at);
             }
             let claims = volume
                 .sources()
@@ -343,7 +352,7 @@ impl<'a> Step<'a> {
         services.dedup_by_key(|service| service.id.clone());
         for service in services {
             let mut tasks = view.tasks_of(&service.id);
-            if tasks.any(|task| task.not_before_ms > self.now_ms) {
+            if tasks.any(|task| task.is_delayed(self.now)) {
                 self.others.push(Change::update(Service {
                     retry_version: view.version(),
                     ..service.clone()
@@ -396,10 +405,10 @@ impl<'a> Step<'a> {
         };
         let mut tasks: Vec<&Task> = self.view.tasks_of(&service.id).map(AsRef::as_ref).collect();
         tasks.retain(|task| task.slot == number);
-        tasks.sort_by_key(|task| task.meta.created_ms);
+        tasks.sort_by_key(|task| task.meta.created_at);
         let newest = tasks.iter().rfind(|task| is_runnable(task));
         let is_new = |task: &&&Task| {
-            task.node_id == self.known.to && task.meta.updated_ms >= self.known.phase_ms
+            task.node_id == self.known.to && task.meta.updated_at >= self.known.phase_since
         };
         let failures: Vec<String> = tasks
             .iter()
@@ -407,22 +416,22 @@ impl<'a> Step<'a> {
             .filter_map(|task| failure(task))
             .collect();
         let has_task = newest.is_some_and(|task| task.is_wanted() && !task.node_id.is_empty());
-        let timeout_ms = if has_task {
-            TASK_TIMEOUT_MS
+        let timeout = if has_task {
+            TASK_TIMEOUT
         } else {
-            PLACEMENT_TIMEOUT_MS
+            PLACEMENT_TIMEOUT
         };
-        let monitor_ms = rollout::monitor_ms(&service.spec.update_config());
+        let monitor = rollout::monitor_period(&service.spec.update_config());
         if tasks.iter().any(|task| {
             is_runnable(task)
-                && stability::unproven_ms(task, monitor_ms, self.now_ms) == 0
+                && stability::time_until_proven(task, monitor, self.now).is_zero()
                 && matches!(
                     task.status.state(),
                     TaskState::Running | TaskState::Complete
                 )
         }) {
             Ok(true)
-        } else if failures.len() >= MAX_ATTEMPTS || self.waited_ms() > timeout_ms {
+        } else if failures.len() >= MAX_ATTEMPTS || self.waited() > timeout {
             let why = failures.last().or(newest.map(|task| &task.status.message));
             Err(StepError::SlotDoesNotStart {
                 slot: slot.to_string(),
@@ -477,13 +486,13 @@ impl<'a> Step<'a> {
             None => Ok(Report::default()),
         };
         match (self.known.duty(), &outcome) {
-            (Some(duty), _) => history.record(duty, &outcome, self.now_ms),
-            (None, Err(failure)) => history.note_damage(failure, self.now_ms),
+            (Some(duty), _) => history.record(duty, &outcome, self.now),
+            (None, Err(failure)) => history.note_damage(failure, self.now),
             (None, Ok(_)) => {}
         }
         // An older version has made a backup, and has not read it back.
         if self.known.kind() == Backup && result.is_none() && outcome.is_ok() {
-            history.good_ms = Some(self.operation.taken_ms).filter(|at_ms| *at_ms != 0);
+            history.last_good = self.operation.taken_at;
         }
         history
     }

@@ -9,6 +9,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 use super::obstacle::Obstacle;
 use model::volume::{BackupHistory, Inheritance};
@@ -16,6 +17,7 @@ use model::{
     ClaimState, DataClaim, MountSpec, OperationKind, Service, Volume, VolumeOperation,
     VolumeRequest, anonymous_volume,
 };
+use spec::Timestamp;
 use spec::backup::{History, LATEST};
 use spec::mount::normal;
 use store::{Change, View};
@@ -30,7 +32,7 @@ use crate::plan::{Plan, after};
 use crate::service::slots::{NodeCondition, condition_of, node_name};
 
 /// The pause after a restore that has failed.
-const RETRY_MS: i64 = 60_000;
+const RETRY_AFTER: Duration = Duration::from_mins(1);
 
 /// The text in place of a node's ID if it is not known which node has had a volume.
 const UNKNOWN_NODE: &str = "an earlier node";
@@ -130,7 +132,7 @@ fn restored_volumes(view: &View) -> (Vec<&Volume>, Vec<String>) {
                 "volume {name} is not restored, because no service keeps its data in it; `minictl volume extract` gets its files"
             )),
             // Its stack was removed, or its slot was scaled away.
-            None if is_wanted && volume.backups.good_ms.is_some() && !is_in_use(view, volume) => {
+            None if is_wanted && volume.backups.last_good.is_some() && !is_in_use(view, volume) => {
                 restored.push(volume);
                 restored.extend(anonymous_beside(view, volume));
                 warnings.push(format!(
@@ -166,7 +168,7 @@ fn anonymous_beside<'a>(view: &'a View, volume: &'a Volume) -> impl Iterator<Ite
 
 /// Creates the volumes with `x-backup` that no node had reported when the cluster was backed up,
 /// with their claims. They may have got data and backups afterwards.
-pub fn unreported(view: &View, now_ms: i64) -> Vec<Change> {
+pub fn unreported(view: &View, now: Timestamp) -> Vec<Change> {
     let mut changes = Vec::new();
     let mut view = view.clone();
     for service in view.services().iter().cloned().collect::<Vec<_>>() {
@@ -181,7 +183,7 @@ pub fn unreported(view: &View, now_ms: i64) -> Vec<Change> {
                     && !data::has_placeholder(&name)
                     && named(&view, &name).is_empty()
                 {
-                    let created = create_lost(&view, &service, slot, mount, name, now_ms);
+                    let created = create_lost(&view, &service, slot, mount, name, now);
                     view = after(&view, &created);
                     changes.extend(created);
                 }
@@ -198,7 +200,7 @@ fn create_lost(
     slot: u64,
     mount: &MountSpec,
     name: String,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Vec<Change> {
     let own = view.claims_of(&service.spec.name);
     let mut claims = view
@@ -206,7 +208,7 @@ fn create_lost(
         .chain(own.filter(|claim| claim.slot == slot));
     let node_id = claims.next().map_or(UNKNOWN_NODE, |claim| &claim.node_id);
     let directory = mount.volume_for_directory();
-    let created_ns = now_ms * 1_000_000;
+    let created_ns = now.as_millis() * 1_000_000;
     let volume = Volume {
         id: spec::volume::id(&name, created_ns.into()),
         created_ns,
@@ -245,7 +247,7 @@ fn needs_no_backup(service: &Service, claim: &DataClaim) -> bool {
 pub(super) fn next(
     view: &View,
     policies: &Policies<'_>,
-    now_ms: i64,
+    now: Timestamp,
     timers: &mut Plan,
 ) -> Option<VolumeOperation> {
     for (volume, _) in policies.backups.values() {
@@ -254,10 +256,10 @@ pub(super) fn next(
         }
         // The pause also ends if the clock has gone back.
         match last_failure(view, volume) {
-            Some(failed) if (0..RETRY_MS).contains(&(now_ms - failed.phase_ms)) => {
-                timers.recheck_at(failed.phase_ms + RETRY_MS);
+            Some(failed) if failed.phase_since.is_within(RETRY_AFTER, now) => {
+                timers.recheck_at(failed.phase_since + RETRY_AFTER);
             }
-            _ if let Ok(operation) = restore(view, policies, volume, now_ms) => {
+            _ if let Ok(operation) = restore(view, policies, volume, now) => {
                 return Some(operation);
             }
             _ => {}
@@ -271,7 +273,7 @@ pub(super) fn obstacle(
     view: &View,
     policies: &Policies<'_>,
     volume: &Volume,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Option<String> {
     // A nested volume comes with the one that it is mounted in.
     policies.backup(volume)?;
@@ -281,7 +283,7 @@ pub(super) fn obstacle(
             failed.error
         )),
         None if relocation_of(view, volume).is_some() => None,
-        None => restore(view, policies, volume, now_ms)
+        None => restore(view, policies, volume, now)
             .err()
             .map(|why| why.to_string()),
     }
@@ -303,9 +305,9 @@ fn global_user<'a>(view: &'a View, volume: &Volume) -> Option<&'a Service> {
 }
 
 /// Lets a volume write its backups under a new ID, which the restore with `operation_id` gives it.
-pub(super) fn become_other_writer(volume: &mut Volume, operation_id: &str, now_ms: i64) {
+pub(super) fn become_other_writer(volume: &mut Volume, operation_id: &str, now: Timestamp) {
     volume.new_backup_owner = Some(spec::backup::owner_id(&[operation_id]));
-    volume.backups = BackupHistory::new(volume.backups.to.clone(), History::since(now_ms));
+    volume.backups = BackupHistory::new(volume.backups.to.clone(), History::since(now));
 }
 
 fn last_failure<'a>(view: &'a View, volume: &Volume) -> Option<&'a VolumeOperation> {
@@ -319,7 +321,7 @@ fn restore(
     view: &View,
     policies: &Policies<'_>,
     volume: &Volume,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Result<VolumeOperation, Obstacle> {
     let mut to = String::new();
     if let Some(service) = global_user(view, volume) {
@@ -335,9 +337,9 @@ fn restore(
     }
     let request = VolumeRequest {
         to,
-        at_ms: LATEST,
+        at: Some(LATEST),
         all: true,
         ..request(OperationKind::Restore, volume)
     };
-    plan(view, policies, volume, &request, now_ms)
+    plan(view, policies, volume, &request, now)
 }

@@ -8,6 +8,7 @@ use model::OperationKind::{
 };
 use model::volume::BackupAccess;
 use model::{Node, Volume, VolumeOperation, VolumeRequest};
+use spec::Timestamp;
 use store::{Change, View};
 
 use super::group::{Group, is_up, named, on_node, operations_on};
@@ -32,10 +33,10 @@ pub enum Refused {
 pub fn begin(
     view: &View,
     request: &VolumeRequest,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Result<VolumeOperation, Refused> {
     let volume = find(view, request)?;
-    plan(view, &Policies::of(view), volume, request, now_ms)
+    plan(view, &Policies::of(view), volume, request, now)
         .map_err(|why| Refused::Because(volume.name.clone(), why.to_string()))
 }
 
@@ -117,7 +118,7 @@ pub(super) fn plan<'a>(
     policies: &Policies<'_>,
     volume: &'a Volume,
     request: &VolumeRequest,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Result<VolumeOperation, Obstacle> {
     let kind = request.kind();
     let mut group = Group::around(view, volume);
@@ -199,10 +200,7 @@ pub(super) fn plan<'a>(
         reuses_volumes,
         source_ids: sources.iter().map(|source| source.id.clone()).collect(),
         // Of any other copy, its node says which instant it shows.
-        taken_ms: group
-            .copy_ms(view, to)
-            .filter(|_| reuses_volumes)
-            .unwrap_or_default(),
+        taken_at: group.copy_time(view, to).filter(|_| reuses_volumes),
         request: request.clone(),
         volume_ids: group
             .volumes
@@ -211,7 +209,7 @@ pub(super) fn plan<'a>(
             .collect(),
         from: group.node_id.to_owned(),
         to: to.to_owned(),
-        phase_ms: now_ms,
+        phase_since: now,
         warnings,
         ..VolumeOperation::default()
     })
@@ -317,11 +315,11 @@ pub(super) fn was_lost_without_leases(view: &View, group: &Group<'_>) -> bool {
     let users = group.users.iter();
     let revisions = users.flat_map(|user| view.revisions_of(&user.service.id));
     let leased = revisions.filter(|revision| revision.task.placement.at_most_one);
-    let first_ms = leased.map(|revision| revision.meta.created_ms).min();
-    let lost_ms = group.volumes[0].lost_ms;
-    first_ms
-        .zip(lost_ms)
-        .is_some_and(|(first_ms, lost_ms)| first_ms > lost_ms)
+    let first_at = leased.map(|revision| revision.meta.created_at).min();
+    let lost_at = group.volumes[0].lost_at;
+    first_at
+        .zip(lost_at)
+        .is_some_and(|(first_at, lost_at)| first_at > lost_at)
 }
 
 /// The name of a slot that needs a volume.
@@ -339,7 +337,7 @@ fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str
     let has_other_replica = volume.holdings.iter().any(|other| {
         other.node_id != node_id
             && offers_replica(view, &other.node_id)
-            && volume.replica_ms(&other.node_id).is_some()
+            && volume.replica_time(&other.node_id).is_some()
     });
     let is_spare = has_other_replica
         && match newest(view, volume) {
@@ -354,7 +352,7 @@ fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str
 
 fn failover_target<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str, Obstacle> {
     let has_copy =
-        |node: &Node| (to.is_empty() || node.id == to) && group.copy_ms(view, &node.id).is_some();
+        |node: &Node| (to.is_empty() || node.id == to) && group.copy_time(view, &node.id).is_some();
     if group.can_move(view) {
         Err(Obstacle::NeedsNoFailover {
             node: node_name(view, group.node_id),

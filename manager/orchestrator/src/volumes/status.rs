@@ -1,8 +1,11 @@
 //! What people are told about volumes.
 
+use std::time::Duration;
+
 use model::periodic::PeriodicJob;
 use model::volume::{BackupPolicy, Direction, Inheritance, ReplicationPolicy};
 use model::{Node, STACK_LABEL, Service, Volume};
+use spec::Timestamp;
 use spec::backup::{BackupOf, History};
 use spec::duration::rough;
 use store::View;
@@ -20,7 +23,7 @@ use crate::data;
 use crate::service::slots::{has_lease, node_name};
 
 /// How long a round of replication, and a new volume's first report, may take without an alert.
-const PATIENCE_MS: i64 = 120_000;
+const PATIENCE: Duration = Duration::from_mins(2);
 
 /// The state of a volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,18 +43,23 @@ pub struct VolumeStatus {
 }
 
 /// The state of a volume.
-pub fn status(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64) -> VolumeStatus {
+pub fn status(
+    view: &View,
+    policies: &Policies<'_>,
+    volume: &Volume,
+    now: Timestamp,
+) -> VolumeStatus {
     let is_current =
         on_node(view, &volume.name, &volume.node_id).is_some_and(|current| current.id == volume.id);
     let mut users = data::users_on(view, &volume.node_id);
     users.retain(|user| is_current && user.sources.iter().any(|(name, _)| *name == volume.name));
     users.retain(|user| !user.has_ended(view));
-    let mut problems = of_policies(view, policies, volume, now_ms);
+    let mut problems = of_policies(view, policies, volume, now);
     problems.extend(
         volume
             .holdings
             .iter()
-            .flat_map(|holding| of_holding(view, policies, volume, &holding.node_id, now_ms)),
+            .flat_map(|holding| of_holding(view, policies, volume, &holding.node_id, now)),
     );
     let busy = operations_on(view, volume)
         .filter(|operation| !operation.has_ended())
@@ -65,7 +73,7 @@ pub fn status(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64
             Direction::Forward => &operation.from,
             Direction::Back { .. } => &operation.to,
         }),
-        None => evacuation(view, policies, volume, now_ms).map(|_| &volume.node_id),
+        None => evacuation(view, policies, volume, now).map(|_| &volume.node_id),
     };
     VolumeStatus {
         leaves: leaves.cloned().unwrap_or_default(),
@@ -111,10 +119,10 @@ fn project_of(volume: &Volume) -> Option<&String> {
 }
 
 /// Lists the jobs that make and prove the backups of volumes.
-pub fn periodic_jobs(view: &View, now_ms: i64) -> Vec<PeriodicJob> {
+pub fn periodic_jobs(view: &View, now: Timestamp) -> Vec<PeriodicJob> {
     let jobs_of = |(volume, policy): (&Volume, &BackupPolicy)| {
         let of = BackupOf::Volume(volume.name.clone());
-        PeriodicJob::of_backups(&of, &History::from(&volume.backups), &policy.plan(), now_ms)
+        PeriodicJob::of_backups(&of, &History::from(&volume.backups), &policy.plan(), now)
     };
     let backups = Policies::of(view).backups;
     backups.into_values().flat_map(jobs_of).collect()
@@ -125,11 +133,11 @@ pub fn service_problems(
     view: &View,
     policies: &Policies<'_>,
     service: &Service,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Vec<String> {
     let is_overdue = || {
         view.tasks_of(&service.id)
-            .any(|task| task.is_live() && now_ms - task.meta.created_ms > PATIENCE_MS)
+            .any(|task| task.is_live() && now - task.meta.created_at > PATIENCE)
     };
     let problems = of_service(service).into_keys().flat_map(|name| {
         let why = match &named(view, &name)[..] {
@@ -139,7 +147,7 @@ pub fn service_problems(
             found => {
                 return found
                     .iter()
-                    .flat_map(|volume| of_policies(view, policies, volume, now_ms))
+                    .flat_map(|volume| of_policies(view, policies, volume, now))
                     .collect();
             }
         };
@@ -158,11 +166,11 @@ pub fn node_problems(
     view: &View,
     policies: &Policies<'_>,
     node: &Node,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Vec<String> {
     view.volumes()
         .iter()
-        .flat_map(|volume| of_holding(view, policies, volume, &node.id, now_ms))
+        .flat_map(|volume| of_holding(view, policies, volume, &node.id, now))
         .collect()
 }
 
@@ -171,7 +179,7 @@ fn of_holding(
     policies: &Policies<'_>,
     volume: &Volume,
     node_id: &str,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Vec<String> {
     let Some(holding) = volume.on(node_id) else {
         return Vec::new();
@@ -192,7 +200,7 @@ fn of_holding(
             holding.error
         ));
     } else if node_id == volume.node_id
-        && let Some(Err(why)) = evacuation(view, policies, volume, now_ms)
+        && let Some(Err(why)) = evacuation(view, policies, volume, now)
     {
         problems.push(if has_broken_disk(view, node_id) {
             format!("volume {name} stays on {node}, whose disk is broken: {why}; try `minictl volume move {name} NODE`, or give up its last writes with `minictl volume failover {name} NODE`")
@@ -214,9 +222,14 @@ fn of_holding(
     problems
 }
 
-fn of_policies(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i64) -> Vec<String> {
+fn of_policies(
+    view: &View,
+    policies: &Policies<'_>,
+    volume: &Volume,
+    now: Timestamp,
+) -> Vec<String> {
     if volume.inheritance() == Inheritance::AwaitsRestore {
-        let obstacle = recovery::obstacle(view, policies, volume, now_ms);
+        let obstacle = recovery::obstacle(view, policies, volume, now);
         let problem = |why| format!("volume {}: it is not restored yet: {why}", volume.name);
         return obstacle.map(problem).into_iter().collect();
     }
@@ -226,17 +239,17 @@ fn of_policies(view: &View, policies: &Policies<'_>, volume: &Volume, now_ms: i6
     {
         let history = History::from(&volume.backups);
         let of = BackupOf::Volume(volume.name.clone());
-        let troubles = history.troubles(&of, &policy.plan(), now_ms);
+        let troubles = history.troubles(&of, &policy.plan(), now);
         problems.extend(troubles.iter().map(ToString::to_string));
     }
     if policies.left_out.contains(&*volume.id) {
         problems.push(format!("on {}, {LEFT_OUT}", volume.node_name));
     }
     if let Some((group, policy)) = policies.replication(volume) {
-        problems.extend(match failover(view, policies, group, policy, now_ms) {
+        problems.extend(match failover(view, policies, group, policy, now) {
             Some(Err(why)) => Some(format!("it does not fail over now: {why}")),
             _ if !group.is_available(view) => None,
-            _ => of_replication(view, volume, group, policy, now_ms),
+            _ => of_replication(view, volume, group, policy, now),
         });
     }
     problems
@@ -250,7 +263,7 @@ fn of_replication(
     volume: &Volume,
     group: &Group<'_>,
     policy: &ReplicationPolicy,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Option<String> {
     let holders = holders(view, group, policy.copies);
     if let Some(holding) = volume
@@ -288,23 +301,21 @@ fn of_replication(
             volume.node_name
         ));
     }
-    let mut limit_ms = policy
-        .every_ms
-        .saturating_mul(2)
-        .saturating_add(PATIENCE_MS.unsigned_abs());
+    let mut limit = 2 * Duration::from_millis(policy.every_ms) + PATIENCE;
     if policy.failover_age_ms > 0 {
-        limit_ms = limit_ms.min(policy.failover_age_ms);
+        limit = limit.min(Duration::from_millis(policy.failover_age_ms));
     }
-    let is_new = now_ms - volume.meta.created_ms.max(volume.moved_ms()) < PATIENCE_MS;
+    let moved_at = volume.moved_at.unwrap_or_default();
+    let is_new = now - volume.meta.created_at.max(moved_at) < PATIENCE;
     holders.iter().find_map(|node| {
         let name = node_name(view, &node.id);
-        match group.replica_ms(&node.id).map(|taken_ms| now_ms - taken_ms) {
+        match group.replica_time(&node.id) {
             None => (!is_new).then(|| format!("its copy on {name} is not complete yet")),
-            Some(age_ms) if age_ms < -PATIENCE_MS => {
+            Some(taken_at) if taken_at > now + PATIENCE => {
                 Some(format!("the clock of {} is wrong", volume.node_name))
             }
-            Some(age_ms) => (age_ms.unsigned_abs() > limit_ms)
-                .then(|| format!("its copy on {name} is {} old", rough(age_ms))),
+            Some(taken_at) => (now.abs_diff(taken_at) > limit)
+                .then(|| format!("its copy on {name} is {} old", rough(now - taken_at))),
         }
     })
 }

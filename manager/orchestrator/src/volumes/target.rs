@@ -142,7 +142,7 @@ pub(super) fn holders<'a>(view: &'a View, group: &Group<'_>, copies: u32) -> Vec
         group
             .volumes
             .iter()
-            .any(|volume| volume.replica_ms(&node.id).is_some())
+            .any(|volume| volume.replica_time(&node.id).is_some())
     };
     // It is not worth a whole new copy that a node is silent for a moment, or paused.
     let keeps = |node: &Node| {

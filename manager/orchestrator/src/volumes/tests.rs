@@ -1,16 +1,19 @@
+use std::time::Duration;
+
 use model::volume::{BackupHistory, BackupPolicy, Holding, Inheritance};
 use model::{
     ClaimState, DataClaim, MountKind, MountSpec, Node, NodeState, OperationKind, Replicated,
     Service, ServiceMode, Volume, VolumePolicy,
 };
+use spec::Timestamp;
 use spec::backup::History;
 use store::{Change, View};
 
 use super::{DataWithoutBackups, reconcile, recover};
 use crate::plan::after;
 
-const HOUR_MS: i64 = 3_600_000;
-const NOW_MS: i64 = 500_000 * HOUR_MS + 60_000;
+const HOUR: Duration = Duration::from_hours(1);
+const NOW: Timestamp = Timestamp::from_secs(500_000 * 3600 + 60);
 
 fn node(name: &str) -> Node {
     let mut node = Node {
@@ -24,8 +27,8 @@ fn node(name: &str) -> Node {
 }
 
 /// The service `db` on the node `old`. Its volume `data` has hourly backups, which were last tried
-/// at `tried_ms` and do without the volume `cache`. Nothing is said about the volume `other`.
-fn shop(tried_ms: i64) -> View {
+/// at `tried_at` and do without the volume `cache`. Nothing is said about the volume `other`.
+fn shop(tried_at: Timestamp) -> View {
     let mut service = Service {
         id: "db".to_owned(),
         ..Service::default()
@@ -43,8 +46,8 @@ fn shop(tried_ms: i64) -> View {
         }),
     }];
     let history = History {
-        tried_ms: Some(tried_ms),
-        ..History::since(NOW_MS - 9 * HOUR_MS)
+        tried_at: Some(tried_at),
+        ..History::since(NOW - 9 * HOUR)
     };
     let mut changes = vec![Change::create(node("old"))];
     for name in ["data", "cache", "other"] {
@@ -83,7 +86,7 @@ fn shop(tried_ms: i64) -> View {
 /// Lets the leader plan until it has nothing to do. Returns what it has begun, and on which node.
 fn begun(mut view: View) -> Vec<(OperationKind, String)> {
     loop {
-        let plan = reconcile(&view, NOW_MS, &mut || "operation".to_owned());
+        let plan = reconcile(&view, NOW, &mut || "operation".to_owned());
         if plan.is_empty() {
             let operations = view.operations().iter();
             return operations.map(|one| (one.kind(), one.to.clone())).collect();
@@ -95,9 +98,9 @@ fn begun(mut view: View) -> Vec<(OperationKind, String)> {
 #[test]
 fn a_backup_is_due_after_its_time_and_after_a_leader_whose_clock_was_ahead() {
     let backup = [(OperationKind::Backup, "old".to_owned())];
-    assert_eq!(begun(shop(NOW_MS - 1000)), []);
-    assert_eq!(begun(shop(NOW_MS - HOUR_MS)), backup);
-    assert_eq!(begun(shop(NOW_MS + 72 * HOUR_MS)), backup);
+    assert_eq!(begun(shop(NOW - Duration::from_secs(1))), []);
+    assert_eq!(begun(shop(NOW - HOUR)), backup);
+    assert_eq!(begun(shop(NOW + 72 * HOUR)), backup);
 }
 
 #[test]
@@ -114,7 +117,7 @@ fn only_data_that_was_given_up_loses_its_claim_when_all_nodes_are_lost() {
             "db.1 starts with an empty other",
         ),
     ] {
-        let view = shop(NOW_MS);
+        let view = shop(NOW);
         let (mut changes, warnings) = recover(&view, rest);
         changes.push(Change::remove(&**view.nodes().get("old").unwrap()));
         let view = after(&view, &changes);
@@ -136,7 +139,7 @@ fn only_data_that_was_given_up_loses_its_claim_when_all_nodes_are_lost() {
 #[test]
 fn a_reported_volume_gets_no_backups_on_a_node_that_may_not_run_its_service() {
     let backups_with = |constraint: &str| {
-        let view = shop(NOW_MS - HOUR_MS);
+        let view = shop(NOW - HOUR);
         let mut service = Service::clone(view.services().get("db").unwrap());
         service.spec.task.placement.constraints = vec![constraint.to_owned()];
         let claims = view.claims_of("db").map(|claim| Change::remove(&**claim));

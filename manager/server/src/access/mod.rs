@@ -7,6 +7,7 @@ use api::{metadata, refusal};
 use http::HeaderMap;
 use identity::{DEPLOY_KEY_ROLE, Peer, Role};
 use model::{NodeRole, Revocation};
+use spec::Timestamp;
 use store::View;
 use tonic::Status;
 
@@ -115,11 +116,11 @@ pub(crate) fn admit(
     headers: &HeaderMap,
     cluster_id: &str,
     view: &View,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Result<Caller, Refusal> {
     let peer = connection.peer.as_ref();
     if let Some(peer) = peer {
-        check_certificate(peer, cluster_id, now_ms).map_err(Refusal::Final)?;
+        check_certificate(peer, cluster_id, now).map_err(Refusal::Final)?;
     }
     let is_for_people = matches!(
         path.split('/').nth(1),
@@ -259,7 +260,7 @@ fn check(
 }
 
 /// Checks whether a certificate belongs to this cluster and is still valid.
-fn check_certificate(peer: &Peer, cluster_id: &str, now_ms: i64) -> Result<(), Status> {
+fn check_certificate(peer: &Peer, cluster_id: &str, now: Timestamp) -> Result<(), Status> {
     let refused = |reason: String| Err(Status::unauthenticated(reason));
     if peer.cluster_id != cluster_id {
         return refused(format!(
@@ -267,7 +268,7 @@ fn check_certificate(peer: &Peer, cluster_id: &str, now_ms: i64) -> Result<(), S
             peer.node_id, peer.cluster_id
         ));
     }
-    if peer.not_after.as_millisecond() < now_ms {
+    if Timestamp::from(peer.not_after) < now {
         return refused(format!(
             "the certificate of node {} expired on {}; the node must join again",
             peer.node_id, peer.not_after
@@ -311,13 +312,13 @@ fn known_node(node_id: &str, view: &View) -> KnownNode {
 
 /// Whether a certificate is newer than what the view knows about its node.
 fn is_news(certificate: &Peer, view: &View) -> bool {
-    let issued_at = certificate.not_before.as_millisecond();
+    let issued_at = certificate.not_before.into();
     match known_node(&certificate.node_id, view) {
         KnownNode::Revoked => false,
         KnownNode::Unknown | KnownNode::NothingKnown => true,
         KnownNode::Wanted(_) => view.nodes().get(&certificate.node_id).is_some_and(|node| {
             let known = &node.certificate;
-            known.serial != certificate.serial && known.not_before_ms <= issued_at
+            known.serial != certificate.serial && known.not_before <= issued_at
         }),
     }
 }

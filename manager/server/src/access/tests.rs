@@ -1,12 +1,15 @@
+use std::time::Duration;
+
 use http::HeaderValue;
-use jiff::Timestamp;
 use model::{Certificate, Cluster, ManagerMember, Node};
+use spec::Timestamp;
 use store::{Change, State, Transaction};
 use tonic::Code;
 
 use super::*;
 
-const NOW: i64 = 1_000_000;
+const NOW: Timestamp = Timestamp::from_secs(1000);
+const SECOND: Duration = Duration::from_secs(1);
 const RAFT: &str = "/mini.v1.Raft/Append";
 const CONTROL: &str = "/mini.v1.Control/ListNodes";
 const SESSION: &str = "/mini.v1.Dispatcher/Session";
@@ -29,7 +32,7 @@ fn cluster() -> View {
             id: id.to_owned(),
             certificate: Certificate {
                 serial: format!("{id}-1"),
-                not_before_ms: NOW - 1000,
+                not_before: NOW - SECOND,
                 ..Certificate::default()
             },
             member: member.then(ManagerMember::default),
@@ -42,7 +45,7 @@ fn cluster() -> View {
         id: "c".to_owned(),
         revoked: vec![Revocation {
             node_id: "gone".to_owned(),
-            until_ms: NOW + 1000,
+            until: NOW + SECOND,
         }],
         ..Cluster::default()
     };
@@ -63,14 +66,13 @@ fn cluster() -> View {
 
 /// The certificate that the cluster knows of a node.
 fn certificate(node: &str, role: Role) -> Peer {
-    let at = |ms| Timestamp::from_millisecond(ms).expect("a time");
     Peer {
         node_id: node.to_owned(),
         role,
         cluster_id: "c".to_owned(),
         serial: format!("{node}-1"),
-        not_before: at(NOW - 1000),
-        not_after: at(NOW + 1000),
+        not_before: (NOW - SECOND).into(),
+        not_after: (NOW + SECOND).into(),
     }
 }
 
@@ -78,7 +80,7 @@ fn certificate(node: &str, role: Role) -> Peer {
 fn next(node: &str, role: Role) -> Peer {
     Peer {
         serial: format!("{node}-2"),
-        not_before: Timestamp::from_millisecond(NOW - 500).expect("a time"),
+        not_before: (NOW - Duration::from_millis(500)).into(),
         ..certificate(node, role)
     }
 }
@@ -179,7 +181,7 @@ fn each_role_may_call_what_is_its_own() {
 fn only_a_newer_certificate_speaks_against_what_is_known() {
     assert_eq!(word(ask(Some(next("w", Role::Manager)), RAFT)), "in");
     let older = Peer {
-        not_before: Timestamp::from_millisecond(NOW - 2000).expect("a time"),
+        not_before: (NOW - Duration::from_millis(2000)).into(),
         ..next("w", Role::Manager)
     };
     assert_eq!(
@@ -208,7 +210,7 @@ fn foreign_and_ended_certificates_are_turned_away() {
     assert_eq!(unauthenticated, Code::Unauthenticated);
     assert!(why.contains("other"), "{why}");
     let (unauthenticated, why) = code(Peer {
-        not_after: Timestamp::from_millisecond(NOW - 1).expect("a time"),
+        not_after: (NOW - Duration::from_millis(1)).into(),
         ..certificate("w", Role::Worker)
     });
     assert_eq!(unauthenticated, Code::Unauthenticated);

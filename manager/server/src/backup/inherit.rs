@@ -8,7 +8,7 @@ use spec::backup::History;
 use store::{Change, State, Transaction, View};
 use tonic::Status;
 
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::handlers::diagnose::probe;
 use crate::handlers::nodes::removal;
 
@@ -27,7 +27,7 @@ pub fn inherit(state: &mut State, old_nodes: OldNodes) -> Result<Vec<String>, St
     let OldNodes::Forget(rest) = old_nodes else {
         return Ok(Vec::new());
     };
-    apply(state, volumes::unreported(state, now_ms()))?;
+    apply(state, volumes::unreported(state, now()))?;
     let (changes, warnings) = volumes::recover(state, rest);
     apply(state, changes)?;
     let nodes: Vec<_> = state.nodes().iter().cloned().collect();
@@ -43,7 +43,7 @@ pub(super) fn succession(view: &View) -> Result<Vec<Change>, Status> {
     let mut cluster = Cluster::clone(view.cluster().ok_or_else(no_cluster)?);
     cluster.incarnation = identity::new_id();
     if let Some(backups) = &mut cluster.backups {
-        backups.history = BackupHistory::new(backups.policy.to.clone(), History::since(now_ms()));
+        backups.history = BackupHistory::new(backups.policy.to.clone(), History::since(now()));
     }
     let mut changes = volumes::inherit(view);
     changes.push(Change::update(cluster));
@@ -67,7 +67,7 @@ fn no_cluster() -> Status {
 fn apply(state: &mut State, changes: Vec<Change>) -> Result<(), Status> {
     let applied = state.apply(Transaction {
         changes,
-        at_ms: now_ms(),
+        at: now(),
         ..Transaction::default()
     });
     applied

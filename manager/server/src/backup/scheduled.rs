@@ -9,11 +9,12 @@ use model::periodic::PeriodicJob;
 use model::volume::{BackupHistory, BackupResult};
 use model::{Cluster, ClusterBackups};
 use orchestrator::volumes::check_cluster_backups;
+use spec::Timestamp;
 use spec::backup::{Action, BackupOf, Consent, Duty, History, Outcome, Repository, Trouble};
 use store::{Change, State, View};
 use tonic::Status;
 
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::manager::Manager;
 
 /// How often the leader looks whether something is due.
@@ -40,7 +41,7 @@ pub(crate) async fn follow_schedule(manager: Manager) {
         let Ok(turn) = manager.backup_turn().try_lock() else {
             continue;
         };
-        let Some(duty) = due(&manager.replica().view(), now_ms()) else {
+        let Some(duty) = due(&manager.replica().view(), now()) else {
             continue;
         };
         if let Err(status) = carry_out(&manager, duty, None).await {
@@ -106,17 +107,21 @@ pub(crate) async fn list(manager: &Manager) -> Result<ListClusterBackupsReply, S
         backups: report.backups.into_iter().map(Into::into).collect(),
         warnings: report.warnings,
         owner_id: cluster.backup_owner(),
-        verified_ms: backups.history.verified.as_ref().map(|proof| proof.at_ms),
+        verified_ms: backups
+            .history
+            .verified
+            .as_ref()
+            .map(|proof| proof.at.as_millis()),
     })
 }
 
 /// Returns what is wrong with the cluster's own backups.
-pub(crate) fn problems(view: &View, now_ms: i64) -> Vec<Problem> {
+pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Problem> {
     let Some(backups) = scheduled(view) else {
         return Vec::new();
     };
     let history = History::from(&backups.history);
-    let troubles = history.troubles(&BackupOf::Cluster, &backups.policy.plan(), now_ms);
+    let troubles = history.troubles(&BackupOf::Cluster, &backups.policy.plan(), now);
     let problem = |trouble: Trouble| {
         Problem::new(Subject::Cluster, Kind::ClusterBackup, trouble.cause)
             .with_advice(Advice::run(trouble.advice, trouble.command))
@@ -125,20 +130,20 @@ pub(crate) fn problems(view: &View, now_ms: i64) -> Vec<Problem> {
 }
 
 /// Lists the jobs that make and verify the cluster's own backups.
-pub(crate) fn periodic_jobs(view: &View, now_ms: i64) -> Vec<PeriodicJob> {
+pub(crate) fn periodic_jobs(view: &View, now: Timestamp) -> Vec<PeriodicJob> {
     scheduled(view).map_or_else(Vec::new, |backups| {
         let history = History::from(&backups.history);
-        PeriodicJob::of_backups(&BackupOf::Cluster, &history, &backups.policy.plan(), now_ms)
+        PeriodicJob::of_backups(&BackupOf::Cluster, &history, &backups.policy.plan(), now)
     })
 }
 
 /// A backup of the cluster takes so little that it also serves as the probe of a destination.
-fn due(view: &View, now_ms: i64) -> Option<Duty> {
+fn due(view: &View, now: Timestamp) -> Option<Duty> {
     let backups = scheduled(view)?;
     let history = History::from(&backups.history);
     let is_due = |duty| {
-        let due_ms = history.due_ms(duty, &backups.policy.plan(), now_ms);
-        due_ms.is_some_and(|due_ms| due_ms <= now_ms)
+        let due_at = history.due_at(duty, &backups.policy.plan(), now);
+        due_at.is_some_and(|due_at| due_at <= now)
     };
     if is_due(Duty::Probe) || is_due(Duty::BackUp) {
         return Some(Duty::BackUp);
@@ -157,7 +162,7 @@ async fn carry_out(
     let used = settings(known)?;
     let repository = used.repository(known.backup_owner());
     let outcome = if duty == Duty::ReadBack {
-        let parts = repository.history.parts_due(now_ms());
+        let parts = repository.history.parts_due(now());
         host(manager)?
             .run(repository, Action::ReadBack(parts))
             .await
@@ -172,7 +177,7 @@ async fn carry_out(
             return Ok(Vec::new());
         };
         let mut history = History::from(&current.history);
-        history.record(duty, &outcome, now_ms());
+        history.record(duty, &outcome, now());
         current.history = BackupHistory::new(used.policy.to.clone(), history);
         Ok(vec![Change::update(cluster)])
     };
@@ -193,9 +198,7 @@ fn with_history(cluster: &Cluster, wanted: &ClusterBackups) -> ClusterBackups {
         let used = known.policy.destination(&known.secret);
         used.has_place_of(&destination)
     });
-    let history = known.map_or(History::since(now_ms()), |known| {
-        History::from(&known.history)
-    });
+    let history = known.map_or(History::since(now()), |known| History::from(&known.history));
     ClusterBackups {
         history: BackupHistory::new(wanted.policy.to.clone(), history),
         ..wanted.clone()

@@ -2,20 +2,22 @@
 //! those of each update. Pure.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use api::v1::{RequestCount, ServiceRequests};
 use model::Service;
+use spec::Timestamp;
 use store::View;
 
 use super::revisions::RevisionCounts;
 use super::sites::SiteHistories;
 
-const WINDOW_MS: i64 = 300_000;
+const WINDOW: Duration = Duration::from_mins(5);
 /// Counts of the window are added up in steps of this length.
-const STEP_MS: i64 = 5_000;
+const STEP: Duration = Duration::from_secs(5);
 /// Nodes report a request up to two heartbeats after it was answered. So long after its end,
 /// reports still count for an update.
-const REPORT_DELAY_MS: i64 = 10_000;
+const REPORT_DELAY: Duration = Duration::from_secs(10);
 
 /// The counts since this manager leads.
 #[derive(Default)]
@@ -25,9 +27,9 @@ pub(crate) struct RequestCounts {
     /// The counts over time, the oldest first.
     steps: VecDeque<RequestCount>,
     /// When the first report came.
-    began_ms: Option<i64>,
+    began_at: Option<Timestamp>,
     /// The start of each service's update and its count, by service ID.
-    updates: BTreeMap<String, (i64, RequestCount)>,
+    updates: BTreeMap<String, (Timestamp, RequestCount)>,
     /// The total counts, by service ID.
     pub(crate) totals: BTreeMap<String, RequestCount>,
     /// The last round of counting that each node has answered.
@@ -46,9 +48,9 @@ impl RequestCounts {
         view: &View,
         node_id: &str,
         counters: &[ServiceRequests],
-        now_ms: i64,
+        now: Timestamp,
     ) {
-        let began_ms = *self.began_ms.get_or_insert(now_ms);
+        let began_at = *self.began_at.get_or_insert(now);
         // A proxy that was too slow for this heartbeat still has its waiting requests.
         if counters.is_empty() {
             return;
@@ -60,45 +62,47 @@ impl RequestCounts {
                 .map(|counter| (counter.service.clone(), counter.waiting))
                 .collect(),
         );
-        for now in counters {
-            let Some(service) = view.services().named(&now.service) else {
+        for counter in counters {
+            let Some(service) = view.services().named(&counter.service) else {
                 continue;
             };
             self.revisions
-                .put(view, node_id, &now.tasks, began_ms, now_ms);
-            self.sites.put(service, node_id, now, began_ms, now_ms);
+                .put(view, node_id, &counter.tasks, began_at, now);
+            self.sites.put(service, node_id, counter, began_at, now);
             let known = self.reported.entry(node_id.to_owned()).or_default();
-            let (total, failed) = match known.insert(now.service.clone(), (now.total, now.failed)) {
-                Some((total, failed)) if total <= now.total => {
-                    (now.total - total, now.failed.saturating_sub(failed))
-                }
-                None if service.meta.created_ms < began_ms => (0, 0),
-                // The service is new, or the proxy was restarted.
-                _ => (now.total, now.failed),
-            };
-            self.add(service, total, failed, now_ms);
+            let (total, failed) =
+                match known.insert(counter.service.clone(), (counter.total, counter.failed)) {
+                    Some((total, failed)) if total <= counter.total => {
+                        (counter.total - total, counter.failed.saturating_sub(failed))
+                    }
+                    None if service.meta.created_at < began_at => (0, 0),
+                    // The service is new, or the proxy was restarted.
+                    _ => (counter.total, counter.failed),
+                };
+            self.add(service, total, failed, now);
         }
     }
 
-    fn add(&mut self, service: &Service, total: u64, failed: u64, now_ms: i64) {
+    fn add(&mut self, service: &Service, total: u64, failed: u64, now: Timestamp) {
         let zero = RequestCount {
-            since_ms: now_ms,
+            since_ms: now.as_millis(),
             ..RequestCount::default()
         };
-        let is_current = |step: &RequestCount| (0..STEP_MS).contains(&(now_ms - step.since_ms));
+        let is_current =
+            |step: &RequestCount| Timestamp::from_millis(step.since_ms).is_within(STEP, now);
         if !self.steps.back().is_some_and(is_current) {
             self.steps.push_back(zero);
         }
         let is_counted = |rollout: &&model::Rollout| {
             rollout.state().moves()
                 || rollout
-                    .completed_ms
-                    .is_some_and(|at_ms| now_ms - at_ms < REPORT_DELAY_MS)
+                    .completed_at
+                    .is_some_and(|at| now - at < REPORT_DELAY)
         };
         let update = service.rollout.as_ref().filter(is_counted).map(|rollout| {
-            let fresh = (rollout.started_ms, zero);
+            let fresh = (rollout.started_at, zero);
             let update = self.updates.entry(service.id.clone()).or_insert(fresh);
-            if update.0 != rollout.started_ms {
+            if update.0 != rollout.started_at {
                 *update = fresh;
             }
             &mut update.1
@@ -111,9 +115,9 @@ impl RequestCounts {
     }
 
     /// Forgets old counts, and those of removed nodes and services.
-    pub(crate) fn prune(&mut self, view: &View, now_ms: i64) {
+    pub(crate) fn prune(&mut self, view: &View, now: Timestamp) {
         self.steps
-            .retain(|step| (now_ms - step.since_ms).abs() < WINDOW_MS);
+            .retain(|step| now.abs_diff(Timestamp::from_millis(step.since_ms)) < WINDOW);
         self.updates
             .retain(|id, _| view.services().get(id).is_some());
         self.totals
@@ -124,7 +128,7 @@ impl RequestCounts {
                 .get(id)
                 .is_some_and(|node| node.status.gets_traffic())
         });
-        self.revisions.prune(view, now_ms);
+        self.revisions.prune(view, now);
         self.sites.prune(view);
         self.reported.retain(|id, services| {
             services.retain(|name, _| view.services().named(name).is_some());
@@ -143,8 +147,8 @@ impl RequestCounts {
 
     /// The requests during a service's last update; `None` if no proxy has reported any.
     pub(crate) fn of_update(&self, service: &Service) -> Option<RequestCount> {
-        let (started_ms, count) = self.updates.get(&service.id)?;
-        (service.rollout.as_ref()?.started_ms == *started_ms).then_some(*count)
+        let (started_at, count) = self.updates.get(&service.id)?;
+        (service.rollout.as_ref()?.started_at == *started_at).then_some(*count)
     }
 }
 
@@ -186,9 +190,9 @@ mod tests {
                     failed,
                     ..ServiceRequests::default()
                 }],
-                at_s * 1000,
+                Timestamp::from_secs(at_s),
             );
-            counts.prune(&view, at_s * 1000);
+            counts.prune(&view, Timestamp::from_secs(at_s));
             let found = [counts.recent(), counts.of_update(&web)];
             let found = found.map(|count| count.map(|count| (count.total, count.failed)));
             assert_eq!(found, [Some(recent), Some(update)], "at {at_s}");

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use api::v1::ServiceRequests;
 use diagnosis::requests::{Count, Counters, History};
 use model::Service;
+use spec::Timestamp;
 use store::View;
 
 /// The request histories of sites, by service ID.
@@ -12,14 +13,14 @@ use store::View;
 pub(crate) struct SiteHistories(BTreeMap<String, History>);
 
 impl SiteHistories {
-    /// Records a node's counters of a site. `began_ms` is when this leader began to count.
+    /// Records a node's counters of a site. `began_at` is when this leader began to count.
     pub(super) fn put(
         &mut self,
         service: &Service,
         node_id: &str,
         reported: &ServiceRequests,
-        began_ms: i64,
-        now_ms: i64,
+        began_at: Timestamp,
+        now: Timestamp,
     ) {
         let mut counters = Counters {
             failed: reported.failed,
@@ -37,10 +38,10 @@ impl SiteHistories {
                 });
         }
         let history = self.0.entry(service.id.clone()).or_default();
-        if service.meta.created_ms < began_ms {
+        if service.meta.created_at < began_at {
             history.start_from(node_id, &counters);
         }
-        history.record(node_id, counters, now_ms);
+        history.record(node_id, counters, now.since_epoch());
     }
 
     /// Returns the last requests of a service, if it is a site.

@@ -262,8 +262,8 @@ pub(crate) fn issue_for(
         certificate: Certificate {
             serial: seen.serial,
             role: role.into(),
-            not_before_ms: seen.not_before.as_millisecond(),
-            not_after_ms: seen.not_after.as_millisecond(),
+            not_before: seen.not_before.into(),
+            not_after: seen.not_after.into(),
             issuer,
         },
     })

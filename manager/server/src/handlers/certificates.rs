@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use api::v1::{CertificatesReply, CertificatesRequest, HostCertificates};
 use model::{CertificateSummary, HttpRules, STACK_LABEL, SecretSpec, ServiceSpec, http};
+use spec::Timestamp;
 use store::{Change, View};
 use tonic::Status;
 
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::leader::certificates::{cluster, published, state};
 use crate::manager::Manager;
 
@@ -78,11 +79,11 @@ fn inherit(view: &View, of_host: &HostCertificates) -> Result<Vec<Change>, Statu
 
 /// The automatic certificates, and those from secrets.
 pub(crate) fn summaries(view: &View) -> Vec<CertificateSummary> {
-    let mut all = state(view).summaries(now_ms());
+    let mut all = state(view).summaries(now());
     all.extend(
         view.services()
             .iter()
-            .flat_map(|service| of_secrets(view, &service.spec, &[], now_ms())),
+            .flat_map(|service| of_secrets(view, &service.spec, &[], now())),
     );
     all
 }
@@ -93,7 +94,7 @@ pub(super) fn check(
     view: &View,
     spec: &ServiceSpec,
     new: &[SecretSpec],
-    now_ms: i64,
+    now: Timestamp,
 ) -> Result<Option<String>, Status> {
     let name = &spec.name;
     let known = view.services().named(name);
@@ -102,11 +103,11 @@ pub(super) fn check(
         let is_same =
             |old: &HttpRules| old.secrets().eq(site.secrets()) && old.names().eq(site.names());
         if !known.iter().flatten().any(is_same) {
-            acme::check_secrets(&site, |secret| content(view, spec, new, secret), now_ms)
+            acme::check_secrets(&site, |secret| content(view, spec, new, secret), now)
                 .map_err(|error| Status::invalid_argument(format!("service `{name}` {error}")))?;
         }
     }
-    let mut summaries = of_secrets(view, spec, new, now_ms).into_iter();
+    let mut summaries = of_secrets(view, spec, new, now).into_iter();
     let found = summaries.find(|summary| !summary.problem.is_empty());
     Ok(found.map(|summary| format!("service `{name}`: {}", summary.problem)))
 }
@@ -116,12 +117,12 @@ fn of_secrets(
     view: &View,
     spec: &ServiceSpec,
     new: &[SecretSpec],
-    now_ms: i64,
+    now: Timestamp,
 ) -> Vec<CertificateSummary> {
     let sites = http::rules(&spec.labels).unwrap_or_default();
     let describe = |(index, secret)| {
         let certificate = content(view, spec, new, secret)?;
-        Some(acme::of_secret(&spec.name, index, certificate, now_ms))
+        Some(acme::of_secret(&spec.name, index, certificate, now))
     };
     let secrets = acme::certificate_secrets(&sites).into_iter();
     secrets.filter_map(describe).collect()

@@ -9,7 +9,7 @@ use orchestrator::allocator;
 use store::{Change, View};
 use tonic::Status;
 
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::failure;
 use crate::manager::{Manager, manager_addresses, timings};
 
@@ -122,13 +122,13 @@ pub(crate) async fn rotate_root(
             cluster.root.rotation = Some(RootRotation {
                 old_fingerprint: old.fingerprint(),
                 cross_signed_pem,
-                started_ms: now_ms(),
+                started_at: now(),
             });
             cluster.root.certificate_pem = new.certificate_pem().to_owned();
             cluster.root.key_pem = new.key_pem();
             // The old root has signed the deploy keys, and their holders trust no other.
             for key in &mut cluster.deploy_keys {
-                key.expires_ms = key.expires_ms.min(now_ms());
+                key.expires_at = key.expires_at.min(now());
             }
             trust(&mut cluster, &bundle.map_err(failure::identity)?)?;
             Ok(vec![Change::update(cluster)])

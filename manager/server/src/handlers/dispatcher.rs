@@ -102,7 +102,7 @@ impl Service for Dispatcher {
         }
         state
             .requests()
-            .put(&view, &node_id, &info.requests, crate::clock::now_ms());
+            .put(&view, &node_id, &info.requests, crate::clock::now());
         state
             .requests()
             .rounds

@@ -7,12 +7,13 @@ use std::time::Duration;
 use api::v1::watch_event::Object;
 use api::v1::{EventRecord, ListEventsReply, ListEventsRequest};
 use prost::Message;
+use spec::Timestamp;
 use store::{Event, EventObject};
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
 use super::watch::show;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::event_journal::EventJournal;
 use crate::manager::{Leader, Manager};
 
@@ -35,7 +36,7 @@ pub(super) async fn list(
         since_ms,
     } = request;
     let mut records = with_journal(manager, move |journal| {
-        journal.read(after_version, since_ms)
+        journal.read(after_version, Timestamp::from_millis(since_ms))
     })
     .await?;
     if records.is_empty() {
@@ -74,13 +75,13 @@ async fn follow(manager: &Manager) -> Result<(), Status> {
         }
         if let Some(last) = records.last() {
             written = last.version;
-            with_journal(manager, move |journal| journal.append(&records, now_ms())).await?;
+            with_journal(manager, move |journal| journal.append(&records, now())).await?;
             continue;
         }
         match timeout(PRUNE_INTERVAL, version.changed()).await {
             Ok(Ok(())) => sleep(WRITE_PAUSE).await,
             Ok(Err(_)) => return Ok(()),
-            Err(_) => with_journal(manager, |journal| journal.prune(now_ms())).await?,
+            Err(_) => with_journal(manager, |journal| journal.prune(now())).await?,
         }
     }
 }

@@ -11,7 +11,6 @@ use api::cost::Incoming;
 use api::metadata::PushCheck;
 use api::v1::*;
 use futures_util::{Stream, StreamExt, TryFutureExt};
-use jiff::Timestamp;
 use model::DeployKey;
 use orchestrator::keys;
 use prost::Message;
@@ -275,10 +274,10 @@ impl KeyApi {
     async fn history(self, request: Request<HistoryQuery>) -> Result<HistoryReply, Status> {
         let mut query = history::decode(request.get_ref())?;
         let stack_id = self.stack_id("")?;
-        let permitted = self.view.services_of(&stack_id).map(|service| {
-            let created = Timestamp::from_millisecond(service.meta.created_ms);
-            (service.spec.name.clone(), created.unwrap_or(Timestamp::MAX))
-        });
+        let permitted = self
+            .view
+            .services_of(&stack_id)
+            .map(|service| (service.spec.name.clone(), service.meta.created_at.into()));
         query.selection.permitted = Some(permitted.collect());
         history::answer(&self.manager, &query).await
     }

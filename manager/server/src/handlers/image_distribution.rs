@@ -23,7 +23,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::periodic::{self, CLEAN_UP_INTERVAL};
 use super::request::caller;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::dispatcher::SessionStreams;
 use crate::image_tracker::Download;
 use crate::manager::Manager;
@@ -66,7 +66,7 @@ impl Service for Images {
                 inventory.manifests.insert(image.id.clone(), manifest);
             }
         }
-        let add = |view: &View| Ok(images::add(view, &image, now_ms()));
+        let add = |view: &View| Ok(images::add(view, &image, now()));
         self.0.change("", add).await?;
         Ok(Response::new(AddImageReply {}))
     }

@@ -1,5 +1,7 @@
 //! Creates and revokes deploy keys.
 
+use std::time::Duration;
+
 use api::v1::{CreateKeyReply, CreateKeyRequest, RemoveKeyReply};
 use identity::RootCa;
 use jiff::Timestamp;
@@ -10,7 +12,7 @@ use tonic::{Code, Status};
 
 use super::cluster::cluster;
 use super::request::{check_name, check_size};
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::manager::{Manager, manager_addresses};
 use crate::{actor, failure};
 
@@ -28,7 +30,7 @@ pub(super) async fn create(
     }
     let key = DeployKey {
         id: identity::new_id(),
-        expires_ms: now_ms() + request.life_s.cast_signed() * 1000,
+        expires_at: now() + Duration::from_secs(request.life_s),
         creator: actor::current(),
         ..request.key.unwrap_or_default()
     };
@@ -93,7 +95,7 @@ pub(super) fn check_spec(
 
 /// The key with this ID, unless it was revoked or has expired.
 pub(super) fn valid<'a>(view: &'a View, id: &str) -> Result<&'a DeployKey, Status> {
-    keys::valid(view, id, now_ms()).map_err(status)
+    keys::valid(view, id, now()).map_err(status)
 }
 
 pub(super) fn status(error: KeyError) -> Status {

@@ -61,7 +61,7 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<NetworkRe
 /// range only when a service needs it: by then, the ranges that the nodes use are known.
 fn unused_ingress(view: &View) -> Option<Network> {
     let mut network = new_ingress_network();
-    network.meta.created_ms = view.cluster()?.meta.created_ms;
+    network.meta.created_at = view.cluster()?.meta.created_at;
     view.networks().named(INGRESS).is_none().then_some(network)
 }
 

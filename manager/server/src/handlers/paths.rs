@@ -97,7 +97,7 @@ pub(crate) fn cut_off(view: &View, measured: &Measurements) -> BTreeSet<String> 
         let touches = |ends: &[&Node; 2], node: &Node| ends.iter().any(|end| end.id == node.id);
         let worst = broken.iter().flatten().copied().max_by_key(|node| {
             let count = broken.iter().filter(|ends| touches(ends, node)).count();
-            (count, node.meta.created_ms, Reverse(&node.id))
+            (count, node.meta.created_at, Reverse(&node.id))
         });
         let Some(worst) = worst else {
             return cut_off;
@@ -189,6 +189,7 @@ fn without_wireguard(node: &Node, other: &Node) -> Problem {
 #[cfg(test)]
 mod tests {
     use api::v1::{HeartbeatRequest, PathFault};
+    use spec::Timestamp;
     use store::{Change, State, Transaction};
 
     use super::*;
@@ -218,7 +219,7 @@ mod tests {
             address.clone_into(&mut node.status.address);
             changes.push(Change::create(node));
             let transaction = Transaction {
-                at_ms: number,
+                at: Timestamp::from_millis(number),
                 changes: std::mem::take(&mut changes),
                 ..Transaction::default()
             };

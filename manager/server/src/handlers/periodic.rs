@@ -10,7 +10,7 @@ use spec::backup::BackupOf;
 use tonic::Status;
 
 use crate::backup::scheduled;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::manager::Manager;
 
 /// How often nodes clean up their disks.
@@ -21,12 +21,12 @@ const MAX_ERROR_CHARS: usize = 500;
 
 pub(super) async fn list(manager: &Manager) -> Result<ListPeriodicJobsReply, Status> {
     let view = manager.read().await?;
-    let mut jobs = scheduled::periodic_jobs(&view, now_ms());
-    jobs.extend(volumes::periodic_jobs(&view, now_ms()));
+    let mut jobs = scheduled::periodic_jobs(&view, now());
+    jobs.extend(volumes::periodic_jobs(&view, now()));
     let last_runs = manager.dispatcher().last_runs();
     if let Some(alerting) = view.alerting().filter(|alerting| alerting.interval_ms != 0) {
         jobs.push(PeriodicJob::every(
-            alerting.interval_ms.cast_signed(),
+            Duration::from_millis(alerting.interval_ms),
             PeriodicWork::SendAlerts,
             BackupOf::Cluster.to_string(),
             last_runs.alerts.clone(),
@@ -34,7 +34,7 @@ pub(super) async fn list(manager: &Manager) -> Result<ListPeriodicJobsReply, Sta
     }
     jobs.extend(view.nodes().iter().map(|node| {
         PeriodicJob::every(
-            CLEAN_UP_INTERVAL.as_millis() as i64,
+            CLEAN_UP_INTERVAL,
             PeriodicWork::CleanUp,
             format!("node {}", node.description.hostname),
             last_runs.clean_ups.get(&node.id).cloned(),

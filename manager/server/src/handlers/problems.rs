@@ -4,13 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use api::v1::ImageDownload;
 use diagnosis::{Advice, Kind, Problem};
 use model::{Availability, Node, NodeState, Service};
 use orchestrator::status::{self, ServiceStatus};
 use orchestrator::{allocator, data, images, volumes};
+use spec::Timestamp;
 use spec::units::progress;
 use store::View;
 
@@ -18,12 +19,12 @@ use super::certificates;
 use super::nodes::unfinished;
 use super::paths;
 use super::subject::{node_subject, service_subject};
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::dispatcher::{ACK_DEADLINE, covered};
 use crate::manager::Manager;
 
-/// When clients should look again while nodes have yet to report on a change, in milliseconds.
-const REPORT_MS: i64 = 60;
+/// When clients should look again while nodes have yet to report on a change.
+const REPORT_DELAY: Duration = Duration::from_millis(60);
 
 /// The problems of all nodes. Only the leader knows them, because nodes report them again in every
 /// session.
@@ -77,7 +78,7 @@ impl Problems {
             );
             let of_data = data::kept_by_drain(view, node)
                 .into_iter()
-                .chain(volumes::node_problems(view, &policies, node, now_ms()));
+                .chain(volumes::node_problems(view, &policies, node, now()));
             entries.extend(of_data.map(|cause| problem(Kind::Volume, cause)));
             of_nodes.extend(entries.into_iter().map(|entry| OfNode::own(node, entry)));
         }
@@ -94,7 +95,7 @@ impl Problems {
                 .filter(|certificate| certificate.services.contains(&service.spec.name))
                 .map(|certificate| problem(Kind::Certificate, &certificate.problem))
                 .collect();
-            let of_volumes = volumes::service_problems(view, &policies, service, now_ms());
+            let of_volumes = volumes::service_problems(view, &policies, service, now());
             found.extend(of_volumes.iter().map(|cause| problem(Kind::Volume, cause)));
             (!found.is_empty()).then(|| (service.id.clone(), found))
         });
@@ -302,10 +303,10 @@ fn affected(view: &View, about: &[String]) -> Vec<String> {
 pub(super) fn status_of(
     view: &View,
     service: &Service,
-    now_ms: i64,
+    now: Timestamp,
     problems: &Problems,
 ) -> ServiceStatus {
-    let mut status = status::of(view, service, now_ms);
+    let mut status = status::of(view, service, now);
     if !status.converged {
         let downloads = problems.downloads_of(view, service).into_iter();
         status
@@ -314,7 +315,7 @@ pub(super) fn status_of(
     }
     let are_current = problems.are_current(service);
     if !are_current {
-        status.unproven_ms = status.unproven_ms.max(REPORT_MS);
+        status.unproven = status.unproven.max(REPORT_DELAY);
     }
     let problems = problems.of_service(view, service);
     if !problems.is_empty() {
@@ -334,10 +335,10 @@ pub(super) fn status_of(
 pub(crate) fn status_reader<'a>(
     manager: &Manager,
     view: &'a View,
-    now_ms: i64,
+    now: Timestamp,
 ) -> impl Fn(&Service) -> ServiceStatus + use<'a> {
     let problems = Problems::of(view, manager);
-    move |service| status_of(view, service, now_ms, &problems)
+    move |service| status_of(view, service, now, &problems)
 }
 
 /// Returns the problem of a node that waits for approval.

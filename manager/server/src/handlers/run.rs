@@ -15,7 +15,7 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
 use super::find::find;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::errands::exec;
 use crate::manager::Manager;
 use crate::{actor, handlers};
@@ -126,7 +126,7 @@ async fn create(
         let checked = spec.task.container.config(&spec.task.resources);
         checked.map_err(|error| Status::invalid_argument(error.to_string()))?;
         let ids = &mut identity::new_id;
-        let applied = service::apply_spec(view, None, spec, &origin.stack_id, now_ms(), ids);
+        let applied = service::apply_spec(view, None, spec, &origin.stack_id, now(), ids);
         job = applied.service;
         Ok(applied.changes)
     };

@@ -6,6 +6,7 @@ use api::v1::{
 };
 use model::{Service, ServiceSpec};
 use orchestrator::{allocator, check, data, endpoints, service, stack, status, volumes};
+use spec::Timestamp;
 use store::{Change, EventObject, View};
 use tonic::Status;
 
@@ -13,7 +14,7 @@ use super::find::{find, find_node, named};
 use super::problems::{Problems, status_of};
 use super::request::check_size;
 use super::{certificates, storage, strip};
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::manager::Manager;
 
 pub(crate) async fn create(
@@ -29,7 +30,7 @@ pub(crate) async fn create(
     manager
         .change(request_id, |view| {
             warnings = check::service(view, &spec).map_err(Status::invalid_argument)?;
-warnings.extend(certificates::check(view, &spec, &[], now_ms())?);
+warnings.extend(certificates::check(view, &spec, &[], now())?);
             if view.services().named(&spec.name).is_some() {
                 let name = &spec.name;
                 return Err(Status::already_exists(format!(
@@ -69,7 +70,7 @@ pub(crate) async fn update(
             // was added automatically.
             let spec = allocator::attach_ingress(view, spec);
             warnings = check::service(view, &spec).map_err(Status::invalid_argument)?;
-            warnings.extend(certificates::check(view, &spec, &[], now_ms())?);
+            warnings.extend(certificates::check(view, &spec, &[], now())?);
             let changes = specify(view, Some(known), spec)?;
             warnings.extend(volumes::ended_protection(view, &changes));
             Ok(changes)
@@ -89,7 +90,7 @@ pub(crate) async fn roll_back(
             let known = changeable(view, &request.service)?;
             check_version(manager, known, request.version)?;
             let changes =
-                service::roll_back(view, known, now_ms()).map_err(Status::failed_precondition)?;
+                service::roll_back(view, known, now()).map_err(Status::failed_precondition)?;
             warnings =
                 check::rollback(view, known, &changes).map_err(Status::failed_precondition)?;
             Ok(changes)
@@ -122,7 +123,7 @@ pub(crate) async fn cancel(
         .change(request_id, |view| {
             let known = changeable(view, name_or_id)?;
             let changes =
-                service::cancel(view, known, now_ms()).map_err(Status::failed_precondition)?;
+                service::cancel(view, known, now()).map_err(Status::failed_precondition)?;
             warnings =
                 check::rollback(view, known, &changes).map_err(Status::failed_precondition)?;
             Ok(changes)
@@ -167,7 +168,7 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<ServiceRe
     let view = manager.read().await?;
     let known = find(view.services(), name_or_id)?;
     Ok(ServiceReply {
-        service: Some(show(&view, known, now_ms(), &Problems::of(&view, manager))),
+        service: Some(show(&view, known, now(), &Problems::of(&view, manager))),
         warnings: Vec::new(),
         // Only nodes get the private keys of certificates.
         endpoints: endpoints::of(&view, known).map(|endpoints| model::ServiceEndpoints {
@@ -179,7 +180,7 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<ServiceRe
 
 pub(crate) async fn list(manager: &Manager, stack: &str) -> Result<ListServicesReply, Status> {
     let view = manager.read().await?;
-    let now = now_ms();
+    let now = now();
     let problems = Problems::of(&view, manager);
     let show = |service: &Service| show(&view, service, now, &problems);
     let services = if stack.is_empty() {
@@ -224,13 +225,13 @@ pub(super) fn keep_auth(known: &Service, spec: &mut ServiceSpec) {
 pub(super) fn show(
     view: &View,
     service: &Service,
-    now_ms: i64,
+    now: Timestamp,
     problems: &Problems,
 ) -> ServiceView {
     with_status(
         view,
         service,
-        status_of(view, service, now_ms, problems),
+        status_of(view, service, now, problems),
         problems,
     )
 }
@@ -255,7 +256,7 @@ fn with_status(
         problems: problems.of_service(view, service),
         run_failed: status.run_failed,
         failing: status.failing,
-        unproven_ms: status.unproven_ms,
+        unproven_ms: i64::try_from(status.unproven.as_millis()).unwrap_or(i64::MAX),
         progress: status.progress,
         images: status.images,
     }
@@ -307,7 +308,7 @@ fn specify(view: &View, known: Option<&Service>, spec: ServiceSpec) -> Result<Ve
     let ids = &mut identity::new_id;
     let (stack_id, mut changes) = stack::join(view, known, &spec, ids)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
-    changes.extend(service::apply_spec(view, known, spec, &stack_id, now_ms(), ids).changes);
+    changes.extend(service::apply_spec(view, known, spec, &stack_id, now(), ids).changes);
     check_size("the service", &changes)?;
     Ok(changes)
 }
@@ -319,7 +320,7 @@ fn reply(
 ) -> Result<ServiceReply, Status> {
     let view = manager.replica().view();
     let known = find(view.services(), name_or_id)?;
-    let service = show(&view, known, now_ms(), &Problems::of(&view, manager));
+    let service = show(&view, known, now(), &Problems::of(&view, manager));
     Ok(ServiceReply {
         service: Some(service),
         warnings,

@@ -11,6 +11,7 @@ use model::{Config, Deployment, Secret, Stack, StackSpec};
 use orchestrator::data::{Adoption, AnonymousVolume};
 use orchestrator::stack::{self, Contents, DeploymentPlan};
 use prost::Message;
+use spec::Timestamp;
 use store::change::Action;
 use store::{Change, Kind, Object, View};
 use tonic::Status;
@@ -20,7 +21,7 @@ use super::problems::Problems;
 use super::request::{check_name, check_size};
 use super::{keys, networks, services, strip};
 use crate::actor;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::manager::Manager;
 
 /// The size in bytes above which the secrets and configs of a deployment, taken together, are
@@ -60,8 +61,8 @@ pub(crate) async fn deploy(
         let (spec, contents) = checked(view)?;
         let ids = &mut identity::new_id;
         let planned = match &adoption {
-            Some(adoption) => stack::adopt(view, &spec, adoption, now_ms(), ids),
-            None => stack::deploy(view, &spec, "stack up", now_ms(), ids),
+            Some(adoption) => stack::adopt(view, &spec, adoption, now(), ids),
+            None => stack::deploy(view, &spec, "stack up", now(), ids),
         };
         let mut plan = planned.map_err(|error| Status::invalid_argument(error.to_string()))?;
         if contents == Contents::Ignored && !spec.secrets.is_empty() {
@@ -73,7 +74,7 @@ pub(crate) async fn deploy(
                 view,
                 service,
                 &spec.secrets,
-                now_ms(),
+                now(),
             )?);
         }
         Ok(plan)
@@ -103,7 +104,7 @@ pub(crate) async fn roll_back(
     let to = (request.to != 0).then_some(request.to);
     carry_out(manager, request_id, request.plan, &request.stack, |view| {
         let known = find(view.stacks(), &request.stack)?;
-        let mut plan = stack::roll_back(view, known, to, now_ms(), &mut identity::new_id)
+        let mut plan = stack::roll_back(view, known, to, now(), &mut identity::new_id)
             .map_err(|error| Status::failed_precondition(error.to_string()))?;
         // Somebody with more rights may have made the earlier deployment.
         if let Some(restored) = new_deployment(&mut plan.changes) {
@@ -117,7 +118,7 @@ pub(crate) async fn roll_back(
 pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<StackView, Status> {
     let view = manager.read().await?;
     let known = find(view.stacks(), name_or_id)?;
-    let now = now_ms();
+    let now = now();
     let mut shown = show(&view, known, now, &Problems::of(&view, manager));
     shown.running = stack::running(&view, known).unwrap_or(0);
     let mut deployments: Vec<&Arc<Deployment>> = view.deployments_of(&known.id).collect();
@@ -129,7 +130,7 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<StackView
 
 pub(crate) async fn list(manager: &Manager) -> Result<ListStacksReply, Status> {
     let view = manager.read().await?;
-    let now = now_ms();
+    let now = now();
     let problems = Problems::of(&view, manager);
     let stacks = view.stacks().iter();
     let stacks = stacks.map(|stack| show(&view, stack, now, &problems));
@@ -303,10 +304,10 @@ fn with_auth(view: &View, mut spec: StackSpec) -> StackSpec {
     spec
 }
 
-fn show(view: &View, stack: &Stack, now_ms: i64, problems: &Problems) -> StackView {
+fn show(view: &View, stack: &Stack, now: Timestamp, problems: &Problems) -> StackView {
     let services: Vec<_> = view
         .deployed_services_of(&stack.id)
-        .map(|service| services::show(view, service, now_ms, problems))
+        .map(|service| services::show(view, service, now, problems))
         .collect();
     StackView {
         stack: Some(stack.clone()),

@@ -7,12 +7,13 @@ use std::time::Instant;
 use api::v1::{GetTaskRequest, ListTasksReply, ListTasksRequest, TaskView};
 use model::{NodeState, Task};
 use orchestrator::{data, status};
+use spec::Timestamp;
 use store::View;
 use tonic::Status;
 
 use super::find::{self, find, find_node};
 use super::strip;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::manager::Manager;
 
 pub(crate) async fn list(
@@ -20,7 +21,7 @@ pub(crate) async fn list(
     request: &ListTasksRequest,
 ) -> Result<ListTasksReply, Status> {
     let view = manager.read().await?;
-    let (now, instant) = (now_ms(), Instant::now());
+    let (now, instant) = (now(), Instant::now());
     let chosen = choose(&view, request)?;
     let mut tasks: Vec<TaskView> = chosen.iter().map(|task| show(&view, task, now)).collect();
     let in_use: BTreeSet<(&str, u64)> = chosen
@@ -47,14 +48,14 @@ pub(crate) async fn list(
 
 pub(crate) async fn get(manager: &Manager, request: &GetTaskRequest) -> Result<TaskView, Status> {
     let view = manager.read().await?;
-    Ok(show(&view, find_task(&view, &request.task)?, now_ms()))
+    Ok(show(&view, find_task(&view, &request.task)?, now()))
 }
 
 /// Finds a task by ID or name. If a slot has several tasks, this is the one that should run, or the
 /// newest.
 fn find_task<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Arc<Task>, Status> {
     let named = find::tasks_named(view, name_or_id).into_iter().flatten();
-    let matters = named.max_by_key(|task| (task.is_wanted(), task.meta.created_ms));
+    let matters = named.max_by_key(|task| (task.is_wanted(), task.meta.created_at));
     matters.map_or_else(|| find(view.tasks(), name_or_id), Ok)
 }
 
@@ -98,7 +99,7 @@ fn named<'a>(
         .transpose()
 }
 
-fn show(view: &View, task: &Task, now_ms: i64) -> TaskView {
+fn show(view: &View, task: &Task, now: Timestamp) -> TaskView {
     let service = view.services().get(&task.service_id);
     let revision = view.revision(&task.service_id, task.revision);
     let service_name = match (service, revision) {
@@ -117,7 +118,7 @@ fn show(view: &View, task: &Task, now_ms: i64) -> TaskView {
             || task.node_id.clone(),
             |node| node.description.hostname.clone(),
         ),
-        waiting: status::waiting(view, task, now_ms),
+        waiting: status::waiting(view, task, now),
         advice: data::wait_of(view, task)
             .map(|wait| wait.advice)
             .unwrap_or_default(),

@@ -1,18 +1,21 @@
 //! Volumes of the cluster: lists them, and begins, shows and cancels operations.
 
+use std::time::Duration;
+
 use api::v1::{CopySummary, ListVolumesReply, OperationView, VolumeSummary};
 use model::volume::Inheritance;
 use model::{BackupAccess, Volume, VolumeOperation, VolumeRequest};
 use orchestrator::volumes::{self, Policies, Refused};
+use spec::Timestamp;
 use store::View;
 use tonic::Status;
 
 use super::find::find_node;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::manager::Manager;
 
 /// How long lists mention that a volume has lost changes: a week.
-const NEWS_MS: i64 = 7 * 86_400_000;
+const REWIND_SHOWN_FOR: Duration = Duration::from_hours(7 * 24);
 
 pub(super) async fn list(manager: &Manager) -> Result<ListVolumesReply, Status> {
     Ok(ListVolumesReply {
@@ -45,7 +48,7 @@ pub(super) async fn begin(
         {
             *node = find_node(view, node)?.id.clone();
         }
-        let operation = volumes::begin(view, &request, now_ms()).map_err(refusal)?;
+        let operation = volumes::begin(view, &request, now()).map_err(refusal)?;
         Ok(volumes::create(
             view,
             VolumeOperation {
@@ -63,7 +66,7 @@ pub(super) async fn cancel(
     request_id: &str,
     id: &str,
 ) -> Result<OperationView, Status> {
-    let cancel = |view: &View| volumes::cancel(view, find(view, id)?, now_ms()).map_err(refusal);
+    let cancel = |view: &View| volumes::cancel(view, find(view, id)?, now()).map_err(refusal);
     manager.change(request_id, cancel).await?;
     get(manager, id).await
 }
@@ -131,13 +134,13 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
             .nodes()
             .get(&holding.node_id)
             .is_none_or(|node| node.status.state().is_away());
-        let copy = |name: &str, taken_ms, is_damaged| CopySummary {
+        let copy = |name: &str, taken_at, is_damaged| CopySummary {
             node: node_name(view, &holding.node_id),
             name: name.to_owned(),
-            taken_ms,
-            note: match (taken_ms, is_damaged, is_down) {
-                (0, true, _) => "damaged",
-                (0, false, _) => "incomplete",
+            taken_ms: Timestamp::to_field(taken_at),
+            note: match (taken_at, is_damaged, is_down) {
+                (None, true, _) => "damaged",
+                (None, false, _) => "incomplete",
                 (_, _, true) => "down",
                 (_, _, false) => "",
             }
@@ -146,17 +149,17 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
         copies.extend(
             holding
                 .replica
-                .map(|replica| copy("", replica.taken_ms, replica.damaged)),
+                .map(|replica| copy("", replica.taken_at, replica.damaged)),
         );
         snapshots.extend(
             holding
                 .snapshots
                 .iter()
-                .map(|snapshot| copy(&snapshot.name, snapshot.taken_ms, true)),
+                .map(|snapshot| copy(&snapshot.name, snapshot.taken_at, true)),
         );
     }
     copies.sort_by(|one, other| one.node.cmp(&other.node));
-    let status = volumes::status(view, policies, volume, now_ms());
+    let status = volumes::status(view, policies, volume, now());
     VolumeSummary {
         id: volume.id.clone(),
         name: volume.name.clone(),
@@ -170,17 +173,17 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
         copies,
         snapshots,
         has_backups: status.has_backups,
-        backup_ms: volume.backups.good_ms(),
+        backup_ms: Timestamp::to_field(volume.backups.last_good),
         verified_ms: volume
             .backups
             .verified
             .as_ref()
-            .map_or(0, |proof| proof.at_ms),
+            .map_or(0, |proof| proof.at.as_millis()),
         drilled_ms: volume
             .backups
             .drilled
             .as_ref()
-            .map_or(0, |proof| proof.at_ms),
+            .map_or(0, |proof| proof.at.as_millis()),
         duties: status.duties,
         backup_owner: volume.backup_owner().to_owned(),
         stack: (volume.labels.get(model::STACK_LABEL).cloned()).unwrap_or_default(),
@@ -193,10 +196,10 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
             .map(|operation| operation.id.clone())
             .unwrap_or_default(),
         rewound_to_ms: if volume
-            .moved_ms
-            .is_some_and(|at_ms| now_ms() - at_ms < NEWS_MS)
+            .moved_at
+            .is_some_and(|at| now() - at < REWIND_SHOWN_FOR)
         {
-            volume.rewound_to_ms()
+            Timestamp::to_field(volume.rewound_to)
         } else {
             0
         },

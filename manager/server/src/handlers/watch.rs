@@ -87,7 +87,7 @@ pub(super) fn show(manager: &Manager, event: Event) -> Option<WatchEvent> {
         what: what.into(),
         object: Some(object),
         actor: event.actor.as_deref().unwrap_or_default().to_owned(),
-        at_ms: event.at_ms,
+        at_ms: event.at.as_millis(),
         ..WatchEvent::default()
     })
 }

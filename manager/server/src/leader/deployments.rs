@@ -6,30 +6,30 @@ use orchestrator::stack::{self, Judge, Observations};
 use tokio::time::sleep;
 
 use super::requests;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::handlers::status_reader;
 use crate::manager::Manager;
 
-/// The shortest and the longest pause between two looks, in milliseconds.
-const MIN_PAUSE_MS: i64 = 25;
-const MAX_PAUSE_MS: i64 = 1000;
+/// The shortest and the longest pause between two looks.
+const MIN_PAUSE: Duration = Duration::from_millis(25);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// The pause is this fraction of the age of the youngest pending deployment.
-const AGE_PER_PAUSE: i64 = 50;
+const AGE_PER_PAUSE: u32 = 50;
 /// The pause is at least this many times as long as the look before it.
 const REST_FACTOR: u32 = 4;
 
 /// Records the results of deployments for as long as this manager leads.
 pub(super) async fn record_results(manager: Manager) {
-    let mut judge = Judge::new(now_ms());
+    let mut judge = Judge::new(now());
     let mut version = manager.replica().version();
     let mut needs_counts = false;
     let mut rest = Duration::ZERO;
     loop {
         version.borrow_and_update();
-        let youngest_ms = stack::pending(&manager.replica().view())
-            .map(|deployment| deployment.meta.created_ms)
+        let youngest = stack::pending(&manager.replica().view())
+            .map(|deployment| deployment.meta.created_at)
             .max();
-        let Some(youngest_ms) = youngest_ms else {
+        let Some(youngest) = youngest else {
             if version.changed().await.is_err() {
                 return;
             }
@@ -38,20 +38,20 @@ pub(super) async fn record_results(manager: Manager) {
         if needs_counts {
             requests::refresh(&manager).await;
         } else {
-            let age_ms = now_ms() - youngest_ms;
-            let pause_ms = (age_ms / AGE_PER_PAUSE).clamp(MIN_PAUSE_MS, MAX_PAUSE_MS);
-            sleep(Duration::from_millis(pause_ms.unsigned_abs()).max(rest)).await;
+            let age = now() - youngest;
+            let pause = (age / AGE_PER_PAUSE).clamp(MIN_PAUSE, MAX_PAUSE);
+            sleep(pause.max(rest)).await;
         }
         let started = Instant::now();
         let view = manager.replica().view();
         let decisions = {
             let counts = requests::site_counts(&manager, &view);
-            let now_ms = now_ms();
+            let now = now();
             let observed = Observations {
-                status_of: &status_reader(&manager, &view, now_ms),
+                status_of: &status_reader(&manager, &view, now),
                 counts: &counts,
                 counts_are_fresh: needs_counts,
-                now_ms,
+                now,
             };
             judge.look(&view, &observed)
         };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use orchestrator::images;
 use store::View;
 
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::manager::Manager;
 
 /// How often to look for unused images.
@@ -22,7 +22,7 @@ pub(super) async fn keep(manager: Manager) {
 async fn record_copies(manager: &Manager) {
     let tracker = manager.images();
     loop {
-        let changes = |view: &View| Ok(images::reconcile(view, &tracker.inventories(), now_ms()));
+        let changes = |view: &View| Ok(images::reconcile(view, &tracker.inventories(), now()));
         if let Err(status) = manager.change("", changes).await {
             tracing::debug!(error = status.message(), "can't record copies of images");
         }

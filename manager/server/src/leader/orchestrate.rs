@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use futures_util::future::{BoxFuture, join_all};
 use orchestrator::autoscale::Usage;
 use orchestrator::planner::{Key, Leader, Outcome, Pack, Planner, Round};
+use spec::Timestamp;
 use store::View;
 use store::transaction::RefusalKind;
 
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::dispatcher::{Claim, covered};
 use crate::manager::Manager;
 
@@ -46,7 +47,7 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
         let started = Instant::now();
         let planning = manager.raft_runtime().beside(move || {
             let acks = covered(&leader.manager, &view);
-            let round = planner.round(&mut leader, &view, new_events, &acks, now_ms());
+            let round = planner.round(&mut leader, &view, new_events, &acks, now());
             (planner, leader, round)
         });
         let round;
@@ -72,7 +73,7 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
                     if let Key::Service(id) = &key {
                         leader.claims.remove(id);
                     }
-                    planner.settle(key, outcome, now_ms());
+                    planner.settle(key, outcome, now());
                 }
             }
         }
@@ -197,10 +198,7 @@ async fn commit(manager: &Manager, term: u64, pack: Pack) -> (Vec<Key>, Outcome)
 }
 
 /// How long until a time of the clock.
-fn until(at_ms: Option<i64>) -> Duration {
+fn until(at: Option<Timestamp>) -> Duration {
     const MAX_SLEEP: Duration = Duration::from_secs(3600);
-    at_ms.map_or(MAX_SLEEP, |at_ms| {
-        let wait = u64::try_from(at_ms - now_ms()).unwrap_or(0);
-        Duration::from_millis(wait).min(MAX_SLEEP)
-    })
+    at.map_or(MAX_SLEEP, |at| (at - now()).min(MAX_SLEEP))
 }

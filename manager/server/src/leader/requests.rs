@@ -69,7 +69,7 @@ pub(super) async fn forget_old_counts(manager: Manager) {
         manager
             .dispatcher()
             .requests()
-            .prune(&view, crate::clock::now_ms());
+            .prune(&view, crate::clock::now());
     }
 }
 

@@ -5,7 +5,7 @@ use model::{Cluster, Node, NodeRole};
 use store::{Change, View};
 use tonic::Status;
 
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::failure;
 use crate::handlers::trust;
 use crate::manager::Manager;
@@ -17,8 +17,8 @@ pub(super) async fn finish(manager: &Manager) -> Result<(), Status> {
             return Ok(Vec::new());
         };
         let mut cluster = Cluster::clone(known);
-        let now = now_ms();
-        cluster.revoked.retain(|revoked| revoked.until_ms > now);
+        let now = now();
+        cluster.revoked.retain(|revoked| revoked.until > now);
         if cluster.root.rotation.is_some() {
             let bundle =
                 TrustBundle::from_pem(&cluster.root.certificate_pem).map_err(failure::identity)?;

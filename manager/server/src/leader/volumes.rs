@@ -39,7 +39,7 @@ pub(super) async fn fence(manager: Manager, term: u64) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let view = manager.replica().view();
-        let changes = fences.check(&view, began.elapsed().as_millis() as u64);
+        let changes = fences.check(&view, began.elapsed());
         if !changes.is_empty()
             && let Err(status) = manager.propose(term, changes).await
         {

@@ -6,7 +6,7 @@ use store::{Change, Refusal, Transaction, TransactionReply, View};
 use tonic::Status;
 
 use super::Manager;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::{actor, failure};
 
 /// How often to retry a change that was overtaken by another.
@@ -53,7 +53,7 @@ impl Manager {
                     actor: actor::current(),
                     feature_level: view.cluster().map_or(0, |cluster| cluster.feature_level),
                     term: leadership.term,
-                    at_ms: now_ms(),
+                    at: now(),
                     changes,
                 };
                 self.0
@@ -96,7 +96,7 @@ impl Manager {
             actor: String::new(),
             feature_level: level,
             term,
-            at_ms: now_ms(),
+            at: now(),
             changes,
         };
         self.0

@@ -353,8 +353,8 @@ impl Manager {
 
     /// Notes how a check for alerts has ended, for the list of periodic jobs.
     pub fn note_alert_check(&self, error: Option<String>) {
-        let ended_ms = crate::clock::now_ms();
-        self.dispatcher().last_runs().alerts = Some(StoredAttempt { ended_ms, error });
+        let ended_at = crate::clock::now();
+        self.dispatcher().last_runs().alerts = Some(StoredAttempt { ended_at, error });
     }
 
     pub(crate) fn counters(&self) -> &Counters {

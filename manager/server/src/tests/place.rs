@@ -170,8 +170,8 @@ pub(crate) fn node(root: &RootCa, cluster: &str, name: &str, role: NodeRole) -> 
         certificate: Certificate {
             serial: peer.serial,
             role: role.into(),
-            not_before_ms: peer.not_before.as_millisecond(),
-            not_after_ms: peer.not_after.as_millisecond(),
+            not_before: peer.not_before.into(),
+            not_after: peer.not_after.into(),
             issuer: root.fingerprint(),
         },
         ..Node::default()

@@ -1,7 +1,7 @@
 //! Decides what is due for the backups of a volume, and what needs a person.
 //!
-//! Times are milliseconds since 1970 (UTC). A stored time that lies in the future shows that a
-//! clock has jumped, and what depends on it is due at once.
+//! A stored time that lies in the future shows that a clock has jumped, and what depends on it
+//! is due at once.
 
 use std::time::Duration;
 
@@ -11,16 +11,17 @@ use crate::backup::record::{Backup, Cause, Consent, Failure, Outcome, Report};
 use crate::backup::subject::BackupOf;
 use crate::duration::rough;
 use crate::schedule::Schedule;
+use crate::timestamp::{Timestamp, zero_for_none};
 use crate::units::decimal;
 
-const MINUTE_MS: i64 = 60_000;
-const DAY_MS: i64 = 24 * 60 * MINUTE_MS;
+const MINUTE: Duration = Duration::from_mins(1);
+const DAY: Duration = Duration::from_hours(24);
 
 /// The pause before work that has failed is tried again.
-const RETRY_MS: i64 = 15 * MINUTE_MS;
+const RETRY_AFTER: Duration = Duration::from_mins(15);
 
 /// How far the clocks of two leaders may differ without counting as a jump.
-const SKEW_MS: i64 = 5000;
+const SKEW: Duration = Duration::from_secs(5);
 
 /// A repository is divided into this many parts, and one is read back each day.
 pub const PARTS: u32 = 28;
@@ -72,13 +73,14 @@ impl Duty {
 #[serde(default)]
 pub struct History {
     /// Since when backups go to the current destination.
-    pub since_ms: i64,
+    #[serde(rename = "since_ms")]
+    pub since: Timestamp,
     /// The instant that the last good backup shows; `None` before the first.
-    #[serde(default, deserialize_with = "instant")]
-    pub good_ms: Option<i64>,
+    #[serde(rename = "good_ms", deserialize_with = "zero_for_none::deserialize")]
+    pub last_good: Option<Timestamp>,
     /// When the last attempt has ended; `None` before the first.
-    #[serde(default, deserialize_with = "instant")]
-    pub tried_ms: Option<i64>,
+    #[serde(rename = "tried_ms", deserialize_with = "zero_for_none::deserialize")]
+    pub tried_at: Option<Timestamp>,
     /// Why that has failed; empty if it hasn't.
     pub error: String,
     /// The kind of that failure.
@@ -98,14 +100,16 @@ pub struct History {
     /// The [part](PARTS) that is read back next.
     pub next_part: u32,
     /// When the part before that was read.
-    pub part_read_ms: Option<i64>,
+    #[serde(rename = "part_read_ms")]
+    pub part_read_at: Option<Timestamp>,
 }
 
 /// Some work that has ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
     /// When it has ended.
-    pub ended_ms: i64,
+    #[serde(rename = "ended_ms")]
+    pub ended_at: Timestamp,
     /// Why it has failed.
     pub error: Option<String>,
 }
@@ -116,7 +120,8 @@ pub struct Proof {
     /// The ID of the backup.
     pub backup_id: String,
     /// When it was found to be good.
-    pub at_ms: i64,
+    #[serde(rename = "at_ms")]
+    pub at: Timestamp,
 }
 
 /// Something about the backups of a volume that needs a person.
@@ -139,57 +144,50 @@ impl std::fmt::Display for Trouble {
     }
 }
 
-/// Reads an optional instant. Earlier versions have written 0 for none.
-fn instant<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Option<i64>, D::Error> {
-    Ok(Option::deserialize(input)?.filter(|at_ms| *at_ms != 0))
-}
-
 impl History {
     /// Begins the history of a new destination.
-    pub fn since(now_ms: i64) -> History {
+    pub fn since(now: Timestamp) -> History {
         History {
-            since_ms: now_ms,
+            since: now,
             ..History::default()
         }
     }
 
     /// Returns when a duty is due; `None` for never. One that was missed is made up for.
-    pub fn due_ms(&self, duty: Duty, plan: &Plan, now_ms: i64) -> Option<i64> {
-        let after = |last_ms: i64, next: &dyn Fn(i64) -> Option<i64>| {
-            if last_ms > now_ms + SKEW_MS {
-                Some(now_ms)
+    pub fn due_at(&self, duty: Duty, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
+        let after = |last_at: Timestamp, next: &dyn Fn(Timestamp) -> Option<Timestamp>| {
+            if last_at > now + SKEW {
+                Some(now)
             } else {
-                next(last_ms)
+                next(last_at)
             }
         };
-        let by_schedule = |text: &str, last_ms| {
+        let by_schedule = |text: &str, last_at| {
             let schedule = Schedule::parse(text).ok()?;
-            after(last_ms, &|last_ms| schedule.next_after(last_ms))
+            after(last_at, &|last_at| schedule.next_after(last_at))
         };
-        let later = |last_ms, pause_ms| after(last_ms, &|last_ms| Some(last_ms + pause_ms));
-        let ended_ms = |last: &Option<Attempt>| {
-            last.as_ref()
-                .map_or(self.since_ms, |attempt| attempt.ended_ms)
-        };
+        let later = |last_at, pause| after(last_at, &|last_at| Some(last_at + pause));
+        let ended_at =
+            |last: &Option<Attempt>| last.as_ref().map_or(self.since, |attempt| attempt.ended_at);
         match duty {
-            Duty::Probe => (self.tried_ms.is_none()).then_some(now_ms),
+            Duty::Probe => (self.tried_at.is_none()).then_some(now),
             Duty::BackUp => {
-                let last_ms = self.tried_ms.unwrap_or(self.since_ms);
-                let damaged_ms = self.damage.as_ref().map(|found| found.ended_ms);
-                let failed_ms = (!self.error.is_empty()).then_some(last_ms).or(damaged_ms);
-                let retry = failed_ms.and_then(|ms| later(ms.max(last_ms), RETRY_MS));
-                by_schedule(&plan.cron, last_ms)
+                let last_at = self.tried_at.unwrap_or(self.since);
+                let damaged_at = self.damage.as_ref().map(|found| found.ended_at);
+                let failed_at = (!self.error.is_empty()).then_some(last_at).or(damaged_at);
+                let retry = failed_at.and_then(|time| later(time.max(last_at), RETRY_AFTER));
+                by_schedule(&plan.cron, last_at)
                     .into_iter()
                     .chain(retry)
                     .min()
             }
-            _ if self.good_ms.is_none() => None,
+            _ if self.last_good.is_none() => None,
             Duty::ReadBack => {
                 let has_failed = error_of(&self.read_back).is_some();
-                let pause_ms = if has_failed { RETRY_MS } else { DAY_MS };
-                later(ended_ms(&self.read_back), pause_ms)
+                let pause = if has_failed { RETRY_AFTER } else { DAY };
+                later(ended_at(&self.read_back), pause)
             }
-            Duty::Drill => by_schedule(plan.drill.schedule.as_ref()?, ended_ms(&self.drill)),
+            Duty::Drill => by_schedule(plan.drill.schedule.as_ref()?, ended_at(&self.drill)),
         }
     }
 
@@ -198,15 +196,15 @@ impl History {
         match duty {
             Duty::Probe | Duty::BackUp => {
                 let error = Some(self.error.clone()).filter(|error| !error.is_empty());
-                (self.good_ms.is_some() || error.is_some()).then_some(Attempt {
-                    ended_ms: self.tried_ms.unwrap_or(self.since_ms),
+                (self.last_good.is_some() || error.is_some()).then_some(Attempt {
+                    ended_at: self.tried_at.unwrap_or(self.since),
                     error,
                 })
             }
             Duty::ReadBack => {
                 // Each new backup is read back too.
                 let of_backup = self.verified.as_ref().map(|proof| Attempt {
-                    ended_ms: proof.at_ms,
+                    ended_at: proof.at,
                     error: None,
                 });
                 self.damage.clone().or(self.read_back.clone()).or(of_backup)
@@ -216,8 +214,8 @@ impl History {
     }
 
     /// Returns the [parts](PARTS) to read back now: one for each day since the last.
-    pub fn parts_due(&self, now_ms: i64) -> Vec<u32> {
-        let days = (now_ms - self.part_read_ms.unwrap_or(self.since_ms)) / DAY_MS;
+    pub fn parts_due(&self, now: Timestamp) -> Vec<u32> {
+        let days = (now - self.part_read_at.unwrap_or(self.since)).as_secs() / DAY.as_secs();
         let count = days.clamp(1, PARTS.into()) as u32;
         (0..count)
             .map(|offset| (self.next_part + offset) % PARTS)
@@ -225,12 +223,12 @@ impl History {
     }
 
     /// Notes the outcome of a duty.
-    pub fn record(&mut self, duty: Duty, outcome: &Outcome, now_ms: i64) {
+    pub fn record(&mut self, duty: Duty, outcome: &Outcome, now: Timestamp) {
         let failure = outcome.as_ref().err();
         let cause = failure.map(|failure| failure.cause);
         let error = failure.map(|failure| failure.message.clone());
         let attempt = |earlier: &Option<Attempt>| Attempt {
-            ended_ms: now_ms,
+            ended_at: now,
             error: match cause {
                 Some(Cause::Cancelled) => error_of(earlier).cloned(),
                 // It is a problem of its own.
@@ -239,13 +237,13 @@ impl History {
             },
         };
         match duty {
-            Duty::Probe if self.tried_ms.is_some() => return,
+            Duty::Probe if self.tried_at.is_some() => return,
             // It doesn't postpone the first backup.
-            Duty::Probe => self.tried_ms = Some(self.since_ms),
+            Duty::Probe => self.tried_at = Some(self.since),
             Duty::BackUp => {
-                self.tried_ms = Some(now_ms);
+                self.tried_at = Some(now);
                 if let Some(damage) = &mut self.damage {
-                    damage.ended_ms = damage.ended_ms.min(now_ms);
+                    damage.ended_at = damage.ended_at.min(now);
                 }
             }
             Duty::ReadBack => self.read_back = Some(attempt(&self.read_back)),
@@ -257,33 +255,33 @@ impl History {
             self.cause = cause.unwrap_or_default();
         }
         match outcome {
-            Ok(report) => self.record_success(duty, report, now_ms),
-            Err(failure) => self.note_damage(failure, now_ms),
+            Ok(report) => self.record_success(duty, report, now),
+            Err(failure) => self.note_damage(failure, now),
         }
     }
 
     /// Notes a failure of any work, such as a restore, if it shows that the repository is damaged.
-    pub fn note_damage(&mut self, failure: &Failure, now_ms: i64) {
+    pub fn note_damage(&mut self, failure: &Failure, now: Timestamp) {
         if failure.cause == Cause::Damage {
             self.damage = Some(Attempt {
-                ended_ms: now_ms,
+                ended_at: now,
                 error: Some(failure.message.clone()),
             });
         }
     }
 
-    fn record_success(&mut self, duty: Duty, report: &Report, now_ms: i64) {
+    fn record_success(&mut self, duty: Duty, report: &Report, now: Timestamp) {
         let Some(backup) = report.backups.last() else {
             return;
         };
         let proof = Some(Proof {
             backup_id: backup.id.clone(),
-            at_ms: now_ms,
+            at: now,
         });
         match duty {
             Duty::Probe => {}
             Duty::BackUp => {
-                self.good_ms = Some(backup.taken_ms);
+                self.last_good = Some(backup.taken_at);
                 self.shrunk_from.clone_from(&report.shrunk_from);
                 self.damage = None;
                 self.verified = proof;
@@ -293,7 +291,7 @@ impl History {
             }
             Duty::ReadBack => {
                 self.next_part = (self.next_part + report.parts_read) % PARTS;
-                self.part_read_ms = Some(now_ms);
+                self.part_read_at = Some(now);
                 self.damage.take_if(|_| report.parts_read == PARTS);
                 if self.damage.is_none() {
                     self.verified = proof;
@@ -305,7 +303,7 @@ impl History {
 
     /// Fails if a repository has none of the backups that the volume has made.
     pub fn require_backups(&self, backups: &[Backup], owner_id: &str) -> Result<(), Failure> {
-        if self.good_ms.is_none() || backups.iter().any(|backup| backup.owner_id == owner_id) {
+        if self.last_good.is_none() || backups.iter().any(|backup| backup.owner_id == owner_id) {
             return Ok(());
         }
         let message = "the backups that were made there are gone, or their disk is not mounted";
@@ -313,9 +311,8 @@ impl History {
     }
 
     /// Returns what needs a person.
-    pub fn troubles(&self, of: &BackupOf, plan: &Plan, now_ms: i64) -> Vec<Trouble> {
-        let mut troubles: Vec<Trouble> =
-            self.backup_trouble(of, plan, now_ms).into_iter().collect();
+    pub fn troubles(&self, of: &BackupOf, plan: &Plan, now: Timestamp) -> Vec<Trouble> {
+        let mut troubles: Vec<Trouble> = self.backup_trouble(of, plan, now).into_iter().collect();
         let mut add = |cause, advice, command| {
             troubles.push(Trouble {
                 cause,
@@ -360,13 +357,13 @@ impl History {
     }
 
     /// A backup may take a quarter of its interval, but at least 5 minutes and at most 6 hours.
-    fn backup_trouble(&self, of: &BackupOf, plan: &Plan, now_ms: i64) -> Option<Trouble> {
-        let last = match self.good_ms {
+    fn backup_trouble(&self, of: &BackupOf, plan: &Plan, now: Timestamp) -> Option<Trouble> {
+        let last = match self.last_good {
             None => "it has no good one yet".to_owned(),
-            Some(good_ms) => format!("the last good one is {} old", rough(now_ms - good_ms)),
+            Some(last_good) => format!("the last good one is {} old", rough(now - last_good)),
         };
         if !self.error.is_empty() {
-            let cause = if self.cause == Cause::Foreign && self.good_ms.is_none() {
+            let cause = if self.cause == Cause::Foreign && self.last_good.is_none() {
                 format!("it makes no backups yet: {}", self.error)
             } else {
                 format!("its backup has failed, and {last}: {}", self.error)
@@ -385,9 +382,9 @@ impl History {
                 });
             }
         };
-        let due_ms = self.due_ms(Duty::BackUp, plan, now_ms)?;
-        let interval_ms = schedule.next_after(due_ms)? - due_ms;
-        let is_late = now_ms > due_ms + (interval_ms / 4).clamp(5 * MINUTE_MS, 360 * MINUTE_MS);
+        let due_at = self.due_at(Duty::BackUp, plan, now)?;
+        let interval = schedule.next_after(due_at)? - due_at;
+        let is_late = now > due_at + (interval / 4).clamp(5 * MINUTE, 360 * MINUTE);
         is_late.then(|| Trouble {
             cause: format!("its backup is late, and {last}"),
             advice: "back it up now with {}",

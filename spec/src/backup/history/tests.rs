@@ -2,7 +2,10 @@ use std::collections::BTreeSet;
 
 use super::*;
 
-const HOUR: i64 = 60 * MINUTE_MS;
+/// Returns the time that is so many hours after the midnight of a Thursday.
+fn hour(hours: i64) -> Timestamp {
+    Timestamp::from_secs(hours * 3600)
+}
 
 fn nightly() -> Plan {
     Plan {
@@ -11,10 +14,10 @@ fn nightly() -> Plan {
     }
 }
 
-fn success(now_ms: i64) -> Outcome {
+fn success(now: Timestamp) -> Outcome {
     Ok(Report::of(Backup {
-        id: now_ms.to_string(),
-        taken_ms: now_ms,
+        id: now.to_string(),
+        taken_at: now,
         ..Backup::default()
     }))
 }
@@ -23,85 +26,85 @@ fn failure(cause: Cause) -> Outcome {
     Err(Failure::new(cause, "no room"))
 }
 
-fn backed_up_at(now_ms: i64) -> History {
-    let mut history = History::since(HOUR);
-    history.record(Duty::BackUp, &success(now_ms), now_ms);
+fn backed_up_at(now: Timestamp) -> History {
+    let mut history = History::since(hour(1));
+    history.record(Duty::BackUp, &success(now), now);
     history
 }
 
 /// Returns the most urgent duty that is due, or else the next one, and its time.
-fn next_duty(history: &History, plan: &Plan, now_ms: i64) -> Option<(Duty, i64)> {
-    let with_time = |duty| Some((duty, history.due_ms(duty, plan, now_ms)?));
+fn next_duty(history: &History, plan: &Plan, now: Timestamp) -> Option<(Duty, Timestamp)> {
+    let with_time = |duty| Some((duty, history.due_at(duty, plan, now)?));
     let pending = Duty::ALL.into_iter().filter_map(with_time);
-    pending.min_by_key(|(duty, due_ms)| ((*due_ms).max(now_ms), *duty))
+    pending.min_by_key(|(duty, due_at)| ((*due_at).max(now), *duty))
 }
 
-fn causes(history: &History, now_ms: i64) -> Vec<String> {
-    let troubles = history.troubles(&BackupOf::Volume("v".to_owned()), &nightly(), now_ms);
+fn causes(history: &History, now: Timestamp) -> Vec<String> {
+    let troubles = history.troubles(&BackupOf::Volume("v".to_owned()), &nightly(), now);
     troubles.into_iter().map(|trouble| trouble.cause).collect()
 }
 
 #[test]
 fn a_new_destination_is_probed_without_postponing_its_first_backup() {
-    let mut history = History::since(HOUR);
+    let mut history = History::since(hour(1));
     assert_eq!(
-        next_duty(&history, &nightly(), HOUR),
-        Some((Duty::Probe, HOUR))
+        next_duty(&history, &nightly(), hour(1)),
+        Some((Duty::Probe, hour(1)))
     );
-    history.record(Duty::Probe, &Ok(Report::default()), 4 * HOUR);
-    let next = next_duty(&history, &nightly(), 4 * HOUR);
-    assert_eq!(next, Some((Duty::BackUp, 3 * HOUR)));
+    history.record(Duty::Probe, &Ok(Report::default()), hour(4));
+    let next = next_duty(&history, &nightly(), hour(4));
+    assert_eq!(next, Some((Duty::BackUp, hour(3))));
 }
 
 #[test]
 fn missed_and_failed_backups_are_due_and_are_problems() {
-    let mut history = backed_up_at(3 * HOUR);
-    let due_ms = |history: &History| history.due_ms(Duty::BackUp, &nightly(), 4 * HOUR);
-    assert_eq!(due_ms(&history), Some(27 * HOUR));
-    assert!(causes(&history, 33 * HOUR).is_empty());
+    let mut history = backed_up_at(hour(3));
+    let due_at = |history: &History| history.due_at(Duty::BackUp, &nightly(), hour(4));
+    assert_eq!(due_at(&history), Some(hour(27)));
+    assert!(causes(&history, hour(33)).is_empty());
     assert_eq!(
-        causes(&history, 34 * HOUR),
+        causes(&history, hour(34)),
         ["its backup is late, and the last good one is 31h old"]
     );
-    history.record(Duty::BackUp, &failure(Cause::Cancelled), 4 * HOUR);
-    assert_eq!(due_ms(&history), Some(27 * HOUR));
-    history.record(Duty::BackUp, &failure(Cause::Other), 4 * HOUR);
-    assert_eq!(due_ms(&history), Some(4 * HOUR + RETRY_MS));
-    assert!(causes(&history, 4 * HOUR)[0].ends_with("60m old: no room"));
+    history.record(Duty::BackUp, &failure(Cause::Cancelled), hour(4));
+    assert_eq!(due_at(&history), Some(hour(27)));
+    history.record(Duty::BackUp, &failure(Cause::Other), hour(4));
+    assert_eq!(due_at(&history), Some(hour(4) + RETRY_AFTER));
+    assert!(causes(&history, hour(4))[0].ends_with("60m old: no room"));
 }
 
 #[test]
 fn every_duty_goes_on_after_the_clock_was_ahead() {
     let mut plan = nightly();
     plan.drill.schedule = Some("@weekly".to_owned());
-    let year = 365 * DAY_MS;
-    let now_ms = 5 * HOUR;
+    let year = hour(365 * 24);
+    let now = hour(5);
     let mut history = History::since(year);
     for duty in [Duty::BackUp, Duty::ReadBack, Duty::Drill] {
         history.record(duty, &success(year), year);
     }
     for duty in [Duty::BackUp, Duty::ReadBack, Duty::Drill] {
-        assert_eq!(next_duty(&history, &plan, now_ms), Some((duty, now_ms)));
-        history.record(duty, &success(now_ms), now_ms);
+        assert_eq!(next_duty(&history, &plan, now), Some((duty, now)));
+        history.record(duty, &success(now), now);
     }
-    let next = next_duty(&history, &plan, now_ms);
-    assert_eq!(next, Some((Duty::BackUp, 27 * HOUR)));
+    let next = next_duty(&history, &plan, now);
+    assert_eq!(next, Some((Duty::BackUp, hour(27))));
 }
 
 #[test]
 fn all_parts_are_read_within_a_month_even_if_the_host_is_often_off() {
     for days_between in [1, 3, 40] {
-        let mut history = backed_up_at(HOUR);
+        let mut history = backed_up_at(hour(1));
         let mut unread: BTreeSet<u32> = (0..PARTS).collect();
-        let mut now_ms = HOUR;
-        while now_ms < 28 * DAY_MS {
-            now_ms += days_between * DAY_MS;
-            assert!(history.due_ms(Duty::ReadBack, &nightly(), now_ms).unwrap() <= now_ms);
-            let parts = history.parts_due(now_ms);
+        let mut now = hour(1);
+        while now < hour(28 * 24) {
+            now += days_between * DAY;
+            assert!(history.due_at(Duty::ReadBack, &nightly(), now).unwrap() <= now);
+            let parts = history.parts_due(now);
             unread.retain(|part| !parts.contains(part));
-            let mut report = success(now_ms).unwrap();
+            let mut report = success(now).unwrap();
             report.parts_read = parts.len() as u32;
-            history.record(Duty::ReadBack, &Ok(report), now_ms);
+            history.record(Duty::ReadBack, &Ok(report), now);
         }
         assert!(unread.is_empty(), "{days_between}: {unread:?}");
     }
@@ -109,19 +112,19 @@ fn all_parts_are_read_within_a_month_even_if_the_host_is_often_off() {
 
 #[test]
 fn damage_is_a_problem_until_a_backup_has_repaired_it() {
-    let mut history = backed_up_at(3 * HOUR);
-    history.record(Duty::ReadBack, &failure(Cause::Damage), 5 * HOUR);
-    history.record(Duty::ReadBack, &success(5 * HOUR), 5 * HOUR);
+    let mut history = backed_up_at(hour(3));
+    history.record(Duty::ReadBack, &failure(Cause::Damage), hour(5));
+    history.record(Duty::ReadBack, &success(hour(5)), hour(5));
     assert_eq!(
-        causes(&history, 5 * HOUR),
+        causes(&history, hour(5)),
         ["its backups are damaged: no room"]
     );
     assert_eq!(
-        next_duty(&history, &nightly(), 5 * HOUR),
-        Some((Duty::BackUp, 5 * HOUR + RETRY_MS))
+        next_duty(&history, &nightly(), hour(5)),
+        Some((Duty::BackUp, hour(5) + RETRY_AFTER))
     );
-    history.record(Duty::BackUp, &success(6 * HOUR), 6 * HOUR);
-    assert!(causes(&history, 6 * HOUR).is_empty());
+    history.record(Duty::BackUp, &success(hour(6)), hour(6));
+    assert!(causes(&history, hour(6)).is_empty());
 }
 
 #[test]
@@ -130,7 +133,7 @@ fn a_schedule_that_cannot_be_read_is_a_problem() {
         cron: "CRON_TZ=Nowhere/Town 0 3 * * *".to_owned(),
         ..Plan::default()
     };
-    let troubles = History::since(0).troubles(&BackupOf::Cluster, &plan, 0);
+    let troubles = History::since(hour(0)).troubles(&BackupOf::Cluster, &plan, hour(0));
     assert!(
         troubles[0]
             .cause

@@ -317,11 +317,10 @@ impl Agent {
         } else if state == TaskState::Shutdown {
             self.drop_task(&task.id);
         }
-        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        let at_ms = since.map_or(0, |since| i64::try_from(since.as_millis()).unwrap_or(0));
+
         Some(TaskStatus {
             state: state.into(),
-            at_ms,
+            at: SystemTime::now().into(),
             // As long as a real one.
             container_id: format!("{:0<64}", task.id),
             routable: state == TaskState::Running,

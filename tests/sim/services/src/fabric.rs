@@ -1,8 +1,11 @@
 //! Which endpoints a node has programmed. It sends requests to them, whatever the managers know by
 //! now.
 
+use std::time::Duration;
+
 use model::EndpointState;
 use orchestrator::endpoints;
+use spec::Timestamp;
 use store::View;
 
 use crate::rng::Rng;
@@ -18,7 +21,7 @@ pub(crate) struct Fabric {
     pub(crate) program_ms: u64,
     programmed: Option<View>,
     /// The change that is being programmed, and when it is done.
-    coming: Option<(View, i64)>,
+    coming: Option<(View, Timestamp)>,
     /// The version that was reported in the node's session.
     acked: u64,
 }
@@ -54,23 +57,23 @@ impl Fabric {
     }
 
     /// Sends the node the current state.
-    pub(crate) fn listen(&mut self, view: &View, now_ms: i64, rng: &mut Rng) {
+    pub(crate) fn listen(&mut self, view: &View, now: Timestamp, rng: &mut Rng) {
         if self.deaf {
             self.coming = None;
         } else if self.coming.is_none() && self.acked < view.version() {
-            let takes_ms = i64::try_from(rng.about(self.program_ms)).unwrap_or(i64::MAX);
-            self.coming = Some((view.clone(), now_ms.saturating_add(takes_ms)));
+            let takes = Duration::from_millis(rng.about(self.program_ms));
+            self.coming = Some((view.clone(), now + takes));
         }
     }
 
     /// When something is programmed next.
-    pub(crate) fn due_ms(&self) -> Option<i64> {
-        self.coming.as_ref().map(|(_, due_ms)| *due_ms)
+    pub(crate) fn due_at(&self) -> Option<Timestamp> {
+        self.coming.as_ref().map(|(_, due_at)| *due_at)
     }
 
     /// Programs what is due, and reports it. Returns whether there was anything.
-    pub(crate) fn advance(&mut self, now_ms: i64) -> bool {
-        let Some((view, _)) = self.coming.take_if(|(_, due_ms)| *due_ms <= now_ms) else {
+    pub(crate) fn advance(&mut self, now: Timestamp) -> bool {
+        let Some((view, _)) = self.coming.take_if(|(_, due_at)| *due_at <= now) else {
             return false;
         };
         self.acked = view.version();

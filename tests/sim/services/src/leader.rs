@@ -7,6 +7,7 @@ use orchestrator::autoscale::Usage;
 use orchestrator::planner::{self, Outcome, Planner};
 use orchestrator::scheduler::Scheduler;
 use orchestrator::{Acks, Plan, allocator, service, stack, volumes};
+use spec::Timestamp;
 use store::{Change, Event, State, View};
 
 use crate::rng::Rng;
@@ -55,33 +56,38 @@ impl Leader {
         &mut self,
         view: &View,
         acks: &Acks,
-        now_ms: i64,
+        now: Timestamp,
         rng: &mut Rng,
     ) -> Option<Vec<Vec<Change>>> {
         let events = self.events.replace(Vec::new());
-        let round = self.planner.round(rng, view, events, acks, now_ms);
+        let round = self.planner.round(rng, view, events, acks, now);
         let mut transactions = Vec::new();
         for pack in round.packs {
             transactions.extend(pack.steps);
             for key in pack.keys {
-                self.planner.settle(key, Outcome::Done, now_ms);
+                self.planner.settle(key, Outcome::Done, now);
             }
         }
         (round.more || !transactions.is_empty()).then_some(transactions)
     }
 
     /// What a new leader would still plan when this one has nothing left to do.
-    pub(crate) fn left_over(view: &State, acks: &Acks, now_ms: i64, rng: &mut Rng) -> Vec<Change> {
-        let mut plan = allocator::allocate(view, now_ms);
+    pub(crate) fn left_over(
+        view: &State,
+        acks: &Acks,
+        now: Timestamp,
+        rng: &mut Rng,
+    ) -> Vec<Change> {
+        let mut plan = allocator::allocate(view, now);
         for stack in view.stacks().iter() {
-            plan.extend(stack::reconcile(view, &stack.id, now_ms));
+            plan.extend(stack::reconcile(view, &stack.id, now));
         }
         for service in view.services().iter() {
             let ids = &mut || new_id(rng);
-            plan.extend(service::reconcile(view, &service.id, acks, now_ms, ids));
+            plan.extend(service::reconcile(view, &service.id, acks, now, ids));
         }
-        plan.extend(volumes::reconcile(view, now_ms, &mut || new_id(rng)));
-        let waiting: Plan = Scheduler::new(view).place_pending(view, now_ms);
+        plan.extend(volumes::reconcile(view, now, &mut || new_id(rng)));
+        let waiting: Plan = Scheduler::new(view).place_pending(view, now);
         plan.extend(waiting);
         plan.changes
     }

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use model::volume::LEASE_MS;
+use model::volume::LEASE;
 use model::{Health, Revision, Task, TaskState, TaskStatus};
 use orchestrator::volumes::may_lease;
+use spec::Timestamp;
 use store::View;
 
 use crate::disk::Disk;
@@ -79,7 +81,7 @@ pub(crate) struct Machine {
     /// It is cut off from the network.
     pub(crate) cut: bool,
     /// Since when the leader has not heard of it.
-    pub(crate) unheard_ms: Option<i64>,
+    pub(crate) unheard_since: Option<Timestamp>,
     /// How it sends to tasks.
     pub(crate) fabric: Fabric,
     pub(crate) disk: Disk,
@@ -92,18 +94,18 @@ struct Container {
     task: Arc<Task>,
     status: TaskStatus,
     desired: TaskState,
-    not_before_ms: i64,
+    not_before: Option<Timestamp>,
     revision: Arc<Revision>,
     /// When it came to the state that it is in.
-    since_ms: i64,
+    since: Timestamp,
     /// When it was told to end.
-    told_ms: Option<i64>,
+    told_at: Option<Timestamp>,
     /// Its own share of chance.
     luck: u64,
     /// Its process was lost with the power.
     lost: bool,
     /// Until when it may run, once it has got a lease.
-    lease_ms: Option<i64>,
+    lease_end: Option<Timestamp>,
 }
 
 impl Machine {
@@ -140,19 +142,19 @@ impl Machine {
 
     /// Renews leases if it has a leader's view, and kills processes without one. Returns the
     /// volumes that the others write to.
-    pub(crate) fn writing(&mut self, view: Option<&View>, now_ms: i64) -> BTreeSet<String> {
+    pub(crate) fn writing(&mut self, view: Option<&View>, now: Timestamp) -> BTreeSet<String> {
         let mut written = BTreeSet::new();
         for (id, container) in self
             .containers
             .iter_mut()
             .filter(|(_, container)| is_live(&container.status))
         {
-            if view.is_some_and(|view| may_lease(view, &self.id, id, container.lease_ms.is_none()))
+            if view.is_some_and(|view| may_lease(view, &self.id, id, container.lease_end.is_none()))
             {
-                container.lease_ms = Some(now_ms + LEASE_MS.cast_signed());
+                container.lease_end = Some(now + LEASE);
             }
             container.lost |=
-                container.revision.task.placement.at_most_one && container.lease_ms < Some(now_ms);
+                container.revision.task.placement.at_most_one && container.lease_end < Some(now);
             let mounts = container
                 .revision
                 .task
@@ -166,8 +168,8 @@ impl Machine {
     }
 
     /// Takes over what the managers want of it.
-    pub(crate) fn listen(&mut self, view: &View, now_ms: i64, rng: &mut Rng) {
-        self.fabric.listen(view, now_ms, rng);
+    pub(crate) fn listen(&mut self, view: &View, now: Timestamp, rng: &mut Rng) {
+        self.fabric.listen(view, now, rng);
         let is_ours = |task: &&Arc<Task>| {
             task.status.state() >= TaskState::Assigned && !task.status.state().is_final()
         };
@@ -191,44 +193,41 @@ impl Machine {
                     task: task.clone(),
                     status: task.status.clone(),
                     desired: task.desired_state(),
-                    not_before_ms: task.not_before_ms,
+                    not_before: task.not_before,
                     revision: revision.clone(),
-                    since_ms: now_ms,
-                    told_ms: None,
+                    since: now,
+                    told_at: None,
                     luck: rng.roll(),
                     lost: false,
-                    lease_ms: None,
+                    lease_end: None,
                 });
             container.desired = task.desired_state();
-            container.not_before_ms = task.not_before_ms;
+            container.not_before = task.not_before;
             if container.desired > TaskState::Running {
-                container.told_ms.get_or_insert(now_ms);
+                container.told_at.get_or_insert(now);
             }
         }
     }
 
     /// When the next of its containers is due.
-    pub(crate) fn next_ms(&self, images: &Images) -> Option<i64> {
+    pub(crate) fn next_time(&self, images: &Images) -> Option<Timestamp> {
         if self.crashed {
             return None;
         }
         let containers = self.containers.values();
-        let steps = containers.filter_map(|container| container.due_ms(images));
-        steps.chain(self.fabric.due_ms()).min()
+        let steps = containers.filter_map(|container| container.due_at(images));
+        steps.chain(self.fabric.due_at()).min()
     }
 
     /// Advances every container and the node's network. Returns whether something was programmed.
-    pub(crate) fn advance(&mut self, images: &Images, now_ms: i64) -> bool {
+    pub(crate) fn advance(&mut self, images: &Images, now: Timestamp) -> bool {
         if self.crashed {
             return false;
         }
-        let has_programmed = self.fabric.advance(now_ms);
+        let has_programmed = self.fabric.advance(now);
         for container in self.containers.values_mut() {
-            while container
-                .due_ms(images)
-                .is_some_and(|due_ms| due_ms <= now_ms)
-            {
-                container.step(images, &mut self.disk, now_ms);
+            while container.due_at(images).is_some_and(|due_at| due_at <= now) {
+                container.step(images, &mut self.disk, now);
             }
         }
         has_programmed
@@ -268,117 +267,109 @@ impl Container {
     }
 
     /// When its state changes next; `None` if it waits for something.
-    fn due_ms(&self, images: &Images) -> Option<i64> {
+    fn due_at(&self, images: &Images) -> Option<Timestamp> {
         let usual = Behaviour::default();
         let behaviour = self.behaviour(images).unwrap_or(&usual);
         let mut rng = Rng::new(self.luck);
-        let mut after = |from_ms: i64, mean_ms: u64| {
-            from_ms.saturating_add(i64::try_from(rng.about(mean_ms)).unwrap_or(i64::MAX))
-        };
+        let mut after =
+            |from: Timestamp, mean_ms: u64| from + Duration::from_millis(rng.about(mean_ms));
         let state = self.status.state();
         if state.is_final() {
             return None;
         }
         if self.lost {
-            return Some(self.since_ms);
+            return Some(self.since);
         }
-        if let Some(told_ms) = self.told_ms {
+        if let Some(told_at) = self.told_at {
             let live = is_live(&self.status);
             return Some(if live {
-                after(told_ms, behaviour.stop_ms)
+                after(told_at, behaviour.stop_ms)
             } else {
-                told_ms
+                told_at
             });
         }
         match state {
-            TaskState::Assigned | TaskState::Accepted => {
-                Some(after(self.since_ms, behaviour.step_ms))
-            }
-            TaskState::Preparing => Some(after(self.since_ms, behaviour.pull_ms)),
+            TaskState::Assigned | TaskState::Accepted => Some(after(self.since, behaviour.step_ms)),
+            TaskState::Preparing => Some(after(self.since, behaviour.pull_ms)),
             TaskState::Ready if self.desired == TaskState::Running => {
-                Some(self.since_ms.max(self.not_before_ms))
+                Some(self.since).max(self.not_before)
             }
-            TaskState::Starting if !self.probed() => Some(self.since_ms),
+            TaskState::Starting if !self.probed() => Some(self.since),
             TaskState::Starting => Some(match behaviour.healthy_ms {
-                Some(healthy_ms) => after(self.since_ms, healthy_ms),
-                None => after(self.since_ms, behaviour.unhealthy_ms),
+                Some(healthy_ms) => after(self.since, healthy_ms),
+                None => after(self.since, behaviour.unhealthy_ms),
             }),
             TaskState::Running => behaviour
                 .ends
-                .map(|(ends_ms, _)| after(self.since_ms, ends_ms)),
+                .map(|(ends_ms, _)| after(self.since, ends_ms)),
             _ => None,
         }
     }
 
-    fn step(&mut self, images: &Images, disk: &mut Disk, now_ms: i64) {
+    fn step(&mut self, images: &Images, disk: &mut Disk, now: Timestamp) {
         let usual = Behaviour::default();
         let behaviour = self.behaviour(images).unwrap_or(&usual);
         if self.lost {
-            return self.end(TaskState::Failed, Some(137), "its node went down", now_ms);
+            return self.end(TaskState::Failed, Some(137), "its node went down", now);
         }
-        if self.told_ms.is_some() {
+        if self.told_at.is_some() {
             let code = is_live(&self.status).then_some(0);
-            return self.end(TaskState::Shutdown, code, "", now_ms);
+            return self.end(TaskState::Shutdown, code, "", now);
         }
         match self.status.state() {
-            TaskState::Assigned => self.reach(TaskState::Accepted, now_ms),
-            TaskState::Accepted => self.reach(TaskState::Preparing, now_ms),
+            TaskState::Assigned => self.reach(TaskState::Accepted, now),
+            TaskState::Accepted => self.reach(TaskState::Preparing, now),
             TaskState::Preparing if !behaviour.exists => {
-                self.end(TaskState::Rejected, None, "no such image", now_ms);
+                self.end(TaskState::Rejected, None, "no such image", now);
             }
             TaskState::Preparing => {
                 if !disk.prepare(&self.task, &self.revision, &behaviour.volumes) {
-                    return self.end(TaskState::Rejected, None, "its data is missing", now_ms);
+                    return self.end(TaskState::Rejected, None, "its data is missing", now);
                 }
                 self.status.anonymous_volumes.clone_from(&behaviour.volumes);
-                self.reach(TaskState::Ready, now_ms);
+                self.reach(TaskState::Ready, now);
             }
             TaskState::Ready => {
                 disk.started
                     .insert(self.task.name(&self.revision.service_name));
-                self.reach(TaskState::Starting, now_ms);
+                self.reach(TaskState::Starting, now);
                 if self.probed() {
                     self.status.health = Health::Starting.into();
                 }
             }
             TaskState::Starting if !self.probed() => {
                 self.status.routable = true;
-                self.reach(TaskState::Running, now_ms);
+                self.reach(TaskState::Running, now);
             }
             TaskState::Starting if behaviour.healthy_ms.is_some() => {
                 self.status.routable = true;
                 self.status.health = Health::Healthy.into();
-                self.reach(TaskState::Running, now_ms);
+                self.reach(TaskState::Running, now);
             }
             TaskState::Starting => {
                 self.status.health = Health::Unhealthy.into();
-                self.end(
-                    TaskState::Failed,
-                    Some(137),
-                    "its health check failed",
-                    now_ms,
-                );
+                self.end(TaskState::Failed, Some(137), "its health check failed", now);
             }
             _ => match behaviour.ends {
-                Some((_, 0)) => self.end(TaskState::Complete, Some(0), "", now_ms),
+                Some((_, 0)) => self.end(TaskState::Complete, Some(0), "", now),
                 Some((_, code)) => {
                     let error = format!("it ended with {code}");
-                    self.end(TaskState::Failed, Some(code), &error, now_ms);
+                    self.end(TaskState::Failed, Some(code), &error, now);
                 }
                 None => {}
             },
         }
     }
 
-    fn reach(&mut self, state: TaskState, now_ms: i64) {
+    fn reach(&mut self, state: TaskState, now: Timestamp) {
         self.status.set_state(state);
-        self.status.at_ms = now_ms;
+        self.status.at = now;
         self.status.message = state.to_string();
-        self.since_ms = now_ms;
+        self.since = now;
     }
 
-    fn end(&mut self, state: TaskState, code: Option<i32>, error: &str, now_ms: i64) {
-        self.reach(state, now_ms);
+    fn end(&mut self, state: TaskState, code: Option<i32>, error: &str, now: Timestamp) {
+        self.reach(state, now);
         self.status.routable = false;
         self.status.exit_code = code;
         error.clone_into(&mut self.status.error);

@@ -226,7 +226,7 @@ fn one_runs(
                 && !task.status.state().is_final()
         })
         .collect();
-    running.sort_by_key(|task| (task.meta.created_ms, task.revision));
+    running.sort_by_key(|task| (task.meta.created_at, task.revision));
     match running.as_slice() {
         [] | [_] => Ok(()),
         [older, newer]

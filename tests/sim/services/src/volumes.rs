@@ -5,17 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::volume::{Holding, Replica, Retirement, StepOrder, VolumeSnapshot};
 use model::{OperationKind, OperationPhase, StepReport, Volume, VolumeOrders};
+use spec::Timestamp;
 
-pub(crate) type Content = BTreeSet<i64>;
+pub(crate) type Content = BTreeSet<Timestamp>;
 
 /// What one node has, by the name of the volume.
 #[derive(Default)]
 pub(crate) struct NodeVolumes {
     pub(crate) live: BTreeMap<String, Content>,
     /// The copies with their instants, by operation and name. Replicas have no operation.
-    pub(crate) copies: BTreeMap<(String, String), (Content, i64)>,
+    pub(crate) copies: BTreeMap<(String, String), (Content, Timestamp)>,
     /// What the live volumes were when they last came or left.
-    pub(crate) unchanged: BTreeMap<String, (Content, i64)>,
+    pub(crate) unchanged: BTreeMap<String, (Content, Timestamp)>,
     pub(crate) diverged: Vec<(String, Content)>,
     pub(crate) orders: VolumeOrders,
     pub(crate) steps: Vec<StepReport>,
@@ -31,13 +32,13 @@ impl NodeVolumes {
         for name in self.live.keys() {
             all.entry(name).or_default().live = true;
         }
-        for ((_, name), (_, taken_ms)) in self
+        for ((_, name), (_, taken_at)) in self
             .copies
             .iter()
             .filter(|((operation, _), _)| operation.is_empty())
         {
             all.entry(name).or_default().replica = Some(Replica {
-                taken_ms: *taken_ms,
+                taken_at: Some(*taken_at),
                 ..Replica::default()
             });
         }
@@ -68,7 +69,7 @@ impl NodeVolumes {
                 self.live.remove(&volume.name),
                 self.unchanged.remove(&volume.name),
             ) {
-                (Some(now), Some(then)) if now == then.0 && then.1 <= former.copied_ms => {
+                (Some(now), Some(then)) if now == then.0 && Some(then.1) <= former.copied_at => {
                     drop(self.copies.insert(key("", volume), then))
                 }
                 (now, _) => self
@@ -100,12 +101,12 @@ impl NodeVolumes {
         to: &mut NodeVolumes,
         operation: &str,
         volumes: &[Volume],
-        now_ms: i64,
+        now: Timestamp,
     ) -> Option<()> {
         let copies = volumes.iter().map(|volume| {
             Some((
                 key(operation, volume),
-                (self.live.get(&volume.name)?.clone(), now_ms),
+                (self.live.get(&volume.name)?.clone(), now),
             ))
         });
         to.copies.extend(copies.collect::<Option<Vec<_>>>()?);
@@ -118,8 +119,8 @@ impl NodeVolumes {
         &mut self,
         order: &StepOrder,
         target: Option<&mut NodeVolumes>,
-        now_ms: i64,
-    ) -> Option<i64> {
+        now: Timestamp,
+    ) -> Option<Timestamp> {
         let is_failover = order.request.kind() == OperationKind::Failover;
         let keys = order
             .volumes
@@ -129,35 +130,36 @@ impl NodeVolumes {
             _ if order.reuses_volumes => {
                 let mut volumes = order.volumes.iter();
                 let has_all = volumes.all(|volume| self.live.contains_key(&volume.name));
-                has_all.then_some(0)
+                has_all.then_some(Timestamp::EPOCH)
             }
-            OperationPhase::Finish if order.request.kind() != OperationKind::Move => Some(0),
+            OperationPhase::Finish if order.request.kind() != OperationKind::Move => {
+                Some(Timestamp::EPOCH)
+            }
             OperationPhase::Prepare if is_failover => {
                 keys.map(|key| Some(self.copies.get(&key)?.1)).min()?
             }
-            OperationPhase::Prepare => Some(now_ms),
+            OperationPhase::Prepare => Some(now),
             OperationPhase::Activate => {
                 for key in keys {
                     if self.live.contains_key(&key.1)
-                        && self.unchanged.get(&key.1)?.1 == order.taken_ms
+                        && Some(self.unchanged.get(&key.1)?.1) == order.taken_at
                     {
                         continue;
                     }
                     self.copies
                         .get(&key)
-                        .filter(|copy| copy.1 == order.taken_ms)?;
+                        .filter(|copy| Some(copy.1) == order.taken_at)?;
                     let copy = self.copies.remove(&key)?;
                     self.live.insert(key.1.clone(), copy.0.clone());
                     self.unchanged.insert(key.1, copy);
                 }
-                Some(0)
+                Some(Timestamp::EPOCH)
             }
             _ => {
-                self.send(target?, &order.operation, &order.volumes, now_ms)?;
-                self.unchanged.extend(
-                    keys.map(|(_, name)| (name.clone(), (self.live[&name].clone(), now_ms))),
-                );
-                Some(now_ms)
+                self.send(target?, &order.operation, &order.volumes, now)?;
+                self.unchanged
+                    .extend(keys.map(|(_, name)| (name.clone(), (self.live[&name].clone(), now))));
+                Some(now)
             }
         }
     }

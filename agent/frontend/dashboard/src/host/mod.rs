@@ -19,7 +19,7 @@ use tonic::transport::Channel;
 
 use crate::error::{Error, Result};
 use crate::host_meter::HostMeter;
-use crate::{lock, now_ms};
+use crate::{lock, now};
 
 pub(crate) use recorder::HOST_ID;
 
@@ -137,7 +137,7 @@ impl Host {
             lock(&self.0.meters).usage,
             problems,
             &containers,
-            now_ms(),
+            now(),
         );
         self.0.containers.send_replace(containers);
         Ok(Overview {

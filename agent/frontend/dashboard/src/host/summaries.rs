@@ -13,6 +13,7 @@ use engine::{
     Status, Volume,
 };
 use recorder::HOST_ID;
+use spec::Timestamp;
 use spec::backup::{History, Proof};
 
 /// The project and the service of a container. Labels that it only has from its image don't count.
@@ -47,7 +48,7 @@ pub(super) fn overview(
     usage: Option<NodeUsage>,
     problems: Vec<Problem>,
     containers: &[Container],
-    now_ms: i64,
+    now: Timestamp,
 ) -> Overview {
     let mut services = BTreeMap::new();
     for container in containers {
@@ -80,7 +81,7 @@ pub(super) fn overview(
     };
     Overview {
         complete: true,
-        now_ms,
+        now_ms: now.as_millis(),
         nodes: vec![node],
         services: services.into_values().collect(),
         tasks: containers
@@ -106,7 +107,7 @@ pub(super) fn volume(
     let problems: Vec<String> = problems.iter().map(Problem::to_string).collect();
     let has_backups = backups.is_some();
     let backups = backups.unwrap_or_default();
-    let time_of = |proof: Option<Proof>| proof.map_or(0, |proof| proof.at_ms);
+    let time_of = |proof: Option<Proof>| proof.map_or(0, |proof| proof.at.as_millis());
     VolumeSummary {
         // No service or container has a colon in its ID.
         id: format!("volume:{}", volume.name),
@@ -117,7 +118,7 @@ pub(super) fn volume(
             .map(|user| user.name().to_owned())
             .collect(),
         has_backups,
-        backup_ms: backups.good_ms.unwrap_or(0),
+        backup_ms: Timestamp::to_field(backups.last_good),
         verified_ms: time_of(backups.verified),
         drilled_ms: time_of(backups.drilled),
         status: problems.join("; "),

@@ -1,10 +1,12 @@
 //! The nodes with their tasks, and the updates, as lines.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::{Objects, Phase, Subject};
 use api::v1::{NodeSummary, TaskSummary};
 use crossterm::style::Color;
+use spec::Timestamp;
 
 use super::line::{Column, Line, Target};
 use console::order::natural;
@@ -35,7 +37,7 @@ pub(super) fn matches(filter: &str, texts: &[&str]) -> bool {
 }
 
 /// A column of this width for each node, and a last one for tasks that have no node yet.
-pub(super) fn nodes(objects: &Objects, filter: &str, width: usize, now_ms: i64) -> Vec<Column> {
+pub(super) fn nodes(objects: &Objects, filter: &str, width: usize, now: Timestamp) -> Vec<Column> {
     let mut grouped: BTreeMap<&str, BTreeMap<&str, Vec<&TaskSummary>>> = BTreeMap::new();
     for task in objects.tasks.values() {
         let stack = objects
@@ -69,7 +71,7 @@ pub(super) fn nodes(objects: &Objects, filter: &str, width: usize, now_ms: i64) 
             lines.extend(
                 tasks
                     .into_iter()
-                    .flat_map(|task| task_box(task, stack, width, now_ms)),
+                    .flat_map(|task| task_box(task, stack, width, now)),
             );
         }
         lines
@@ -98,7 +100,7 @@ pub(super) fn stack_line(stack: &str) -> Line {
     Line::bold(stack).leading_to(Target::Open(Subject::Stack(stack.to_owned())))
 }
 
-fn task_box(task: &TaskSummary, stack: &str, width: usize, now_ms: i64) -> Column {
+fn task_box(task: &TaskSummary, stack: &str, width: usize, now: Timestamp) -> Column {
     let (symbol, colour) = symbol(task.phase());
     let short = task
         .name
@@ -121,16 +123,17 @@ fn task_box(task: &TaskSummary, stack: &str, width: usize, now_ms: i64) -> Colum
             notes.push(Line::new("… (Enter shows the rest)"));
         }
     }
-    notes.extend((task.until_ms != 0).then(|| Line::new(waited(task, now_ms))));
+    notes.extend((task.until_ms != 0).then(|| Line::new(waited(task, now))));
     lines.extend(notes.into_iter().map(|line| Line::new("  ").and(line)));
     lines
 }
 
 /// `0:12 of 5:00`
-fn waited(task: &TaskSummary, now_ms: i64) -> String {
-    let clock = |ms: i64| format!("{}:{:02}", ms / 60_000, ms / 1000 % 60);
-    let total = task.until_ms.saturating_sub(task.since_ms).max(0);
-    let waited = now_ms.saturating_sub(task.since_ms).clamp(0, total);
+fn waited(task: &TaskSummary, now: Timestamp) -> String {
+    let clock = |time: Duration| format!("{}:{:02}", time.as_secs() / 60, time.as_secs() % 60);
+    let since = Timestamp::from_millis(task.since_ms);
+    let total = Timestamp::from_millis(task.until_ms) - since;
+    let waited = (now - since).min(total);
     format!("{} of {}", clock(waited), clock(total))
 }
 

@@ -1,9 +1,11 @@
 //! The details and the logs of a subject, as lines. Pure.
 
+use std::time::Duration;
+
 use crate::{Chart, LogLine, Panel, Plot, Subject};
 use crossterm::style::Color;
-use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use spec::Timestamp;
 
 use super::line::{Column, Line, Target};
 
@@ -16,7 +18,7 @@ pub(super) fn panel(
     chart: &Chart,
     notes: &[String],
     width: usize,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Column {
     let choice = |label: &str, target| Line::new(format!("[{label}]")).leading_to(target);
     let named = |name: &str, value: Line| {
@@ -41,7 +43,7 @@ pub(super) fn panel(
     );
     lines.push(Line::default());
     for fact in &panel.facts {
-        let since = (fact.at_ms != 0).then(|| format!(" since {}", time(fact.at_ms, now_ms)));
+        let since = Timestamp::from_field(fact.at_ms).map(|at| format!(" since {}", time(at, now)));
         lines.extend(named(
             &fact.name,
             Line::new(format!("{}{}", fact.value, since.unwrap_or_default())),
@@ -59,7 +61,7 @@ pub(super) fn panel(
         .iter()
         .filter_map(|link| Some((link, link.to.clone()?.subject?)));
     lines.extend(links.map(|(link, to)| {
-        let at = (link.at_ms != 0).then(|| format!(" ({})", time(link.at_ms, now_ms)));
+        let at = Timestamp::from_field(link.at_ms).map(|at| format!(" ({})", time(at, now)));
         Line::new(format!("→ {}{}", link.label, at.unwrap_or_default()))
             .leading_to(Target::Open(to))
     }));
@@ -73,13 +75,13 @@ pub(super) fn panel(
         };
         let line = Line::new(format!(
             "{} {outcome} {}",
-            time(result.at_ms, now_ms),
+            time(Timestamp::from_millis(result.at_ms), now),
             result.output
         ));
         lines.extend(line.wrapped(width).into_iter().take(3));
     }
     for deployment in &panel.deployments {
-        let at = (deployment.at_ms != 0).then(|| format!(" {}", time(deployment.at_ms, now_ms)));
+        let at = Timestamp::from_field(deployment.at_ms).map(|at| format!(" {}", time(at, now)));
         lines.extend([
             Line::default(),
             Line::bold(&deployment.title).and(Line::new(at.unwrap_or_default())),
@@ -124,10 +126,10 @@ pub(super) fn logs<'a>(
     lines: impl DoubleEndedIterator<Item = &'a LogLine>,
     with_source: bool,
     (width, height): (usize, usize),
-    now_ms: i64,
+    now: Timestamp,
 ) -> Column {
     let rows = lines.rev().flat_map(|line| {
-        let line = match (line.source.as_str(), time(line.at_ms, now_ms)) {
+        let line = match (line.source.as_str(), time(line.at, now)) {
             ("", _) => Line::coloured(format!("-- {}", line.text), Color::DarkYellow),
             (source, time) if with_source => {
                 Line::coloured(format!("{time} {source} "), Color::DarkCyan)
@@ -145,12 +147,12 @@ pub(super) fn logs<'a>(
 }
 
 /// A local time of day, with its date if that is more than 12 hours ago.
-fn time(at_ms: i64, now_ms: i64) -> String {
-    let format = if now_ms.saturating_sub(at_ms) < 12 * 3_600_000 {
+fn time(at: Timestamp, now: Timestamp) -> String {
+    let format = if now - at < Duration::from_hours(12) {
         "%T"
     } else {
         "%F %T"
     };
-    let at = Timestamp::from_millisecond(at_ms).unwrap_or_default();
+    let at = jiff::Timestamp::from(at);
     at.to_zoned(TimeZone::system()).strftime(format).to_string()
 }

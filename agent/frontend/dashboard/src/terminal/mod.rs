@@ -13,6 +13,7 @@ use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
+use crate::now;
 use crate::{Access, Dashboard, Reply, Request, Session};
 use crossterm::terminal::{self, Clear, ClearType};
 use crossterm::{cursor, execute, queue};
@@ -50,7 +51,7 @@ pub async fn show(
             .recv()
             .await
             .ok_or_else(|| io::Error::other("the dashboard has stopped"))?;
-        state.apply(reply, now_ms());
+        state.apply(reply, now());
         if !state.stale.is_empty() {
             return Err(io::Error::other(state.stale));
         }
@@ -59,7 +60,7 @@ pub async fn show(
         || !io::stdout().is_terminal()
         || std::env::var_os("TERM").is_some_and(|name| name == "dumb")
     {
-        io::stdout().write_all(screen::plain(&state, now_ms()).as_bytes())?;
+        io::stdout().write_all(screen::plain(&state, now()).as_bytes())?;
         return io::stdout().flush();
     }
     session.handle(Request::Trends { period: PERIOD });
@@ -116,7 +117,7 @@ async fn interact(
                     return Ok(None);
                 }
                 for key in key::parse(&input) {
-                    for effect in state.press(key, &screen::layout(state, window(), now_ms()).0) {
+                    for effect in state.press(key, &screen::layout(state, window(), now()).0) {
                         match effect {
                             Effect::Send(request) => session.handle(request),
                             Effect::Shell(arguments) => return Ok(Some(arguments)),
@@ -127,11 +128,11 @@ async fn interact(
                 next_frame = Instant::now();
             }
             () = tokio::time::sleep_until(next_frame.into()) => {
-                display.draw(screen::draw(state, window(), now_ms()))?;
+                display.draw(screen::draw(state, window(), now()))?;
                 next_frame = Instant::now() + TICK;
             }
             Some(reply) = replies.recv() => {
-                state.apply(reply, now_ms());
+                state.apply(reply, now());
                 next_frame = next_frame.min(Instant::now() + FRAME);
             }
         }
@@ -157,10 +158,6 @@ fn read_input() -> io::Result<Option<String>> {
 /// Columns and rows.
 fn window() -> (u16, u16) {
     size::of(io::stdout().as_fd()).map_or((80, 24), |size| (size.columns, size.rows))
-}
-
-fn now_ms() -> i64 {
-    jiff::Timestamp::now().as_millisecond()
 }
 
 /// The alternate screen in raw mode, until this is dropped.

@@ -3,6 +3,7 @@
 
 use crate::Subject;
 use crossterm::style::Color;
+use spec::Timestamp;
 
 use super::line::{Column, Line};
 use super::state::{Prompt, State, View};
@@ -41,11 +42,11 @@ Tasks
 pub(super) fn layout(
     state: &State,
     (width, height): (u16, u16),
-    now_ms: i64,
+    now: Timestamp,
 ) -> (Vec<Column>, Column, Column) {
     let width = usize::from(width);
     let height = usize::from(height);
-    let now_ms = now_ms + state.clock_offset_ms;
+    let now = state.leaders_time(now);
     let top = top(state, width, height / TOP_SHARE);
     let bottom = bottom(state, width);
     let inner = width.saturating_sub(2);
@@ -54,7 +55,7 @@ pub(super) fn layout(
             &state.objects,
             &state.filter,
             column_width(state, width).saturating_sub(3),
-            now_ms,
+            now,
         ),
         (View::Services, _) => vec![applications::list(
             &state.objects,
@@ -72,7 +73,7 @@ pub(super) fn layout(
             &state.chart,
             &state.chart_notes,
             inner,
-            now_ms,
+            now,
         )],
         (View::Logs(subject, _, below), panel) => {
             let title = panel
@@ -90,7 +91,7 @@ pub(super) fn layout(
                 .iter()
                 .take(state.logs.len().saturating_sub(*below));
             let size = (inner, height.saturating_sub(top.len() + bottom.len() + 1));
-            let lines = details::logs(lines, !matches!(subject, Subject::Task(_)), size, now_ms);
+            let lines = details::logs(lines, !matches!(subject, Subject::Task(_)), size, now);
             vec![
                 [Line::bold(format!("Logs: {title}{paused}"))]
                     .into_iter()
@@ -117,8 +118,8 @@ fn column_width(state: &State, width: usize) -> usize {
 }
 
 /// All lines of a terminal of this size.
-pub(super) fn draw(state: &State, size: (u16, u16), now_ms: i64) -> Vec<Line> {
-    let (columns, mut lines, bottom) = layout(state, size, now_ms);
+pub(super) fn draw(state: &State, size: (u16, u16), now: Timestamp) -> Vec<Line> {
+    let (columns, mut lines, bottom) = layout(state, size, now);
     let width = usize::from(size.0);
     let height = usize::from(size.1);
     let column_width = column_width(state, width).max(1);
@@ -267,11 +268,11 @@ fn bottom(state: &State, width: usize) -> Column {
 }
 
 /// Everything of the first screen from top to bottom, for screen readers and pipes.
-pub(super) fn plain(state: &State, now_ms: i64) -> String {
+pub(super) fn plain(state: &State, now: Timestamp) -> String {
     const WIDTH: usize = 400;
     let mut lines = top(state, WIDTH, usize::MAX);
     lines.pop();
-    for column in board::nodes(&state.objects, "", WIDTH, now_ms + state.clock_offset_ms) {
+    for column in board::nodes(&state.objects, "", WIDTH, state.leaders_time(now)) {
         lines.push(Line::default());
         lines.extend(column.into_iter().filter(|line| line.width() > 0));
     }
@@ -322,7 +323,7 @@ mod tests {
     #[test]
     fn every_page_fits_every_size() {
         let mut state = State::default();
-        state.apply(board(0..60), 0);
+        state.apply(board(0..60), Timestamp::EPOCH);
         use Key::*;
         for key in [
             Down,
@@ -342,27 +343,27 @@ mod tests {
             Down,
         ] {
             for size in [(0, 0), (1, 1), (5, 3), (30, 8), (200, 50), (80, 24)] {
-                let lines = draw(&state, size, 0);
+                let lines = draw(&state, size, Timestamp::EPOCH);
                 assert_eq!(lines.len(), usize::from(size.1), "{key:?} at {size:?}");
                 assert!(
                     lines.iter().all(|line| line.width() == usize::from(size.0)),
                     "{key:?} at {size:?}"
                 );
             }
-            state.press(key, &layout(&state, (80, 24), 0).0);
+            state.press(key, &layout(&state, (80, 24), Timestamp::EPOCH).0);
         }
     }
 
     #[test]
     fn the_cursor_stays_on_its_task_when_others_go() {
         let mut state = State::default();
-        state.apply(board(0..60), 0);
+        state.apply(board(0..60), Timestamp::EPOCH);
         for key in [Key::Right, Key::Down, Key::Down, Key::Down] {
-            state.press(key, &layout(&state, (200, 50), 0).0);
+            state.press(key, &layout(&state, (200, 50), Timestamp::EPOCH).0);
         }
         for tasks in [0..60, 10..60] {
-            state.apply(board(tasks), 0);
-            let screen: String = draw(&state, (200, 50), 0)
+            state.apply(board(tasks), Timestamp::EPOCH);
+            let screen: String = draw(&state, (200, 50), Timestamp::EPOCH)
                 .iter()
                 .map(Line::to_string)
                 .collect();

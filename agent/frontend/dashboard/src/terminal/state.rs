@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use spec::Timestamp;
+
 use crate::{
     Action, Chart, Headline, LogLine, Objects, Panel, Period, Plan, Reply, Request, Subject,
     Trends, printable,
@@ -24,7 +26,7 @@ pub(super) struct State {
     pub(super) stale: String,
     pub(super) may_act: bool,
     /// How far the leader's clock is ahead of ours.
-    pub(super) clock_offset_ms: i64,
+    clock_offset_ms: i64,
     /// The current page, and the pages that Esc returns to.
     pub(super) page: Page,
     earlier: Vec<Page>,
@@ -119,7 +121,12 @@ impl Cursor {
 }
 
 impl State {
-    pub(super) fn apply(&mut self, reply: Reply, now_ms: i64) {
+    /// Returns what the leader's clock shows when ours shows `now`.
+    pub(super) fn leaders_time(&self, now: Timestamp) -> Timestamp {
+        Timestamp::from_millis(now.as_millis() + self.clock_offset_ms)
+    }
+
+    pub(super) fn apply(&mut self, reply: Reply, now: Timestamp) {
         match reply {
             Reply::Board {
                 overview,
@@ -127,7 +134,7 @@ impl State {
                 stale,
                 may_act,
             } => {
-                self.clock_offset_ms = overview.now_ms - now_ms;
+                self.clock_offset_ms = overview.now_ms - now.as_millis();
                 self.objects.apply(overview);
                 self.headline = headline.or(self.headline.take());
                 (self.stale, self.may_act) = (stale, may_act);

@@ -14,7 +14,7 @@ use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig
 
 use super::tokens::TokenKey;
 use crate::feed::Dashboard;
-use crate::now_ms;
+use crate::now;
 use crate::session::{Access, Session};
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
@@ -26,7 +26,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a token is checked again, at least. Timers don't follow the clock when it is set, or
 /// while the host is suspended.
-const CHECK_INTERVAL_MS: i64 = 60_000;
+const CHECK_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The codes of a close frame (RFC 6455, section 7.4). After the first one, the page asks for a
 /// token instead of connecting again.
@@ -63,7 +63,7 @@ pub(super) struct Viewer<'a> {
 
 impl Viewer<'_> {
     pub(super) async fn serve(mut self, mut socket: Socket, token: &str) {
-        let login = self.key.borrow_and_update().verify(token, now_ms());
+        let login = self.key.borrow_and_update().verify(token, now());
         let goodbye = match login {
             Err(reason) => Some((LOGIN_REFUSED, reason)),
             Ok(_) if !self.has_seat => {
@@ -96,13 +96,13 @@ impl Viewer<'_> {
 /// Waits until a token has expired or was revoked, and says which.
 async fn invalidated(key: &mut watch::Receiver<TokenKey>, token: &str) -> &'static str {
     loop {
-        let left_ms = match key.borrow_and_update().verify(token, now_ms()) {
-            Ok(expires_ms) => (expires_ms - now_ms()).clamp(1, CHECK_INTERVAL_MS),
+        let left = match key.borrow_and_update().verify(token, now()) {
+            Ok(expires_at) => (expires_at - now()).clamp(Duration::from_millis(1), CHECK_INTERVAL),
             Err(reason) => return reason,
         };
         tokio::select! {
             Ok(()) = key.changed() => {}
-            () = sleep(Duration::from_millis(left_ms.unsigned_abs())) => {}
+            () = sleep(left) => {}
         }
     }
 }

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use mirror::{Mirror, Pass};
+use spec::Timestamp;
 
 use super::freeze::Writers;
-use super::store::{Draft, now_ms, refusal};
+use super::store::{Draft, now, refusal};
 use crate::base::Base;
 use crate::copies::handle::Copies;
 use crate::error::{Error, Result};
@@ -27,8 +28,8 @@ pub struct Capture {
 /// The instant that copies show.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Taken {
-    /// Milliseconds since 1970 (UTC).
-    pub at_ms: i64,
+    /// When it was taken.
+    pub at: Timestamp,
     /// How long containers were frozen.
     pub paused: Duration,
 }
@@ -71,9 +72,9 @@ impl Capture {
                 self.pass(copies.base, Pass::Early)?;
             }
             // The time is read first, so that the copies have all that was written until then.
-            let at_ms = now_ms();
+            let at = now();
             let paused = writers.frozen(max_pause, || self.pass(copies.base, Pass::Last))?;
-            Ok(Taken { at_ms, paused })
+            Ok(Taken { at, paused })
         })
     }
 

@@ -4,13 +4,14 @@ use std::path::Path;
 
 use mirror::{Mirror, Pass};
 use rustix::fs::RenameFlags;
+use spec::Timestamp;
 use sys::files::Durable;
 
 use super::backup::SCHEDULE;
 use super::restore::{Fetched, Restore};
 use super::snapshot::snapshot_name;
 use super::store::{
-    CopyInfo, DATA, Draft, Origin, Place, now_ms, read_info, refusal, sync_file_system, write_info,
+    CopyInfo, DATA, Draft, Origin, Place, now, read_info, refusal, sync_file_system, write_info,
 };
 use crate::copies::handle::Copies;
 use crate::error::{Error, Result};
@@ -31,7 +32,7 @@ impl Copies<'_> {
     ///
     /// # Errors
     /// A container runs with one of them, or a source is missing or damaged. Nothing has changed.
-    pub fn restore(&self, restore: &Restore) -> Result<i64> {
+    pub fn restore(&self, restore: &Restore) -> Result<Timestamp> {
         let volumes = restore.volumes();
         drop(self.require_stopped("restore", &volumes)?);
         let (drafts, fetched) = self.fetch(restore)?;
@@ -57,7 +58,7 @@ impl Copies<'_> {
             json::remove(&mark)?;
             json::sync_parent(&mark)?;
         }
-        Ok(fetched.taken_ms)
+        Ok(fetched.taken_at)
     }
 
     /// Keeps containers from starting with a volume that the caller is filling, even after a
@@ -86,14 +87,14 @@ impl Copies<'_> {
         Ok(fetched)
     }
 
-    /// Makes copies that show the instant `taken_ms` the volumes, in a new `generation`. What these
+    /// Makes copies that show the instant `taken_at` the volumes, in a new `generation`. What these
     /// had is kept as a snapshot.
     /// Calling it again for the same operation completes it, or does nothing.
     pub fn activate(
         &self,
         volumes: &[Volume],
         from: &Place,
-        taken_ms: i64,
+        taken_at: Option<Timestamp>,
         operation: &str,
         generation: u64,
     ) -> Result<()> {
@@ -119,7 +120,7 @@ impl Copies<'_> {
         let _locks = self.require_stopped("replace", &pending)?;
         let copies = self.open_copies(&pending, from)?;
         for (volume, copy) in pending.iter().zip(&copies) {
-            if copy.info.taken_ms != taken_ms || taken_ms == 0 {
+            if taken_at.is_none() || copy.info.taken_at != taken_at {
                 return Err(refusal(
                     "replace",
                     volume,
@@ -176,18 +177,19 @@ impl Copies<'_> {
 
     /// Notes the instant of a capture for replicas. If the clock has gone back since the last one,
     /// the volumes begin a new generation, so that their older replicas don't pass for newer ones.
-    pub fn note_capture(&self, volumes: &[Volume], at_ms: i64) -> Result<()> {
+    pub fn note_capture(&self, volumes: &[Volume], at: Timestamp) -> Result<()> {
         for volume in volumes {
             let live = self.directory_of(volume, &Place::Live)?;
             let note = live.join(CAPTURED);
             // If a power cut has left it empty, the last capture may have been at any time.
-            let last_ms = json::read_text(&note)?.map(|text| text.parse().unwrap_or(i64::MAX));
-            if last_ms.is_some_and(|last_ms| last_ms > at_ms) {
+            let last_at = json::read_text(&note)?
+                .map(|text| text.parse().map_or(Timestamp::MAX, Timestamp::from_millis));
+            if last_at.is_some_and(|last_at| last_at > at) {
                 let mut info = read_info(&live)?;
                 info.live_generation += 1;
                 write_info(&live, &info)?;
             }
-            json::write(&note, &at_ms, Durable::No)?;
+            json::write(&note, &at, Durable::No)?;
         }
         Ok(())
     }
@@ -221,7 +223,10 @@ impl Copies<'_> {
         // The old files go straight from the name of the volume to that of a snapshot.
         let kept = self.directory_of(
             volume,
-            &Place::Snapshot(snapshot_name(BEFORE_RESTORE, replaced.taken_ms)),
+            &Place::Snapshot(snapshot_name(
+                BEFORE_RESTORE,
+                replaced.taken_at.unwrap_or_default(),
+            )),
         )?;
         write_info(&live, replaced)?;
         self.rename_copy(copy, &kept, RenameFlags::NOREPLACE)?;
@@ -253,7 +258,10 @@ impl Copies<'_> {
                 .pop();
         }
         if directory.read_dir().map_err(failed)?.next().is_some() {
-            let kept = Place::Snapshot(snapshot_name(BEFORE_RESTORE, replaced.taken_ms));
+            let kept = Place::Snapshot(snapshot_name(
+                BEFORE_RESTORE,
+                replaced.taken_at.unwrap_or_default(),
+            ));
             let draft = Draft::new(self.base, volume)?;
             let copied = Mirror::new(draft.data()).update(directory, Pass::Last);
             copied.map_err(Error::io("keep a copy of", directory))?;
@@ -273,18 +281,18 @@ impl Copies<'_> {
         self.discard(copy)
     }
 
-    /// Gives up a volume that another host has taken over at `since_ms`, together with a `group`.
-    /// It becomes a replica if it is known to have nothing from after `copied_ms`, the instant that
-    /// the other host has got, which is 0 for a restore. Otherwise it becomes a snapshot.
+    /// Gives up a volume that another host has taken over at `since`, together with a `group`.
+    /// It becomes a replica if it is known to have nothing from after `copied_at`, the instant that
+    /// the other host has got, which is `None` for a restore. Otherwise it becomes a snapshot.
     ///
     /// # Errors
     /// A container runs with it, or the disk fails.
     pub fn retire(
         &self,
         volume: &Volume,
-        since_ms: i64,
+        since: Timestamp,
         group: Vec<String>,
-        copied_ms: i64,
+        copied_at: Option<Timestamp>,
     ) -> Result<()> {
         let _locks = self.require_stopped("give up", std::slice::from_ref(volume))?;
         if self.live(volume)?.is_none() {
@@ -300,24 +308,25 @@ impl Copies<'_> {
         refuse_mounts(volume, &live)?;
         let known = read_info(&live)?;
         let (place, info) = match known.checksum.is_some()
-            && (1..=copied_ms).contains(&known.taken_ms)
+            && known.taken_at.is_some()
+            && known.taken_at <= copied_at
             && known.checksum.as_deref() == self.scan(&live)?.checksum()
         {
             true => (
                 Place::Replica,
                 CopyInfo {
-                    verified_ms: now_ms(),
+                    verified_at: now(),
                     operation: String::new(),
                     ..known
                 },
             ),
-            false if copied_ms == 0 => (
-                Place::Snapshot(snapshot_name(BEFORE_RESTORE, since_ms)),
-                CopyInfo::of(since_ms, Origin::Replaced, group),
+            false if copied_at.is_none() => (
+                Place::Snapshot(snapshot_name(BEFORE_RESTORE, since)),
+                CopyInfo::of(since, Origin::Replaced, group),
             ),
             false => (
-                Place::Snapshot(snapshot_name("diverged-", since_ms)),
-                CopyInfo::of(since_ms, Origin::Diverged, group),
+                Place::Snapshot(snapshot_name("diverged-", since)),
+                CopyInfo::of(since, Origin::Diverged, group),
             ),
         };
         let target = self.directory_of(volume, &place)?;
@@ -335,7 +344,7 @@ impl Copies<'_> {
 
 fn replaced(volumes: &[Volume]) -> CopyInfo {
     CopyInfo::of(
-        now_ms(),
+        now(),
         Origin::Replaced,
         volumes.iter().map(Volume::id).collect(),
     )

@@ -7,9 +7,10 @@ use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 use mirror::{Index, Mirror, Pass, Writer};
+use spec::Timestamp;
 
 use super::store::{
-    CopyInfo, DATA, Draft, INFO, NEXT_INFO, Place, now_ms, read_info, refusal, write_info,
+    CopyInfo, DATA, Draft, INFO, NEXT_INFO, Place, now, read_info, refusal, write_info,
 };
 use crate::base::Base;
 use crate::copies::handle::Copies;
@@ -40,7 +41,7 @@ impl OpenCopy {
             };
             write_info(&self.directory, &self.info)?;
         }
-        self.info.verified_ms = now_ms();
+        self.info.verified_at = now();
         Ok(index)
     }
 
@@ -49,8 +50,8 @@ impl OpenCopy {
         if self.info.checksum.is_some() {
             self.verify(base)?;
         }
-        let why = match (self.info.taken_ms, self.info.damaged) {
-            (1.., _) => return Ok(()),
+        let why = match (self.info.taken_at, self.info.damaged) {
+            (Some(_), _) => return Ok(()),
             (_, true) => "it is damaged: its files don't match its checksum",
             (_, false) => "it is incomplete",
         };
@@ -128,14 +129,14 @@ impl Copies<'_> {
     ///
     /// # Errors
     /// One is missing, incomplete or damaged, or they show different instants.
-    pub fn verify_replicas(&self, volumes: &[Volume]) -> Result<i64> {
-        let mut taken_ms = None;
+    pub fn verify_replicas(&self, volumes: &[Volume]) -> Result<Timestamp> {
+        let mut taken_at = None;
         for (volume, mut copy) in volumes
             .iter()
             .zip(self.open_copies(volumes, &Place::Replica)?)
         {
             copy.require_intact(self.base, volume)?;
-            if *taken_ms.get_or_insert(copy.info.taken_ms) != copy.info.taken_ms {
+            if *taken_at.get_or_insert(copy.info.taken_at) != copy.info.taken_at {
                 return Err(refusal(
                     "use this copy of",
                     volume,
@@ -143,7 +144,7 @@ impl Copies<'_> {
                 ));
             }
         }
-        Ok(taken_ms.unwrap_or_default())
+        Ok(taken_at.flatten().unwrap_or_default())
     }
 
     /// Creates a copy that another host is going to fill, unless it exists. That of a move begins

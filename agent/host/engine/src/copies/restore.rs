@@ -1,13 +1,14 @@
 //! Fetches the files that a restore puts in place of those of some volumes.
 
 use mirror::{Mirror, Pass};
+use spec::Timestamp;
 use spec::backup::{Action, Backup, Wanted};
 use sys::files::Durable;
 
 use super::backup::{NestedVolume, Protected, Turn, directory};
 use super::capture::Capture;
 use super::store::{
-    CopyInfo, DATA, Draft, Place, RECORD, now_ms, refusal, sync_file_system, write_info,
+    CopyInfo, DATA, Draft, Place, RECORD, now, refusal, sync_file_system, write_info,
 };
 use crate::copies::handle::{Backups, Copies};
 use crate::error::{Error, Result};
@@ -50,7 +51,7 @@ pub struct Download {
 /// What the files of a restore show.
 pub struct Fetched {
     /// The instant; of several, the earliest.
-    pub taken_ms: i64,
+    pub taken_at: Timestamp,
     /// The backup of each [`Download`].
     pub backups: Vec<Backup>,
 }
@@ -87,7 +88,7 @@ impl Copies<'_> {
     /// Returns a draft for each of [`Restore::volumes`].
     pub(super) fn fetch(&self, restore: &Restore) -> Result<(Vec<Draft>, Fetched)> {
         let mut backups = Vec::new();
-        let (drafts, taken_ms) = match restore {
+        let (drafts, taken_at) = match restore {
             Restore::Copies {
                 targets,
                 sources,
@@ -105,21 +106,21 @@ impl Copies<'_> {
             } => {
                 let drafts;
                 (drafts, backups) = self.download(downloads, wanted, *ignores_mounts)?;
-                let instants = backups.iter().map(|backup| backup.taken_ms);
+                let instants = backups.iter().map(|backup| backup.taken_at);
                 (drafts, instants.min().unwrap_or_default())
             }
         };
         let info = CopyInfo {
-            taken_ms,
+            taken_at: Some(taken_at),
             ..CopyInfo::default()
         };
         for draft in &drafts {
             write_info(&draft.directory, &info)?;
         }
-        Ok((drafts, Fetched { taken_ms, backups }))
+        Ok((drafts, Fetched { taken_at, backups }))
     }
 
-    fn copy_live(&self, targets: &[Volume], sources: &[Volume]) -> Result<(Vec<Draft>, i64)> {
+    fn copy_live(&self, targets: &[Volume], sources: &[Volume]) -> Result<(Vec<Draft>, Timestamp)> {
         let mut capture = Capture::new(*self, sources.to_vec())?;
         let taken = capture.take(*self, None)?;
         let drafts: Vec<Draft> = capture.copies.into_iter().map(|(draft, _)| draft).collect();
@@ -131,7 +132,7 @@ impl Copies<'_> {
             json::write(&draft.directory.join(RECORD), target, Durable::No)?;
         }
         sync_file_system(&self.base.layout.volumes())?;
-        Ok((drafts, taken.at_ms))
+        Ok((drafts, taken.at))
     }
 
     fn copy_snapshots(
@@ -139,7 +140,7 @@ impl Copies<'_> {
         targets: &[Volume],
         sources: &[Volume],
         place: &Place,
-    ) -> Result<(Vec<Draft>, i64)> {
+    ) -> Result<(Vec<Draft>, Timestamp)> {
         let mut drafts = Vec::new();
         let mut instant = None;
         for (target, source) in targets.iter().zip(sources) {
@@ -148,7 +149,7 @@ impl Copies<'_> {
                 .open_copies(std::slice::from_ref(source), place)?
                 .remove(0);
             copy.require_intact(self.base, source)?;
-            if *instant.get_or_insert(copy.info.taken_ms) != copy.info.taken_ms {
+            if *instant.get_or_insert(copy.info.taken_at) != copy.info.taken_at {
                 let why = "it has no copy from the same instant as the other volumes of its service; restore each with --only";
                 return Err(refusal("restore", source, why));
             }
@@ -157,7 +158,7 @@ impl Copies<'_> {
             sync_file_system(&draft.directory)?;
             drafts.push(draft);
         }
-        Ok((drafts, instant.unwrap_or_default()))
+        Ok((drafts, instant.flatten().unwrap_or_default()))
     }
 
     fn download(
@@ -179,7 +180,7 @@ impl Copies<'_> {
             }
             let request = spec::backup::Restore {
                 wanted: match backups.first() {
-                    Some(first) if *wanted != Wanted::OfWriter => Wanted::Instant(first.taken_ms),
+                    Some(first) if *wanted != Wanted::OfWriter => Wanted::Instant(first.taken_at),
                     _ => wanted.clone(),
                 },
                 targets,
@@ -191,7 +192,7 @@ impl Copies<'_> {
                 .map_err(|failure| {
                     // The failure matters more than its note.
                     let _ = Backups::new(self.base)
-                        .update_history(source, |history| history.note_damage(&failure, now_ms()));
+                        .update_history(source, |history| history.note_damage(&failure, now()));
                     Error::Backup {
                         volume_id: source.volume.id(),
                         failure,

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use spec::Timestamp;
+
 use super::capture::{Capture, Taken};
 use super::store::{CopyInfo, Origin, Place, refusal, sync_file_system};
 use crate::copies::handle::Copies;
@@ -10,8 +12,8 @@ use crate::record::records;
 use crate::volume::{Volume, Volumes};
 
 /// A name for a snapshot, such as `before-restore-20260102-030405.678`. The time is in UTC.
-pub fn snapshot_name(prefix: &str, at_ms: i64) -> String {
-    let time = jiff::Timestamp::from_millisecond(at_ms).unwrap_or_default();
+pub fn snapshot_name(prefix: &str, at: Timestamp) -> String {
+    let time = jiff::Timestamp::from(at);
     format!("{prefix}{}", time.strftime("%Y%m%d-%H%M%S.%3f"))
 }
 
@@ -67,7 +69,7 @@ impl Copies<'_> {
         let taken = capture.take(*self, max_pause)?;
         sync_file_system(&self.base.layout.volumes())?;
         let info = CopyInfo::of(
-            taken.at_ms,
+            taken.at,
             Origin::Requested,
             capture.volumes.iter().map(Volume::id).collect(),
         );

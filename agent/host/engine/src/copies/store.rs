@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde::{Deserialize, Serialize};
+use spec::Timestamp;
 use sys::files::Durable;
 
 use crate::base::Base;
@@ -63,12 +64,13 @@ pub enum Origin {
     Diverged,
 }
 
-/// What is known about a copy. Times are milliseconds since 1970 (UTC).
+/// What is known about a copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CopyInfo {
-    /// The instant that it shows; 0 if it is incomplete or damaged.
-    pub taken_ms: i64,
+    /// The instant that it shows; `None` if it is incomplete or damaged.
+    #[serde(rename = "taken_ms", with = "spec::timestamp::zero_for_none")]
+    pub taken_at: Option<Timestamp>,
     /// The reason why the copy exists.
     pub origin: Origin,
     /// The IDs of all volumes that were copied at that instant.
@@ -82,16 +84,17 @@ pub struct CopyInfo {
     pub live_generation: u64,
     pub(super) checksum: Option<String>,
     /// When its files were last compared with the checksum.
-    pub(super) verified_ms: i64,
+    #[serde(rename = "verified_ms")]
+    pub(super) verified_at: Timestamp,
     /// The operation that has made it the volume.
     pub(super) operation: String,
 }
 
 impl CopyInfo {
     /// Describes a copy without a checksum.
-    pub(super) fn of(taken_ms: i64, origin: Origin, group: Vec<String>) -> CopyInfo {
+    pub(super) fn of(taken_at: Timestamp, origin: Origin, group: Vec<String>) -> CopyInfo {
         CopyInfo {
-            taken_ms,
+            taken_at: Some(taken_at),
             origin,
             group,
             ..CopyInfo::default()
@@ -187,7 +190,7 @@ impl Copies<'_> {
             let other = self.base.layout.volumes().join(replica_name(id));
             let info = undamaged(json::read(&other.join(NEXT_INFO)))?
                 .map_or_else(|| read_info(&other), Ok)?;
-            if info.taken_ms != next.taken_ms {
+            if info.taken_at != next.taken_at {
                 return Ok(None);
             }
         }
@@ -261,8 +264,8 @@ pub(super) fn sync_file_system(path: &Path) -> Result<()> {
         .map_err(Error::io("sync", path))
 }
 
-pub(super) fn now_ms() -> i64 {
-    jiff::Timestamp::now().as_millisecond()
+pub(super) fn now() -> Timestamp {
+    jiff::Timestamp::now().into()
 }
 
 pub(super) fn refusal(operation: &'static str, volume: &Volume, why: impl Into<String>) -> Error {

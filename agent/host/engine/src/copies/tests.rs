@@ -1,6 +1,8 @@
 use std::fs;
 use std::io::{self, BufReader, Read};
+use std::time::Duration;
 
+use spec::Timestamp;
 use spec::volume::VolumeSpec;
 use tempfile::TempDir;
 
@@ -91,7 +93,7 @@ fn replicas_show_one_instant_wherever_a_transfer_breaks() {
         let sent = hosts.transfer(&Place::Replica, limit, |wire| {
             sender.replicate(hosts.from.copies(), &capture, taken, wire)
         });
-        sent.map(|()| taken.at_ms)
+        sent.map(|()| taken.at)
     };
     let first = replicate("old", u64::MAX).unwrap();
     let mut limit = 0;
@@ -142,25 +144,25 @@ fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
     let staged = Place::Staged("move".to_owned());
     let volumes = &hosts.volumes;
     hosts.write("sent");
-    let taken_ms = hosts
+    let taken_at = hosts
         .transfer(&staged, u64::MAX, |wire| {
             Sender::default().hand_over(hosts.from.copies(), volumes, wire)
         })
         .unwrap();
-    let activate = |taken_ms| {
+    let activate = |taken_at| {
         hosts
             .to
             .copies()
-            .activate(volumes, &staged, taken_ms, "move", 1)
+            .activate(volumes, &staged, Some(taken_at), "move", 1)
     };
-    assert!(activate(taken_ms - 1).is_err());
-    activate(taken_ms).unwrap();
+    assert!(activate(taken_at - Duration::from_millis(1)).is_err());
+    activate(taken_at).unwrap();
     fs::write(
         hosts.to.volumes().get("a").unwrap().path.join("file"),
         "new",
     )
     .unwrap();
-    activate(taken_ms).unwrap();
+    activate(taken_at).unwrap();
     assert_eq!(
         contents(&hosts.to),
         [(Place::Live, "new".into()), (Place::Live, "sent".into())]
@@ -171,7 +173,7 @@ fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
         hosts
             .from
             .copies()
-            .retire(volume, 0, Vec::new(), taken_ms)
+            .retire(volume, Timestamp::EPOCH, Vec::new(), Some(taken_at))
             .unwrap()
     }
     let diverged = Place::Snapshot("diverged-19700101-000000.000".into());
@@ -193,7 +195,7 @@ fn files_that_a_restore_on_another_host_replaces_are_kept_even_if_unchanged() {
     hosts
         .from
         .copies()
-        .retire(&hosts.volumes[0], 0, Vec::new(), 0)
+        .retire(&hosts.volumes[0], Timestamp::EPOCH, Vec::new(), None)
         .unwrap();
     let kept = Place::Snapshot("before-restore-19700101-000000.000".into());
     assert!(contents(&hosts.from).contains(&(kept, "old".into())));
@@ -202,13 +204,13 @@ fn files_that_a_restore_on_another_host_replaces_are_kept_even_if_unchanged() {
 #[test]
 fn a_clock_that_goes_back_begins_a_new_generation() {
     let Some(hosts) = Hosts::new() else { return };
-    let generation_after = |at_ms| {
+    let generation_after = |seconds| {
         hosts
             .from
             .copies()
-            .note_capture(&hosts.volumes, at_ms)
+            .note_capture(&hosts.volumes, Timestamp::from_secs(seconds))
             .unwrap();
         hosts.from.copies().generation(&hosts.volumes[0]).unwrap()
     };
-    assert_eq!([5000, 6000, 1000, 2000].map(generation_after), [0, 0, 1, 1]);
+    assert_eq!([5, 6, 1, 2].map(generation_after), [0, 0, 1, 1]);
 }

@@ -15,16 +15,18 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufWriter, Read, Write};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use mirror::{Encoder, Index, Pass, Writer};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use spec::Timestamp;
 use sys::files::Durable;
 
 use super::capture::{Capture, Taken};
 use super::replica::{JOURNAL, OpenCopy};
 use super::store::{
-    CopyInfo, DATA, INFO, NEXT_INFO, Origin, Place, now_ms, refusal, sync_file_system, write_info,
+    CopyInfo, DATA, INFO, NEXT_INFO, Origin, Place, now, refusal, sync_file_system, write_info,
 };
 use crate::base::Base;
 use crate::copies::handle::Copies;
@@ -34,7 +36,7 @@ use crate::state::json;
 use crate::volume::{self, Volume};
 
 /// How often a replica is read completely, to find and repair damage.
-const VERIFY_INTERVAL_MS: i64 = 24 * 3_600_000;
+const VERIFY_INTERVAL: Duration = Duration::from_hours(24);
 const MAX_MESSAGE: u64 = 1 << 20;
 
 /// A connection to another host.
@@ -75,8 +77,9 @@ fn broken(error: io::Error) -> Error {
 struct Offer {
     /// The ID of each volume, and the checksum of what the sender has sent last.
     volumes: Vec<(String, Option<String>)>,
-    /// The instant that the result shows; 0 if containers are writing.
-    taken_ms: i64,
+    /// The instant that the result shows; `None` if containers are writing.
+    #[serde(rename = "taken_ms", with = "spec::timestamp::zero_for_none")]
+    taken_at: Option<Timestamp>,
     /// The generation of each volume, by its ID.
     #[serde(default)]
     generations: BTreeMap<String, u64>,
@@ -113,7 +116,7 @@ impl Sender {
         self.send(
             copies.base,
             &sources.collect::<Vec<_>>(),
-            taken.at_ms,
+            Some(taken.at),
             Pass::Early,
             wire,
         )
@@ -129,7 +132,7 @@ impl Sender {
         self.send(
             copies.base,
             &movable(copies.base, volumes)?,
-            0,
+            None,
             Pass::Early,
             wire,
         )
@@ -142,7 +145,7 @@ impl Sender {
         copies: Copies<'_>,
         volumes: &[Volume],
         wire: Wire<'_>,
-    ) -> Result<i64> {
+    ) -> Result<Timestamp> {
         let reserved = volumes
             .iter()
             .map(|volume| volume::reserve(&copies.base.layout.volumes(), &volume.name));
@@ -150,18 +153,18 @@ impl Sender {
             reserved.collect::<Result<Vec<_>>>()?,
             copies.require_stopped("move", volumes)?,
         );
-        let taken_ms = now_ms();
+        let taken_at = now();
         self.send(
             copies.base,
             &movable(copies.base, volumes)?,
-            taken_ms,
+            Some(taken_at),
             Pass::Last,
             wire,
         )?;
         for volume in volumes {
             let generation = copies.generation(volume)?;
             let info = CopyInfo {
-                taken_ms,
+                taken_at: Some(taken_at),
                 checksum: self.checksum(volume),
                 generation,
                 live_generation: generation,
@@ -172,7 +175,7 @@ impl Sender {
             let note = copies.directory_of(volume, &Place::Live)?.join(INFO);
             let _ = json::write(&note, &info, Durable::No);
         }
-        Ok(taken_ms)
+        Ok(taken_at)
     }
 
     fn checksum(&self, volume: &Volume) -> Option<String> {
@@ -183,7 +186,7 @@ impl Sender {
         &mut self,
         base: &Base,
         sources: &[Source<'_>],
-        taken_ms: i64,
+        taken_at: Option<Timestamp>,
         pass: Pass,
         mut wire: Wire<'_>,
     ) -> Result<()> {
@@ -203,7 +206,7 @@ impl Sender {
             .collect::<Result<_>>()?;
         wire.send(&Offer {
             volumes,
-            taken_ms,
+            taken_at,
             generations,
         })?;
         for source in sources {
@@ -294,7 +297,12 @@ impl Copies<'_> {
         } else {
             Origin::Requested
         };
-        let next = CopyInfo::of(offer.taken_ms, origin, group);
+        let next = CopyInfo {
+            taken_at: offer.taken_at,
+            origin,
+            group,
+            ..CopyInfo::default()
+        };
         let received = volumes.iter().zip(&copies).try_for_each(|(volume, copy)| {
             let next = CopyInfo {
                 generation: offer.generations.get(&volume.id()).copied().unwrap_or(0),
@@ -319,7 +327,7 @@ fn describe(
     expected: Option<String>,
     wire: &mut Wire<'_>,
 ) -> Result<()> {
-    let is_trusted = (0..VERIFY_INTERVAL_MS).contains(&(now_ms() - copy.info.verified_ms));
+    let is_trusted = copy.info.verified_at.is_within(VERIFY_INTERVAL, now());
     if is_trusted && expected.is_some() && expected == copy.info.checksum {
         return wire.send(&true);
     }
@@ -337,7 +345,7 @@ fn describe(
 
 fn receive(volume: &Volume, copy: &OpenCopy, next: &CopyInfo, wire: &mut Wire<'_>) -> Result<()> {
     let directory = &copy.directory;
-    let has_journal = next.origin == Origin::Replicated && copy.info.taken_ms > 0;
+    let has_journal = next.origin == Origin::Replicated && copy.info.taken_at.is_some();
     if !has_journal {
         write_info(
             directory,
@@ -362,7 +370,7 @@ fn receive(volume: &Volume, copy: &OpenCopy, next: &CopyInfo, wire: &mut Wire<'_
     store().map_err(Error::io("receive volume", &volume.name))?;
     let next = CopyInfo {
         checksum: Some(wire.receive()?),
-        verified_ms: copy.info.verified_ms,
+        verified_at: copy.info.verified_at,
         ..next.clone()
     };
     json::write(

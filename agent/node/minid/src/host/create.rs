@@ -170,8 +170,8 @@ impl Host {
             certificate: Certificate {
                 serial: seen.serial,
                 role: NodeRole::Manager.into(),
-                not_before_ms: seen.not_before.as_millisecond(),
-                not_after_ms: seen.not_after.as_millisecond(),
+                not_before: seen.not_before.into(),
+                not_after: seen.not_after.into(),
                 issuer: root.fingerprint(),
             },
             ..Node::default()

@@ -41,7 +41,10 @@ impl Host {
         )?;
         let (mut state, backup) = match &request.repository {
             Some(backups) => {
-                let wanted = Wanted::new(&request.backup_id, request.at_ms);
+                let wanted = Wanted::new(
+                    &request.backup_id,
+                    spec::Timestamp::from_millis(request.at_ms),
+                );
                 let repositories = self.0.repositories();
                 let restored = repositories.restore(backups.repository(String::new()), wanted);
                 let (state, backup) = restored.await.map_err(refused)?;

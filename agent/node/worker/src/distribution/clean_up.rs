@@ -51,7 +51,7 @@ impl Distribution {
                     }
                     let failures = self.clean_up(limits, with_cache).await;
                     last_clean_up = Some(StoredAttempt {
-                        ended_ms: jiff::Timestamp::now().as_millisecond(),
+                        ended_at: jiff::Timestamp::now().into(),
                         error: failures.first().cloned(),
                     });
                     let failures = failures.iter();

@@ -81,7 +81,7 @@ impl AssignedState {
         problems: &mut Vec<Problem>,
     ) {
         let mut ids: Vec<&String> = self.networks.keys().collect();
-        ids.sort_by_key(|id| (self.networks[*id].meta.created_ms, *id));
+        ids.sort_by_key(|id| (self.networks[*id].meta.created_at, *id));
         // By their first address; they do not overlap.
         let mut shared: BTreeMap<Ipv4Addr, (Ipv4Net, &String)> = BTreeMap::new();
         for id in ids {

@@ -4,6 +4,7 @@ use model::{
     PublishMode, ServiceEndpoints, ServiceNetwork, Slice,
 };
 use network::overlay_bridge;
+use spec::Timestamp;
 
 use super::{AssignedState, DesiredNetworkState, MissingNodeNumber};
 
@@ -476,7 +477,7 @@ fn what_cannot_be_programmed_together_is_left_out_and_told() {
         network.id = id.to_owned();
         network.spec.name = id.to_owned();
         network.subnet = range.to_owned();
-        network.meta.created_ms = created_ms;
+        network.meta.created_at = Timestamp::from_millis(created_ms);
         all.networks.insert(id.to_owned(), network.into());
     }
     let told = network_state(&all, "a");

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use api::v1::ArchivedLogs;
 use bytes::Bytes;
 use engine::{Engine, LogEntry, LogStream};
-use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot};
 
 use super::run_spec::{SERVICE_ID_LABEL, TASK_NAME_LABEL};
@@ -80,8 +79,8 @@ fn spawn(
     let options = engine::LogOptions {
         follow: options.follow,
         tail: options.tail,
-        since: time(options.since_ms),
-        until: time(options.until_ms),
+        since: options.since.map(Into::into),
+        until: options.until.map(Into::into),
     };
     let (end, ended) = oneshot::channel::<()>();
     // Closed with the reader of the lines, which wakes the thread.
@@ -110,10 +109,4 @@ fn spawn(
         .spawn(reading)
         .map_err(failed())?;
     Ok(Logs { lines, _end: end })
-}
-
-fn time(ms: i64) -> Option<Timestamp> {
-    (ms > 0)
-        .then(|| Timestamp::from_millisecond(ms).ok())
-        .flatten()
 }

@@ -50,7 +50,7 @@ pub(super) fn run_spec(
         of_cluster: true,
         release: Some(Release {
             version: revision.version(),
-            time: Timestamp::from_millisecond(revision.meta.created_ms).unwrap_or_default(),
+            time: Timestamp::from(revision.meta.created_at),
         }),
         ports: ports(assigned)?,
         ..RunSpec::default()

@@ -78,7 +78,7 @@ pub enum Action {
 /// The next step of a task.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// Set this status; the caller fills in `at_ms`.
+    /// Set this status; the caller fills in `at`.
     Become(TaskStatus),
     /// Do this, then decide again.
     Do(Action),

@@ -59,17 +59,17 @@ fn carry_out(
             let backups: Vec<_> = reports.flat_map(|report| report.backups.clone()).collect();
             return Ok(StepReport {
                 paused_ms: done.paused.as_millis() as u64,
-                taken_ms: backups.first().map_or(0, |backup| backup.taken_ms),
+                taken_at: backups.first().map(|backup| backup.taken_at),
                 backups: backups.into_iter().map(Into::into).collect(),
                 ..report(&volumes, done.outcomes)
             });
         }
         OperationKind::Restore => return restore(engine, order, volumes),
         OperationKind::Verify if order.automatic => {
-            let now_ms = jiff::Timestamp::now().as_millisecond();
+            let now = jiff::Timestamp::now().into();
             engine
                 .backups()
-                .read_back(first, first.history.parts_due(now_ms), cancellation)
+                .read_back(first, first.history.parts_due(now), cancellation)
         }
         OperationKind::Verify => {
             engine
@@ -169,7 +169,7 @@ fn restore(
                 .into_iter()
                 .map(|backup| Ok(Report::of(backup)));
             Ok(StepReport {
-                taken_ms: fetched.taken_ms,
+                taken_at: Some(fetched.taken_at),
                 ..report(&sources, outcomes.collect())
             })
         }

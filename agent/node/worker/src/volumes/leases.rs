@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::v1::Leases;
-use model::volume::LEASE_MS;
+use model::volume::LEASE;
 use sys::{files, lease};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
@@ -105,7 +105,7 @@ impl Volumes {
 
     /// Returns the leases that are granted, and their end.
     async fn ask(&self, wanted: Leases) -> Result<(Leases, Duration), Status> {
-        let until = lease::now() + Duration::from_millis(LEASE_MS);
+        let until = lease::now() + LEASE;
         let reply = timeout(RENEW_INTERVAL * 2, self.link()?.leader.get_leases(wanted)).await;
         let reply =
             reply.map_err(|_| Status::deadline_exceeded("the managers do not answer"))??;

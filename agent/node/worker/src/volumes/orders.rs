@@ -133,7 +133,7 @@ impl Volumes {
             let retire = move |engine: &Engine, volume: &_| {
                 engine
                     .copies()
-                    .retire(volume, former.since_ms, former.group, former.copied_ms)
+                    .retire(volume, former.since, former.group, former.copied_at)
             };
             jobs.insert(
                 Job::Retire(volume.id.clone()),

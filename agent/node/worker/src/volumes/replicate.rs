@@ -142,7 +142,7 @@ impl Volumes {
                 Err(error) if error.kind() == ErrorKind::Environment => Err(error),
                 Err(error) => Ok((capture, Err(error))),
                 Ok(taken) => {
-                    engine.copies().note_capture(&volumes, taken.at_ms)?;
+                    engine.copies().note_capture(&volumes, taken.at)?;
                     Ok((capture, Ok(taken)))
                 }
             }

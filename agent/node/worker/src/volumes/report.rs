@@ -123,7 +123,7 @@ fn describe(seen: Seen, mut news: News) -> VolumeReport {
                 ..model::Volume::default()
             });
         let holding = &mut described.holdings[0];
-        let taken_ms = info.taken_ms;
+        let taken_at = info.taken_at;
         match place {
             Place::Live => {
                 holding.live = true;
@@ -134,7 +134,7 @@ fn describe(seen: Seen, mut news: News) -> VolumeReport {
             }
             Place::Replica => {
                 holding.replica = Some(Replica {
-                    taken_ms,
+                    taken_at,
                     damaged: info.damaged,
                     replicated: info.origin == Origin::Replicated,
                     generation: info.generation,
@@ -142,7 +142,7 @@ fn describe(seen: Seen, mut news: News) -> VolumeReport {
             }
             Place::Snapshot(name) => holding.snapshots.push(VolumeSnapshot {
                 name,
-                taken_ms,
+                taken_at,
                 group: info.group,
                 diverged: info.origin == Origin::Diverged,
             }),

@@ -10,6 +10,7 @@ use model::OperationKind::{
 };
 use model::volume::StepOrder;
 use model::{OperationPhase, StepReport};
+use spec::Timestamp;
 use tokio::time::{Instant, sleep};
 
 use super::state::{Volumes, local};
@@ -86,7 +87,7 @@ impl Volumes {
         }
     }
 
-    async fn finish(self: &Arc<Self>, order: &StepOrder) -> Result<i64, Failure> {
+    async fn finish(self: &Arc<Self>, order: &StepOrder) -> Result<Timestamp, Failure> {
         let (mut sender, volumes) = self.sender(order);
         self.send(&outgoing(order), move |engine, wire| {
             sender.hand_over(engine.copies(), &volumes, wire)
@@ -126,9 +127,9 @@ fn outgoing(order: &StepOrder) -> Outgoing<'_> {
     }
 }
 
-fn at(taken_ms: i64) -> StepReport {
+fn at(taken_at: Timestamp) -> StepReport {
     StepReport {
-        taken_ms,
+        taken_at: Some(taken_at),
         ..StepReport::default()
     }
 }
@@ -136,7 +137,7 @@ fn at(taken_ms: i64) -> StepReport {
 fn frozen(taken: Taken) -> StepReport {
     StepReport {
         paused_ms: taken.paused.as_millis() as u64,
-        ..at(taken.at_ms)
+        ..at(taken.at)
     }
 }
 
@@ -146,17 +147,21 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
     let staged = Place::Staged(order.operation.clone());
     let snapshot = Place::Snapshot(request.snapshot.clone());
     let for_each = |work: &dyn Fn(&engine::Volume) -> engine::Result<()>| {
-        volumes.iter().try_for_each(work).map(|()| at(0))
+        volumes
+            .iter()
+            .try_for_each(work)
+            .map(|()| StepReport::default())
     };
     match request.kind() {
-        _ if order.phase() == OperationPhase::Finish => {
-            engine.copies().require_unused(&volumes).map(|()| at(0))
-        }
+        _ if order.phase() == OperationPhase::Finish => engine
+            .copies()
+            .require_unused(&volumes)
+            .map(|()| StepReport::default()),
         Failover if order.reuses_volumes => match order.phase() {
             OperationPhase::Activate => engine.copies().resume(&volumes, order.generation),
             _ => engine.copies().require_unused(&volumes),
         }
-        .map(|()| at(0)),
+        .map(|()| StepReport::default()),
         kind if order.phase() == OperationPhase::Activate => {
             let from = if kind == Failover {
                 Place::Replica
@@ -168,11 +173,11 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
                 .activate(
                     &volumes,
                     &from,
-                    order.taken_ms,
+                    order.taken_at,
                     &order.operation,
                     order.generation,
                 )
-                .map(|()| at(0))
+                .map(|()| StepReport::default())
         }
         Move => for_each(&|volume| engine.copies().expect_volume(volume, &staged)),
         Failover => engine.copies().verify_replicas(&volumes).map(at),
@@ -195,7 +200,7 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
                     snapshot
                 },
             };
-            Ok(at(engine.copies().stage(&restore, &staged)?.taken_ms))
+            Ok(at(engine.copies().stage(&restore, &staged)?.taken_at))
         }
         Snapshot => {
             let limit =

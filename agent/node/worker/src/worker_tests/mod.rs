@@ -15,6 +15,7 @@ use api::v1::dispatcher_server::{Dispatcher, DispatcherServer};
 use api::v1::errand::What;
 use api::v1::*;
 use model::{FileReference, Health, Revision, Task, TaskState, TaskStatus};
+use spec::Timestamp;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -317,7 +318,7 @@ async fn a_task_lives() {
     bench.want("a", TaskState::Ready).await;
     let ready = bench.until_told("a", TaskState::Ready).await;
     assert_eq!(ready.container_id, "c-a");
-    assert!(!ready.routable && ready.at_ms > 0);
+    assert!(!ready.routable && ready.at > Timestamp::EPOCH);
     assert_eq!(bench.fake.done(), ["prepare a"], "it waits at its gate");
     bench.want("a", TaskState::Running).await;
     let running = bench.until_told("a", TaskState::Running).await;

@@ -1,6 +1,7 @@
 //! Routing to tasks: programming, acknowledgements, withdrawal and draining.
 
 use model::{Peer, ServiceEndpoints};
+use spec::Timestamp;
 
 use super::*;
 
@@ -62,7 +63,7 @@ impl Bench {
         self.want(id, TaskState::Running).await;
         self.until_told(id, TaskState::Running).await;
         let mut task = self.know(id, TaskState::Shutdown, TaskState::Running);
-        task.draining_ms = Some(1);
+        task.draining_since = Some(Timestamp::from_millis(1));
         self.send(false, vec![Object::Task(task)], vec![], vec![])
             .await;
     }
@@ -205,7 +206,7 @@ async fn what_ended_while_nobody_looked_is_withdrawn() {
     bench.want("a", TaskState::Running).await;
     bench.until_told("a", TaskState::Running).await;
     let mut task = bench.know("a", TaskState::Running, TaskState::Running);
-    task.status.running_ms = Some(1);
+    task.status.running_since = Some(Timestamp::from_millis(1));
     bench.tasks.insert("a".to_owned(), task);
     bench.restart();
     bench.fake.set("a", ended(9));

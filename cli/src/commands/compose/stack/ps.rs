@@ -88,7 +88,7 @@ fn row(stack: &Stack, replica: &Replica, full: bool) -> Value {
     let container = &spec.task.container;
 
     let now = Timestamp::now();
-    let created = Timestamp::from_millisecond(task.meta.created_ms).unwrap_or_default();
+    let created = Timestamp::from(task.meta.created_at);
     let waiting = view.waiting.as_ref().map_or("", |waiting| &waiting.detail);
     let image = match view.image.split_once('@') {
         Some((name, _)) if !full => name,
@@ -109,7 +109,7 @@ fn row(stack: &Stack, replica: &Replica, full: bool) -> Value {
         "Command": joined(words, " "),
         "Project": stack.name,
         "Service": service,
-        "CreatedAt": moment_of(task.meta.created_ms),
+        "CreatedAt": moment_of(task.meta.created_at),
         "RunningFor": ago(created, now),
         "Status": current(task, waiting, view.node_is_down, now),
         "State": state(task),

@@ -38,7 +38,7 @@ pub(super) fn of(service: &Service, view: &ServiceView, names: &Names) -> Value 
         "Removing": service.removing,
         "Trouble": service.trouble,
         "Latches": service.latches.iter().map(latch).collect::<Vec<_>>(),
-        "NextRun": moment_of(service.next_run_ms()),
+        "NextRun": moment_of(service.next_run),
     });
     if let Some(rollout) = &service.rollout {
         let extra = json!({
@@ -52,15 +52,15 @@ pub(super) fn of(service: &Service, view: &ServiceView, names: &Names) -> Value 
     if let Some(wait) = &service.waiting {
         object["Waiting"] = json!({
             "Revision": wait.revision,
-            "Since": moment_of(wait.since_ms),
-            "Deadline": moment_of(wait.deadline_ms),
+            "Since": moment_of(wait.since),
+            "Deadline": moment_of(wait.deadline),
             "Message": wait.message,
             "Expired": wait.expired,
         });
     }
     if let Some(scaled) = &service.autoscaled {
         object["Autoscaled"] = json!({
-            "At": moment_of(scaled.at_ms),
+            "At": moment_of(scaled.at),
             "From": scaled.from,
             "To": scaled.to,
             "Reason": scaled.reason,

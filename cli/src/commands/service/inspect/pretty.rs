@@ -107,8 +107,8 @@ fn update_status(page: &mut Page, service: &Service) {
     };
     page.head("UpdateStatus");
     page.under("State", &rollout.state().to_string());
-    page.under("Started", &moment_of(rollout.started_ms));
-    page.under("Completed", &moment_of(rollout.completed_ms()));
+    page.under("Started", &moment_of(rollout.started_at));
+    page.under("Completed", &moment_of(rollout.completed_at));
     page.under("Message", &rollout.message);
 }
 
@@ -139,10 +139,10 @@ fn waiting(page: &mut Page, service: &Service) {
     }
     if let Some(wait) = &service.waiting {
         page.line("Waits for", &wait.message);
-        page.under("Until", &moment_of(wait.deadline_ms));
+        page.under("Until", &moment_of(wait.deadline));
     }
     page.line("Schedule", &spec.schedule);
-    page.under("Next run", &moment_of(service.next_run_ms()));
+    page.under("Next run", &moment_of(service.next_run));
 }
 
 fn scaling(page: &mut Page, service: &Service) {
@@ -170,7 +170,7 @@ fn scaling(page: &mut Page, service: &Service) {
                 "{} -> {} at {}: {}",
                 last.from,
                 last.to,
-                moment_of(last.at_ms),
+                moment_of(last.at),
                 last.reason
             ),
         );
@@ -321,6 +321,7 @@ fn endpoint(page: &mut Page, service: &Service, networks: &[Network]) {
 #[cfg(test)]
 mod tests {
     use model::{Autoscale, Autoscaled, Dependency, DependencyCondition, Latch, PortSpec};
+    use spec::Timestamp;
 
     use super::*;
 
@@ -335,7 +336,7 @@ mod tests {
             ..Autoscale::default()
         });
         service.autoscaled = Some(Autoscaled {
-            at_ms: 1_700_000_000_000,
+            at: Timestamp::from_secs(1_700_000_000),
             from: 2,
             to: 5,
             reason: "cpu 150% of 1 cpu, target 60%: 2 -> 5".to_owned(),

@@ -97,7 +97,7 @@ fn task(client: &Client, name: &str) -> Result<String, Failure> {
     let named = named
         .filter(|view| view.name == name)
         .filter_map(|view| view.task);
-    let matters = named.max_by_key(|task| (task.is_wanted(), task.meta.created_ms));
+    let matters = named.max_by_key(|task| (task.is_wanted(), task.meta.created_at));
     Ok(matters.map_or_else(|| name.to_owned(), |task| task.id))
 }
 

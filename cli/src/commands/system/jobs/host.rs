@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use engine::{Config, Engine, ImageUses};
 use jiff::Timestamp;
@@ -20,10 +21,10 @@ use crate::backups::outcome;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
-const MINUTE_MS: i64 = 60_000;
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// With enough room on the disk, there is a clean-up once in this time.
-const CLEAN_UP_INTERVAL_MS: i64 = 60 * MINUTE_MS;
+const CLEAN_UP_INTERVAL: Duration = Duration::from_hours(1);
 
 impl HostJob {
     pub(super) const ALL: [HostJob; 3] = [HostJob::Backups, HostJob::Alerts, HostJob::CleanUp];
@@ -65,8 +66,8 @@ impl HostJob {
 
     /// Notes that it has just ended.
     pub(super) fn note(self, config: &Config, error: Option<String>) -> Result<(), Failure> {
-        let ended_ms = Timestamp::now().as_millisecond();
-        let json = serde_json::json!(Attempt { ended_ms, error }).to_string();
+        let ended_at = Timestamp::now().into();
+        let json = serde_json::json!(Attempt { ended_at, error }).to_string();
         let path = self.result_file(config);
         Ok(files::replace(&path, json.as_bytes(), Durable::No).map_err(at(&path))?)
     }
@@ -88,36 +89,32 @@ impl HostJob {
 /// Lists the jobs of this host.
 pub(super) fn list(invocation: &Invocation) -> Result<Vec<PeriodicJob>, Failure> {
     let engine = invocation.engine()?;
-    let now_ms = Timestamp::now().as_millisecond();
+    let now = Timestamp::now().into();
     let mut jobs = Vec::new();
     for volume in engine.volumes().list()? {
         if let Some(known) = engine.backups().scheduled(&volume)? {
             let of = BackupOf::Volume(volume.name);
             let plan = &known.schedule.plan;
-            jobs.extend(PeriodicJob::of_backups(&of, &known.history, plan, now_ms));
+            jobs.extend(PeriodicJob::of_backups(&of, &known.history, plan, now));
         }
     }
-    let describe = |job: HostJob, work, interval_ms| -> Result<PeriodicJob, Failure> {
+    let describe = |job: HostJob, work, interval| -> Result<PeriodicJob, Failure> {
         let last = job.last_attempt(engine.config())?.map(Into::into);
         Ok(PeriodicJob::every(
-            interval_ms,
+            interval,
             work,
             "this host".to_owned(),
             last,
         ))
     };
     if has_alerts(engine.config()) {
-        jobs.push(describe(
-            HostJob::Alerts,
-            PeriodicWork::SendAlerts,
-            MINUTE_MS,
-        )?);
+        jobs.push(describe(HostJob::Alerts, PeriodicWork::SendAlerts, MINUTE)?);
     }
     if !invocation.is_member() {
         jobs.push(describe(
             HostJob::CleanUp,
             PeriodicWork::CleanUp,
-            CLEAN_UP_INTERVAL_MS,
+            CLEAN_UP_INTERVAL,
         )?);
     }
     Ok(jobs)
@@ -157,8 +154,8 @@ fn back_up(engine: &Engine) -> Outcome {
 
 fn is_clean_up_due(engine: &Engine) -> Result<bool, Failure> {
     let last = HostJob::CleanUp.last_attempt(engine.config())?;
-    let now_ms = Timestamp::now().as_millisecond();
-    let is_recent = |last: Attempt| (0..CLEAN_UP_INTERVAL_MS).contains(&(now_ms - last.ended_ms));
+    let now = Timestamp::now().into();
+    let is_recent = |last: Attempt| last.ended_at.is_within(CLEAN_UP_INTERVAL, now);
     Ok(!last.is_some_and(is_recent) || engine.images().missing_space(limits())? > 0)
 }
 

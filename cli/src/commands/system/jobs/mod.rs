@@ -6,12 +6,14 @@
 mod host;
 mod runner;
 
+use std::time::{Duration, SystemTime};
+
 use api::v1::ListPeriodicJobsRequest;
 use console::instant::age;
 use console::order::natural;
-use jiff::Timestamp;
 use model::periodic::PeriodicJob;
 use serde_json::{Value, json};
+use spec::Timestamp;
 use spec::duration::rough;
 
 use crate::arguments::system::{HostJob, JobsArgs};
@@ -51,18 +53,22 @@ fn list(format: Option<&str>, invocation: &Invocation) -> Outcome {
         jobs.extend(host::list(invocation)?);
     }
     jobs.sort_by_cached_key(|job| (job.work(), natural(&job.subject)));
-    let now_ms = Timestamp::now().as_millisecond();
-    let rows: Vec<Value> = jobs.iter().map(|job| row(job, now_ms)).collect();
+    let now = SystemTime::now().into();
+    let rows: Vec<Value> = jobs.iter().map(|job| row(job, now)).collect();
     print(&listing(&rows, &COLUMNS, format)?)?;
     Ok(0)
 }
 
-fn row(job: &PeriodicJob, now_ms: i64) -> Value {
+fn row(job: &PeriodicJob, now: Timestamp) -> Value {
     let last = job.last.as_ref();
-    let next = job.due_ms.map(|due_ms| match due_ms - now_ms {
-        ahead_ms @ 1000.. => format!("in {}", rough(ahead_ms)),
-        -60_000..1000 => "now".to_owned(),
-        behind_ms => format!("{} late", rough(-behind_ms)),
+    let next = job.due_at.map(|due_at| {
+        if due_at - now >= Duration::from_secs(1) {
+            format!("in {}", rough(due_at - now))
+        } else if now - due_at > Duration::from_mins(1) {
+            format!("{} late", rough(now - due_at))
+        } else {
+            "now".to_owned()
+        }
     });
     let result = last.map(|last| match &last.error {
         Some(error) => format!("failed: {}", error.replace('\n', " ")),
@@ -71,7 +77,7 @@ fn row(job: &PeriodicJob, now_ms: i64) -> Value {
     json!({
         "Job": job.work().name(),
         "Of": job.subject,
-        "LastRun": last.map_or("not yet".to_owned(), |last| format!("{} ago", age(last.ended_ms))),
+        "LastRun": last.map_or("not yet".to_owned(), |last| format!("{} ago", age(last.ended_at))),
         "Next": next.as_deref().unwrap_or("-"),
         "Result": result.as_deref().unwrap_or("-"),
     })

@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
+use std::time::Duration;
 
 use ipnet::Ipv4Net;
 use model::{Network, Node, NodeState, Slice, TaskState};
+use spec::Timestamp;
 use store::View;
 
 use super::can_encrypt;
@@ -14,9 +16,9 @@ use super::networks::{Networks, ids_by_name};
 use super::services::requested_addresses;
 use crate::Plan;
 
-/// How long a node keeps its slice after its last task there has ended, in milliseconds. Otherwise,
-/// late packets for the task could reach another node.
-const HOLD_MS: i64 = 60_000;
+/// How long a node keeps its slice after its last task there has ended. Otherwise, late packets for
+/// the task could reach another node.
+const HOLD_FOR: Duration = Duration::from_mins(1);
 /// The smallest slice, unless the range is smaller.
 const MAX_PREFIX: u8 = 28;
 /// How many slices a large range has, as a power of two.
@@ -35,7 +37,7 @@ struct NetworkUse<'a> {
     /// The services of the tasks that have not ended.
     services: BTreeSet<&'a str>,
     /// When the last of the others ended.
-    ended_ms: i64,
+    ended_at: Timestamp,
 }
 
 /// The users of each network on each node, by network ID and then by node ID.
@@ -46,7 +48,7 @@ type Uses<'a> = BTreeMap<String, BTreeMap<&'a str, NetworkUse<'a>>>;
 pub(super) fn allocate(
     view: &View,
     networks: &mut Networks,
-    now_ms: i64,
+    now: Timestamp,
     plan: &mut Plan,
 ) -> Shortages {
     let mut uses = uses(view, networks);
@@ -59,7 +61,7 @@ pub(super) fn allocate(
             continue;
         };
         let uses = uses.remove(&network.id).unwrap_or_default();
-        keep(view, network, range, &uses, now_ms, plan);
+        keep(view, network, range, &uses, now, plan);
         let mut vips = taken.remove(network.id.as_str()).unwrap_or_default();
         vips.extend(requested.remove(&network.id).unwrap_or_default());
         let missing = give(view, network, range, &uses, vips);
@@ -110,7 +112,7 @@ fn keep(
     network: &mut Network,
     range: Ipv4Net,
     uses: &BTreeMap<&str, NetworkUse<'_>>,
-    now_ms: i64,
+    now: Timestamp,
     plan: &mut Plan,
 ) {
     let attachable = network.spec.attachable;
@@ -128,11 +130,11 @@ fn keep(
         let Some(used) = uses.get(slice.node_id.as_str()) else {
             return false;
         };
-        let until_ms = used.ended_ms + HOLD_MS;
-        if used.tasks == 0 && until_ms > now_ms {
-            plan.recheck_at(until_ms);
+        let until = used.ended_at + HOLD_FOR;
+        if used.tasks == 0 && until > now {
+            plan.recheck_at(until);
         }
-        used.tasks > 0 || until_ms > now_ms
+        used.tasks > 0 || until > now
     });
 }
 
@@ -299,7 +301,7 @@ fn uses<'a>(view: &'a View, networks: &Networks) -> Uses<'a> {
                 };
                 let used = nodes.entry(&task.node_id).or_default();
                 if state.is_final() {
-                    used.ended_ms = used.ended_ms.max(task.meta.updated_ms);
+                    used.ended_at = used.ended_at.max(task.meta.updated_at);
                 } else {
                     used.tasks += 1;
                     used.services.insert(service);

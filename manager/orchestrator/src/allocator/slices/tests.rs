@@ -1,21 +1,24 @@
+use std::time::Duration;
+
 use model::*;
+use spec::Timestamp;
 use store::{Change, State, Transaction};
 
-use super::HOLD_MS;
+use super::HOLD_FOR;
 use crate::allocator::allocate;
 
 /// A cluster of nodes `n1`, `n2`, ... with one network `a`, and services that have a task for each
 /// time that a node is named.
 struct World {
     state: State,
-    now_ms: i64,
+    now: Timestamp,
 }
 
 impl World {
     fn new(subnet: &str, nodes: usize) -> Self {
         let mut world = World {
             state: State::default(),
-            now_ms: 1_000,
+            now: Timestamp::from_secs(1),
         };
         let mut network = network(subnet);
         network.spec.attachable = false;
@@ -36,7 +39,7 @@ impl World {
         self.state.advance(1, self.state.version() + 1);
         let applied = self.state.apply(Transaction {
             changes,
-            at_ms: self.now_ms,
+            at: self.now,
             ..Transaction::default()
         });
         assert_eq!(applied.reply.refusal, None);
@@ -82,12 +85,12 @@ impl World {
     }
 
     /// Gives what there is to give; when to look again.
-    fn settle(&mut self) -> Option<i64> {
-        let plan = allocate(&self.state, self.now_ms);
+    fn settle(&mut self) -> Option<Timestamp> {
+        let plan = allocate(&self.state, self.now);
         self.commit(plan.changes);
-        let again = allocate(&self.state, self.now_ms);
+        let again = allocate(&self.state, self.now);
         assert_eq!(again.changes, [], "planning twice changes nothing");
-        again.recheck_ms
+        again.next_check
     }
 
     /// The network's allocations and problems.
@@ -195,14 +198,14 @@ fn what_is_not_needed_is_taken_back_after_a_while() {
     world.tasks("web", "n1", 1, TaskState::Running);
     world.tasks("web", "n2", 1, TaskState::Running);
     world.settle();
-    world.now_ms += 5_000;
+    world.now += Duration::from_secs(5);
     world.tasks("web", "n1", 1, TaskState::Failed);
-    let due_ms = world.now_ms + HOLD_MS;
-    assert_eq!(world.settle(), Some(due_ms));
+    let due_at = world.now + HOLD_FOR;
+    assert_eq!(world.settle(), Some(due_at));
     assert!(world.told().starts_with("n1 "), "{}", world.told());
     world.alter_node("n2", NodeState::Down);
     world.tasks("web", "n2", 1, TaskState::Orphaned);
-    world.now_ms = due_ms;
+    world.now = due_at;
     assert_eq!(world.settle(), None);
     assert_eq!(
         world.told(),
@@ -236,10 +239,10 @@ fn a_full_network_says_so() {
     let service = world.state.services().get("id-web").expect("a service");
     assert_eq!(service.trouble, format!("network `a`: {line}"));
     assert_eq!(service.allocation.vips[0].address, "10.0.0.2");
-    world.now_ms += 1;
+    world.now += Duration::from_millis(1);
     world.tasks("web", "n1", 1, TaskState::Shutdown);
     world.settle();
-    world.now_ms += HOLD_MS;
+    world.now += HOLD_FOR;
     world.settle();
     assert!(
         world.told().ends_with("n4 10.0.0.48/28"),

@@ -273,7 +273,7 @@ fn digest_node(node: &Node) -> u64 {
     let mut hasher = DefaultHasher::new();
     node.spec.encode_to_vec().hash(&mut hasher);
     node.description.encode_to_vec().hash(&mut hasher);
-    (node.status.state, &node.status.address, node.leaving_ms).hash(&mut hasher);
+    (node.status.state, &node.status.address, node.leaving_since).hash(&mut hasher);
     let storage = node.storage.as_ref();
     storage.map(Message::encode_to_vec).hash(&mut hasher);
     (

@@ -1,13 +1,16 @@
 mod observed;
 
+use std::time::Duration;
+
 use model::*;
+use spec::Timestamp;
 use store::change::Action;
 use store::{Change, Kind, Object, State, Transaction};
 
 use super::Scheduler;
 use crate::Plan;
 
-const NOW_MS: i64 = 1_000_000;
+const NOW: Timestamp = Timestamp::from_millis(1_000_000);
 
 fn node(id: &str, labels: &[(&str, &str)]) -> Node {
     let mut node = Node {
@@ -64,7 +67,7 @@ fn commit(state: &mut State, changes: Vec<Change>) -> Vec<store::Event> {
     state.advance(1, state.version() + 1);
     let applied = state.apply(Transaction {
         changes,
-        at_ms: NOW_MS,
+        at: NOW,
         ..Transaction::default()
     });
     assert_eq!(applied.reply.refusal, None);
@@ -121,7 +124,7 @@ fn told(plan: &Plan) -> Vec<&str> {
 /// Places so many new tasks of service `s`, and tells where they are.
 fn check(view: &State, replicas: u64, expected: &[&str]) {
     let mut asked = plan((1..=replicas).map(|slot| task("s", slot + 100)).collect());
-    Scheduler::new(view).place(view, &mut asked, NOW_MS);
+    Scheduler::new(view).place(view, &mut asked, NOW);
     assert_eq!(told(&asked), expected);
 }
 
@@ -286,7 +289,7 @@ fn a_host_port_is_one_tasks_and_written_into_it() {
         &["a", "b", "a"],
     );
     let mut asked = plan(vec![task("s", 1)]);
-    Scheduler::new(&view1).place(&view1, &mut asked, NOW_MS);
+    Scheduler::new(&view1).place(&view1, &mut asked, NOW);
     let ports: Vec<_> = tasks_in(&asked)[0]
         .ports
         .iter()
@@ -389,24 +392,24 @@ fn an_update_ends_as_evenly_spread_as_it_began() {
             .collect(),
     );
     asked.changes.insert(0, Change::create(new));
-    Scheduler::new(&state).place(&state, &mut asked, NOW_MS);
+    Scheduler::new(&state).place(&state, &mut asked, NOW);
     assert_eq!(told(&asked), ["a", "b", "a", "b"]);
 }
 
 #[test]
 fn a_node_on_which_a_service_fails_comes_last() {
     let nodes = vec![node("a", &[("zone", "x")]), node("b", &[("zone", "y")])];
-    let failed = |slot: u64, ago_ms: i64| {
+    let failed = |slot: u64, ago_ms: u64| {
         let mut task = on("a", task("s", slot));
         task.status.state = TaskState::Failed.into();
-        task.status.at_ms = NOW_MS - ago_ms;
+        task.status.at = NOW - Duration::from_millis(ago_ms);
         task
     };
     let full = |revision: &mut Revision| {
         reserve(2000)(revision);
         spread(&[("node.labels.zone", 0)])(revision);
     };
-    let failures = |ago_ms: i64, times: u64| {
+    let failures = |ago_ms: u64, times: u64| {
         let tasks = (0..times).map(|slot| failed(slot, ago_ms)).collect();
         view(nodes.clone(), vec![revision("s", full)], tasks)
     };

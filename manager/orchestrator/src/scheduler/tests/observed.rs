@@ -1,6 +1,7 @@
 //! What is kept from one plan to the next, and what one plan has to know of another.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use proptest::prelude::*;
 
@@ -20,7 +21,7 @@ fn a_bound_task_is_assigned_when_its_node_fits() {
         ..task("s", 0)
     };
     let mut asked = plan(vec![bound("1", "a"), bound("2", "a"), bound("3", "z")]);
-    Scheduler::new(&view).place(&view, &mut asked, NOW_MS);
+    Scheduler::new(&view).place(&view, &mut asked, NOW);
     let told: Vec<_> = tasks_in(&asked)
         .into_iter()
         .map(|task| {
@@ -57,34 +58,34 @@ fn waiting_tasks_are_placed_when_something_is_freed() {
         vec![on("a", task("t", 1)), task("s", 1), task("s", 2)],
     );
     let mut scheduler = Scheduler::new(&state);
-    let waits = scheduler.place_pending(&state, NOW_MS);
+    let waits = scheduler.place_pending(&state, NOW);
     assert_eq!(
         told(&waits),
         ["no suitable node (1 node: insufficient memory)"; 2]
     );
     assert_eq!(
-        scheduler.place_pending(&state, NOW_MS),
+        scheduler.place_pending(&state, NOW),
         waits,
         "nobody has committed it"
     );
     let events = commit(&mut state, waits.changes);
     scheduler.observe(&state, &events);
     assert!(
-        scheduler.place_pending(&state, NOW_MS).is_empty(),
+        scheduler.place_pending(&state, NOW).is_empty(),
         "nothing is new"
     );
     let mut ended = Task::clone(state.tasks().get("t-1").expect("it is there"));
     ended.status.state = TaskState::Complete.into();
     let events = commit(&mut state, vec![Change::update(ended)]);
     scheduler.observe(&state, &events);
-    let placed = scheduler.place_pending(&state, NOW_MS);
+    let placed = scheduler.place_pending(&state, NOW);
     assert_eq!(told(&placed), ["a"]);
     // Given up: it is placed again, and not counted twice.
     scheduler.observe(&state, &[]);
-    assert_eq!(scheduler.place_pending(&state, NOW_MS), placed);
+    assert_eq!(scheduler.place_pending(&state, NOW), placed);
     let events = commit(&mut state, placed.changes);
     scheduler.observe(&state, &events);
-    assert!(scheduler.place_pending(&state, NOW_MS).is_empty());
+    assert!(scheduler.place_pending(&state, NOW).is_empty());
 }
 
 #[test]
@@ -95,17 +96,17 @@ fn a_reason_that_changes_soon_is_told_later() {
         vec![task("s", 1)],
     );
     let mut scheduler = Scheduler::new(&state);
-    let waits = scheduler.place_pending(&state, NOW_MS);
+    let waits = scheduler.place_pending(&state, NOW);
     let events = commit(&mut state, waits.changes);
     scheduler.observe(&state, &events);
     let events = commit(&mut state, vec![Change::create(node("b", &[]))]);
     scheduler.observe(&state, &events);
-    let soon = scheduler.place_pending(&state, NOW_MS + 1);
+    let soon = scheduler.place_pending(&state, NOW + Duration::from_millis(1));
     assert_eq!(
-        (soon.changes, soon.recheck_ms),
-        (vec![], Some(NOW_MS + 5000))
+        (soon.changes, soon.next_check),
+        (vec![], Some(NOW + Duration::from_secs(5)))
     );
-    let later = scheduler.place_pending(&state, NOW_MS + 5000);
+    let later = scheduler.place_pending(&state, NOW + Duration::from_secs(5));
     assert_eq!(
         told(&later),
         ["no suitable node (2 nodes: insufficient memory)"]
@@ -122,10 +123,10 @@ fn a_plan_that_is_given_up_takes_no_room() {
     let mut scheduler = Scheduler::new(&state);
     for _ in 0..2 {
         let mut asked = plan(vec![task("s", 1)]);
-        scheduler.place(&state, &mut asked, NOW_MS);
+        scheduler.place(&state, &mut asked, NOW);
         assert_eq!(told(&asked), ["a"]);
         let mut second = plan(vec![task("s", 2)]);
-        scheduler.place(&state, &mut second, NOW_MS);
+        scheduler.place(&state, &mut second, NOW);
         assert_eq!(
             told(&second),
             ["no suitable node (1 node: insufficient memory)"]
@@ -198,7 +199,7 @@ proptest! {
             let changes = match (what, known) {
                 (0 | 1, None) => {
                     let mut asked = plan(vec![task(service, which.into())]);
-                    scheduler.place(&state, &mut asked, NOW_MS);
+                    scheduler.place(&state, &mut asked, NOW);
                     asked.changes
                 }
                 (2, Some(mut task)) => {
@@ -215,7 +216,7 @@ proptest! {
                     Some(known) => vec![Change::remove(&**known)],
                     None => vec![Change::create(self::node(&node, &[]))],
                 },
-                _ => scheduler.place_pending(&state, NOW_MS).changes,
+                _ => scheduler.place_pending(&state, NOW).changes,
             };
             let events = commit(&mut state, changes);
             scheduler.observe(&state, &events);

@@ -1,6 +1,8 @@
 //! Whatever happens in whatever order, and wherever a leader stops: the rules hold, and in the end
 //! everything runs.
 
+use std::time::Duration;
+
 use model::{
     Availability, NodeState, PortSpec, ServiceSpec, Task, TaskState, UpdateConfig, UpdateOrder,
 };
@@ -21,7 +23,7 @@ enum Event {
     /// A leader plans, commits the first so many changes, and is killed.
     Cut(usize),
     Step,
-    Pass(i64),
+    Pass(u64),
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -41,7 +43,7 @@ fn event() -> impl Strategy<Value = Event> {
         (1..4_usize).prop_map(Event::Hear),
         (0..8_usize).prop_map(Event::Cut),
         Just(Event::Step),
-        (1..20_000_i64).prop_map(Event::Pass),
+        (1..20_000_u64).prop_map(Event::Pass),
     ]
 }
 
@@ -98,7 +100,7 @@ fn check(order: UpdateOrder, global: bool, events: &[Event]) {
                 world.settle();
                 world.step();
             }
-            Event::Pass(ms) => world.pass(*ms),
+            Event::Pass(ms) => world.pass(Duration::from_millis(*ms)),
         }
     }
     for node in 1..=3 {
@@ -107,7 +109,7 @@ fn check(order: UpdateOrder, global: bool, events: &[Event]) {
     }
     world.deaf.clear();
     world.up(spec("last", 4, order, global));
-    world.pass(900_000);
+    world.pass(Duration::from_mins(15));
     let revision = world.service(&id).revision;
     let meant = world.meant(&id);
     let expected = if global { 3 } else { 4 };

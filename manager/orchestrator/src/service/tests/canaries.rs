@@ -1,5 +1,7 @@
 //! The first tasks of a new revision are watched before the others follow.
 
+use std::time::Duration;
+
 use model::reason::sentences;
 use model::{
     Canary, FailureAction, RolloutState, ServiceMode, ServiceSpec, TaskState, UpdateConfig,
@@ -32,7 +34,7 @@ fn running(replicas: u64, canaries: u64, for_ms: u64) -> (World, String) {
     let mut world = World::new(3);
     let id = world.up(with_canary("v1", replicas, canaries, for_ms));
     world.run();
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!(
         world.running(&id, 1) as u64,
         replicas,
@@ -47,14 +49,14 @@ fn state(world: &World, id: &str) -> RolloutState {
 }
 
 fn reasons(world: &World, id: &str) -> Vec<String> {
-    sentences(&status::of(&world.state, world.service(id), world.now_ms).reasons)
+    sentences(&status::of(&world.state, world.service(id), world.now).reasons)
 }
 
 #[test]
 fn the_others_follow_when_its_time_is_over() {
     let (mut world, id) = running(5, 2, 5 * MINUTE_MS);
     world.up(with_canary("v2", 5, 2, 5 * MINUTE_MS));
-    world.pass(4 * 60_000);
+    world.pass(Duration::from_mins(4));
     assert_eq!((world.running(&id, 1), world.running(&id, 2)), (3, 2));
     assert_eq!(
         reasons(&world, &id),
@@ -63,7 +65,7 @@ fn the_others_follow_when_its_time_is_over() {
         ]
     );
     assert!(world.plan(&id).is_empty());
-    world.pass(2 * 60_000);
+    world.pass(Duration::from_mins(2));
     assert_eq!((world.running(&id, 1), world.running(&id, 2)), (0, 5));
     assert_eq!(state(&world, &id), RolloutState::Completed);
     assert!(
@@ -80,7 +82,7 @@ fn a_person_decides_where_no_time_is_given() {
     let arrange = || {
         let (mut world, id) = running(5, 1, 0);
         world.up(with_canary("v2", 5, 1, 0));
-        world.pass(3_600_000);
+        world.pass(Duration::from_hours(1));
         assert_eq!((world.running(&id, 1), world.running(&id, 2)), (4, 1));
         assert_eq!(
             reasons(&world, &id),
@@ -93,13 +95,13 @@ fn a_person_decides_where_no_time_is_given() {
     let (mut world, id) = arrange();
     let approved = approve(world.service(&id)).expect("it waits for that");
     world.commit(approved);
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.running(&id, 2), 5);
     assert_eq!(state(&world, &id), RolloutState::Completed);
     let (mut world, id) = arrange();
-    let cancelled = cancel(&world.state, world.service(&id), world.now_ms);
+    let cancelled = cancel(&world.state, world.service(&id), world.now);
     world.commit(cancelled.expect("it can be"));
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.running(&id, 1), 5);
     assert_eq!(state(&world, &id), RolloutState::RolledBack);
     // Turning canaries off also continues it.
@@ -108,7 +110,7 @@ fn a_person_decides_where_no_time_is_given() {
         canary: None,
         ..with_canary("v2", 5, 1, 0)
     });
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.running(&id, 2), 5);
 }
 
@@ -116,7 +118,7 @@ fn a_person_decides_where_no_time_is_given() {
 fn a_canary_that_fails_counts_among_canaries_and_for_as_long_as_it_is_one() {
     let (mut world, id) = running(5, 1, 0);
     world.up(with_canary(BAD, 5, 1, 0));
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!(
         (world.running(&id, 1), state(&world, &id)),
         (5, RolloutState::RolledBack)
@@ -127,11 +129,11 @@ fn a_canary_that_fails_counts_among_canaries_and_for_as_long_as_it_is_one() {
         "{rollout:?}"
     );
     world.up(with_canary("v3", 5, 1, 0));
-    world.pass(3_600_000);
+    world.pass(Duration::from_hours(1));
     let canary = world.tasks(&id).into_iter().find(|task| task.revision == 3);
     let canary = canary.expect("a canary").id;
     world.report(&canary, TaskState::Failed);
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!(
         (world.running(&id, 1), state(&world, &id)),
         (5, RolloutState::RolledBack)
@@ -142,28 +144,28 @@ fn a_canary_that_fails_counts_among_canaries_and_for_as_long_as_it_is_one() {
 fn what_changes_meanwhile_keeps_the_canaries_few() {
     let (mut world, id) = running(4, 1, 0);
     world.up(with_canary("v2", 4, 1, 0));
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     // The same again, as a stack that is deployed again asks for it.
     world.up(with_canary("v2", 4, 1, 0));
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!((world.running(&id, 1), world.running(&id, 2)), (3, 1));
     // More replicas are of what is known to work.
     world.up(with_canary("v2", 6, 1, 0));
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!((world.running(&id, 1), world.running(&id, 2)), (5, 1));
     // Another revision is tried in the place of the first.
     world.up(with_canary("v3", 6, 1, 0));
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     let running = [1, 2, 3].map(|revision| world.running(&id, revision));
     assert_eq!(running, [5, 0, 1]);
     // Gone back to what there was.
     world.up(with_canary("v1", 6, 1, 0));
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     let mut asks = 0;
     while state(&world, &id) == RolloutState::Updating && asks < 1 {
         let approved = approve(world.service(&id)).expect("it waits for that");
         world.commit(approved);
-        world.pass(10_000);
+        world.pass(Duration::from_secs(10));
         asks += 1;
     }
     assert_eq!(world.running(&id, 1), 6);
@@ -178,7 +180,7 @@ fn canaries_of_one_per_node_are_nodes() {
     world.run();
     spec.task.container.image = "v2".to_owned();
     world.up(spec);
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!((world.running(&id, 1), world.running(&id, 2)), (1, 3));
 }
 
@@ -188,7 +190,7 @@ fn there_must_be_something_to_decide() {
     let refused = |world: &World| {
         let service = world.service(&id);
         let approved = approve(service).expect_err("nothing waits");
-        let cancelled = cancel(&world.state, service, world.now_ms).expect_err("nothing moves");
+        let cancelled = cancel(&world.state, service, world.now).expect_err("nothing moves");
         [approved.to_string(), cancelled.to_string()]
     };
     assert_eq!(
@@ -201,7 +203,7 @@ fn there_must_be_something_to_decide() {
     let mut spec = with_canary(BAD, 2, 1, 0);
     spec.update = None;
     world.up(spec);
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!(state(&world, &id), RolloutState::Paused);
     assert_eq!(
         approve(world.service(&id))
@@ -209,10 +211,10 @@ fn there_must_be_something_to_decide() {
             .to_string(),
         "the update of service `web` is paused; cancel it, or update the service"
     );
-    let cancelled = cancel(&world.state, world.service(&id), world.now_ms);
+    let cancelled = cancel(&world.state, world.service(&id), world.now);
     world.commit(cancelled.expect("it can be"));
     assert_eq!(
-        cancel(&world.state, world.service(&id), world.now_ms)
+        cancel(&world.state, world.service(&id), world.now)
             .expect_err("it is already")
             .to_string(),
         "service `web` is already being rolled back"

@@ -1,9 +1,12 @@
 //! A task that nodes send to ends when every node sends to others.
 
+use std::time::Duration;
+
 use model::{
     Availability, NodeState, PortSpec, PublishMode, RolloutState, ServiceMode, ServiceSpec, Task,
     TaskState, UpdateConfig, UpdateOrder,
 };
+use spec::Timestamp;
 
 use super::world::{World, web};
 use crate::service::{remove, roll_back};
@@ -30,7 +33,7 @@ fn running(replicas: u64, order: UpdateOrder) -> (World, String) {
     let mut world = World::new(3);
     let id = world.up(balanced("v1", replicas, order));
     world.run();
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     (world, id)
 }
 
@@ -46,7 +49,7 @@ fn told(world: &World, id: &str) -> Vec<String> {
     let tasks = world.tasks(id).into_iter().filter(meant);
     tasks
         .map(|task| {
-            let state = match (task.draining_ms, task.status.state()) {
+            let state = match (task.draining_since, task.status.state()) {
                 (None, state) => state.to_string(),
                 _ => "draining".to_owned(),
             };
@@ -70,7 +73,7 @@ fn until(world: &mut World, id: &str, is_so: impl Fn(&World) -> bool) {
         match plan.is_empty() {
             false => world.take(plan),
             true if world.step() => {}
-            true => world.now_ms += 1_000,
+            true => world.now += Duration::from_secs(1),
         }
     }
     panic!("it never comes to that: {:?}", told(world, id));
@@ -87,11 +90,11 @@ fn the_old_task_serves_until_every_node_knows_of_the_new_one() {
     let both = ["1.1 running", "1.2 running", "2.1 running"];
     assert_eq!(told(&world, &id), both);
     // The first new task is watched before anything else is asked.
-    world.pass(6_000);
+    world.pass(Duration::from_secs(6));
     assert_eq!(told(&world, &id), both);
     assert!(world.plan(&id).unacknowledged.is_some());
     assert_eq!(message(&world, &id), "1 of 2 tasks are of revision 2");
-    world.pass(600_000);
+    world.pass(Duration::from_mins(10));
     assert_eq!(told(&world, &id), both);
     assert_eq!(
         message(&world, &id),
@@ -103,7 +106,7 @@ fn the_old_task_serves_until_every_node_knows_of_the_new_one() {
         "nothing is written while it waits"
     );
     world.deaf.clear();
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(told(&world, &id), ["1.2 running", "2.2 running"]);
     let service = world.service(&id);
     assert_eq!(service.holdup, "");
@@ -123,7 +126,7 @@ fn the_old_task_ends_when_every_node_knows_that_it_is_draining() {
             let is_draining = |world: &World| told(world, &id).contains(&held[0].to_owned());
             until(&mut world, &id, is_draining);
             world.deaf.insert("n3".to_owned(), 1);
-            world.pass(60_000);
+            world.pass(Duration::from_mins(1));
             assert_eq!(told(&world, &id)[..2], held, "{order:?}");
             assert!(message(&world, &id).ends_with(LATE), "{order:?}");
             (world, id)
@@ -131,21 +134,21 @@ fn the_old_task_ends_when_every_node_knows_that_it_is_draining() {
         let done = ["1.2 running", "2.2 running"];
         let (mut world, id) = arrange();
         world.deaf.clear();
-        world.pass(10_000);
+        world.pass(Duration::from_secs(10));
         assert_eq!(told(&world, &id), done, "{order:?}");
         let (mut world, id) = arrange();
         world.seen("n3", NodeState::Down);
-        world.pass(10_000);
+        world.pass(Duration::from_secs(10));
         assert_eq!(told(&world, &id), done, "a node that is down, {order:?}");
         // A draining task may stay after all.
         let (mut world, id) = arrange();
         let first = world.tasks(&id)[0].id.clone();
-        let back = roll_back(&world.state, world.service(&id), world.now_ms);
+        let back = roll_back(&world.state, world.service(&id), world.now);
         world.commit(back.expect("there is something to return to"));
         world.settle();
         assert_eq!(told(&world, &id)[0], "1.1 running", "{order:?}");
         world.deaf.clear();
-        world.pass(10_000);
+        world.pass(Duration::from_secs(10));
         assert_eq!(told(&world, &id), ["1.1 running", "2.1 running"]);
         assert_eq!(world.tasks(&id)[0].id, first);
     }
@@ -160,7 +163,7 @@ fn a_slot_is_under_way_until_its_old_task_has_been_told_to_end() {
         match plan.is_empty() {
             false => world.take(plan),
             true if world.step() => {}
-            true => world.now_ms += 1_000,
+            true => world.now += Duration::from_secs(1),
         }
         let told = told(&world, &id);
         let two = |slot: u64| {
@@ -171,7 +174,7 @@ fn a_slot_is_under_way_until_its_old_task_has_been_told_to_end() {
         let ready = told.iter().filter(|task| task.ends_with(" running"));
         assert!(ready.count() >= 3, "{told:?}");
     }
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.running(&id, 2), 3);
 }
 
@@ -181,7 +184,7 @@ fn what_is_scaled_away_is_drained_and_may_come_back() {
     let before = world.tasks(&id);
     world.deafen("n3");
     scale(&mut world, &id, 2);
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     let draining = told(&world, &id)
         .iter()
         .filter(|task| task.ends_with("draining"))
@@ -206,17 +209,17 @@ fn what_is_scaled_away_is_drained_and_may_come_back() {
         world
             .tasks(&id)
             .iter()
-            .all(|task| task.draining_ms.is_none())
+            .all(|task| task.draining_since.is_none())
     );
     assert_eq!(world.service(&id).holdup, "");
     scale(&mut world, &id, 2);
     world.settle();
     // One of those that go dies by itself: it just ends.
     let dies = world.tasks(&id);
-    let dies = dies.iter().find(|task| task.draining_ms.is_some());
+    let dies = dies.iter().find(|task| task.draining_since.is_some());
     let dies = dies.expect("one is draining").id.clone();
     world.report(&dies, TaskState::Failed);
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(told(&world, &id).len(), 4);
     world.deaf.clear();
     world.run();
@@ -238,7 +241,7 @@ fn what_a_drained_node_has_serves_until_it_is_replaced_everywhere() {
         world
             .tasks(&id)
             .iter()
-            .any(|task| task.draining_ms.is_some())
+            .any(|task| task.draining_since.is_some())
     });
     both[0] = "1.1 draining";
     assert_eq!(told(&world, &id), both);
@@ -249,7 +252,7 @@ fn what_a_drained_node_has_serves_until_it_is_replaced_everywhere() {
     world.settle();
     assert_eq!(told(&world, &id)[0], "1.1 running");
     world.deaf.clear();
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!(told(&world, &id).len(), 3);
     let old = world.state.tasks().get(&old.id).cloned();
     assert!(old.is_none_or(|old| old.reason == "moved to another node"));
@@ -262,7 +265,7 @@ fn what_a_leaving_node_has_ends_when_every_node_knows_and_is_replaced_when_it_ha
     world.deafen("n3");
     world.node(&old.node_id, |node| {
         node.spec.availability = Availability::Drain.into();
-        node.leaving_ms = Some(1);
+        node.leaving_since = Some(Timestamp::from_millis(1));
     });
     world.run();
     let others = ["2.1 running", "3.1 running"];
@@ -291,7 +294,7 @@ fn what_nobody_sends_to_is_not_waited_for() {
         let mut world = World::new(3);
         let id = world.up(spec);
         world.run();
-        world.pass(60_000);
+        world.pass(Duration::from_mins(1));
         world.deafen("n3");
         act(&mut world, &id);
         world.run();
@@ -349,7 +352,7 @@ fn what_is_lost_is_drained_when_its_node_is_back() {
     let task = world.state.tasks().get(&lost.id).cloned();
     let task = task.expect("nobody knows what became of it");
     assert_eq!(task.desired_state(), TaskState::Shutdown);
-    assert!(task.draining_ms.is_some());
+    assert!(task.draining_since.is_some());
     assert_eq!(told(&world, &id).len(), 3, "another one takes its place");
 }
 
@@ -365,7 +368,7 @@ fn one_per_node_is_drained_where_it_is_not_asked_for_any_more() {
     world.run();
     let draining = |world: &World| -> Vec<String> {
         let tasks = world.tasks(&id).into_iter();
-        let draining = tasks.filter(|task| task.draining_ms.is_some() && task.is_wanted());
+        let draining = tasks.filter(|task| task.draining_since.is_some() && task.is_wanted());
         draining.map(|task| task.node_id).collect()
     };
     assert_eq!(draining(&world), ["n1"]);

@@ -1,5 +1,7 @@
 //! What the gates mean for slots, restarts and rollouts.
 
+use std::time::Duration;
+
 use model::{
     Availability, Dependency, DependencyCondition, FailureAction, RolloutState, ServiceSpec,
     TaskState, UpdateConfig,
@@ -7,7 +9,7 @@ use model::{
 
 use super::world::{BAD, SICK, World, web};
 
-const GATE_MS: i64 = 300_000;
+const GATE: Duration = Duration::from_mins(5);
 
 fn db(image: &str) -> ServiceSpec {
     ServiceSpec {
@@ -50,7 +52,7 @@ fn tasks_are_prepared_and_start_when_it_opens() {
     world.images.insert(SICK.into(), SICK);
     world.end(&on, 1, TaskState::Failed);
     world.end(&id, 1, TaskState::Failed);
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.meant(&id), ["1.1 running", "2.1 running"]);
     let mut spec = behind("v1", false);
     spec.mode = web("", 3).mode;
@@ -71,7 +73,7 @@ fn who_asked_for_it_waits_always() {
     world.images.insert("v1".into(), SICK);
     world.end(&on, 1, TaskState::Failed);
     world.end(&id, 1, TaskState::Failed);
-    world.pass(30_000);
+    world.pass(Duration::from_secs(30));
     assert_eq!(world.meant(&id), ["1.1 ready waits", "2.1 running"]);
     world.images.clear();
     world.run();
@@ -83,10 +85,10 @@ fn an_update_starts_no_slot_before_its_gate_opens() {
     let mut world = World::new(2);
     world.up(db("v1"));
     let id = world.up(behind("v1", false));
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     world.up(db(SICK));
     world.up(behind("v2", false));
-    world.pass(30_000);
+    world.pass(Duration::from_secs(30));
     assert_eq!(world.meant(&id), ["1.1 running", "2.1 running"]);
     let message = world
         .service(&id)
@@ -103,13 +105,13 @@ fn an_update_starts_no_slot_before_its_gate_opens() {
     let mut spec = behind("v2", false);
     spec.mode = web("", 3).mode;
     world.up(spec);
-    world.pass(1_000);
+    world.pass(Duration::from_secs(1));
     assert_eq!(
         world.meant(&id),
         ["1.1 running", "2.1 running", "3.1 running"]
     );
     world.images.insert(SICK.into(), "v2");
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!(
         (world.running(&id, 2), state(&world, &id)),
         (3, RolloutState::Completed)
@@ -126,7 +128,7 @@ fn what_never_started_makes_room_at_once() {
     world.run();
     assert_eq!(world.meant(&id), ["1.2 ready waits", "2.2 ready waits"]);
     world.images.insert(SICK.into(), "v1");
-    world.pass(30_000);
+    world.pass(Duration::from_secs(30));
     assert_eq!(world.running(&id, 2), 2);
     assert_eq!(state(&world, &id), RolloutState::Completed);
 }
@@ -143,14 +145,14 @@ fn what_waits_to_take_over_gives_up_when_the_old_task_can_stay() {
     world.end(&on, 1, TaskState::Failed);
     let old = world.tasks(&id)[0].clone();
     world.available(&old.node_id, Availability::Drain);
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     let told = ["1.1 running", "1.1 ready waits", "2.1 running"];
     assert_eq!(world.meant(&id), told);
     world.available(&old.node_id, Availability::Active);
     world.run();
     assert_eq!(world.meant(&id), ["1.1 running", "2.1 running"]);
     world.images.clear();
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.tasks(&id)[0].id, old.id);
     assert_eq!(world.meant(&id), ["1.1 running", "2.1 running"]);
 }
@@ -174,10 +176,10 @@ fn a_gate_that_gives_up_takes_the_failure_action() {
             ..behind(image, false)
         };
         let id = world.up(acting("v1"));
-        world.pass(10_000);
+        world.pass(Duration::from_secs(10));
         world.up(db(SICK));
         world.up(acting("v2"));
-        world.pass(GATE_MS + 30_000);
+        world.pass(GATE + Duration::from_secs(30));
         assert_eq!(
             (state(&world, &id), world.service(&id).revision),
             (expected, revision)
@@ -187,7 +189,7 @@ fn a_gate_that_gives_up_takes_the_failure_action() {
         if action == Pause {
             world.up(acting("v2"));
         }
-        world.pass(30_000);
+        world.pass(Duration::from_secs(30));
         let done = if action == Rollback { 1 } else { 2 };
         assert_eq!(world.running(&id, done), 2, "{action:?}");
     }
@@ -198,7 +200,7 @@ fn a_first_deployment_waits_anew_when_it_is_asked_for_again() {
     let mut world = World::new(2);
     world.up(db(SICK));
     let id = world.up(behind("v1", false));
-    world.pass(GATE_MS + 30_000);
+    world.pass(GATE + Duration::from_secs(30));
     assert!(
         world
             .service(&id)
@@ -223,16 +225,16 @@ fn who_asked_for_it_restarts_with_its_dependency() {
         let mut world = World::new(2);
         let on = world.up(db("v1"));
         let id = world.up(behind("v1", restart));
-        world.pass(10_000);
+        world.pass(Duration::from_secs(10));
         world.end(&on, 1, TaskState::Failed);
-        world.pass(10_000);
+        world.pass(Duration::from_secs(10));
         assert_eq!(world.service(&id).revision, 1, "not for a crash");
         world.up(db("v2"));
-        world.pass(60_000);
+        world.pass(Duration::from_mins(1));
         let revision = 1 + u64::from(restart);
         assert_eq!(world.service(&id).revision, revision);
         assert_eq!(world.running(&id, revision), 2);
-        world.pass(600_000);
+        world.pass(Duration::from_mins(10));
         assert_eq!(world.service(&id).revision, revision, "and once");
         world.up(behind("v1", restart));
         assert_eq!(

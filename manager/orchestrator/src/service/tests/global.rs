@@ -1,5 +1,7 @@
 //! As SwarmKit's global orchestrator is tested: nodes come, go, drain and pause.
 
+use std::time::Duration;
+
 use model::{Availability, Global, NodeState, RolloutState, ServiceMode, ServiceSpec, TaskState};
 
 use super::world::{FLAKY, World, web};
@@ -51,17 +53,17 @@ fn a_node_that_is_down_keeps_its_task() {
     let (mut world, id) = running(2);
     let before = world.tasks(&id);
     world.seen("n1", NodeState::Down);
-    world.pass(3_600_000);
+    world.pass(Duration::from_hours(1));
     assert_eq!(world.tasks(&id), before);
     world.up(agent("v2"));
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(
         world.meant(&id),
         ["n1.1 running", "n2.2 running"],
         "it can't be asked"
     );
     world.seen("n1", NodeState::Ready);
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.meant(&id), ["n1.2 running", "n2.2 running"]);
     let rollout = world.service(&id).rollout.clone().expect("a rollout");
     assert_eq!(rollout.state(), RolloutState::Completed);
@@ -74,11 +76,11 @@ fn a_paused_node_gets_nothing_and_keeps_what_it_has() {
     world.join("n3");
     world.available("n3", Availability::Pause);
     world.up(agent("v2"));
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.meant(&id), ["n1.1 running", "n2.2 running"]);
     world.available("n1", Availability::Active);
     world.available("n3", Availability::Active);
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.running(&id, 2), 3);
 }
 
@@ -115,7 +117,7 @@ fn restarts_stay_on_their_node() {
     world.report(&task, TaskState::Failed);
     world.run();
     assert_eq!(world.meant(&id), ["n1.1 ready waits", "n2.1 running"]);
-    world.pass(5_000);
+    world.pass(Duration::from_secs(5));
     assert_eq!(world.meant(&id), ["n1.1 running", "n2.1 running"]);
 }
 
@@ -123,10 +125,10 @@ fn restarts_stay_on_their_node() {
 fn updates_and_failures() {
     let (mut world, id) = running(3);
     world.up(agent("v2"));
-    world.pass(20_000);
+    world.pass(Duration::from_secs(20));
     assert_eq!(world.running(&id, 2), 3);
     world.up(agent(FLAKY));
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     let rollout = world.service(&id).rollout.clone().expect("a rollout");
     assert_eq!((rollout.state(), rollout.from), (RolloutState::Paused, 2));
     assert!(world.running(&id, 2) >= 1, "{:?}", world.meant(&id));
@@ -138,8 +140,8 @@ fn a_node_without_room_is_asked_again() {
     let mut spec = agent("v1");
     spec.task.resources.reservations.memory_bytes = 1 << 30;
     let id = world.up(spec);
-    let due_ms = world.run();
-    assert_eq!((world.tasks(&id).len(), due_ms.is_some()), (0, true));
+    let due_at = world.run();
+    assert_eq!((world.tasks(&id).len(), due_at.is_some()), (0, true));
     world.node("n1", |node| {
         node.description.resources.memory_bytes = 2 << 30;
     });

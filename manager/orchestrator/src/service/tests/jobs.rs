@@ -1,8 +1,11 @@
 //! Jobs: so many completions, one per node, by the clock.
 
+use std::time::Duration;
+
 use model::{
     Availability, GlobalJob, NodeState, ReplicatedJob, ServiceMode, ServiceSpec, Task, TaskState,
 };
+use spec::Timestamp;
 
 use super::world::{BAD, DONE, World, web};
 
@@ -64,7 +67,7 @@ fn a_failure_is_tried_again_and_then_given_up() {
     let mut spec = job(BAD, 3, 1);
     spec.task.restart.max_attempts = 2;
     let id = world.up(spec.clone());
-    world.pass(600_000);
+    world.pass(Duration::from_mins(10));
     let tasks = world.tasks(&id);
     assert_eq!(
         (tasks.len(), in_state(&world, &id, TaskState::Failed).len()),
@@ -147,7 +150,7 @@ fn jobs_move_with_their_nodes() {
     let task = world.tasks(&id).pop().expect("a task");
     assert_eq!(task.node_id, first);
     world.report(&task.id, TaskState::Complete);
-    world.pass(600_000);
+    world.pass(Duration::from_mins(10));
     assert_eq!(in_state(&world, &id, TaskState::Complete).len(), 1);
     assert_eq!(world.meant(&id), ["1.1 complete"]);
 }
@@ -162,7 +165,7 @@ fn a_job_that_has_no_other_node_is_done_where_it_is() {
     assert_eq!(world.meant(&id), ["1.1 running", "1.1 pending waits"]);
     world.end(&id, 1, TaskState::Complete);
     world.join("n2");
-    world.pass(600_000);
+    world.pass(Duration::from_mins(10));
     assert_eq!(world.meant(&id), ["1.1 complete"]);
     assert_eq!(world.running(&id, 1), 0, "it is not done again");
 }
@@ -178,12 +181,12 @@ fn once_on_each_node() {
     assert_eq!(in_state(&world, &id, TaskState::Complete).len(), 3);
     world.available("n1", Availability::Drain);
     world.available("n1", Availability::Active);
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!(world.tasks(&id).len(), 3, "what is done is done");
     let mut spec = on_each_node(BAD);
     spec.task.restart.max_attempts = 1;
     world.up(spec);
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!(in_state(&world, &id, TaskState::Failed).len(), 6);
     assert!(world.plan(&id).is_empty());
 }
@@ -199,8 +202,11 @@ fn by_the_clock() {
         (0, 0),
         "not before its time"
     );
-    assert_eq!(world.service(&id).next_run_ms, Some(3_600_000));
-    world.pass(2_600_000);
+    assert_eq!(
+        world.service(&id).next_run,
+        Some(Timestamp::from_secs(3_600))
+    );
+    world.pass(Duration::from_secs(2600));
     assert_eq!(
         (
             run_of(&world, &id),
@@ -208,8 +214,11 @@ fn by_the_clock() {
         ),
         (1, 2)
     );
-    assert_eq!(world.service(&id).next_run_ms, Some(7_200_000));
-    world.pass(3_600_000);
+    assert_eq!(
+        world.service(&id).next_run,
+        Some(Timestamp::from_secs(7_200))
+    );
+    world.pass(Duration::from_hours(1));
     let runs: Vec<u64> = world
         .tasks(&id)
         .iter()
@@ -226,13 +235,13 @@ fn by_the_clock() {
 fn a_run_that_is_due_while_one_goes_on_is_left_out() {
     let mut world = World::new(1);
     let id = world.up(hourly(job("v1", 1, 0)));
-    world.pass(2_700_000);
+    world.pass(Duration::from_mins(45));
     assert_eq!((run_of(&world, &id), world.running(&id, 1)), (1, 1));
     let first = world.tasks(&id)[0].id.clone();
-    world.pass(7_200_000);
+    world.pass(Duration::from_hours(2));
     assert_eq!(run_of(&world, &id), 1);
     world.report(&first, TaskState::Complete);
-    world.pass(3_600_000);
+    world.pass(Duration::from_hours(1));
     assert_eq!((run_of(&world, &id), world.running(&id, 1)), (2, 1));
 }
 
@@ -242,7 +251,7 @@ fn a_failed_run_does_not_hold_up_the_next() {
     let mut spec = hourly(job(BAD, 2, 1));
     spec.task.restart.max_attempts = 1;
     let id = world.up(spec);
-    world.pass(2_700_000 + 3_600_000);
+    world.pass(Duration::from_mins(105));
     assert_eq!(run_of(&world, &id), 2);
 }
 
@@ -251,7 +260,7 @@ fn what_was_missed_is_run_once() {
     let mut world = World::new(1);
     let id = world.up(hourly(job(DONE, 1, 0)));
     world.run();
-    world.now_ms += 10 * 3_600_000;
+    world.now += Duration::from_hours(10);
     world.run();
     assert_eq!(run_of(&world, &id), 1);
 }
@@ -261,12 +270,15 @@ fn runs_go_on_after_the_clock_was_ahead() {
     let mut world = World::new(1);
     let id = world.up(hourly(job(DONE, 1, 0)));
     world.run();
-    let ahead_ms = 72 * 3_600_000;
-    world.now_ms += ahead_ms;
+    let ahead = Duration::from_hours(72);
+    world.now += ahead;
     world.run();
-    world.now_ms -= ahead_ms;
+    world.now -= ahead;
     world.run();
-    assert_eq!(world.service(&id).next_run_ms, Some(3_600_000));
+    assert_eq!(
+        world.service(&id).next_run,
+        Some(Timestamp::from_secs(3_600))
+    );
 }
 
 #[test]
@@ -277,8 +289,8 @@ fn schedules_come_and_go() {
     world.up(hourly(job(DONE, 1, 0)));
     world.run();
     assert_eq!(
-        (run_of(&world, &id), world.service(&id).next_run_ms),
-        (1, Some(3_600_000))
+        (run_of(&world, &id), world.service(&id).next_run),
+        (1, Some(Timestamp::from_secs(3_600)))
     );
     world.up(hourly(job("v2", 1, 0)));
     world.run();
@@ -290,7 +302,7 @@ fn schedules_come_and_go() {
     world.up(job("v2", 1, 0));
     world.run();
     assert_eq!(
-        (run_of(&world, &id), world.service(&id).next_run_ms),
+        (run_of(&world, &id), world.service(&id).next_run),
         (2, None)
     );
     assert_eq!(world.meant(&id), ["1.2 running"]);

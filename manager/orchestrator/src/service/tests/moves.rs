@@ -1,11 +1,13 @@
 //! Nodes come and go: drain, loss, labels.
 
+use std::time::Duration;
+
 use model::{
     Availability, MountKind, MountSpec, NodeState, PortSpec, PublishMode, Task, TaskState,
 };
 
 use super::world::{World, web};
-use crate::service::draft::ORPHAN_AFTER_MS;
+use crate::service::draft::ORPHAN_AFTER;
 
 fn on(world: &World, id: &str, node: &str) -> Vec<Task> {
     let tasks = world.tasks(id).into_iter();
@@ -45,7 +47,7 @@ fn a_drained_node_is_not_left_for_nowhere() {
     let id = world.up(web("v1", 1));
     world.run();
     world.available("n1", Availability::Drain);
-    world.pass(600_000);
+    world.pass(Duration::from_mins(10));
     assert_eq!(world.meant(&id), ["1.1 running", "1.1 pending"]);
     world.join("n2");
     world.run();
@@ -68,7 +70,7 @@ fn what_cannot_be_twice_stays_until_there_is_a_node_for_it() {
     world.run();
     let stays = ["1.1 running", "1.1 pending waits"];
     world.available("n1", Availability::Drain);
-    world.pass(600_000);
+    world.pass(Duration::from_mins(10));
     assert_eq!(world.meant(&id), stays);
     // Nothing has happened to it when its node is wanted again.
     let old = world.tasks(&id)[0].id.clone();
@@ -100,7 +102,7 @@ fn a_node_that_is_full_takes_nothing_from_a_drained_one() {
     let id = world.up(spec);
     world.run();
     world.available("n1", Availability::Drain);
-    world.pass(600_000);
+    world.pass(Duration::from_mins(10));
     assert_eq!(world.running(&id, 1), 2);
     world.join("n3");
     world.run();
@@ -179,7 +181,7 @@ fn a_lost_node_is_replaced_at_once_and_nothing_doubles_when_it_returns() {
     world.run();
     assert_eq!(world.meant(&id).len(), 3);
     assert_eq!(world.running(&id, 1), 4, "as far as its node has told");
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     world.seen("n1", NodeState::Ready);
     world.run();
     assert_eq!(world.running(&id, 1), 3);
@@ -205,11 +207,11 @@ fn a_node_that_was_down_for_five_minutes_is_not_waited_for() {
     world.run();
     world.seen("n1", NodeState::Down);
     world.run();
-    world.pass(ORPHAN_AFTER_MS - 10_000);
+    world.pass(ORPHAN_AFTER - Duration::from_secs(10));
     assert_eq!(on(&world, &id, "n1").len(), 1);
-    let due_ms = world.run().expect("something is due");
-    assert!(due_ms > world.now_ms && due_ms < world.now_ms + 20_000);
-    world.now_ms = due_ms;
+    let due_at = world.run().expect("something is due");
+    assert!(due_at > world.now && due_at < world.now + Duration::from_secs(20));
+    world.now = due_at;
     let plan = world.plan(&id);
     world.take(plan);
     let lost = on(&world, &id, "n1")[0].clone();
@@ -220,7 +222,7 @@ fn a_node_that_was_down_for_five_minutes_is_not_waited_for() {
     );
     world.run();
     assert_eq!(world.running(&id, 1), 2);
-    world.pass(86_400_000);
+    world.pass(Duration::from_hours(24));
     assert_eq!(on(&world, &id, "n1"), [lost], "nobody knows that it ended");
     world.seen("n1", NodeState::Ready);
     world.run();
@@ -293,7 +295,7 @@ fn a_pause_before_a_restart_moves_with_its_task() {
     world.available(&waits.node_id, Availability::Drain);
     world.run();
     let moved = world.tasks(&id).pop().expect("a task");
-    assert_eq!(moved.not_before_ms, waits.not_before_ms);
+    assert_eq!(moved.not_before, waits.not_before);
     assert_eq!((moved.attempt, moved.node_id != waits.node_id), (1, true));
     assert_eq!(world.meant(&id), ["1.1 ready waits"]);
 }

@@ -1,6 +1,9 @@
 //! What is forgotten.
 
+use std::time::Duration;
+
 use model::{Cluster, ClusterSpec, ServiceMode, TaskState};
+use spec::Timestamp;
 use store::Change;
 
 use super::world::{World, web};
@@ -22,7 +25,7 @@ fn remembering(history: u32) -> World {
 /// Ends the task of slot 1 so often, long after it started.
 fn fail(world: &mut World, id: &str, times: usize) {
     for _ in 0..times {
-        world.pass(20_000);
+        world.pass(Duration::from_secs(20));
         world.end(id, 1, TaskState::Failed);
         world.run();
     }
@@ -50,10 +53,10 @@ fn the_newest_are_remembered() {
     let id = world.up(web("v1", 1));
     world.run();
     fail(&mut world, &id, 5);
-    let mut ended: Vec<i64> = world
+    let mut ended: Vec<Timestamp> = world
         .tasks(&id)
         .iter()
-        .map(|task| task.meta.created_ms)
+        .map(|task| task.meta.created_at)
         .collect();
     let newest = ended.split_off(1);
     assert!(world.tasks(&id).len() == 3 && newest.iter().all(|made| *made > ended[0]));
@@ -67,7 +70,7 @@ fn a_node_remembers_so_many() {
     let id = world.up(spec);
     world.run();
     for _ in 0..4 {
-        world.pass(20_000);
+        world.pass(Duration::from_secs(20));
         let live = world.tasks(&id).into_iter().filter(|task| task.is_live());
         for task in live.collect::<Vec<_>>() {
             world.report(&task.id, TaskState::Failed);
@@ -102,9 +105,9 @@ fn a_node_that_has_no_task_any_more_remembers_for_a_while() {
     let id = world.up(spec);
     world.run();
     world.available("n1", model::Availability::Drain);
-    world.pass(500_000);
+    world.pass(Duration::from_secs(500));
     assert_eq!(world.tasks(&id).len(), 2);
-    world.pass(200_000);
+    world.pass(Duration::from_secs(200));
     assert_eq!(world.tasks(&id).len(), 1);
 }
 
@@ -115,7 +118,7 @@ fn revisions_are_kept_while_something_needs_them() {
     world.run();
     for number in 2..=15 {
         world.up(web(&format!("v{number}"), 1));
-        world.pass(10_000);
+        world.pass(Duration::from_secs(10));
     }
     let numbers = |world: &World| {
         let mut numbers: Vec<u64> = world
@@ -137,11 +140,11 @@ fn revisions_are_kept_while_something_needs_them() {
         world.edit(&id, |service| {
             service.previous = Some(Box::new(web("v6", 1)));
         });
-        world.pass(10_000);
+        world.pass(Duration::from_secs(10));
     }
     let mut expected = vec![6];
     expected.extend(9..=18);
     assert_eq!(numbers(&world), expected);
-    assert!(reaper::reap(&world.state, &id, world.now_ms).is_empty());
-    assert!(reaper::reap(&world.state, "nobody", world.now_ms).is_empty());
+    assert!(reaper::reap(&world.state, &id, world.now).is_empty());
+    assert!(reaper::reap(&world.state, "nobody", world.now).is_empty());
 }

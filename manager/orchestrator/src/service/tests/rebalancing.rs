@@ -1,15 +1,16 @@
 //! A service is spread evenly again when nodes have joined, where that is asked for.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{
     MountKind, MountSpec, PortSpec, PublishMode, ServiceSpec, SpreadPreference, TaskState,
 };
 
 use super::world::{BAD, World, web};
-use crate::service::rebalance::STABLE_MS;
+use crate::service::rebalance::STABLE_AFTER;
 
-const MINUTE_MS: i64 = 60_000;
+const MINUTE: Duration = Duration::from_mins(1);
 
 fn rebalanced(replicas: u64) -> ServiceSpec {
     let mut spec = web("v1", replicas);
@@ -55,7 +56,7 @@ fn tasks_are_moved_until_nodes_differ_by_one_at_most() {
             label(&mut world, number);
         }
         for _ in 0..2 * replicas {
-            world.pass(MINUTE_MS);
+            world.pass(MINUTE);
             assert_eq!(world.running(&id, 1) as u64, replicas);
         }
         let mut after: Vec<_> = counts(&world, &id)
@@ -69,7 +70,7 @@ fn tasks_are_moved_until_nodes_differ_by_one_at_most() {
             .iter()
             .map(|task| task.id.clone())
             .collect();
-        world.pass(10 * MINUTE_MS);
+        world.pass(10 * MINUTE);
         let later: Vec<_> = world
             .tasks(&id)
             .iter()
@@ -132,14 +133,14 @@ fn the_new_task_runs_before_the_old_one_ends_where_both_may() {
         let id = world.up(spec);
         world.run();
         world.join("n2");
-        let due_ms = world.settle().expect("it is looked at later");
+        let due_at = world.settle().expect("it is looked at later");
         let started = world
             .tasks(&id)
             .iter()
-            .map(|task| task.meta.created_ms)
+            .map(|task| task.meta.created_at)
             .max();
-        assert_eq!(Some(due_ms), started.map(|at_ms| at_ms + STABLE_MS));
-        world.now_ms = due_ms;
+        assert_eq!(Some(due_at), started.map(|at| at + STABLE_AFTER));
+        world.now = due_at;
         world.settle();
         let told = world.meant(&id);
         let expected: &[&str] = if beside {
@@ -189,7 +190,7 @@ fn nothing_is_moved_while_something_else_goes_on() {
         world.run();
         disturb(&mut world, &id);
         world.join("n2");
-        world.pass(10 * MINUTE_MS);
+        world.pass(10 * MINUTE);
         let reasons = world.tasks(&id).into_iter().map(|task| task.reason);
         assert!(
             !reasons.into_iter().any(|reason| reason == "rebalanced"),
@@ -226,7 +227,7 @@ fn a_host_port_moves_to_a_node_that_has_it_free() {
     world.run();
     assert_eq!(counts(&world, &id), [("n1".to_owned(), 2)]);
     world.join("n2");
-    world.pass(5 * MINUTE_MS);
+    world.pass(5 * MINUTE);
     assert_eq!(
         counts(&world, &id),
         [("n1".to_owned(), 1), ("n2".to_owned(), 1)]

@@ -1,5 +1,7 @@
 //! As SwarmKit's replicated orchestrator is tested: slots, scaling, restarts.
 
+use std::time::Duration;
+
 use model::{NodeState, RestartCondition, ServiceMode, ServiceSpec, TaskState};
 
 use super::world::{BAD, DONE, MISSING, World, web};
@@ -91,8 +93,8 @@ fn a_task_that_ends_is_followed_after_a_pause() {
         let id = world.up(web("v1", 1));
         world.run();
         let first = world.end(&id, 1, state);
-        let ended_ms = world.now_ms;
-        let due_ms = world.run();
+        let ended_at = world.now;
+        let due_at = world.run();
         assert_eq!(
             states(&world, &id),
             [format!("1 {state}/shutdown"), "1 ready/ready".into()],
@@ -100,11 +102,14 @@ fn a_task_that_ends_is_followed_after_a_pause() {
         );
         let next = world.tasks(&id).pop().expect("a task");
         assert_eq!(
-            (next.not_before_ms, due_ms),
-            (ended_ms + 5_000, Some(ended_ms + 5_000))
+            (next.not_before, due_at),
+            (
+                Some(ended_at + Duration::from_secs(5)),
+                Some(ended_at + Duration::from_secs(5))
+            )
         );
         assert_eq!((next.attempt, next.id != first), (1, true));
-        world.pass(5_000);
+        world.pass(Duration::from_secs(5));
         assert_eq!(world.meant(&id), ["1.1 running"]);
         assert_eq!(world.tasks(&id).len(), 2);
     }
@@ -115,7 +120,7 @@ fn one_that_worked_is_followed_at_once() {
     let mut world = World::new(1);
     let id = world.up(web("v1", 1));
     world.run();
-    world.pass(20_000);
+    world.pass(Duration::from_secs(20));
     world.end(&id, 1, TaskState::Failed);
     world.settle();
     assert_eq!(world.meant(&id), ["1.1 assigned"], "and is to run");
@@ -125,13 +130,13 @@ fn one_that_worked_is_followed_at_once() {
 fn crash_loops_slow_down_and_stop_where_attempts_are_limited() {
     let mut world = World::new(1);
     let id = world.up(web(BAD, 1));
-    world.pass(76_000);
+    world.pass(Duration::from_secs(76));
     // At 0, 5, 15, 35 and 75 s.
     assert_eq!(world.tasks(&id).last().expect("a task").attempt, 5);
     let mut spec = web(MISSING, 1);
     spec.name = "missing".into();
     let id = world.up(spec.clone());
-    world.pass(600_000);
+    world.pass(Duration::from_mins(10));
     let attempt = world.tasks(&id).last().expect("a task").attempt;
     assert!(
         (5..10).contains(&attempt),
@@ -140,7 +145,7 @@ fn crash_loops_slow_down_and_stop_where_attempts_are_limited() {
     spec.name = "limited".into();
     spec.task.restart.max_attempts = 2;
     let id = world.up(spec);
-    world.pass(600_000);
+    world.pass(Duration::from_mins(10));
     let expected = [
         "1 rejected/shutdown",
         "1 rejected/shutdown",
@@ -151,7 +156,7 @@ fn crash_loops_slow_down_and_stop_where_attempts_are_limited() {
         expected,
         "given up, and nothing in its place"
     );
-    world.pass(600_000);
+    world.pass(Duration::from_mins(10));
     assert_eq!(states(&world, &id), expected);
 }
 
@@ -167,7 +172,7 @@ fn what_is_not_restarted_keeps_its_slot() {
         let mut spec = web(image, 1);
         spec.task.restart.condition = condition.into();
         let id = world.up(spec);
-        world.pass(600_000);
+        world.pass(Duration::from_mins(10));
         assert_eq!(states(&world, &id), [expected]);
         scale(&mut world, &id, 0);
         world.run();
@@ -307,6 +312,6 @@ fn tasks_say_what_their_service_cannot_have() {
         "{told}"
     );
     world.edit(&first, |first| first.spec.endpoint.ports.clear());
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.meant(&second), ["1.1 running"]);
 }

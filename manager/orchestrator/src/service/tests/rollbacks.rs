@@ -1,5 +1,7 @@
 //! Services return to what they were.
 
+use std::time::Duration;
+
 use model::{FailureAction, RolloutState, ServiceSpec, UpdateConfig, UpdateOrder};
 
 use super::world::{BAD, FLAKY, World, web};
@@ -46,7 +48,7 @@ fn a_failed_update_returns_to_the_revision_before() {
         let mut broken = spec(image, 3);
         broken.labels.insert("with".into(), "it".into());
         world.up(broken);
-        world.pass(30_000);
+        world.pass(Duration::from_secs(30));
         assert_eq!(
             stands(&world, &id),
             (RolloutState::RolledBack, 1, "v1".into())
@@ -82,7 +84,7 @@ fn a_failed_update_returns_to_the_revision_before() {
         assert_eq!(rollout.expect("a rollout").reason, "");
         assert_eq!(stands(&world, &id).0, RolloutState::RolledBack);
         world.up(spec("v3", 3));
-        world.pass(30_000);
+        world.pass(Duration::from_secs(30));
         assert_eq!(
             stands(&world, &id),
             (RolloutState::Completed, 3, "v3".into())
@@ -95,7 +97,7 @@ fn scaling_meanwhile_is_not_undone() {
     let (mut world, id) = running(3);
     world.up(spec(BAD, 3));
     world.up(spec(BAD, 5));
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!(
         stands(&world, &id),
         (RolloutState::RolledBack, 1, "v1".into())
@@ -118,7 +120,7 @@ fn a_rollback_that_fails_stops() {
         service.spec.rollback = Some(stop_first);
         service.previous = None;
     });
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!(
         stands(&world, &id),
         (RolloutState::RollbackPaused, 1, "v1".into())
@@ -126,7 +128,7 @@ fn a_rollback_that_fails_stops() {
     world.images.clear();
     let again = world.service(&id).spec.clone();
     world.up(again);
-    world.pass(300_000);
+    world.pass(Duration::from_mins(5));
     assert_eq!(
         stands(&world, &id),
         (RolloutState::RolledBack, 1, "v1".into())
@@ -138,9 +140,9 @@ fn a_rollback_that_fails_stops() {
 fn people_return_there_and_back() {
     let (mut world, id) = running(2);
     let back = |world: &mut World| -> Result<(), String> {
-        let changes = roll_back(&world.state, world.service(&id), world.now_ms)?;
+        let changes = roll_back(&world.state, world.service(&id), world.now)?;
         world.commit(changes);
-        world.pass(30_000);
+        world.pass(Duration::from_secs(30));
         Ok(())
     };
     let refusal = back(&mut world).expect_err("has no previous configuration");
@@ -149,7 +151,7 @@ fn people_return_there_and_back() {
         "{refusal}"
     );
     world.up(spec("v2", 2));
-    world.pass(30_000);
+    world.pass(Duration::from_secs(30));
     back(&mut world).expect("to v1");
     assert_eq!(
         stands(&world, &id),
@@ -165,7 +167,7 @@ fn people_return_there_and_back() {
     back(&mut world).expect("to two replicas");
     assert_eq!((world.running(&id, 2), world.service(&id).revision), (2, 2));
     world.edit(&id, |service| service.removing = true);
-    let removing = roll_back(&world.state, world.service(&id), world.now_ms);
+    let removing = roll_back(&world.state, world.service(&id), world.now);
     assert_eq!(
         removing.unwrap_err().to_string(),
         "service `web` is being removed"
@@ -178,9 +180,9 @@ fn people_return_in_the_middle_of_an_update() {
     let before = world.tasks(&id);
     world.up(spec(super::world::SLOW, 3));
     world.run();
-    let changes = roll_back(&world.state, world.service(&id), world.now_ms).expect("to v1");
+    let changes = roll_back(&world.state, world.service(&id), world.now).expect("to v1");
     world.commit(changes);
-    world.pass(30_000);
+    world.pass(Duration::from_secs(30));
     assert_eq!(
         stands(&world, &id),
         (RolloutState::RolledBack, 1, "v1".into())
@@ -198,13 +200,13 @@ fn people_return_in_the_middle_of_an_update() {
 fn a_revision_that_was_forgotten_is_made_anew() {
     let (mut world, id) = running(1);
     world.up(spec("v2", 1));
-    world.pass(30_000);
+    world.pass(Duration::from_secs(30));
     world.edit(&id, |service| {
         service.previous = Some(Box::new(spec("v0", 1)));
     });
-    let changes = roll_back(&world.state, world.service(&id), world.now_ms).expect("to v0");
+    let changes = roll_back(&world.state, world.service(&id), world.now).expect("to v0");
     world.commit(changes);
-    world.pass(30_000);
+    world.pass(Duration::from_secs(30));
     assert_eq!(
         stands(&world, &id),
         (RolloutState::RolledBack, 3, "v0".into())

@@ -5,6 +5,7 @@ use model::{
     PortSpec, PublishMode, RegistryAuth, Replicated, ReplicatedJob, ServiceMode, ServiceSpec,
     UpdateConfig,
 };
+use spec::Timestamp;
 
 use super::world::{World, web};
 use crate::allocator;
@@ -13,7 +14,7 @@ use crate::service::{AppliedSpec, apply_spec};
 fn change(world: &World, id: &str, spec: ServiceSpec) -> AppliedSpec {
     let known = world.service(id);
     let mut ids = || unreachable!("nothing is made");
-    apply_spec(&world.state, Some(known), spec, "", world.now_ms, &mut ids)
+    apply_spec(&world.state, Some(known), spec, "", world.now, &mut ids)
 }
 
 fn running(spec: ServiceSpec) -> (World, String) {
@@ -27,7 +28,14 @@ fn running(spec: ServiceSpec) -> (World, String) {
 fn a_new_service() {
     let world = World::new(1);
     let mut ids = || "id".to_owned();
-    let made = apply_spec(&world.state, None, web("v1", 3), "s1", 5, &mut ids);
+    let made = apply_spec(
+        &world.state,
+        None,
+        web("v1", 3),
+        "s1",
+        Timestamp::from_millis(5),
+        &mut ids,
+    );
     assert_eq!(made.changes.len(), 2, "the service and its revision");
     assert_eq!(made.details, ["image: v1", "replicas: 3"]);
     let service = made.service;

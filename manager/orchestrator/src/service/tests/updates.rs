@@ -1,5 +1,7 @@
 //! As SwarmKit's updater is tested: placement, parallelism, delay, order, timeout, failure action.
 
+use std::time::Duration;
+
 use model::{
     FailureAction, MountKind, MountSpec, RolloutState, ServiceSpec, TaskState, UpdateConfig,
     UpdateOrder,
@@ -37,7 +39,7 @@ fn running(nodes: usize, replicas: u64, config: UpdateConfig) -> (World, String)
     let mut world = World::new(nodes);
     let id = world.up(update("v1", replicas, config));
     world.run();
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     (world, id)
 }
 
@@ -55,7 +57,7 @@ fn everything_becomes_the_newest_revision() {
         let config = config(parallelism, order);
         let (mut world, id) = running(3, 5, config);
         world.up(update("v2", 5, config));
-        world.pass(6_000);
+        world.pass(Duration::from_secs(6));
         assert_eq!(
             (world.running(&id, 2), world.running(&id, 1)),
             (5, 0),
@@ -67,7 +69,7 @@ fn everything_becomes_the_newest_revision() {
             _ => RolloutState::Updating,
         };
         assert_eq!(state(&world, &id), expected, "{order:?} {parallelism}");
-        world.pass(6_000);
+        world.pass(Duration::from_secs(6));
         assert_eq!(state(&world, &id), RolloutState::Completed);
         assert!(world.plan(&id).is_empty());
     }
@@ -78,17 +80,17 @@ fn the_first_new_task_is_watched_beside_the_old_one() {
     let config = config(1, UpdateOrder::Auto);
     let (mut world, id) = running(2, 3, config);
     world.up(update("v2", 3, config));
-    world.pass(4_000);
+    world.pass(Duration::from_secs(4));
     let watched = ["1.1 running", "1.2 running", "2.1 running", "3.1 running"];
     assert_eq!(world.meant(&id), watched);
     // What works is delayed once, not at every slot.
-    world.pass(2_000);
+    world.pass(Duration::from_secs(2));
     assert_eq!(world.running(&id, 2), 3);
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
 
     // What fails has cost no task that worked.
     world.up(update(FLAKY, 3, config));
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     let rollout = world.service(&id).rollout.clone().expect("a rollout");
     assert_eq!(
         (rollout.state(), rollout.failed.len(), world.running(&id, 2)),
@@ -109,7 +111,7 @@ fn no_more_slots_at_once_than_asked_for() {
             let running = world.running(&id, 1) + world.running(&id, 2);
             fewest = fewest.min(running);
             if !world.step() {
-                world.now_ms += 5_000;
+                world.now += Duration::from_secs(5);
             }
             if world.running(&id, 2) == 4 {
                 break;
@@ -132,10 +134,10 @@ fn batches_wait_for_each_other() {
     let (mut world, id) = running(1, 3, config);
     world.up(update("v2", 3, config));
     for (passed_ms, done) in [(0, 1), (29_000, 1), (2_000, 2), (29_000, 2), (2_000, 3)] {
-        world.pass(passed_ms);
+        world.pass(Duration::from_millis(passed_ms));
         assert_eq!(world.running(&id, 2), done);
     }
-    world.pass(5_000);
+    world.pass(Duration::from_secs(5));
     assert_eq!(
         state(&world, &id),
         RolloutState::Completed,
@@ -189,7 +191,7 @@ fn the_order_is_what_the_service_can_bear() {
         }
         assert_eq!(world.meant(&id), expected, "row {row}");
         world.stubborn.clear();
-        world.pass(6_000);
+        world.pass(Duration::from_secs(6));
         assert_eq!(world.meant(&id), ["1.2 running"], "row {row}");
     }
 }
@@ -200,7 +202,7 @@ fn a_new_task_that_is_not_healthy_replaces_nothing() {
         let config = config(1, UpdateOrder::Auto);
         let (mut world, id) = running(2, 2, config);
         world.up(update(image, 2, config));
-        world.pass(3_600_000);
+        world.pass(Duration::from_hours(1));
         assert_eq!(
             (world.running(&id, 1), state(&world, &id)),
             (2, RolloutState::Updating)
@@ -216,7 +218,7 @@ fn a_new_task_that_is_not_healthy_replaces_nothing() {
         );
         assert!(world.plan(&id).is_empty());
         world.images.insert(image.to_owned(), "v2");
-        world.pass(12_000);
+        world.pass(Duration::from_secs(12));
         assert_eq!(
             (world.running(&id, 2), state(&world, &id)),
             (2, RolloutState::Completed)
@@ -243,7 +245,7 @@ fn too_many_failures_stop_it() {
     for (row, (image, config, expected, failed, left)) in table.into_iter().enumerate() {
         let (mut world, id) = running(2, 4, config);
         world.up(update(image, 4, config));
-        world.pass(120_000);
+        world.pass(Duration::from_mins(2));
         let rollout = world.service(&id).rollout.clone().expect("a rollout");
         assert_eq!(
             (rollout.state(), rollout.failed.len()),
@@ -264,7 +266,7 @@ fn beside_the_old_one_a_failure_costs_nothing() {
     let mut spec = update(BAD, 3, config);
     spec.task.restart.max_attempts = 2;
     world.up(spec);
-    world.pass(600_000);
+    world.pass(Duration::from_mins(10));
     assert_eq!(
         (world.running(&id, 1), state(&world, &id)),
         (3, RolloutState::Completed)
@@ -273,7 +275,7 @@ fn beside_the_old_one_a_failure_costs_nothing() {
     assert_eq!(given_up.len(), 6, "{given_up:?}");
     assert!(world.plan(&id).is_empty());
     world.up(update("v3", 3, config));
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(
         world.meant(&id),
         ["1.3 running", "2.3 running", "3.3 running"]
@@ -288,9 +290,9 @@ fn what_fails_after_it_was_watched_is_no_failure_of_the_update() {
     };
     let (mut world, id) = running(2, 2, config);
     world.up(update("v2", 2, config));
-    world.pass(6_000);
+    world.pass(Duration::from_secs(6));
     world.end(&id, 1, TaskState::Failed);
-    world.pass(120_000);
+    world.pass(Duration::from_mins(2));
     assert_eq!(
         (world.running(&id, 2), state(&world, &id)),
         (2, RolloutState::Completed)
@@ -303,7 +305,7 @@ fn broken_then_fixed() {
         let config = config(1, UpdateOrder::Auto);
         let (mut world, id) = running(2, 3, config);
         world.up(update(if paused { BAD } else { SLOW }, 3, config));
-        world.pass(10_000);
+        world.pass(Duration::from_secs(10));
         let expected = if paused {
             RolloutState::Paused
         } else {
@@ -319,7 +321,7 @@ fn broken_then_fixed() {
                 .map(|rollout| (rollout.from, rollout.to)),
             Some((1, 3))
         );
-        world.pass(20_000);
+        world.pass(Duration::from_secs(20));
         assert_eq!(
             (
                 world.running(&id, 3),
@@ -340,7 +342,7 @@ fn a_paused_rollout_goes_on_when_it_is_asked_for_again() {
     let config = config(1, UpdateOrder::Auto);
     let (mut world, id) = running(2, 3, config);
     world.up(update(BAD, 3, config));
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(state(&world, &id), RolloutState::Paused);
     assert_eq!(
         message(&world, &id),
@@ -349,7 +351,7 @@ fn a_paused_rollout_goes_on_when_it_is_asked_for_again() {
     world.images.insert(BAD.to_owned(), "v2");
     world.up(update(BAD, 3, config));
     assert_eq!(world.service(&id).revision, 2);
-    world.pass(60_000);
+    world.pass(Duration::from_mins(1));
     assert_eq!(
         (world.running(&id, 2), state(&world, &id)),
         (3, RolloutState::Completed)
@@ -382,7 +384,7 @@ fn new_slots_of_a_paused_rollout_are_of_what_worked() {
     let config = config(1, UpdateOrder::Auto);
     let (mut world, id) = running(2, 2, config);
     world.up(update(BAD, 2, config));
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     world.up(update(BAD, 3, config));
     world.run();
     assert_eq!(world.meant(&id).last().expect("a task"), "3.1 running");
@@ -400,7 +402,7 @@ fn another_placement_moves_only_what_it_does_not_suit() {
     let mut spec = update("v1", 2, config);
     spec.task.placement.constraints = vec!["node.labels.a == b".into()];
     world.up(spec);
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.meant(&id), ["1.2 running", "2.2 running"]);
     let stays = before
         .iter()
@@ -421,7 +423,7 @@ fn to_force_an_update_replaces_everything() {
     let mut spec = update("v1", 2, config);
     spec.task.force = 1;
     world.up(spec);
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(world.meant(&id), ["1.2 running", "2.2 running"]);
 }
 
@@ -430,7 +432,7 @@ fn tasks_that_are_left_of_another_revision_begin_a_rollout() {
     let (mut world, id) = running(1, 2, config(0, UpdateOrder::Auto));
     world.up(update("v2", 2, config(0, UpdateOrder::Auto)));
     world.edit(&id, |service| service.rollout = None);
-    world.pass(10_000);
+    world.pass(Duration::from_secs(10));
     assert_eq!(
         (world.running(&id, 2), state(&world, &id)),
         (2, RolloutState::Completed)
@@ -447,7 +449,7 @@ fn a_node_is_lost_in_the_middle() {
         world.step();
     }
     world.seen("n1", model::NodeState::Down);
-    world.pass(30_000);
+    world.pass(Duration::from_secs(30));
     let meant = world.meant(&id);
     assert!(
         meant.len() == 6 && meant.iter().all(|told| told.ends_with(".2 running")),

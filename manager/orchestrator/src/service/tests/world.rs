@@ -1,11 +1,13 @@
 //! The world that services are tested in. After every commit the rules hold that must hold always.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use model::{
     Availability, Node, NodeState, PublishMode, Replicated, Service, ServiceMode, ServiceSpec,
     Task, TaskState,
 };
+use spec::Timestamp;
 use store::{Change, State, Transaction};
 
 use crate::scheduler::Scheduler;
@@ -23,7 +25,7 @@ pub(super) const SICK: &str = "sick"; // never turns healthy
 
 pub(super) struct World {
     pub(super) state: State,
-    pub(super) now_ms: i64,
+    pub(super) now: Timestamp,
     /// Tasks that don't end though they are told to.
     pub(super) stubborn: BTreeSet<String>,
     /// What images do now, when it is not what their name says.
@@ -56,7 +58,7 @@ impl World {
     pub(super) fn new(nodes: usize) -> Self {
         let mut world = World {
             state: State::default(),
-            now_ms: 1_000_000,
+            now: Timestamp::from_secs(1000),
             stubborn: BTreeSet::new(),
             images: BTreeMap::new(),
             deaf: BTreeMap::new(),
@@ -107,10 +109,8 @@ impl World {
     pub(super) fn up(&mut self, spec: ServiceSpec) -> String {
         let known = self.state.services().named(&spec.name).cloned();
         let state = self.state.clone();
-        let now_ms = self.now_ms;
-        let specified = apply_spec(&state, known.as_deref(), spec, "", now_ms, &mut || {
-            self.draw()
-        });
+        let now = self.now;
+        let specified = apply_spec(&state, known.as_deref(), spec, "", now, &mut || self.draw());
         self.commit(specified.changes);
         specified.service.id
     }
@@ -164,7 +164,7 @@ impl World {
         let mut task = Task::clone(self.state.tasks().get(id).expect("a task"));
         let mut status = task.status.clone();
         status.set_state(state);
-        status.at_ms = self.now_ms;
+        status.at = self.now;
         status.routable = state == TaskState::Running;
         task.status = status.after(&task.status);
         self.commit(vec![Change::update(task)]);
@@ -200,8 +200,8 @@ impl World {
                 format!("t{drawn:04}")
             };
             let acks = self.acks();
-            let mut plan = reconcile(&self.state, service, &acks, self.now_ms, &mut ids);
-            Scheduler::new(&self.state).place(&self.state, &mut plan, self.now_ms);
+            let mut plan = reconcile(&self.state, service, &acks, self.now, &mut ids);
+            Scheduler::new(&self.state).place(&self.state, &mut plan, self.now);
             plan
         };
         let planned = plan(self.drawn);
@@ -210,7 +210,7 @@ impl World {
     }
 
     /// Commits plans until there are none; gives the time at which something is due.
-    pub(super) fn settle(&mut self) -> Option<i64> {
+    pub(super) fn settle(&mut self) -> Option<Timestamp> {
         for _ in 0..100 {
             let mut due = Plan::default();
             let mut planned = false;
@@ -223,17 +223,17 @@ impl World {
             for service in services {
                 let plan = self.plan(&service);
                 planned |= !plan.is_empty();
-                if let Some(at_ms) = plan.recheck_ms {
-                    due.recheck_at(at_ms);
+                if let Some(at) = plan.next_check {
+                    due.recheck_at(at);
                 }
                 self.take(plan);
             }
-            let mut placed = Scheduler::new(&self.state).place_pending(&self.state, self.now_ms);
-            placed.extend(allocator::allocate(&self.state, self.now_ms));
+            let mut placed = Scheduler::new(&self.state).place_pending(&self.state, self.now);
+            placed.extend(allocator::allocate(&self.state, self.now));
             planned |= !placed.is_empty();
             self.take(placed);
             if !planned {
-                return due.recheck_ms;
+                return due.next_check;
             }
         }
         panic!("plans without end");
@@ -259,7 +259,7 @@ impl World {
     }
 
     /// Until nothing moves any more.
-    pub(super) fn run(&mut self) -> Option<i64> {
+    pub(super) fn run(&mut self) -> Option<Timestamp> {
         for _ in 0..200 {
             let due = self.settle();
             if !self.step() {
@@ -270,13 +270,15 @@ impl World {
     }
 
     /// Time passes, and whatever is due in it happens.
-    pub(super) fn pass(&mut self, ms: i64) {
-        let end_ms = self.now_ms + ms;
+    pub(super) fn pass(&mut self, duration: Duration) {
+        let ends_at = self.now + duration;
         for _ in 0..10_000 {
             match self.run() {
-                Some(due_ms) if due_ms <= end_ms => self.now_ms = due_ms.max(self.now_ms + 1),
+                Some(due_at) if due_at <= ends_at => {
+                    self.now = due_at.max(self.now + Duration::from_millis(1))
+                }
                 _ => {
-                    self.now_ms = end_ms;
+                    self.now = ends_at;
                     self.run();
                     return;
                 }
@@ -292,10 +294,10 @@ impl World {
         let before = self.state.clone();
         let acks = self.acks();
         self.version += 1;
-        self.now_ms += 1;
+        self.now += Duration::from_millis(1);
         self.state.advance(1, self.version);
         let applied = self.state.apply(Transaction {
-            at_ms: self.now_ms,
+            at: self.now,
             changes: changes.clone(),
             ..Transaction::default()
         });
@@ -326,7 +328,7 @@ impl World {
                 }
                 let missing = acks.missing(before, task.meta.version);
                 assert!(
-                    task.draining_ms.is_some() && missing.is_empty(),
+                    task.draining_since.is_some() && missing.is_empty(),
                     "{missing:?} send to {task:#?}"
                 );
             }

@@ -201,9 +201,9 @@ fn digest(task: &Task) -> u64 {
     let mut hasher = DefaultHasher::new();
     let lost = task.status.state() == TaskState::Orphaned;
     (task.desired_state, lost, &task.reason, &task.ports).hash(&mut hasher);
-    (task.draining_ms, &task.existing_data).hash(&mut hasher);
+    (task.draining_since, &task.existing_data).hash(&mut hasher);
     (&task.service_id, task.revision, task.slot, &task.node_id).hash(&mut hasher);
-    let attempt = (task.attempt, task.window_ms, task.not_before_ms);
+    let attempt = (task.attempt, task.window_start, task.not_before);
     (attempt, task.job_iteration).hash(&mut hasher);
     hasher.finish()
 }

@@ -47,7 +47,7 @@ pub(crate) fn check_report(
     }
     // The start time is kept, because a node that forgot it must not make the task look younger.
     let mut status = TaskStatus {
-        running_ms: None,
+        running_since: None,
         ..reported.clone()
     }
     .after(&task.status);
@@ -64,7 +64,7 @@ pub(crate) fn check_report(
     status.anonymous_volumes.truncate(MAX_VOLUMES);
     status.routable &= state == TaskState::Running && status.health() != Health::Unhealthy;
     let same = TaskStatus {
-        at_ms: task.status.at_ms,
+        at: task.status.at,
         ..status.clone()
     };
     if same == task.status {

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::Node;
+use spec::Timestamp;
 
 /// The addresses that nodes have.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -19,7 +20,7 @@ pub(crate) struct AddressOwners {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct AddressClaim {
     is_up: bool,
-    joined_ms: i64,
+    joined_at: Timestamp,
     node: String,
 }
 
@@ -30,7 +31,7 @@ impl AddressOwners {
         let address = &node.status.address;
         let claim = AddressClaim {
             is_up: node.status.gets_traffic(),
-            joined_ms: node.meta.created_ms,
+            joined_at: node.meta.created_at,
             node: node.id.clone(),
         };
         let known = self.of.get(&node.id);
@@ -120,7 +121,7 @@ mod tests {
                     id: id.to_owned(),
                     ..Node::default()
                 };
-                node.meta.created_ms = joined_ms;
+                node.meta.created_at = Timestamp::from_millis(joined_ms);
                 node.status.state = state.into();
                 address.clone_into(&mut node.status.address);
                 let told = Vec::from_iter(owners.put(&node)).join(" ");

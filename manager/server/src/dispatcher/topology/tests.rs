@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use model::*;
+use spec::Timestamp;
 use store::{Change, Event, State, Transaction};
 
 use super::{AffectedNodes, Topology};
@@ -203,7 +204,7 @@ fn only_those_whom_it_concerns_are_told() {
     let mut world = World::new();
     assert_eq!(world.update(task("w1", "web", "n1")), "", "it is as it was");
     let mut draining = task("w1", "web", "n1");
-    draining.draining_ms = Some(7);
+    draining.draining_since = Some(Timestamp::from_millis(7));
     assert_eq!(world.update(draining), "n1 n2");
     let first = Change::create(task("w2", "web", "n2"));
     assert_eq!(world.concerned(vec![first]), "n1 n2");

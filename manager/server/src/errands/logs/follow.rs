@@ -27,7 +27,7 @@ impl LogTarget {
                 .collect(),
         };
         tasks.sort_by(|one, other| {
-            let key = |task: &Task| (task.service_id.clone(), task.slot, task.meta.created_ms);
+            let key = |task: &Task| (task.service_id.clone(), task.slot, task.meta.created_at);
             key(one).cmp(&key(other))
         });
         tasks

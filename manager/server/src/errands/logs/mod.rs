@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use api::v1::{LogLine, LogsReply, LogsRequest};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use spec::Timestamp;
 use store::View;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
@@ -18,7 +19,7 @@ use tonic::Status;
 
 use super::LogMessage;
 use super::merge::Merge;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::handlers::find;
 use crate::manager::Manager;
 use follow::LogTarget;
@@ -54,7 +55,7 @@ pub(crate) async fn logs(
         labels: BTreeMap::new(),
         started: BTreeMap::new(),
         drawn: 0,
-        begun_ms: now_ms(),
+        begun_at: now(),
     };
     tokio::spawn(collector.run());
     Ok(ReceiverStream::new(rx))
@@ -112,8 +113,8 @@ struct Collector {
     /// The progress of each log that was started, by task ID.
     started: BTreeMap<String, Progress>,
     drawn: usize,
-    /// When it was asked: milliseconds since 1970 (UTC).
-    begun_ms: i64,
+    /// When it was asked.
+    begun_at: Timestamp,
 }
 
 impl Collector {
@@ -180,7 +181,7 @@ impl Collector {
                 &task,
                 &self.request,
                 progress.last_ns,
-                self.begun_ms,
+                self.begun_at,
             ) {
                 Ok(source) => {
                     self.settle(&task.id, true);

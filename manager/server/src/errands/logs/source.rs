@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use api::v1::{ArchivedLogs, LogsErrand, LogsRequest, errand};
 use model::{Node, NodeState, Task};
+use spec::Timestamp;
 use store::View;
 use tokio::sync::mpsc;
 
@@ -44,7 +45,7 @@ pub(super) fn start(
     task: &Task,
     request: &LogsRequest,
     after_ns: i64,
-    begun_ms: i64,
+    begun_at: Timestamp,
 ) -> Result<Source, String> {
     let Some(node) = view.nodes().get(&task.node_id) else {
         return Err(format!(
@@ -53,7 +54,7 @@ pub(super) fn start(
         ));
     };
     // For tasks that are newer than the request, everything is read.
-    let is_whole = after_ns != 0 || task.meta.created_ms > begun_ms;
+    let is_whole = after_ns != 0 || task.meta.created_at > begun_at;
     let errand = LogsErrand {
         task_id: task.id.clone(),
         follow: request.follow,

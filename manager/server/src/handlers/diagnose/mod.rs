@@ -15,6 +15,7 @@ use api::v1::NodeView;
 use diagnosis::{Kind, Problem, Subject, quorum};
 use model::{Node, Service};
 use orchestrator::status::ServiceStatus;
+use spec::Timestamp;
 use store::View;
 use tonic::Status;
 
@@ -22,7 +23,7 @@ use super::node_view;
 use super::overview::tasks;
 use super::problems::{Problems, status_of};
 use super::subject::node_subject;
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::manager::{HostAddress, Manager};
 
 /// How long the list waits for the findings. These wait two seconds for a node that is lost.
@@ -56,7 +57,7 @@ pub(super) async fn list(manager: &Manager, probe_nodes: bool) -> Result<Vec<Pro
 /// not to answer, although the other nodes may not have noticed it yet.
 pub(crate) fn all(manager: &Manager, view: &View, silent: &BTreeSet<String>) -> Vec<Problem> {
     let reports = Problems::of(view, manager);
-    let now_ms = now_ms();
+    let now = now();
     let mut problems = Vec::new();
     let mut shown = Vec::new();
     for node in view.nodes().iter() {
@@ -67,10 +68,10 @@ pub(crate) fn all(manager: &Manager, view: &View, silent: &BTreeSet<String>) -> 
     }
     problems.extend(of_cluster(view, &shown));
     for service in view.services().iter() {
-        let status = status_of(view, service, now_ms, &reports);
-        let of_slot = tasks::shown(view, service, now_ms).problem;
+        let status = status_of(view, service, now, &reports);
+        let of_slot = tasks::shown(view, service, now).problem;
         problems.extend(of_service(
-            manager, view, service, &status, of_slot, &reports, now_ms,
+            manager, view, service, &status, of_slot, &reports, now,
         ));
     }
     problems
@@ -96,7 +97,7 @@ pub(super) fn of_cluster(view: &View, nodes: &[NodeView]) -> Vec<Problem> {
     quorum::check(managers.count(), reachable)
         .into_iter()
         .chain(undelivered)
-        .chain(crate::backup::scheduled::problems(view, now_ms()))
+        .chain(crate::backup::scheduled::problems(view, now()))
         .collect()
 }
 
@@ -127,13 +128,13 @@ pub(super) fn of_service(
     status: &ServiceStatus,
     of_slot: Option<String>,
     reports: &Problems,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Vec<Problem> {
     if service.removing {
         return Vec::new();
     }
-    let mut problems = service::check(view, service, status, of_slot, now_ms);
-    problems.extend(traffic::check(manager, view, service, now_ms));
+    let mut problems = service::check(view, service, status, of_slot, now);
+    problems.extend(traffic::check(manager, view, service, now));
     problems.extend(reports.entries_of_service(service));
     problems
 }

@@ -6,8 +6,9 @@ use diagnosis::{Advice, Kind, Problem, exit_meaning};
 use model::reason::{ReasonKind, sentences};
 use model::{Cause, Health, Rollout, RolloutState, Service, Task, TaskState};
 use orchestrator::data;
-use orchestrator::rollout::SLOW_MS;
+use orchestrator::rollout::SLOW_AFTER;
 use orchestrator::status::{self, ServiceStatus};
+use spec::Timestamp;
 use store::View;
 
 use crate::handlers::subject::service_subject;
@@ -19,7 +20,7 @@ pub(super) fn check(
     service: &Service,
     shown: &ServiceStatus,
     of_slot: Option<String>,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Vec<Problem> {
     let entry = |kind, cause: &str| Problem::new(service_subject(service), kind, cause);
     let name = &service.spec.name;
@@ -32,8 +33,7 @@ pub(super) fn check(
         .reasons
         .iter()
         .any(|reason| reason.kind() == ReasonKind::Node);
-    let own =
-        (rollback.is_some() || has_node_reasons).then(|| status_of_tasks(view, service, now_ms));
+    let own = (rollback.is_some() || has_node_reasons).then(|| status_of_tasks(view, service, now));
     let status = own.as_ref().unwrap_or(shown);
 
     // A service that was scaled to 0 is switched off, however its last update has ended.
@@ -44,7 +44,7 @@ pub(super) fn check(
         );
         return vec![entry(Kind::Detail, &cause)];
     }
-    if let Some(problem) = failure(view, service, status, of_slot, now_ms) {
+    if let Some(problem) = failure(view, service, status, of_slot, now) {
         problems.push(problem);
     } else if !status.converged {
         let reasons = sentences(&status.reasons).join("; ");
@@ -67,12 +67,12 @@ fn automatic_rollback(service: &Service) -> Option<&Rollout> {
     (rollout.state() == RolloutState::RolledBack && !rollout.reason.is_empty()).then_some(rollout)
 }
 
-fn status_of_tasks(view: &View, service: &Service, now_ms: i64) -> ServiceStatus {
+fn status_of_tasks(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
     let mut service = service.clone();
     if automatic_rollback(&service).is_some() {
         service.rollout = None;
     }
-    status::of(view, &service, now_ms)
+    status::of(view, &service, now)
 }
 
 fn failure(
@@ -80,7 +80,7 @@ fn failure(
     service: &Service,
     status: &ServiceStatus,
     of_slot: Option<String>,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Option<Problem> {
     let is_job = service.spec.is_job();
     let lacks_tasks = !is_job && status.running + status.completed < status.wanted;
@@ -89,7 +89,7 @@ fn failure(
         || status.run_failed
         || !service.trouble.is_empty()
         || !service.holdup.is_empty()
-        || (!status.converged && !is_on_its_way(view, service, lacks_tasks, now_ms));
+        || (!status.converged && !is_on_its_way(view, service, lacks_tasks, now));
     let reasons =
         Some(sentences(&status.reasons).join("; ")).filter(|text| is_wrong && !text.is_empty());
     let of_slot = of_slot.filter(|_| status.wanted > 0);
@@ -147,12 +147,12 @@ fn failure(
 }
 
 /// Whether the tasks that don't run yet are starting normally, as in every deployment.
-fn is_on_its_way(view: &View, service: &Service, lacks_tasks: bool, now_ms: i64) -> bool {
-    let is_recent = |time_ms: i64| now_ms - time_ms < SLOW_MS;
+fn is_on_its_way(view: &View, service: &Service, lacks_tasks: bool, now: Timestamp) -> bool {
+    let is_recent = |time: Timestamp| now - time < SLOW_AFTER;
     let is_normal = |task: &Task| {
         let has_no_node =
             task.status.state() == TaskState::Pending && !task.status.message.is_empty();
-        let is_in_time = is_recent(task.meta.updated_ms) || status::gate_wait(view, task).is_some();
+        let is_in_time = is_recent(task.meta.updated_at) || status::gate_wait(view, task).is_some();
         is_in_time && !(lacks_tasks && (task.attempt > 0 || has_no_node))
     };
     let mut starting = view
@@ -161,14 +161,14 @@ fn is_on_its_way(view: &View, service: &Service, lacks_tasks: bool, now_ms: i64)
         .peekable();
     match starting.peek() {
         Some(_) => starting.all(|task| is_normal(task)),
-        None => !lacks_tasks || is_recent(service.meta.updated_ms),
+        None => !lacks_tasks || is_recent(service.meta.updated_at),
     }
 }
 
 /// Returns the task of the wanted revision that has failed last, unless the newest finds no node.
 fn last_failed_task<'a>(view: &'a View, service: &Service) -> Option<&'a Task> {
     let mut tasks: Vec<&Task> = view.tasks_of(&service.id).map(AsRef::as_ref).collect();
-    tasks.sort_by_key(|task| Reverse(task.meta.created_ms));
+    tasks.sort_by_key(|task| Reverse(task.meta.created_at));
     let is_unplaced =
         |task: &&Task| task.status.state() == TaskState::Pending && !task.status.message.is_empty();
     if tasks.first().is_some_and(is_unplaced) {
@@ -266,13 +266,13 @@ mod tests {
             ],
             ..Default::default()
         });
-        let now_ms = 10 * SLOW_MS;
+        let now = Timestamp::EPOCH + 10 * SLOW_AFTER;
         check(
             &view,
             &service,
-            &status::of(&view, &service, now_ms),
+            &status::of(&view, &service, now),
             None,
-            now_ms,
+            now,
         )
     }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use diagnosis::ports::{self, Port, Transport};
 use diagnosis::{Kind, Problem};
 use model::{PortProtocol, PortSpec, Service, TaskState};
+use spec::Timestamp;
 use store::View;
 
 use crate::handlers::subject::service_subject;
@@ -17,7 +18,7 @@ pub(crate) fn check(
     manager: &Manager,
     view: &View,
     service: &Service,
-    now_ms: i64,
+    now: Timestamp,
 ) -> Vec<Problem> {
     let findings = manager.dispatcher().findings().latest();
     let findings = findings
@@ -41,7 +42,7 @@ pub(crate) fn check(
     problems.extend(unreached_ports(manager, view, service, &published));
     if let Some(history) = manager.dispatcher().requests().sites.of(&service.id) {
         let logs = format!("minictl service logs {}", service.spec.name);
-        problems.extend(history.check(service_subject(service), &logs, now_ms));
+        problems.extend(history.check(service_subject(service), &logs, now.since_epoch()));
     }
     problems
 }

@@ -87,7 +87,7 @@ pub(crate) async fn update(
             keep_a_full_manager(view, known, &node.spec)?;
             if node.spec.availability() != Availability::Drain {
                 // It stays after all.
-                node.leaving_ms = None;
+                node.leaving_since = None;
             }
             Ok(if node == **known {
                 Vec::new()

@@ -1,17 +1,18 @@
 //! Removes nodes. Their volumes move first. Then their tasks end, so that none of them runs beside
 //! its successor.
 
+use std::time::Duration;
+
 use api::refusal::{Reason, refuse};
 use api::v1::{DepartReply, DepartRequest, RemoveNodeRequest};
 use diagnosis::{Advice, Kind, Problem};
-use jiff::Timestamp;
 use model::{Availability, Cluster, Node, NodeRole, NodeState, Revocation, Task};
 use orchestrator::reaper::may_run_unseen;
 use orchestrator::volumes;
 use store::{Change, View};
 use tonic::{Code, Status};
 
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::handlers::subject::node_subject;
 use crate::leader::gossip;
 
@@ -39,7 +40,7 @@ pub(super) fn next(
 ) -> Result<Step, Status> {
     may_go(node, suspected, request.force)?;
     if !request.without_volumes {
-        let departure = volumes::departure(view, node, now_ms());
+        let departure = volumes::departure(view, node, now());
         if let Some(why) = departure.refusal(node) {
             return Err(Status::failed_precondition(why));
         } else if !departure.changes.is_empty() {
@@ -80,7 +81,7 @@ pub(super) fn next(
 pub(super) fn needs_handover(view: &View, node: &Node, request: &RemoveNodeRequest) -> bool {
     request.force
         && !request.without_volumes
-        && volumes::departure(view, node, now_ms()) != volumes::Departure::default()
+        && volumes::departure(view, node, now()) != volumes::Departure::default()
 }
 
 /// Decides the next step for a node that asks to leave, and what it is told.
@@ -92,7 +93,7 @@ pub(crate) fn depart(
     let departure = if request.without_volumes {
         volumes::Departure::default()
     } else {
-        volumes::departure(view, node, now_ms())
+        volumes::departure(view, node, now())
     };
     let mut reply = DepartReply {
         refusal: departure.refusal(node).filter(|_| !request.force),
@@ -114,21 +115,22 @@ pub(crate) fn depart(
 /// Marks a node as leaving. It gets no new tasks, and the orchestrator stops the others before it
 /// starts their successors.
 fn clear(node: &Node) -> Vec<Change> {
-    if node.leaving_ms.is_some() && node.spec.availability() == Availability::Drain {
+    if node.leaving_since.is_some() && node.spec.availability() == Availability::Drain {
         return Vec::new();
     }
     let mut leaving = node.clone();
     leaving.spec.availability = Availability::Drain.into();
-    leaving.leaving_ms = Some(now_ms());
+    leaving.leaving_since = Some(now());
     vec![Change::update(leaving)]
 }
 
 /// Returns the problem that a node is being removed and has not gone yet; `None` for other nodes.
 pub(crate) fn unfinished(node: &Node) -> Option<Problem> {
-    if node.leaving_ms.is_none() || node.status.state() == NodeState::Disconnected {
+    let since = node.leaving_since?;
+    if node.status.state() == NodeState::Disconnected {
         return None;
     }
-    let since = Timestamp::from_millisecond(node.leaving_ms()).unwrap_or_default();
+
     let id = &node.id;
     let cause = format!("it is being removed from the cluster (since {since:.0})");
     let sentence =
@@ -144,12 +146,10 @@ pub(crate) fn remove(view: &View, node: &Node) -> Result<Vec<Change>, Status> {
         .ok_or_else(|| Status::unavailable("this manager has not caught up yet"))?;
     let mut cluster = Cluster::clone(cluster);
     // Its last certificate may expire before earlier ones.
-    let life_ms =
-        i64::try_from(cluster.longest_life()).map_or(i64::MAX, |s| s.saturating_mul(1000));
-    let until_ms = now_ms().saturating_add(life_ms);
+    let until = now() + Duration::from_secs(cluster.longest_life());
     cluster.revoked.push(Revocation {
         node_id: node.id.clone(),
-        until_ms: until_ms.max(node.certificate.not_after_ms),
+        until: until.max(node.certificate.not_after),
     });
     gossip::draw_next(&mut cluster);
     let mut changes = vec![Change::remove(node), Change::update(cluster)];
@@ -205,6 +205,7 @@ fn in_doubt(view: &View, node: &Node, running: &[&Task]) -> Status {
 #[cfg(test)]
 mod tests {
     use model::{ClusterSpec, Service, TaskState, TaskStatus};
+    use spec::Timestamp;
     use store::{State, Transaction};
 
     use super::*;
@@ -312,11 +313,11 @@ mod tests {
             state.clone()
         };
         let state = change(vec![Change::update(cluster)]);
-        let removed_ms = now_ms();
+        let removed_at = now();
         let node = state.nodes().get("n").expect("the node");
         let state = change(remove(&state, node).expect("it is removed"));
         let revoked = &state.cluster().expect("a cluster").revoked;
-        assert!(revoked[0].until_ms >= removed_ms + YEAR_S * 1000);
+        assert!(revoked[0].until >= removed_at + Duration::from_secs(YEAR_S.unsigned_abs()));
     }
 
     #[test]
@@ -350,7 +351,7 @@ mod tests {
         let mut node = Node::clone(state.nodes().get("n").expect("the node"));
         assert_eq!(node.spec.availability(), Availability::Drain);
         assert_eq!(word(&state, &request), "wait");
-        node.leaving_ms = Some(1_700_000_000_123);
+        node.leaving_since = Some(Timestamp::from_millis(1_700_000_000_123));
         let told = unfinished(&node).expect("it is still there").to_string();
         for words in ["(since 2023-11-14T22:13:20Z); ", "node rm --force n`"] {
             assert!(told.contains(words), "{told}");

@@ -6,12 +6,13 @@ use api::overview::Subject;
 use api::v1::{DeploymentDiff, Details, Fact, Link, PeerPath, SubjectRef};
 use model::{Health, Node, Service, Stack, Task};
 use orchestrator::status::ServiceStatus;
+use spec::Timestamp;
 use store::View;
 use tonic::Status;
 
 use super::summaries::ports;
 use super::tasks::{slot_of, summary};
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::errands::exec::health_results;
 use crate::handlers::paths;
 use crate::handlers::problems::Problems;
@@ -41,8 +42,8 @@ pub(crate) async fn details(manager: &Manager, request: SubjectRef) -> Result<De
         ),
         Subject::Service(id) => {
             let service = view.services().get(id).ok_or_else(|| gone("service"))?;
-            let status = status_of(&view, service, now_ms(), &Problems::of(&view, manager));
-            of_service(&view, service, &status, now_ms())
+            let status = status_of(&view, service, now(), &Problems::of(&view, manager));
+            of_service(&view, service, &status, now())
         }
         Subject::Site(_) | Subject::Volume(_) => {
             return Err(Status::invalid_argument(
@@ -55,7 +56,7 @@ pub(crate) async fn details(manager: &Manager, request: SubjectRef) -> Result<De
                 .services()
                 .get(&task.service_id)
                 .ok_or_else(|| gone("task"))?;
-            let mut details = of_task(&view, service, task, now_ms());
+            let mut details = of_task(&view, service, task, now());
             if task.is_live()
                 && task.status.health() != Health::Unprobed
                 && let Some(node) = view.nodes().get(&task.node_id)
@@ -104,7 +105,7 @@ fn of_stack(view: &View, stack: &Stack) -> Details {
         let changes = |before| orchestrator::stack::changes(before, &deployment.spec.services);
         DeploymentDiff {
             title: format!("Deployment {} ({})", deployment.number, deployment.reason),
-            at_ms: deployment.meta.created_ms,
+            at_ms: deployment.meta.created_at.as_millis(),
             changes: match deployments.get(index + 1) {
                 Some(before) if before.number + 1 == deployment.number => {
                     changes(&before.spec.services)
@@ -126,7 +127,7 @@ fn of_stack(view: &View, stack: &Stack) -> Details {
     }
 }
 
-fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i64) -> Details {
+fn of_service(view: &View, service: &Service, status: &ServiceStatus, now: Timestamp) -> Details {
     let mut facts = vec![
         Fact::new(
             "Tasks",
@@ -176,12 +177,12 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
         .tasks_of(&service.id)
         .partition(|task| task.status.state().is_final());
     open.sort_by_key(|task| (task.status.state(), task.slot));
-    ended.sort_by_key(|task| Reverse(task.status.at_ms));
+    ended.sort_by_key(|task| Reverse(task.status.at));
     let tasks = open
         .into_iter()
         .take(MAX_TASKS)
         .chain(ended.into_iter().take(MAX_TASKS));
-    let tasks = tasks.map(|task| task_link("Task", view, service, task, now_ms));
+    let tasks = tasks.map(|task| task_link("Task", view, service, task, now));
     let last_change = service.previous.as_ref().map(|previous| DeploymentDiff {
         title: "Last change".to_owned(),
         at_ms: 0,
@@ -201,8 +202,8 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now_ms: i6
     }
 }
 
-fn of_task(view: &View, service: &Service, task: &Task, now_ms: i64) -> Details {
-    let summary = summary(view, service, task, now_ms);
+fn of_task(view: &View, service: &Service, task: &Task, now: Timestamp) -> Details {
+    let summary = summary(view, service, task, now);
     let status = &task.status;
     let revision = view.revision(&task.service_id, task.revision);
     let addresses = status
@@ -236,11 +237,11 @@ fn of_task(view: &View, service: &Service, task: &Task, now_ms: i64) -> Details 
         )
     });
     let earlier = view.tasks_of(&service.id).filter(|other| {
-        slot_of(other) == slot_of(task) && other.meta.created_ms < task.meta.created_ms
+        slot_of(other) == slot_of(task) && other.meta.created_at < task.meta.created_at
     });
     let previous = earlier
-        .max_by_key(|other| other.meta.created_ms)
-        .map(|previous| task_link("Previous task", view, service, previous, now_ms));
+        .max_by_key(|other| other.meta.created_at)
+        .map(|previous| task_link("Previous task", view, service, previous, now));
     let links = [
         Some(service_link(service)),
         stack_link(view, service),
@@ -256,12 +257,12 @@ fn of_task(view: &View, service: &Service, task: &Task, now_ms: i64) -> Details 
 }
 
 /// `Task web.1 on node2, failed: exit code 3`, with the time at which that began.
-fn task_link(noun: &str, view: &View, service: &Service, task: &Task, now_ms: i64) -> Link {
+fn task_link(noun: &str, view: &View, service: &Service, task: &Task, now: Timestamp) -> Link {
     let node = view
         .nodes()
         .get(&task.node_id)
         .map(|node| format!(" on {}", node.description.hostname));
-    let task = summary(view, service, task, now_ms);
+    let task = summary(view, service, task, now);
     let label = format!(
         "{noun} {}{}, {}: {}",
         task.name,

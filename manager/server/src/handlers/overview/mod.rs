@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use api::v1::Overview;
 use diagnosis::Problem;
+use spec::Timestamp;
 use store::{Event, EventObject, View};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -19,7 +20,7 @@ pub(super) use details::details;
 
 use super::problems::{Problems, status_of};
 use super::{certificates, diagnose, node_view, volumes};
-use crate::clock::now_ms;
+use crate::clock::now;
 use crate::manager::Manager;
 
 /// How often nodes and unsettled services are summarized again: usage, reachability and time change
@@ -68,7 +69,7 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
         let (view, batches) = follower.take();
         let mut message = Overview {
             complete: refreshed.is_none(),
-            now_ms: now_ms(),
+            now_ms: now().as_millis(),
             requests: manager.dispatcher().requests().recent(),
             ..Overview::default()
         };
@@ -112,10 +113,10 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
 
 /// Returns the IDs of the services with a problem that no event announces.
 fn with_bad_traffic(manager: &Manager, view: &View) -> BTreeSet<String> {
-    let now_ms = now_ms();
+    let now = now();
     view.services()
         .iter()
-        .filter(|service| !diagnose::traffic::check(manager, view, service, now_ms).is_empty())
+        .filter(|service| !diagnose::traffic::check(manager, view, service, now).is_empty())
         .map(|service| service.id.clone())
         .collect()
 }
@@ -210,9 +211,10 @@ impl Sent {
             diff.finish(message);
             return;
         };
-        let status = status_of(view, service, message.now_ms, problems);
+        let now = Timestamp::from_millis(message.now_ms);
+        let status = status_of(view, service, now, problems);
         let requests = manager.dispatcher().requests().of_update(service);
-        let shown = tasks::shown(view, service, message.now_ms);
+        let shown = tasks::shown(view, service, now);
         let entries = diagnose::of_service(
             manager,
             view,
@@ -220,7 +222,7 @@ impl Sent {
             &status,
             shown.problem,
             problems,
-            message.now_ms,
+            now,
         );
         let summary = summaries::service(
             view,
@@ -228,7 +230,7 @@ impl Sent {
             &status,
             &diagnose::sentences(&entries),
             requests,
-            message.now_ms,
+            now,
         );
         if !entries.is_empty() || !summaries::is_settled(&status, &summary, &shown.tasks) {
             self.unsettled.insert(id.clone());

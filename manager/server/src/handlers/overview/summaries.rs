@@ -1,5 +1,7 @@
 //! Summarizes nodes and services. Pure.
 
+use std::time::Duration;
+
 use api::overview::Phase;
 use api::v1::{
     NodeSummary, NodeUsage, NodeView, RequestCount, ServiceSummary, TaskSummary, UpdateSummary,
@@ -7,10 +9,11 @@ use api::v1::{
 use model::{Availability, Node, NodeRole, PortProtocol, PublishMode, Service, ServiceMode};
 use orchestrator::service::{holding, unfinished};
 use orchestrator::status::{ServiceStatus, progress_of};
+use spec::Timestamp;
 use store::View;
 
 /// How long a finished update stays on the first screen.
-const FINISHED_UPDATE_MS: i64 = 60_000;
+const SHOW_FINISHED_UPDATE_FOR: Duration = Duration::from_mins(1);
 
 pub(super) fn node(
     view: &View,
@@ -52,7 +55,7 @@ pub(super) fn service(
     status: &ServiceStatus,
     problems: &[String],
     requests: Option<RequestCount>,
-    now_ms: i64,
+    now: Timestamp,
 ) -> ServiceSummary {
     let stack = view.stacks().get(&service.stack_id);
     // A migration is often a service that is never restarted.
@@ -65,8 +68,8 @@ pub(super) fn service(
     let update = service.rollout.as_ref().and_then(|rollout| {
         let in_progress = rollout.state().moves();
         let is_recent = rollout
-            .completed_ms
-            .is_some_and(|at_ms| now_ms - at_ms < FINISHED_UPDATE_MS);
+            .completed_at
+            .is_some_and(|at| now - at < SHOW_FINISHED_UPDATE_FOR);
         (in_progress || can_cancel || is_recent).then(|| UpdateSummary {
             state: progress_of(rollout.state()).to_owned(),
             updated: status.current,

@@ -1,19 +1,21 @@
 //! Decides which tasks the dashboard shows, and what it says about each. Pure.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use api::overview::Phase;
 use api::v1::TaskSummary;
 use model::{Cause, Health, Service, Task, TaskState};
 use orchestrator::status;
+use spec::Timestamp;
 use store::View;
 
 /// A slot has recovered from repeated failures when a task has run this long.
-const RECOVERY_MS: i64 = 60_000;
+const RECOVERED_AFTER: Duration = Duration::from_mins(1);
 /// Two failures of a slot are a crash loop if they are at most this far apart.
-const CRASH_LOOP_MS: i64 = 600_000;
+const CRASH_LOOP_WINDOW: Duration = Duration::from_mins(10);
 /// How long a task may be without a node before that is a problem.
-const UNPLACED_MS: i64 = 10_000;
+const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The tasks of a service, as the dashboard shows them.
 #[derive(Default)]
@@ -25,20 +27,20 @@ pub(crate) struct Shown {
     pub(crate) problem: Option<String>,
 }
 
-pub(crate) fn shown(view: &View, service: &Service, now_ms: i64) -> Shown {
+pub(crate) fn shown(view: &View, service: &Service, now: Timestamp) -> Shown {
     let mut slots: BTreeMap<(u64, &str), Vec<&Task>> = BTreeMap::new();
     for task in view.tasks_of(&service.id) {
         slots.entry(slot_of(task)).or_default().push(task);
     }
     let mut shown = Shown::default();
     for mut slot in slots.into_values() {
-        slot.sort_by_key(|task| task.meta.created_ms);
+        slot.sort_by_key(|task| task.meta.created_at);
         slot.retain(|task| {
             task.desired_state() != TaskState::Remove || !task.status.state().is_final()
         });
         let (ended, open): (Vec<&Task>, Vec<&Task>) =
             slot.iter().partition(|task| task.status.state().is_final());
-        let is_looping = is_crash_loop(service, &ended, &open, now_ms);
+        let is_looping = is_crash_loop(service, &ended, &open, now);
         let runs = open
             .iter()
             .any(|task| task.status.state() == TaskState::Running);
@@ -48,7 +50,7 @@ pub(crate) fn shown(view: &View, service: &Service, now_ms: i64) -> Shown {
             _ => false,
         };
         for task in ended.last().filter(matters).into_iter().chain(&open) {
-            let mut summary = summary(view, service, task, now_ms);
+            let mut summary = summary(view, service, task, now);
             let TaskSummary { name, detail, .. } = &summary;
             let problem = match task.status.state() {
                 TaskState::Complete if is_looping => Some(format!(
@@ -59,7 +61,7 @@ pub(crate) fn shown(view: &View, service: &Service, now_ms: i64) -> Shown {
                 }
                 TaskState::Pending
                     if task.is_wanted()
-                        && now_ms - task.meta.created_ms > UNPLACED_MS
+                        && now - task.meta.created_at > PLACEMENT_TIMEOUT
                         && summary.until_ms == 0 =>
                 {
                     Some(format!("{name} has no node: {detail}"))
@@ -85,7 +87,7 @@ pub(super) fn slot_of(task: &Task) -> (u64, &str) {
 
 /// Whether the last two tasks of a slot have failed, or exited early, with the wanted revision, and
 /// the next one has not proven itself yet.
-fn is_crash_loop(service: &Service, ended: &[&Task], open: &[&Task], now_ms: i64) -> bool {
+fn is_crash_loop(service: &Service, ended: &[&Task], open: &[&Task], now: Timestamp) -> bool {
     let [.., before, last] = ended else {
         return false;
     };
@@ -93,17 +95,17 @@ fn is_crash_loop(service: &Service, ended: &[&Task], open: &[&Task], now_ms: i64
         let state = task.status.state();
         let has_quit = state == TaskState::Complete
             && !service.spec.is_job()
-            && task.status.ran_ms() < RECOVERY_MS;
+            && task.status.run_time() < RECOVERED_AFTER;
         (matches!(state, TaskState::Failed | TaskState::Rejected) || has_quit)
             && task.revision == service.revision
             && !task.status.was_interrupted()
     };
     let has_recovered = |task: &&Task| {
-        task.status.state() == TaskState::Running && now_ms - task.status.at_ms >= RECOVERY_MS
+        task.status.state() == TaskState::Running && now - task.status.at >= RECOVERED_AFTER
     };
     has_failed(before)
         && has_failed(last)
-        && last.status.at_ms - before.status.at_ms <= CRASH_LOOP_MS
+        && last.status.at - before.status.at <= CRASH_LOOP_WINDOW
         && !open.is_empty()
         && !open.iter().any(has_recovered)
 }
@@ -123,11 +125,11 @@ fn movement(view: &View, task: &Task, open: &[&Task]) -> Option<String> {
     Some(format!("moving {direction} {}", node.description.hostname))
 }
 
-pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) -> TaskSummary {
+pub(super) fn summary(view: &View, service: &Service, task: &Task, now: Timestamp) -> TaskSummary {
     let node = view.nodes().get(&task.node_id);
     let status = &task.status;
-    let mut since_ms = status.at_ms;
-    let mut until_ms = 0;
+    let mut since = status.at;
+    let mut until = None;
     let (phase, detail) = match status.state() {
         TaskState::Complete => (Phase::Done, String::new()),
         TaskState::Failed | TaskState::Rejected => {
@@ -142,8 +144,10 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
         _ if node.is_some_and(|node| !node.status.gets_traffic()) => {
             (Phase::Unknown, "its node doesn't answer".to_owned())
         }
-        _ if task.draining_ms.is_some() || !task.is_wanted() => {
-            since_ms = since_ms.max(task.draining_ms()).max(task.meta.updated_ms);
+        _ if task.draining_since.is_some() || !task.is_wanted() => {
+            since = since
+                .max(task.draining_since.unwrap_or_default())
+                .max(task.meta.updated_at);
             (Phase::Draining, String::new())
         }
         _ if status.health() == Health::Unhealthy => (Phase::Failed, "unhealthy".to_owned()),
@@ -152,12 +156,12 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
             (Phase::Starting, status.message.clone())
         }
         TaskState::Starting => (Phase::Starting, String::new()),
-        _ if task.not_before_ms > now_ms => {
-            (since_ms, until_ms) = (task.meta.created_ms, task.not_before_ms);
+        _ if task.is_delayed(now) => {
+            (since, until) = (task.meta.created_at, task.not_before);
             (Phase::Waiting, "waits to restart".to_owned())
         }
         TaskState::New | TaskState::Pending if !status.message.is_empty() => {
-            since_ms = task.meta.created_ms;
+            since = task.meta.created_at;
             (Phase::Waiting, status.message.clone())
         }
         _ => match status::gate_wait(view, task) {
@@ -165,7 +169,7 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
                 (Phase::Failed, format!("gave up waiting for {}", wait.brief))
             }
             Some(wait) => {
-                (since_ms, until_ms) = (wait.since_ms, wait.deadline_ms);
+                (since, until) = (wait.since, Some(wait.deadline));
                 (Phase::Waiting, format!("waits for {}", wait.brief))
             }
             None => (Phase::Starting, String::new()),
@@ -181,8 +185,8 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now_ms: i64) 
         node: task.node_id.clone(),
         phase: phase.into(),
         detail,
-        since_ms,
-        until_ms,
+        since_ms: since.as_millis(),
+        until_ms: Timestamp::to_field(until),
         outdated: task.revision != service.revision,
         has_ended: status.state().is_final(),
         has_process: matches!(status.state(), TaskState::Starting | TaskState::Running),
@@ -251,12 +255,12 @@ mod tests {
         for (version, change) in (1..).zip(changes) {
             view.advance(1, version);
             view.apply(Transaction {
-                at_ms: version as i64,
+                at: Timestamp::from_millis(version as i64),
                 changes: vec![change],
                 ..Transaction::default()
             });
         }
-        let Shown { tasks, problem } = shown(&view, &service, now_s * 1000);
+        let Shown { tasks, problem } = shown(&view, &service, Timestamp::from_secs(now_s));
         let shown = tasks.into_iter();
         let shown = shown.map(|task| {
             format!("{} {}", task.phase().name(), task.detail)
@@ -328,16 +332,21 @@ mod tests {
 
     #[test]
     fn losing_a_host_twice_is_no_crash_loop() {
-        let loops = |cause, ran_ms: i64| {
+        let loops = |cause, run_time: Duration| {
             let mut task = Task::default();
             task.status.set_state(Failed);
             task.status.set_cause(cause);
-            task.status.running_ms = Some(1);
-            task.status.at_ms = 1 + ran_ms;
-            is_crash_loop(&Service::default(), &[&task, &task], &[&Task::default()], 0)
+            task.status.running_since = Some(Timestamp::from_millis(1));
+            task.status.at = Timestamp::from_millis(1) + run_time;
+            is_crash_loop(
+                &Service::default(),
+                &[&task, &task],
+                &[&Task::default()],
+                Timestamp::EPOCH,
+            )
         };
-        assert!(loops(Cause::ExitCode, 30_000));
-        assert!(!loops(Cause::Interrupted, 30_000));
-        assert!(loops(Cause::Interrupted, 500));
+        assert!(loops(Cause::ExitCode, Duration::from_secs(30)));
+        assert!(!loops(Cause::Interrupted, Duration::from_secs(30)));
+        assert!(loops(Cause::Interrupted, Duration::from_millis(500)));
     }
 }

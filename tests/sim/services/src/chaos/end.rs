@@ -1,10 +1,11 @@
 //! Checks after all failures have been repaired.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{Availability, NodeState, Replicated, ServiceMode, TaskState};
 
-use super::{Chaos, MINUTE_MS, NODES, services};
+use super::{Chaos, MINUTE, NODES, services};
 
 impl Chaos {
     /// Repairs everything, retries what was given up, and checks that everything runs.
@@ -19,12 +20,12 @@ impl Chaos {
                 self.world.node(node, &[("zone", "a")])
             }
         }
-        self.world.run_for(10 * MINUTE_MS);
+        self.world.run_for(10 * MINUTE);
         self.ask_again();
-        self.world.run_for(15 * MINUTE_MS);
+        self.world.run_for(15 * MINUTE);
         // Between two runs of what the clock starts.
-        let to_next_ms = self.world.service("tick").next_run_ms() - self.world.now_ms();
-        self.world.run_for(to_next_ms + MINUTE_MS);
+        let to_next = self.world.service("tick").next_run.expect("a next run") - self.world.now();
+        self.world.run_for(to_next + MINUTE);
         self.everything_runs_once();
         self.is_even("web");
         self.is_at_rest();
@@ -32,7 +33,7 @@ impl Chaos {
         for name in ["web", "api", "log", "once", "tick", "big"] {
             self.world.remove(name);
         }
-        self.world.run_for(2 * MINUTE_MS);
+        self.world.run_for(2 * MINUTE);
         let view = self.world.view();
         let left = (
             view.services().len(),
@@ -135,8 +136,9 @@ impl Chaos {
     /// Nothing more is written, except by schedules.
     fn is_at_rest(&mut self) {
         let before = self.world.commits();
-        let due_ms = self.world.service("tick").next_run_ms() - self.world.now_ms();
-        self.world.run_for(due_ms - 1000);
+        let to_next = self.world.service("tick").next_run.expect("a next run") - self.world.now();
+        self.world
+            .run_for(to_next.saturating_sub(Duration::from_secs(1)));
         let commits = self.world.commits() - before;
         self.hold(commits == 0, || {
             format!("{commits} transactions while nothing happens")

@@ -5,9 +5,11 @@ mod end;
 mod services;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{Availability, FailureAction};
 use orchestrator::autoscale::Usage;
+use spec::Timestamp;
 
 use crate::World;
 use crate::rng::Rng;
@@ -16,7 +18,7 @@ use crate::rng::Rng;
 const NODES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];
 /// Most events of a life.
 const EVENTS: u64 = 40;
-const MINUTE_MS: i64 = 60_000;
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// The result of a run without errors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -89,13 +91,13 @@ enum Event {
     /// Sets the load that the tasks of `web` share, in tenths of a CPU, for a number of ticks of
     /// five seconds.
     Load(u64, u64),
-    Pass(i64),
+    Pass(u64),
 }
 
 struct Chaos {
     world: World,
     rng: Rng,
-    began_ms: i64,
+    began_at: Timestamp,
     scaled: u64,
 }
 
@@ -111,11 +113,11 @@ impl Chaos {
             0 => usize::MAX,
             _ => 1 + usize::try_from(rng.below(4)).unwrap_or(0),
         });
-        let began_ms = world.now_ms();
+        let began_at = world.now();
         let mut chaos = Chaos {
             world,
             rng,
-            began_ms,
+            began_at,
             scaled: 0,
         };
         chaos.make_services();
@@ -123,7 +125,7 @@ impl Chaos {
     }
 
     fn passed_ms(&self) -> u64 {
-        u64::try_from(self.world.now_ms() - self.began_ms).unwrap_or(0)
+        spec::duration::whole_millis(self.world.now() - self.began_at)
     }
 
     fn here(&self, node: &str) -> bool {
@@ -169,9 +171,9 @@ impl Chaos {
             26 => Event::Listen(node),
             27 => Event::Approve,
             28 => Event::Cancel,
-            29 => Event::Pass(1 + i64::try_from(rng.below(400_000)).unwrap_or(0)),
-            30 => Event::Pass(1 + i64::try_from(rng.below(40_000)).unwrap_or(0)),
-            _ => Event::Pass(1 + i64::try_from(rng.below(500)).unwrap_or(0)),
+            29 => Event::Pass(1 + rng.below(400_000)),
+            30 => Event::Pass(1 + rng.below(40_000)),
+            _ => Event::Pass(1 + rng.below(500)),
         }
     }
 
@@ -201,7 +203,7 @@ impl Chaos {
             Event::Activate(node) => world.availability(node, Availability::Active),
             Event::Lose(node) => {
                 world.remove_node(node);
-                world.run_for(10);
+                world.run_for(Duration::from_millis(10));
                 world.node(node, &[("zone", "a")]);
             }
             Event::Zone(node, zone) => world.change_node(node, |node| {
@@ -237,7 +239,7 @@ impl Chaos {
                 }
             }
             Event::Load(tenths, ticks) => self.load(tenths as f64 / 10.0, ticks),
-            Event::Pass(ms) => world.run_for(ms),
+            Event::Pass(ms) => world.run_for(Duration::from_millis(ms)),
         }
     }
 
@@ -251,7 +253,7 @@ impl Chaos {
 
     fn load(&mut self, cpus: f64, ticks: u64) {
         for _ in 0..ticks {
-            self.world.run_for(5000);
+            self.world.run_for(Duration::from_secs(5));
             let running = self.world.running("web");
             let usage: BTreeMap<String, Usage> = running
                 .iter()

@@ -5,7 +5,7 @@ use model::{
     UpdateOrder,
 };
 
-use super::{Chaos, MINUTE_MS};
+use super::{Chaos, MINUTE};
 use crate::Behaviour;
 use crate::specs::{
     after, global, job, on_host_port, probed, published, rebalanced, replicated, reserving, stack,
@@ -94,7 +94,7 @@ impl Chaos {
             self.world.deploy(&shop(1)).expect("it can be meant");
         }
         if self.rng.once_in(3) {
-            self.world.run_for(2 * MINUTE_MS);
+            self.world.run_for(2 * MINUTE);
         }
     }
 }

@@ -6,6 +6,7 @@ use super::node_error::NodeError;
 use model::volume::{BackupAccess, BackupResult, StepOrder};
 use model::{OperationKind, StepReport};
 use scenario::{Role, Row};
+use spec::Timestamp;
 use spec::backup::{Backup, Cause, Failure, History, Outcome, Report, Wanted, choose, permit};
 
 use super::disk::{Directory, Disk};
@@ -25,16 +26,21 @@ struct Repository {
 
 impl Repositories {
     /// Carries out a step that needs backups, on a host with this disk and clock.
-    pub(super) fn step(&mut self, order: &StepOrder, disk: &mut Disk, clock_ms: i64) -> StepReport {
+    pub(super) fn step(
+        &mut self,
+        order: &StepOrder,
+        disk: &mut Disk,
+        clock: Timestamp,
+    ) -> StepReport {
         let mut report = StepReport::default();
         if order.backups.is_empty() {
             report.error = "the settings of its backups have just been changed".to_owned();
         }
         for access in &order.backups {
             let repository = self.0.entry(access.volume.name.clone()).or_default();
-            let outcome = repository.carry_out(order, access, disk, clock_ms);
+            let outcome = repository.carry_out(order, access, disk, clock);
             match &outcome {
-                Ok(done) => report.taken_ms = done.backups.last().map_or(0, |one| one.taken_ms),
+                Ok(done) => report.taken_at = done.backups.last().map(|one| one.taken_at),
                 Err(failure) => report.error = failure.to_string(),
             }
             let result =
@@ -51,7 +57,7 @@ impl Repository {
         order: &StepOrder,
         access: &BackupAccess,
         disk: &mut Disk,
-        clock_ms: i64,
+        clock: Timestamp,
     ) -> Outcome {
         let failed = |why: NodeError| Failure::new(Cause::Other, why);
         let volume = &access.volume;
@@ -69,7 +75,7 @@ impl Repository {
                 let backup = Backup {
                     id: order.operation.clone(),
                     number,
-                    taken_ms: clock_ms,
+                    taken_at: clock,
                     owner_id: owner_id.clone(),
                     ..Backup::default()
                 };
@@ -82,7 +88,7 @@ impl Repository {
                 let backup = find(order.wanted_backup())?;
                 let staged = Role::Staged(order.operation.clone());
                 let rows = self.rows[&backup.id].clone();
-                disk.put(Directory::new(volume, staged, rows, backup.taken_ms))
+                disk.put(Directory::new(volume, staged, rows, Some(backup.taken_at)))
                     .map_err(failed)?;
                 Ok(Report::of(backup.clone()))
             }

@@ -1,6 +1,7 @@
 //! What the managers and `minictl` do for each action, with the product's own decisions.
 
 use std::error::Error;
+use std::time::Duration;
 
 use compose::{FileSystem, PathKind, Request, Source};
 use model::{
@@ -12,6 +13,7 @@ use orchestrator::stack::{self, DeploymentPlan};
 use orchestrator::volumes::{self, Fences, Policies};
 use orchestrator::{check, service};
 use scenario::{Action, File, FileSettings, Link, Node, Outcome, Owner, Reply, Role, VolumeAction};
+use spec::Timestamp;
 use spec::backup::Consent;
 use store::Change;
 
@@ -19,19 +21,19 @@ use super::Simulation;
 use crate::leader::{Leader, new_id};
 
 /// How often a command looks at its progress while nothing else happens.
-pub(super) const POLL_MS: i64 = 5000;
+pub(super) const POLL: Duration = Duration::from_secs(5);
 
 /// How long a command waits for its result.
-const TIMEOUT_MS: i64 = 60_000;
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Enough time for a node to be marked as down, for its leases to expire, and for a failover.
-const FAILOVER_MS: i64 = 60_000;
+const FAILOVER: Duration = Duration::from_mins(1);
 
 /// A command that may still be running.
 pub(super) struct Command {
     pub(super) reply: Reply,
     awaited: Option<Awaited>,
-    deadline_ms: i64,
+    deadline: Timestamp,
 }
 
 /// What a command waits for.
@@ -69,7 +71,7 @@ impl Simulation {
         Command {
             reply,
             awaited,
-            deadline_ms: self.now_ms + TIMEOUT_MS,
+            deadline: self.now + TIMEOUT,
         }
     }
 
@@ -81,13 +83,13 @@ impl Simulation {
             Action::DeployEach(stack, files) => {
                 for file in files {
                     self.deploy(stack, file, false, warnings)?;
-                    self.run_for(200);
+                    self.run_for(Duration::from_millis(200));
                 }
             }
             Action::Rollback(name) => {
                 let known = self.state.stacks().named(name).ok_or("no such stack")?;
                 let ids = &mut || new_id(&mut self.rng);
-                let plan = stack::roll_back(&self.state, known, None, self.now_ms, ids);
+                let plan = stack::roll_back(&self.state, known, None, self.now, ids);
                 return Ok(Some(self.carry_out(name, plan?, warnings)));
             }
             Action::RemoveStack(name) => {
@@ -99,7 +101,7 @@ impl Simulation {
             }
             Action::Scale(name, replicas) => self.scale(name, *replicas, warnings)?,
             Action::Run(node, volume) => {
-                self.hosts[node.index()].run_guest(&self.state, volume, self.now_ms)?;
+                self.hosts[node.index()].run_guest(&self.state, volume, self.now)?;
             }
             Action::Tidy => {
                 for host in &mut self.hosts {
@@ -116,7 +118,7 @@ impl Simulation {
             }
             Action::Activate(node) => self.change_node(&self.find_node(*node)?, |node| {
                 node.spec.set_availability(Availability::Active);
-                node.leaving_ms = None;
+                node.leaving_since = None;
             }),
             Action::Leave(node) => return self.leave(*node),
             Action::RemoveNode(node) => return self.remove_node(&self.find_node(*node)?),
@@ -124,7 +126,7 @@ impl Simulation {
             Action::SaveManagers => self.saved = Some(self.state.clone()),
             Action::RestoreManagers => self.restore_managers(),
             Action::SetLink(node, link) => {
-                self.hosts[node.index()].set_link(*link, self.now_ms);
+                self.hosts[node.index()].set_link(*link, self.now);
                 self.wake_leader();
             }
             Action::SetDisk(node, state) => {
@@ -134,7 +136,7 @@ impl Simulation {
             }
             Action::JumpClock(node, ms) => self.hosts[node.index()].clock_offset_ms += ms,
             Action::SetRegistry { is_away } => self.is_registry_away = *is_away,
-            Action::Wait => self.run_for(FAILOVER_MS),
+            Action::Wait => self.run_for(FAILOVER),
             Action::ProjectUp(..)
             | Action::ProjectRun(..)
             | Action::ProjectRollback(..)
@@ -153,7 +155,7 @@ impl Simulation {
         let Some(awaited) = &command.awaited else {
             return;
         };
-        let is_late = self.now_ms >= command.deadline_ms;
+        let is_late = self.now >= command.deadline;
         let result = match awaited {
             Awaited::Deployment(name, number) => self.deployment_result(name, *number),
             Awaited::StackRemoval(name) => {
@@ -215,7 +217,7 @@ impl Simulation {
         }
         self.work();
         let ids = &mut || new_id(&mut self.rng);
-        let plan = stack::deploy(&self.state, &spec, "stack up", self.now_ms, ids);
+        let plan = stack::deploy(&self.state, &spec, "stack up", self.now, ids);
         Ok(Some(self.carry_out(name, plan?, warnings)))
     }
 
@@ -252,8 +254,7 @@ impl Simulation {
         spec.mode = Some(ServiceMode::Replicated(Replicated { replicas }));
         told.extend(check::service(view, &spec)?);
         let ids = &mut || new_id(&mut self.rng);
-        let applied =
-            service::apply_spec(view, Some(known), spec, &known.stack_id, self.now_ms, ids);
+        let applied = service::apply_spec(view, Some(known), spec, &known.stack_id, self.now, ids);
         told.extend(volumes::ended_protection(view, &applied.changes));
         self.commit(applied.changes);
         Ok(())
@@ -292,7 +293,7 @@ impl Simulation {
             VolumeAction::Verify => OperationKind::Verify,
             VolumeAction::Drill => OperationKind::Drill,
             VolumeAction::RestoreBackup => {
-                request.at_ms = i64::MAX;
+                request.at = Some(spec::backup::LATEST);
                 OperationKind::Restore
             }
             VolumeAction::RestoreById(number) => {
@@ -307,7 +308,7 @@ impl Simulation {
             VolumeAction::Cancel => return self.cancel(name).map(|()| None),
         };
         request.set_kind(kind);
-        let operation = volumes::begin(&self.state, &request, self.now_ms)?;
+        let operation = volumes::begin(&self.state, &request, self.now)?;
         told.extend_from_slice(&operation.warnings);
         let operation = VolumeOperation {
             id: id.clone(),
@@ -322,7 +323,7 @@ impl Simulation {
         let operation = view
             .volumes_named(name)
             .find_map(|volume| volumes::relocation_of(view, volume));
-        let changes = volumes::cancel(view, operation.ok_or("nothing to cancel")?, self.now_ms);
+        let changes = volumes::cancel(view, operation.ok_or("nothing to cancel")?, self.now);
         self.commit(changes?);
         Ok(())
     }
@@ -354,7 +355,7 @@ impl Simulation {
         let policies = Policies::of(view);
         let mut staying = Vec::new();
         for volume in view.volumes().iter() {
-            if volumes::status(view, &policies, volume, self.now_ms).leaves == id {
+            if volumes::status(view, &policies, volume, self.now).leaves == id {
                 let is_moving = volumes::relocation_of(view, volume).is_some();
                 return (!is_moving)
                     .then(|| Err(format!("volume {} can't move", volume.name).into()));
@@ -371,7 +372,7 @@ impl Simulation {
         let name = node.to_string();
         let nodes = self.state.nodes().iter();
         let named = nodes.filter(|known| known.description.hostname == name);
-        let newest = named.max_by_key(|known| known.meta.created_ms);
+        let newest = named.max_by_key(|known| known.meta.created_at);
         Ok(newest.ok_or("no such node")?.id.clone())
     }
 
@@ -387,11 +388,11 @@ impl Simulation {
     }
 
     fn mark_leaving(&mut self, id: &str) {
-        let now_ms = self.now_ms;
+        let now = self.now;
         self.change_node(id, |node| {
             node.spec.set_availability(Availability::Drain);
-            if node.leaving_ms.is_none() {
-                node.leaving_ms = Some(now_ms);
+            if node.leaving_since.is_none() {
+                node.leaving_since = Some(now);
             }
         });
     }
@@ -399,7 +400,7 @@ impl Simulation {
     /// Takes the next step in moving the volumes of a node that is to go. Returns whether all have.
     fn hand_over(&mut self, id: &str) -> Result<bool, Box<dyn Error>> {
         let node = self.state.nodes().get(id).ok_or("no such node")?;
-        let departure = volumes::departure(&self.state, node, self.now_ms);
+        let departure = volumes::departure(&self.state, node, self.now);
         if let Some(why) = departure.refusal(node) {
             return Err(why.into());
         }
@@ -415,7 +416,7 @@ impl Simulation {
             self.mark_leaving(&id);
             let host = &mut self.hosts[node.index()];
             if !host.has_living_tasks() {
-                host.leave(self.now_ms);
+                host.leave(self.now);
                 self.change_node(&id, |node| node.status.set_state(NodeState::Disconnected));
                 return Ok(None);
             }
@@ -451,7 +452,7 @@ impl Simulation {
 
     fn rejoin(&mut self, node: Node) -> Result<(), Box<dyn Error>> {
         let old = self.find_node(node);
-        self.hosts[node.index()].leave(self.now_ms);
+        self.hosts[node.index()].leave(self.now);
         self.join(node);
         self.work();
         match old {
@@ -467,7 +468,7 @@ impl Simulation {
         self.commit(volumes::inherit(&self.state));
         self.wake_leader();
         for host in &mut self.hosts {
-            host.silent_since_ms = self.now_ms;
+            host.silent_since = self.now;
             host.reconnect();
         }
     }

@@ -6,6 +6,7 @@ use super::node_error::NodeError;
 use model::volume::{FormerNode, Holding, Replica, StepOrder, VolumeSnapshot};
 use model::{NodeStorage, Volume};
 use scenario::{Node, Role, Row};
+use spec::Timestamp;
 
 pub(super) struct Disk {
     node: Node,
@@ -20,14 +21,14 @@ pub(super) struct Directory {
     pub(super) volume: Volume,
     pub(super) role: Role,
     pub(super) rows: Vec<Row>,
-    /// The instant that it shows; 0 if it is incomplete.
-    pub(super) taken_ms: i64,
+    /// The instant that it shows; `None` if it is incomplete.
+    pub(super) taken_at: Option<Timestamp>,
     /// The generation that its volume had at that instant.
     pub(super) generation: u64,
     /// The generation of a live volume.
     pub(super) live_generation: u64,
     /// The instant of the last capture of a live volume for its replicas.
-    pub(super) captured_ms: i64,
+    pub(super) captured_at: Timestamp,
     pub(super) origin: Origin,
     /// Whether it has a checksum that its rows still match.
     pub(super) matches_checksum: bool,
@@ -42,15 +43,20 @@ pub(super) enum Origin {
 }
 
 impl Directory {
-    pub(super) fn new(volume: &Volume, role: Role, rows: Vec<Row>, taken_ms: i64) -> Directory {
+    pub(super) fn new(
+        volume: &Volume,
+        role: Role,
+        rows: Vec<Row>,
+        taken_at: Option<Timestamp>,
+    ) -> Directory {
         Directory {
             volume: volume.clone(),
             role,
             rows,
-            taken_ms,
+            taken_at,
             generation: 0,
             live_generation: 0,
-            captured_ms: 0,
+            captured_at: Timestamp::EPOCH,
             origin: Origin::Requested,
             matches_checksum: false,
         }
@@ -91,14 +97,14 @@ impl Disk {
         })
     }
 
-    pub(super) fn create(&mut self, name: &str, clock_ms: i64) {
+    pub(super) fn create(&mut self, name: &str, clock: Timestamp) {
         let volume = Volume {
-            id: format!("{name}-{}-{clock_ms}", self.node),
+            id: format!("{name}-{}-{}", self.node, clock.as_millis()),
             name: name.to_owned(),
-            created_ns: clock_ms * 1_000_000,
+            created_ns: clock.as_millis() * 1_000_000,
             ..Volume::default()
         };
-        let empty = Directory::new(&volume, Role::Live, Vec::new(), 0);
+        let empty = Directory::new(&volume, Role::Live, Vec::new(), None);
         self.copies.push(empty);
     }
 
@@ -130,18 +136,18 @@ impl Disk {
     }
 
     /// Notes that the live volume was sent completely at this instant, if the disk allows that.
-    pub(super) fn mark_handed_over(&mut self, volume: &Volume, at_ms: i64) {
+    pub(super) fn mark_handed_over(&mut self, volume: &Volume, at: Timestamp) {
         if let Ok(live) = self.writable_live(volume) {
-            live.taken_ms = at_ms;
+            live.taken_at = Some(at);
             live.generation = live.live_generation;
             live.matches_checksum = true;
         }
     }
 
     /// Notes the instant of a capture for replicas, which needs room on this disk.
-    pub(super) fn note_capture(&mut self, volume: &Volume, at_ms: i64) -> Result<(), NodeError> {
+    pub(super) fn note_capture(&mut self, volume: &Volume, at: Timestamp) -> Result<(), NodeError> {
         let live = self.writable_live(volume)?;
-        if std::mem::replace(&mut live.captured_ms, at_ms) > at_ms {
+        if std::mem::replace(&mut live.captured_at, at) > at {
             live.live_generation += 1;
         }
         Ok(())
@@ -168,18 +174,18 @@ impl Disk {
         volume: &Volume,
         from: &Role,
         order: &StepOrder,
-        clock_ms: i64,
+        clock: Timestamp,
     ) -> Result<(), NodeError> {
         let copy = self.get(volume, from)?.clone();
-        if copy.taken_ms != order.taken_ms || copy.taken_ms == 0 {
+        if copy.taken_at.is_none() || copy.taken_at != order.taken_at {
             return Err(NodeError::CopyChanged);
         }
         if let Some(live) = self.live(&volume.name) {
             if live.volume.id != volume.id {
                 return Err(NodeError::NameTaken);
             }
-            let role = Role::Snapshot(format!("before-restore-{clock_ms}"));
-            self.put(Directory::new(volume, role, live.rows.clone(), clock_ms))?;
+            let role = Role::Snapshot(format!("before-restore-{}", clock.as_millis()));
+            self.put(Directory::new(volume, role, live.rows.clone(), Some(clock)))?;
         }
         self.put(Directory {
             role: Role::Live,
@@ -195,18 +201,21 @@ impl Disk {
             return Ok(());
         };
         let snapshot = |prefix: &str, origin| {
-            let role = Role::Snapshot(format!("{prefix}-{}", former.since_ms));
+            let role = Role::Snapshot(format!("{prefix}-{}", former.since.as_millis()));
             Directory {
                 origin,
-                ..Directory::new(volume, role, live.rows.clone(), former.since_ms)
+                ..Directory::new(volume, role, live.rows.clone(), Some(former.since))
             }
         };
-        let kept = if live.matches_checksum && (1..=former.copied_ms).contains(&live.taken_ms) {
+        let kept = if live.matches_checksum
+            && live.taken_at.is_some()
+            && live.taken_at <= former.copied_at
+        {
             Directory {
                 role: Role::Replica,
                 ..live
             }
-        } else if former.copied_ms == 0 {
+        } else if former.copied_at.is_none() {
             snapshot("before-restore", Origin::Requested)
         } else {
             snapshot("diverged", Origin::Diverged)
@@ -250,7 +259,7 @@ impl Disk {
                 }
                 Role::Replica => {
                     holding.replica = Some(Replica {
-                        taken_ms: copy.taken_ms,
+                        taken_at: copy.taken_at,
                         damaged: false,
                         replicated: copy.origin == Origin::Replicated,
                         generation: copy.generation,
@@ -258,7 +267,7 @@ impl Disk {
                 }
                 Role::Snapshot(name) => holding.snapshots.push(VolumeSnapshot {
                     name: name.clone(),
-                    taken_ms: copy.taken_ms,
+                    taken_at: copy.taken_at,
                     group: vec![id.clone()],
                     diverged: copy.origin == Origin::Diverged,
                 }),

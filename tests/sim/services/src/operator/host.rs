@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::node_error::NodeError;
-use model::volume::{Holding, LEASE_MS};
+use model::volume::{Holding, LEASE};
 use model::{Cause, ContainerSpec, Revision, Task, TaskSpec, TaskState, TaskStatus, Volume};
 use orchestrator::volumes::{may_lease, may_lease_volume};
 use scenario::{Container, Link, Node, Overlap, Row};
+use spec::Timestamp;
 use spec::writer::{Verdict, judge};
 use store::{Change, View};
 
@@ -15,10 +17,10 @@ use super::disk::Disk;
 use super::jobs::Jobs;
 
 /// How long a broken version runs.
-const CRASH_MS: i64 = 100;
+const CRASH: Duration = Duration::from_millis(100);
 
 /// How long a container takes to stop.
-const STOP_MS: i64 = 1000;
+const STOP: Duration = Duration::from_secs(1);
 
 pub(super) struct Host {
     pub(super) node: Node,
@@ -26,7 +28,7 @@ pub(super) struct Host {
     pub(super) id: Option<String>,
     pub(super) link: Link,
     /// When it was last switched off, cut off, or has left.
-    pub(super) silent_since_ms: i64,
+    pub(super) silent_since: Timestamp,
     /// How far its clock is ahead.
     pub(super) clock_offset_ms: i64,
     pub(super) disk: Disk,
@@ -47,7 +49,7 @@ pub(super) struct Guest {
     who: Container,
     volume: Volume,
     /// When the lease of its volume expires, if it was started under one.
-    lease_ms: Option<i64>,
+    lease_end: Option<Timestamp>,
 }
 
 struct TaskContainer {
@@ -57,9 +59,9 @@ struct TaskContainer {
     who: Container,
     status: TaskStatus,
     /// When its process exits.
-    exit_ms: Option<i64>,
+    exits_at: Option<Timestamp>,
     /// When its lease expires, if it needs one.
-    lease_ms: Option<i64>,
+    lease_end: Option<Timestamp>,
 }
 
 /// Returns what the containers of a task say about themselves.
@@ -75,7 +77,7 @@ impl Host {
             node,
             id: None,
             link: Link::Up,
-            silent_since_ms: 0,
+            silent_since: Timestamp::EPOCH,
             clock_offset_ms: 0,
             disk: Disk::new(node),
             images: BTreeSet::new(),
@@ -104,22 +106,27 @@ impl Host {
         self.seen_version = None;
     }
 
-    pub(super) fn leave(&mut self, now_ms: i64) {
+    /// Returns what its own clock shows.
+    pub(super) fn clock(&self, now: Timestamp) -> Timestamp {
+        Timestamp::from_millis(now.as_millis() + self.clock_offset_ms)
+    }
+
+    pub(super) fn leave(&mut self, now: Timestamp) {
         self.id = None;
-        self.silent_since_ms = now_ms;
+        self.silent_since = now;
         self.tasks.clear();
         self.jobs.stop();
         self.jobs.orders.leased.clear();
     }
 
-    pub(super) fn set_link(&mut self, link: Link, now_ms: i64) {
+    pub(super) fn set_link(&mut self, link: Link, now: Timestamp) {
         if self.link == Link::Up {
-            self.silent_since_ms = now_ms;
+            self.silent_since = now;
             // A real node renews its leases all the time, and a simulated one when it last can.
-            let of_tasks = self.tasks.values_mut().map(|task| &mut task.lease_ms);
-            let of_guests = self.guests.iter_mut().map(|guest| &mut guest.lease_ms);
-            for lease_ms in of_tasks.chain(of_guests).flatten() {
-                *lease_ms = now_ms + LEASE_MS.cast_signed();
+            let of_tasks = self.tasks.values_mut().map(|task| &mut task.lease_end);
+            let of_guests = self.guests.iter_mut().map(|guest| &mut guest.lease_end);
+            for lease_end in of_tasks.chain(of_guests).flatten() {
+                *lease_end = now + LEASE;
             }
         }
         self.link = link;
@@ -130,7 +137,7 @@ impl Host {
                 self.guests.clear();
                 self.jobs.stop();
                 for container in self.tasks.values_mut().filter(|found| found.runs()) {
-                    container.fail(Cause::Interrupted, "its node went down", now_ms);
+                    container.fail(Cause::Interrupted, "its node went down", now);
                 }
             }
         }
@@ -148,7 +155,7 @@ impl Host {
         &mut self,
         view: &View,
         name: &str,
-        now_ms: i64,
+        now: Timestamp,
     ) -> Result<(), NodeError> {
         self.disk.require_writable()?;
         let live = self.disk.live(name).filter(|_| self.link != Link::Off);
@@ -161,21 +168,21 @@ impl Host {
         self.guests.push(Guest {
             who: Container::by_hand(name),
             volume,
-            lease_ms: needs_lease.then_some(now_ms + LEASE_MS.cast_signed()),
+            lease_end: needs_lease.then_some(now + LEASE),
         });
         self.has_news = true;
         Ok(())
     }
 
     /// Renews the leases of its guests, and kills those whose lease has ended.
-    fn renew_guests(&mut self, view: Option<&View>, now_ms: i64) {
+    fn renew_guests(&mut self, view: Option<&View>, now: Timestamp) {
         let session = view.zip(self.id.as_ref());
         self.guests
-            .retain_mut(|guest| match (&mut guest.lease_ms, session) {
+            .retain_mut(|guest| match (&mut guest.lease_end, session) {
                 (None, _) => true,
-                (Some(until_ms), None) => *until_ms > now_ms,
-                (Some(until_ms), Some((view, id))) => {
-                    *until_ms = now_ms + LEASE_MS.cast_signed();
+                (Some(until), None) => *until > now,
+                (Some(until), Some((view, id))) => {
+                    *until = now + LEASE;
                     may_lease_volume(view, id, &guest.volume.id)
                 }
             });
@@ -187,11 +194,11 @@ impl Host {
             let is_leased = self.jobs.orders.leased.contains(&volume.id);
             let is_live = self.disk.get(volume, &scenario::Role::Live).is_ok();
             let is_unleased = |guest: &&Guest| {
-                is_leased && guest.volume.id == volume.id && guest.lease_ms.is_none()
+                is_leased && guest.volume.id == volume.id && guest.lease_end.is_none()
             };
             let unleased = self.guests.iter().find(is_unleased);
             let has_unleased_task = self.tasks.values().any(|task| {
-                task.runs() && task.lease_ms.is_none() && task.who.volume() == Some(&volume.name)
+                task.runs() && task.lease_end.is_none() && task.who.volume() == Some(&volume.name)
             });
             Holding {
                 error: self
@@ -249,16 +256,16 @@ impl Host {
         Ok(())
     }
 
-    pub(super) fn add_due_times(&self, times: &mut Vec<i64>) {
+    pub(super) fn add_due_times(&self, times: &mut Vec<Timestamp>) {
         if self.link == Link::Off {
             return;
         }
         for container in self.tasks.values() {
             match container.status.state() {
-                TaskState::Ready => times.push(container.task.not_before_ms),
+                TaskState::Ready => times.extend(container.task.not_before),
                 TaskState::Running => {
-                    times.extend(container.exit_ms);
-                    times.extend(container.lease_ms.filter(|_| self.link == Link::Cut));
+                    times.extend(container.exits_at);
+                    times.extend(container.lease_end.filter(|_| self.link == Link::Cut));
                 }
                 _ => {}
             }
@@ -266,7 +273,7 @@ impl Host {
         if self.session().is_some() {
             self.jobs.add_due_times(times);
         } else {
-            times.extend(self.guests.iter().filter_map(|guest| guest.lease_ms));
+            times.extend(self.guests.iter().filter_map(|guest| guest.lease_end));
         }
     }
 
@@ -275,27 +282,27 @@ impl Host {
         &mut self,
         view: Option<&View>,
         is_registry_away: bool,
-        now_ms: i64,
+        now: Timestamp,
     ) -> Vec<Change> {
         if let Some(view) = view
             && self.seen_version.replace(view.version()) != Some(view.version())
         {
-            self.take_assignments(view, is_registry_away, now_ms);
+            self.take_assignments(view, is_registry_away, now);
         }
-        self.renew_guests(view, now_ms);
+        self.renew_guests(view, now);
         let mut starting = Vec::new();
         for (id, container) in &mut self.tasks {
-            container.advance(view, now_ms);
-            if container.is_due(now_ms) {
+            container.advance(view, now);
+            if container.is_due(now) {
                 starting.push(id.clone());
             }
         }
         for id in starting {
             let admitted = self.admit(&self.tasks[&id]);
             let container = self.tasks.get_mut(&id).expect("it was just seen");
-            match admitted.and_then(|()| container.start(view, now_ms)) {
+            match admitted.and_then(|()| container.start(view, now)) {
                 Ok(()) => self.take_lock(&id),
-                Err(why) => container.fail(Cause::Unspecified, &why.to_string(), now_ms),
+                Err(why) => container.fail(Cause::Unspecified, &why.to_string(), now),
             }
         }
         let Some(view) = view else {
@@ -312,7 +319,7 @@ impl Host {
         news.map(Change::update).collect()
     }
 
-    fn take_assignments(&mut self, view: &View, is_registry_away: bool, now_ms: i64) {
+    fn take_assignments(&mut self, view: &View, is_registry_away: bool, now: Timestamp) {
         self.tasks.retain(|id, container| {
             // Managers that were restored from a backup may not have assigned it yet.
             let known = view.tasks().get(id).filter(|task| !task.node_id.is_empty());
@@ -339,19 +346,19 @@ impl Host {
                 revision: revision.clone(),
                 who: who(&revision.task),
                 status: task.status.clone(),
-                exit_ms: None,
-                lease_ms: None,
+                exits_at: None,
+                lease_end: None,
             };
             if task.desired_state() > TaskState::Running {
-                container.reach(TaskState::Shutdown, now_ms);
+                container.reach(TaskState::Shutdown, now);
             } else if state > TaskState::Ready {
                 // Managers that were restored from a backup know a task that has ended since.
-                container.fail(Cause::Interrupted, "its container is gone", now_ms);
-            } else if let Err(why) = self.prepare(&container, is_registry_away, now_ms) {
-                container.reach(TaskState::Rejected, now_ms);
+                container.fail(Cause::Interrupted, "its container is gone", now);
+            } else if let Err(why) = self.prepare(&container, is_registry_away, now) {
+                container.reach(TaskState::Rejected, now);
                 container.status.error = why.to_string();
             } else {
-                container.reach(TaskState::Ready, now_ms);
+                container.reach(TaskState::Ready, now);
             }
             self.tasks.insert(task.id.clone(), container);
         }
@@ -362,7 +369,7 @@ impl Host {
         &mut self,
         container: &TaskContainer,
         is_registry_away: bool,
-        now_ms: i64,
+        now: Timestamp,
     ) -> Result<(), NodeError> {
         let spec = &container.revision.task.container;
         self.pull(spec, is_registry_away)?;
@@ -380,7 +387,7 @@ impl Host {
                 node: self.node.to_string(),
             });
         }
-        self.disk.create(volume, now_ms + self.clock_offset_ms);
+        self.disk.create(volume, self.clock(now));
         self.has_news = true;
         Ok(())
     }
@@ -396,7 +403,7 @@ impl Host {
         }
         for other in self.tasks.values().filter(|other| other.runs()) {
             let mut pair = [&other.task, &container.task];
-            pair.sort_by_key(|task| task.meta.created_ms);
+            pair.sort_by_key(|task| task.meta.created_at);
             let [older, newer] = pair.map(|task| task.writes.first());
             if let (Some(newer), Some(older)) = (newer, older)
                 && newer.volume == older.volume
@@ -434,26 +441,26 @@ impl TaskContainer {
         self.status.state() == TaskState::Running
     }
 
-    fn advance(&mut self, view: Option<&View>, now_ms: i64) {
+    fn advance(&mut self, view: Option<&View>, now: Timestamp) {
         let desired = self.task.desired_state();
         match self.status.state() {
             TaskState::Ready if desired > TaskState::Running => {
-                self.reach(TaskState::Shutdown, now_ms);
+                self.reach(TaskState::Shutdown, now);
             }
             TaskState::Running => {
-                if self.lease_ms.is_some() && self.gets_lease(view, false) {
-                    self.lease_ms = Some(now_ms + LEASE_MS.cast_signed());
+                if self.lease_end.is_some() && self.gets_lease(view, false) {
+                    self.lease_end = Some(now + LEASE);
                 }
                 if desired > TaskState::Running {
-                    self.exit_ms.get_or_insert(now_ms + STOP_MS);
+                    self.exits_at.get_or_insert(now + STOP);
                 }
-                let has_exited = self.exit_ms.is_some_and(|ms| ms <= now_ms);
-                if self.lease_ms.is_some_and(|ms| ms <= now_ms) {
-                    self.fail(Cause::Interrupted, "its lease has expired", now_ms);
+                let has_exited = self.exits_at.is_some_and(|time| time <= now);
+                if self.lease_end.is_some_and(|time| time <= now) {
+                    self.fail(Cause::Interrupted, "its lease has expired", now);
                 } else if has_exited && desired > TaskState::Running {
-                    self.reach(TaskState::Shutdown, now_ms);
+                    self.reach(TaskState::Shutdown, now);
                 } else if has_exited {
-                    self.fail(Cause::ExitCode, "it has exited with code 1", now_ms);
+                    self.fail(Cause::ExitCode, "it has exited with code 1", now);
                 }
             }
             _ => {}
@@ -461,22 +468,22 @@ impl TaskContainer {
     }
 
     /// Whether it is time to start it.
-    fn is_due(&self, now_ms: i64) -> bool {
+    fn is_due(&self, now: Timestamp) -> bool {
         self.status.state() == TaskState::Ready
             && self.task.desired_state() == TaskState::Running
-            && now_ms >= self.task.not_before_ms
+            && !self.task.is_delayed(now)
     }
 
-    fn start(&mut self, view: Option<&View>, now_ms: i64) -> Result<(), NodeError> {
+    fn start(&mut self, view: Option<&View>, now: Timestamp) -> Result<(), NodeError> {
         if self.task.leased || self.revision.task.placement.at_most_one {
             if !self.gets_lease(view, true) {
                 return Err(NodeError::NoTaskLease);
             }
-            self.lease_ms = Some(now_ms + LEASE_MS.cast_signed());
+            self.lease_end = Some(now + LEASE);
         }
-        self.reach(TaskState::Running, now_ms);
-        self.status.running_ms = Some(now_ms);
-        self.exit_ms = self.who.version.is_broken.then_some(now_ms + CRASH_MS);
+        self.reach(TaskState::Running, now);
+        self.status.running_since = Some(now);
+        self.exits_at = self.who.version.is_broken.then_some(now + CRASH);
         Ok(())
     }
 
@@ -484,14 +491,14 @@ impl TaskContainer {
         view.is_some_and(|view| may_lease(view, &self.task.node_id, &self.task.id, is_starting))
     }
 
-    fn reach(&mut self, state: TaskState, now_ms: i64) {
+    fn reach(&mut self, state: TaskState, now: Timestamp) {
         self.status.set_state(state);
-        self.status.at_ms = now_ms;
+        self.status.at = now;
         self.status.routable = state == TaskState::Running;
     }
 
-    fn fail(&mut self, cause: Cause, error: &str, now_ms: i64) {
-        self.reach(TaskState::Failed, now_ms);
+    fn fail(&mut self, cause: Cause, error: &str, now: Timestamp) {
+        self.reach(TaskState::Failed, now);
         self.status.set_cause(cause);
         self.status.exit_code = Some(if cause == Cause::ExitCode { 1 } else { 137 });
         error.clone_into(&mut self.status.error);

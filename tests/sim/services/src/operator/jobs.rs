@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use model::volume::ReplicationOrder;
 use model::{StepReport, VolumeOrders};
+use spec::Timestamp;
 
 /// The orders of a worker, and how far it has come with them.
 #[derive(Default)]
@@ -16,11 +17,11 @@ pub(super) struct Jobs {
     /// The progress of each step, by the ID of the operation and the phase.
     pub(super) steps: BTreeMap<(String, i32), Progress>,
     /// The replication orders that the worker has begun, each with the time of its next round.
-    pub(super) rounds: Vec<(ReplicationOrder, i64)>,
+    pub(super) rounds: Vec<(ReplicationOrder, Timestamp)>,
 }
 
 pub(super) enum Progress {
-    EndsAt(i64),
+    EndsAt(Timestamp),
     Ended(StepReport),
 }
 
@@ -50,11 +51,11 @@ impl Jobs {
         ended.collect()
     }
 
-    pub(super) fn add_due_times(&self, times: &mut Vec<i64>) {
-        times.extend(self.rounds.iter().map(|(_, due_ms)| due_ms));
+    pub(super) fn add_due_times(&self, times: &mut Vec<Timestamp>) {
+        times.extend(self.rounds.iter().map(|(_, due_at)| due_at));
         for progress in self.steps.values() {
-            if let Progress::EndsAt(ms) = progress {
-                times.push(*ms);
+            if let Progress::EndsAt(time) = progress {
+                times.push(*time);
             }
         }
     }

@@ -33,6 +33,7 @@ use orchestrator::stack::{Judge, Observations};
 use orchestrator::volumes::{self, Fences};
 use orchestrator::{Acks, data, status};
 use scenario::{Action, Driver, Link, Node, Observation, Reply, Stage};
+use spec::Timestamp;
 use store::{Change, State, Transaction};
 
 use crate::leader::Leader;
@@ -40,23 +41,23 @@ use crate::rng::Rng;
 use backups::Repositories;
 use host::Host;
 
-/// The time at which simulations begin: 2001-09-09, in milliseconds since 1970 (UTC).
-const START_MS: i64 = 1_000_000_000_000;
+/// The time at which simulations begin: 2001-09-09.
+const START: Timestamp = Timestamp::from_millis(1_000_000_000_000);
 
 /// A node that is silent for this long is down.
-const DOWN_MS: i64 = 15_000;
+const DOWN: Duration = Duration::from_secs(15);
 
 /// How often the leader looks whether the leases of a node that is down have expired.
-const FENCE_INTERVAL_MS: i64 = 11_000;
+const FENCE_INTERVAL: Duration = Duration::from_secs(11);
 
 /// The time after each line. It is enough to mark a node as down and to replicate once, but not to
 /// fail over, so the next line can get in the way of that.
-const REST_MS: i64 = 21_000;
+const REST: Duration = Duration::from_secs(21);
 
 const PAUSE: Duration = Duration::from_secs(40);
 
 /// The time from the first command of a line to the second.
-const STAGGER_MS: i64 = 300;
+const STAGGER: Duration = Duration::from_millis(300);
 
 /// More turns of the nodes and the leader than any instant needs.
 const MAX_TURNS: usize = 500;
@@ -66,7 +67,7 @@ pub struct Simulation {
     state: State,
     /// The state at the last `cluster backup`.
     saved: Option<State>,
-    now_ms: i64,
+    now: Timestamp,
     rng: Rng,
     leader: Leader,
     fences: Fences,
@@ -87,7 +88,7 @@ impl Default for Simulation {
         let mut simulation = Simulation {
             state: State::default(),
             saved: None,
-            now_ms: START_MS,
+            now: START,
             rng: Rng::new(0),
             leader: Leader::default(),
             fences: Fences::default(),
@@ -119,7 +120,7 @@ impl Driver for Simulation {
         let mut commands = Vec::new();
         for action in actions {
             if !commands.is_empty() {
-                self.run_for(STAGGER_MS);
+                self.run_for(STAGGER);
             }
             commands.push(self.begin(action));
         }
@@ -134,13 +135,13 @@ impl Driver for Simulation {
                 return commands.into_iter().map(|command| command.reply).collect();
             }
             if self.state.version() == version {
-                self.now_ms = self.next_ms().min(self.now_ms + commands::POLL_MS);
+                self.now = self.next_time().min(self.now + commands::POLL);
             }
         }
     }
 
     fn write_rows(&mut self, line: usize) {
-        self.run_for(REST_MS);
+        self.run_for(REST);
         self.record_results();
         for host in &mut self.hosts {
             host.write_row(line);
@@ -152,7 +153,7 @@ impl Driver for Simulation {
     }
 
     fn pause(&mut self) -> Duration {
-        self.run_for(PAUSE.as_millis() as i64);
+        self.run_for(PAUSE);
         PAUSE
     }
 }
@@ -161,7 +162,7 @@ impl Simulation {
     /// Adds a host to the cluster under a new ID.
     fn join(&mut self, name: Node) {
         let mut node = model::Node {
-            id: format!("{name}-{}", self.now_ms - START_MS),
+            id: format!("{name}-{}", (self.now - START).as_millis()),
             ..model::Node::default()
         };
         node.spec.set_role(NodeRole::Worker);
@@ -186,40 +187,40 @@ impl Simulation {
         self.planned_version = None;
     }
 
-    fn run_for(&mut self, ms: i64) {
-        let end_ms = self.now_ms + ms;
+    fn run_for(&mut self, duration: Duration) {
+        let ends_at = self.now + duration;
         self.work();
-        while self.now_ms < end_ms {
-            self.now_ms = self.next_ms().min(end_ms);
+        while self.now < ends_at {
+            self.now = self.next_time().min(ends_at);
             self.work();
         }
     }
 
     /// Returns the next time at which something is due.
-    fn next_ms(&self) -> i64 {
-        let mut times: Vec<i64> = self.leader.planner.next_due().into_iter().collect();
+    fn next_time(&self) -> Timestamp {
+        let mut times: Vec<Timestamp> = self.leader.planner.next_due().into_iter().collect();
         for host in &self.hosts {
             host.add_due_times(&mut times);
         }
         for node in self.state.nodes().iter() {
             match node.status.state() {
                 NodeState::Down if !node.status.fenced => {
-                    times.push(self.now_ms + FENCE_INTERVAL_MS);
+                    times.push(self.now + FENCE_INTERVAL);
                 }
-                NodeState::Ready => times.extend(self.down_ms(node)),
+                NodeState::Ready => times.extend(self.down_at(node)),
                 _ => {}
             }
         }
-        let later = times.into_iter().filter(|ms| *ms > self.now_ms);
-        later.min().unwrap_or(i64::MAX)
+        let later = times.into_iter().filter(|time| *time > self.now);
+        later.min().unwrap_or(Timestamp::MAX)
     }
 
     /// Returns when a node counts as down, or `None` if it answers.
-    fn down_ms(&self, node: &model::Node) -> Option<i64> {
+    fn down_at(&self, node: &model::Node) -> Option<Timestamp> {
         let name = Node::named(&node.description.hostname).expect("a worker");
         let host = &self.hosts[name.index()];
         let answers = host.session() == Some(&node.id);
-        (!answers).then_some(host.silent_since_ms + DOWN_MS)
+        (!answers).then_some(host.silent_since + DOWN)
     }
 
     /// Lets the nodes and the leader work in turns, until neither has anything to do now.
@@ -246,14 +247,16 @@ impl Simulation {
         for host in &mut self.hosts {
             let session = host.session();
             if session.is_some_and(|id| self.state.nodes().get(id).is_none()) {
-                host.leave(self.now_ms);
+                host.leave(self.now);
             }
         }
         let mut changes = Vec::new();
         for known in self.state.nodes().iter() {
-            let state = match self.down_ms(known) {
+            let state = match self.down_at(known) {
                 None => NodeState::Ready,
-                Some(ms) if ms <= self.now_ms && !known.status.state().is_away() => NodeState::Down,
+                Some(time) if time <= self.now && !known.status.state().is_away() => {
+                    NodeState::Down
+                }
                 Some(_) => continue,
             };
             if known.status.state() != state {
@@ -264,7 +267,7 @@ impl Simulation {
             }
         }
         self.commit(changes);
-        let fenced = self.fences.check(&self.state, self.now_ms.unsigned_abs());
+        let fenced = self.fences.check(&self.state, self.now - START);
         self.commit(fenced);
     }
 
@@ -274,7 +277,7 @@ impl Simulation {
         }
         let session = self.hosts[index].session().cloned();
         let view = session.is_some().then_some(&self.state);
-        let statuses = self.hosts[index].run_tasks(view, self.is_registry_away, self.now_ms);
+        let statuses = self.hosts[index].run_tasks(view, self.is_registry_away, self.now);
         // Its report says whether its tasks have leases.
         self.hosts[index].has_news |= !statuses.is_empty();
         self.commit(statuses);
@@ -324,7 +327,7 @@ impl Simulation {
             .leader
             .planner
             .next_due()
-            .is_some_and(|ms| ms <= self.now_ms);
+            .is_some_and(|time| time <= self.now);
         if self.planned_version == Some(version) && !is_due {
             return false;
         }
@@ -332,7 +335,7 @@ impl Simulation {
         let acks = Acks::new(sessions.map(|id| (id.clone(), version)).collect());
         let round = self
             .leader
-            .round(&self.state, &acks, self.now_ms, &mut self.rng);
+            .round(&self.state, &acks, self.now, &mut self.rng);
         self.planned_version = round.is_none().then_some(version);
         let Some(transactions) = round else {
             return false;
@@ -349,14 +352,14 @@ impl Simulation {
     /// Lets the leader record the results of deployments. Simulated sites get no requests.
     fn record_results(&mut self) {
         let view = &self.state;
-        let now_ms = self.now_ms;
+        let now = self.now;
         let observed = Observations {
-            status_of: &|service| status::of(view, service, now_ms),
+            status_of: &|service| status::of(view, service, now),
             counts: &BTreeMap::new(),
             counts_are_fresh: true,
-            now_ms,
+            now,
         };
-        let decisions = Judge::new(0).look(view, &observed);
+        let decisions = Judge::new(Timestamp::EPOCH).look(view, &observed);
         self.commit(decisions.changes);
     }
 
@@ -372,7 +375,7 @@ impl Simulation {
         }
         self.state.advance(1, self.state.version() + 1);
         let applied = self.state.apply(Transaction {
-            at_ms: self.now_ms,
+            at: self.now,
             changes,
             ..Transaction::default()
         });

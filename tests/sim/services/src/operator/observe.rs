@@ -4,6 +4,7 @@ use model::{Availability, NodeState, RolloutState, Service, ServiceMode};
 use orchestrator::status;
 use orchestrator::volumes::{self, Policies};
 use scenario::{Membership, Observation, StoredCopy};
+use spec::Timestamp;
 use store::View;
 
 use super::Simulation;
@@ -14,14 +15,14 @@ pub(super) fn observe(simulation: &Simulation) -> Observation {
     let policies = Policies::of(view);
     let hosts = simulation.hosts.iter();
     let services = view.services().iter().filter(|service| !service.removing);
-    let now_ms = simulation.now_ms;
+    let now = simulation.now;
     Observation {
         hosts: hosts.clone().map(|host| show_host(view, host)).collect(),
         services: services
-            .map(|service| show_service(view, &policies, service, now_ms))
+            .map(|service| show_service(view, &policies, service, now))
             .collect(),
         overlaps: hosts.flat_map(|host| &host.overlaps).cloned().collect(),
-        problems: problems(view, &policies, now_ms),
+        problems: problems(view, &policies, now),
         is_registry_away: simulation.is_registry_away,
     }
 }
@@ -55,7 +56,7 @@ fn show_service(
     view: &View,
     policies: &Policies<'_>,
     service: &Service,
-    now_ms: i64,
+    now: Timestamp,
 ) -> scenario::Service {
     let template = who(&service.spec.task);
     let Some(ServiceMode::Replicated(mode)) = service.spec.mode else {
@@ -63,7 +64,7 @@ fn show_service(
     };
     let has_backups = template.volume().is_some_and(|name| {
         let mut named = view.volumes_named(name);
-        named.any(|volume| volumes::status(view, policies, volume, now_ms).has_backups)
+        named.any(|volume| volumes::status(view, policies, volume, now).has_backups)
     });
     scenario::Service {
         template,
@@ -75,7 +76,7 @@ fn show_service(
 }
 
 /// Returns the problems that the orchestrator knows, from which the managers make their list.
-fn problems(view: &View, policies: &Policies<'_>, now_ms: i64) -> Vec<String> {
+fn problems(view: &View, policies: &Policies<'_>, now: Timestamp) -> Vec<String> {
     let mut lines = Vec::new();
     for service in view.services().iter() {
         let name = &service.spec.name;
@@ -84,17 +85,17 @@ fn problems(view: &View, policies: &Policies<'_>, now_ms: i64) -> Vec<String> {
         judged
             .rollout
             .take_if(|rollout| rollout.state() == RolloutState::RolledBack);
-        let status = status::of(view, &judged, now_ms);
+        let status = status::of(view, &judged, now);
         if !status.converged {
             let reasons: Vec<String> = status.reasons.iter().map(ToString::to_string).collect();
             lines.push(format!("{name}: {}", reasons.join("; ")));
         }
-        for problem in volumes::service_problems(view, policies, service, now_ms) {
+        for problem in volumes::service_problems(view, policies, service, now) {
             lines.push(format!("{name}: {problem}"));
         }
     }
     for node in view.nodes().iter() {
-        lines.extend(volumes::node_problems(view, policies, node, now_ms));
+        lines.extend(volumes::node_problems(view, policies, node, now));
     }
     lines
 }

@@ -1,18 +1,20 @@
 //! How a simulated worker follows its orders about volumes.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::node_error::NodeError;
 use model::volume::{IncomingVolumes, ReplicationOrder, StepOrder, VolumePeer};
 use model::{OperationKind, OperationPhase, StepReport, Volume, VolumeOrders};
 use scenario::Role;
+use spec::Timestamp;
 
 use super::Simulation;
 use super::disk::{Directory, Origin};
 use super::jobs::Progress;
 
 /// How long a step of an operation takes.
-const STEP_MS: i64 = 200;
+const STEP: Duration = Duration::from_millis(200);
 
 impl Simulation {
     /// Does what is due of a host's orders, and returns whether it has something to report.
@@ -90,26 +92,26 @@ impl Simulation {
         index: usize,
         order: &ReplicationOrder,
     ) -> Option<Result<(), NodeError>> {
-        let now_ms = self.now_ms;
+        let now = self.now;
         let host = &mut self.hosts[index];
         let rounds = &mut host.jobs.rounds;
         if rounds
             .iter()
-            .any(|(known, due_ms)| known == order && *due_ms > now_ms)
+            .any(|(known, due_at)| known == order && *due_at > now)
         {
             return None;
         }
         rounds.retain(|(known, _)| known != order);
-        rounds.push((order.clone(), now_ms + order.policy.every_ms.cast_signed()));
+        rounds.push((
+            order.clone(),
+            now + Duration::from_millis(order.policy.every_ms),
+        ));
         if order.peers.is_empty() {
             return Some(Ok(()));
         }
         host.has_news = true;
         for volume in &order.volumes {
-            if let Err(error) = host
-                .disk
-                .note_capture(volume, now_ms + host.clock_offset_ms)
-            {
+            if let Err(error) = host.disk.note_capture(volume, host.clock(now)) {
                 return Some(Err(error));
             }
         }
@@ -161,7 +163,7 @@ impl Simulation {
                     volume,
                     role.clone(),
                     live.rows.clone(),
-                    self.clock_ms(index),
+                    Some(self.clock(index)),
                 )
             };
             self.hosts[target].disk.put(copy)?;
@@ -170,33 +172,33 @@ impl Simulation {
         Ok(())
     }
 
-    fn clock_ms(&self, index: usize) -> i64 {
-        self.now_ms + self.hosts[index].clock_offset_ms
+    fn clock(&self, index: usize) -> Timestamp {
+        self.hosts[index].clock(self.now)
     }
 
     /// Begins or ends a step, and returns whether it has just ended.
     fn advance_step(&mut self, index: usize, order: &StepOrder) -> bool {
         let key = (order.operation.clone(), order.phase);
-        let begun = Progress::EndsAt(self.now_ms + STEP_MS);
+        let begun = Progress::EndsAt(self.now + STEP);
         let progress = self.hosts[index]
             .jobs
             .steps
             .entry(key.clone())
             .or_insert(begun);
-        if !matches!(progress, Progress::EndsAt(ms) if *ms <= self.now_ms) {
+        if !matches!(progress, Progress::EndsAt(time) if *time <= self.now) {
             return false;
         }
         let mut report = StepReport::default();
         for volume in &order.volumes {
             match self.step(index, order, volume) {
-                Ok(taken_ms) => report.taken_ms = taken_ms.unwrap_or_default(),
+                Ok(taken_at) => report.taken_at = taken_at,
                 Err(error) => report.error = error.to_string(),
             }
         }
         let is_prepared = order.phase() == OperationPhase::Prepare && report.error.is_empty();
         if is_prepared && order.request.uses_backups() {
-            let clock_ms = self.clock_ms(index);
-            report = (self.repositories).step(order, &mut self.hosts[index].disk, clock_ms);
+            let clock = self.clock(index);
+            report = (self.repositories).step(order, &mut self.hosts[index].disk, clock);
         }
         let report = StepReport {
             operation: order.operation.clone(),
@@ -215,8 +217,8 @@ impl Simulation {
         index: usize,
         order: &StepOrder,
         volume: &Volume,
-    ) -> Result<Option<i64>, NodeError> {
-        let clock_ms = self.clock_ms(index);
+    ) -> Result<Option<Timestamp>, NodeError> {
+        let clock = self.clock(index);
         let phase = order.phase();
         let needs_stop = matches!(phase, OperationPhase::Finish | OperationPhase::Activate);
         if needs_stop && self.hosts[index].writes_to(&volume.name) {
@@ -234,8 +236,8 @@ impl Simulation {
                 if phase == OperationPhase::Copy {
                     return Ok(None);
                 }
-                self.hosts[index].disk.mark_handed_over(volume, clock_ms);
-                Ok(Some(clock_ms))
+                self.hosts[index].disk.mark_handed_over(volume, clock);
+                Ok(Some(clock))
             }
             OperationPhase::Activate => {
                 let from = match order.request.kind() {
@@ -243,7 +245,7 @@ impl Simulation {
                     _ => Role::Staged(order.operation.clone()),
                 };
                 let disk = &mut self.hosts[index].disk;
-                disk.activate(volume, &from, order, clock_ms)?;
+                disk.activate(volume, &from, order, clock)?;
                 Ok(None)
             }
             _ => self.prepare(index, order, volume),
@@ -255,8 +257,8 @@ impl Simulation {
         index: usize,
         order: &StepOrder,
         volume: &Volume,
-    ) -> Result<Option<i64>, NodeError> {
-        let clock_ms = self.clock_ms(index);
+    ) -> Result<Option<Timestamp>, NodeError> {
+        let clock = self.clock(index);
         let host = &mut self.hosts[index];
         for container in &order.containers {
             host.pull(container, self.is_registry_away)?;
@@ -266,20 +268,20 @@ impl Simulation {
         let staged = Role::Staged(order.operation.clone());
         let snapshot = Role::Snapshot(order.request.snapshot.clone());
         match order.request.kind() {
-            OperationKind::Move => disk.put(Directory::new(volume, staged, Vec::new(), 0))?,
+            OperationKind::Move => disk.put(Directory::new(volume, staged, Vec::new(), None))?,
             OperationKind::Failover if order.reuses_volumes => {}
-            OperationKind::Failover => return Ok(Some(disk.get(volume, &Role::Replica)?.taken_ms)),
+            OperationKind::Failover => return Ok(disk.get(volume, &Role::Replica)?.taken_at),
             OperationKind::Restore if !order.request.uses_backups() => {
                 let copy = disk.get(volume, &snapshot)?;
                 let rows = copy.rows.clone();
-                let taken_ms = copy.taken_ms;
-                disk.put(Directory::new(volume, staged, rows, taken_ms))?;
-                return Ok(Some(taken_ms));
+                let taken_at = copy.taken_at;
+                disk.put(Directory::new(volume, staged, rows, taken_at))?;
+                return Ok(taken_at);
             }
             OperationKind::Snapshot => {
                 let rows = disk.get(volume, &Role::Live)?.rows.clone();
-                disk.put(Directory::new(volume, snapshot, rows, clock_ms))?;
-                return Ok(Some(clock_ms));
+                disk.put(Directory::new(volume, snapshot, rows, Some(clock)))?;
+                return Ok(Some(clock));
             }
             OperationKind::Remove if is_mounted && disk.get(volume, &Role::Live).is_ok() => {
                 return Err(NodeError::Mounted);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use model::{Deployment, Service};
 use orchestrator::stack::{self, Judge, Observations};
 use orchestrator::status;
+use spec::Timestamp;
 
 use super::World;
 
@@ -19,24 +20,24 @@ impl World {
     /// Lets the leader record the results that are known. Simulated sites get no requests.
     pub(super) fn record_results(&mut self) {
         let view = &self.state;
-        let now_ms = self.now_ms;
+        let now = self.now;
         let observed = Observations {
-            status_of: &|service: &Service| status::of(view, service, now_ms),
+            status_of: &|service: &Service| status::of(view, service, now),
             counts: &BTreeMap::new(),
             counts_are_fresh: true,
-            now_ms,
+            now,
         };
-        let decisions = Judge::new(0).look(view, &observed);
+        let decisions = Judge::new(Timestamp::EPOCH).look(view, &observed);
         self.commit(decisions.changes);
     }
 
     /// Returns the next time at which a task of a pending deployment is proven.
-    pub(super) fn next_proof_ms(&self) -> Option<i64> {
+    pub(super) fn next_proof(&self) -> Option<Timestamp> {
         stack::pending(&self.state)
             .flat_map(|deployment| self.state.services_of(&deployment.stack_id))
-            .map(|service| status::of(&self.state, service, self.now_ms).unproven_ms)
-            .filter(|unproven_ms| *unproven_ms > 0)
-            .map(|unproven_ms| self.now_ms + unproven_ms)
+            .map(|service| status::of(&self.state, service, self.now).unproven)
+            .filter(|unproven| !unproven.is_zero())
+            .map(|unproven| self.now + unproven)
             .min()
     }
 }

@@ -1,24 +1,26 @@
 //! Failures, and their repair.
 
+use std::time::Duration;
+
 use super::World;
 
 /// Until another manager leads.
-const FAILOVER_MS: i64 = 600;
+const FAILOVER: Duration = Duration::from_millis(600);
 /// A new leader waits this much longer for nodes at first.
-const GRACE_MS: i64 = 10_000;
+const GRACE: Duration = Duration::from_secs(10);
 
 impl World {
     /// The leader is lost, and another one takes over after a while.
     pub fn kill_leader(&mut self) {
         self.leader = None;
         self.term += 1;
-        self.leads_from_ms = self.now_ms + FAILOVER_MS;
+        self.leads_from = self.now + FAILOVER;
         for machine in self
             .machines
             .values_mut()
             .filter(|machine| !machine.reaches())
         {
-            machine.unheard_ms = Some(self.leads_from_ms + GRACE_MS);
+            machine.unheard_since = Some(self.leads_from + GRACE);
         }
         for machine in self.machines.values_mut() {
             machine.fabric.lose_session();
@@ -54,10 +56,10 @@ impl World {
 
     /// A node loses power. Its containers are gone, and nobody is told.
     pub fn crash_node(&mut self, name: &str) {
-        let now_ms = self.now_ms;
+        let now = self.now;
         let machine = self.machine(name);
         machine.crash();
-        machine.unheard_ms.get_or_insert(now_ms);
+        machine.unheard_since.get_or_insert(now);
     }
 
     /// A node that had lost power is back.
@@ -67,11 +69,11 @@ impl World {
 
     /// A node is cut off from the managers, and continues with what it has.
     pub fn partition(&mut self, name: &str) {
-        let now_ms = self.now_ms;
+        let now = self.now;
         let machine = self.machine(name);
         machine.cut = true;
         machine.fabric.lose_session();
-        machine.unheard_ms.get_or_insert(now_ms);
+        machine.unheard_since.get_or_insert(now);
     }
 
     /// A node that was cut off is reached again.

@@ -8,14 +8,16 @@ pub(crate) mod volumes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{
     Autoscaled, Availability, Cluster, ClusterSpec, Network, Node, NodeState, Platform, Replicated,
     Resources, Service, ServiceMode, ServiceSpec, StackSpec, Task, TaskState,
 };
-use orchestrator::planner::{MIN_PAUSE_MS, Planner};
+use orchestrator::planner::{MIN_PAUSE, Planner};
 use orchestrator::status::{self, ServiceStatus};
 use orchestrator::{Acks, autoscale, check, service, stack};
+use spec::Timestamp;
 use store::{Change, Event, EventKind, EventObject, State, Transaction, View};
 
 use crate::leader::{Leader, new_id};
@@ -23,26 +25,26 @@ use crate::machine::{Behaviour, Images, Machine};
 use crate::rng::Rng;
 use crate::rules::{self, Machines, Rules};
 
-/// The time at which simulations begin: 2001-09-09, in milliseconds since 1970 (UTC).
-const START_MS: i64 = 1_000_000_000_000;
+/// The time at which simulations begin: 2001-09-09.
+const START: Timestamp = Timestamp::from_millis(1_000_000_000_000);
 /// A node that is silent for this long is down: three heartbeats.
-const DOWN_MS: i64 = 15_000;
+const DOWN: Duration = Duration::from_secs(15);
 /// The most services with which every step checks that nothing is left to plan.
 const FEW: usize = 12;
-/// How often this is checked while nothing is committed, in milliseconds.
-const LOOK_MS: i64 = 1000;
+/// How often this is checked while nothing is committed.
+const LOOK: Duration = Duration::from_secs(1);
 
 /// A cluster in memory.
 pub struct World {
     state: State,
-    now_ms: i64,
+    now: Timestamp,
     seed: u64,
     rng: Rng,
     machines: Machines,
     images: Images,
     leader: Option<Leader>,
     /// When there is a leader again.
-    leads_from_ms: i64,
+    leads_from: Timestamp,
     /// The leader is lost after this many more commits.
     dies_after: Option<u64>,
     /// Most changes of one transaction.
@@ -53,7 +55,7 @@ pub struct World {
     term: u64,
     commits: u64,
     /// The number of commits and the time at the last such check.
-    looked: (u64, i64),
+    looked: (u64, Timestamp),
     /// The number of removed tasks, by the reason why they were stopped.
     ended: BTreeMap<String, u64>,
 }
@@ -63,20 +65,20 @@ impl World {
     pub fn new(seed: u64) -> Self {
         let mut world = World {
             state: State::default(),
-            now_ms: START_MS,
+            now: START,
             seed,
             rng: Rng::new(seed),
             machines: BTreeMap::new(),
             images: Images::new(),
             leader: None,
-            leads_from_ms: START_MS,
+            leads_from: START,
             dies_after: None,
             step: usize::MAX,
             rules: Rules::default(),
             guarded: BTreeMap::new(),
             term: 1,
             commits: 0,
-            looked: (0, START_MS),
+            looked: (0, START),
             ended: BTreeMap::new(),
         };
         world.commit(vec![Change::create(Cluster {
@@ -155,7 +157,7 @@ impl World {
         self.report_storage();
         let rng = &mut self.rng;
         let ids = &mut || new_id(rng);
-        let deploy = stack::deploy(&self.state, spec, "stack up", self.now_ms, ids)?;
+        let deploy = stack::deploy(&self.state, spec, "stack up", self.now, ids)?;
         self.commit(deploy.changes);
         Ok(deploy.warnings)
     }
@@ -166,7 +168,7 @@ impl World {
         let known = known.ok_or_else(|| format!("there is no stack `{name}`"))?;
         let rng = &mut self.rng;
         let ids = &mut || new_id(rng);
-        let deploy = stack::roll_back(&self.state, &known, to, self.now_ms, ids)?;
+        let deploy = stack::roll_back(&self.state, &known, to, self.now, ids)?;
         self.commit(deploy.changes);
         Ok(())
     }
@@ -194,7 +196,7 @@ impl World {
         let rng = &mut self.rng;
         let ids = &mut || new_id(rng);
         let known = known.as_deref();
-        let specified = service::apply_spec(&self.state, known, spec, &stack_id, self.now_ms, ids);
+        let specified = service::apply_spec(&self.state, known, spec, &stack_id, self.now, ids);
         self.commit(specified.changes);
         Ok(warnings)
     }
@@ -220,7 +222,7 @@ impl World {
         usage: &BTreeMap<String, autoscale::Usage>,
     ) -> Option<Autoscaled> {
         let known = self.service(name);
-        let decided = autoscale::decide(&self.state, &known, usage, self.now_ms)?;
+        let decided = autoscale::decide(&self.state, &known, usage, self.now)?;
         let scaled = autoscale::apply(&known, decided.clone());
         self.commit(vec![scaled]);
         Some(decided)
@@ -228,7 +230,7 @@ impl World {
 
     /// Rolls a service back.
     pub fn roll_back(&mut self, name: &str) -> Result<(), Box<dyn Error>> {
-        let changes = service::roll_back(&self.state, &self.service(name), self.now_ms)?;
+        let changes = service::roll_back(&self.state, &self.service(name), self.now)?;
         self.commit(changes);
         Ok(())
     }
@@ -242,7 +244,7 @@ impl World {
 
     /// Cancels the update of a service.
     pub fn cancel(&mut self, name: &str) -> Result<(), Box<dyn Error>> {
-        let changes = service::cancel(&self.state, &self.service(name), self.now_ms)?;
+        let changes = service::cancel(&self.state, &self.service(name), self.now)?;
         self.commit(changes);
         Ok(())
     }
@@ -268,24 +270,24 @@ impl World {
         self.machines.get_mut(name).expect("there is such a node")
     }
 
-    /// Lets so many milliseconds pass.
-    pub fn run_for(&mut self, ms: i64) {
-        let end_ms = self.now_ms + ms;
+    /// Lets some time pass.
+    pub fn run_for(&mut self, duration: Duration) {
+        let ends_at = self.now + duration;
         loop {
             self.step();
-            match self.next_ms().filter(|next_ms| *next_ms < end_ms) {
-                Some(next_ms) => self.now_ms = next_ms.max(self.now_ms + 1),
+            match self.next_time().filter(|next_time| *next_time < ends_at) {
+                Some(next_time) => self.now = next_time.max(self.now + Duration::from_millis(1)),
                 None => break,
             }
         }
-        self.now_ms = end_ms;
+        self.now = ends_at;
         self.step();
     }
 
-    /// Advances the time until every service has converged or failed, up to this many milliseconds.
+    /// Advances the time until every service has converged or failed, for `at_most`.
     /// Returns whether all have converged.
-    pub fn settle(&mut self, most_ms: i64) -> bool {
-        let end_ms = self.now_ms + most_ms;
+    pub fn settle(&mut self, at_most: Duration) -> bool {
+        let ends_at = self.now + at_most;
         loop {
             self.step();
             let statuses = self.statuses();
@@ -295,10 +297,10 @@ impl World {
             {
                 return statuses.iter().all(|(_, status)| status.converged);
             }
-            match self.next_ms().filter(|next_ms| *next_ms <= end_ms) {
-                Some(next_ms) => self.now_ms = next_ms.max(self.now_ms + 1),
+            match self.next_time().filter(|next_time| *next_time <= ends_at) {
+                Some(next_time) => self.now = next_time.max(self.now + Duration::from_millis(1)),
                 None => {
-                    self.now_ms = end_ms;
+                    self.now = ends_at;
                     return false;
                 }
             }
@@ -319,15 +321,15 @@ impl World {
 
     /// Nodes do what is due, and report it.
     fn nodes_work(&mut self) -> bool {
-        let led = self.now_ms >= self.leads_from_ms;
+        let led = self.now >= self.leads_from;
         let mut news = Vec::new();
         let mut programmed = false;
         for machine in self.machines.values_mut() {
             let heard = led && machine.reaches();
             if heard {
-                machine.listen(&self.state, self.now_ms, &mut self.rng);
+                machine.listen(&self.state, self.now, &mut self.rng);
             }
-            programmed |= machine.advance(&self.images, self.now_ms);
+            programmed |= machine.advance(&self.images, self.now);
             if heard {
                 news.extend(machine.news(&self.state).into_iter().map(Change::update));
             }
@@ -359,12 +361,12 @@ impl World {
             let Some(node) = self.state.nodes().get(&machine.id) else {
                 continue;
             };
-            let seen = match (machine.reaches(), machine.unheard_ms) {
+            let seen = match (machine.reaches(), machine.unheard_since) {
                 (true, _) => {
-                    machine.unheard_ms = None;
+                    machine.unheard_since = None;
                     NodeState::Ready
                 }
-                (false, Some(since_ms)) if self.now_ms - since_ms >= DOWN_MS => NodeState::Down,
+                (false, Some(since)) if self.now - since >= DOWN => NodeState::Down,
                 (false, _) => node.status.state(),
             };
             if node.status.state() != seen {
@@ -378,14 +380,14 @@ impl World {
     }
 
     fn leader_works(&mut self) -> bool {
-        if self.now_ms < self.leads_from_ms {
+        if self.now < self.leads_from {
             return false;
         }
         let mut any = false;
         let acks = self.acks();
         for _ in 0..Leader::most_rounds(&self.state) {
             let leader = self.leader.get_or_insert_default();
-            let Some(round) = leader.round(&self.state, &acks, self.now_ms, &mut self.rng) else {
+            let Some(round) = leader.round(&self.state, &acks, self.now, &mut self.rng) else {
                 self.nothing_is_left();
                 self.record_results();
                 return any;
@@ -422,19 +424,19 @@ impl World {
             return;
         }
         let planner = self.leader.as_ref().map(|leader| &leader.planner);
-        let due_ms = planner.and_then(Planner::next_due);
-        if due_ms.is_some_and(|due_ms| due_ms < self.now_ms + MIN_PAUSE_MS) {
+        let due_at = planner.and_then(Planner::next_due);
+        if due_at.is_some_and(|due_at| due_at < self.now + MIN_PAUSE) {
             return;
         }
         let waits = planner.is_some_and(Planner::waits_for_nodes);
-        let (commits, at_ms) = self.looked;
-        if commits == self.commits && self.now_ms - at_ms < LOOK_MS && !waits {
+        let (commits, at) = self.looked;
+        if commits == self.commits && self.now - at < LOOK && !waits {
             return;
         }
-        self.looked = (self.commits, self.now_ms);
+        self.looked = (self.commits, self.now);
         let acks = self.acks();
         let rng = &mut self.rng.clone();
-        let left = Leader::left_over(&self.state, &acks, self.now_ms, rng);
+        let left = Leader::left_over(&self.state, &acks, self.now, rng);
         if !left.is_empty() {
             self.panic(&format!(
                 "the leader rests, and this is left to do: {left:#?}"
@@ -442,26 +444,26 @@ impl World {
         }
     }
 
-    fn next_ms(&self) -> Option<i64> {
+    fn next_time(&self) -> Option<Timestamp> {
         let machines = self.machines.values();
         let containers = machines
             .clone()
-            .filter_map(|machine| machine.next_ms(&self.images));
+            .filter_map(|machine| machine.next_time(&self.images));
         let silent = machines
             .filter(|machine| {
                 let node = self.state.nodes().get(&machine.id);
                 node.is_some_and(|node| node.status.state() != NodeState::Down)
             })
-            .filter_map(|machine| Some(machine.unheard_ms? + DOWN_MS));
+            .filter_map(|machine| Some(machine.unheard_since? + DOWN));
         let leader = match &self.leader {
             Some(leader) => leader.planner.next_due(),
-            None => Some(self.leads_from_ms),
+            None => Some(self.leads_from),
         };
         let next = containers
             .chain(silent)
             .chain(leader)
-            .chain(self.next_proof_ms());
-        next.filter(|at_ms| *at_ms > self.now_ms).min()
+            .chain(self.next_proof());
+        next.filter(|at| *at > self.now).min()
     }
 
     fn commit(&mut self, changes: Vec<Change>) {
@@ -471,7 +473,7 @@ impl World {
         self.commits += 1;
         self.state.advance(self.term, self.state.version() + 1);
         let applied = self.state.apply(Transaction {
-            at_ms: self.now_ms,
+            at: self.now,
             changes,
             ..Transaction::default()
         });
@@ -508,7 +510,7 @@ impl World {
         panic!(
             "seed {}, {} ms after the beginning, commit {}: {what}",
             self.seed,
-            self.now_ms - START_MS,
+            (self.now - START).as_millis(),
             self.commits
         );
     }
@@ -523,9 +525,9 @@ impl World {
         &self.state
     }
 
-    /// The current time: milliseconds since 1970 (UTC).
-    pub fn now_ms(&self) -> i64 {
-        self.now_ms
+    /// The current time.
+    pub fn now(&self) -> Timestamp {
+        self.now
     }
 
     /// How many transactions there were.
@@ -548,7 +550,7 @@ impl World {
             .tasks_of(&self.service(name).id)
             .cloned()
             .collect();
-        tasks.sort_by_key(|task| (task.slot, task.node_id.clone(), task.meta.created_ms));
+        tasks.sort_by_key(|task| (task.slot, task.node_id.clone(), task.meta.created_at));
         tasks
     }
 
@@ -573,7 +575,7 @@ impl World {
 
     /// How far a service has come.
     pub fn status(&self, name: &str) -> ServiceStatus {
-        status::of(&self.state, &self.service(name), self.now_ms)
+        status::of(&self.state, &self.service(name), self.now)
     }
 
     /// How far each service has come, by name.
@@ -581,7 +583,7 @@ impl World {
         let services = self.state.services().iter();
         services
             .map(|service| {
-                let status = status::of(&self.state, service, self.now_ms);
+                let status = status::of(&self.state, service, self.now);
                 (service.spec.name.clone(), status)
             })
             .collect()

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
+use std::time::Duration;
 
 use model::{OperationKind, StepReport, VolumeOperation, VolumeOrders, VolumeRequest};
 use orchestrator::volumes::{self, Fences, Refused};
+use spec::Timestamp;
 
 use super::World;
 use crate::leader::new_id;
 use crate::volumes::{Content, NodeVolumes};
 
-const TICK_MS: i64 = 500;
+const TICK: Duration = Duration::from_millis(500);
 
 /// A world with volumes. It panics if a volume gets two writers, or if a task finds that a write is
 /// missing which is not later than the copy of a failover.
@@ -60,7 +62,7 @@ impl VolumeWorld {
             to: to.into(),
             ..VolumeRequest::default()
         };
-        let operation = volumes::begin(&world.state, &request, world.now_ms)?;
+        let operation = volumes::begin(&world.state, &request, world.now)?;
         let id = new_id(&mut world.rng);
         world.commit(volumes::create(
             &world.state,
@@ -69,20 +71,16 @@ impl VolumeWorld {
         Ok(())
     }
 
-    /// Lets so many milliseconds pass.
-    pub fn run_for(&mut self, ms: i64) {
-        for _ in 0..ms / TICK_MS {
-            self.world.run_for(TICK_MS);
+    /// Lets some time pass.
+    pub fn run_for(&mut self, duration: Duration) {
+        for _ in 0..duration.as_millis() / TICK.as_millis() {
+            self.world.run_for(TICK);
             self.note_failovers();
             let world = &mut self.world;
             if self.fences.0 != world.term {
                 self.fences = (world.term, Fences::default());
             }
-            world.commit(
-                self.fences
-                    .1
-                    .check(&world.state, world.now_ms.unsigned_abs()),
-            );
+            world.commit(self.fences.1.check(&world.state, world.now.since_epoch()));
             let mut orders = volumes::orders(&world.state);
             for id in world.machines.keys().cloned().collect::<Vec<_>>() {
                 let mut node = self.nodes.remove(&id).unwrap_or_default();
@@ -98,18 +96,19 @@ impl VolumeWorld {
             .state
             .volumes()
             .iter()
-            .filter(|volume| volume.rewound_to_ms.is_some())
+            .filter(|volume| volume.rewound_to.is_some())
         {
             let (kept, left) = self.written.entry(volume.name.clone()).or_default();
+            let first_lost = volume.rewound_to.unwrap_or_default() + Duration::from_millis(1);
             left.extend(kept.extract_if(
-                volume.rewound_to_ms() + 1..volume.moved_ms().max(volume.rewound_to_ms() + 1),
+                first_lost..volume.moved_at.unwrap_or_default().max(first_lost),
                 |_| true,
             ));
         }
     }
 
     fn tick(&mut self, id: &str, node: &mut NodeVolumes, orders: VolumeOrders) {
-        let now_ms = self.world.now_ms;
+        let now = self.world.now;
         let world = &mut self.world;
         let machine = world.machines.get_mut(id).expect("there is such a node");
         if machine.crashed {
@@ -120,19 +119,19 @@ impl VolumeWorld {
             };
             return node.steps.clear();
         }
-        let is_heard = machine.reaches() && now_ms >= world.leads_from_ms;
-        let in_use = machine.writing(is_heard.then_some(&world.state), now_ms);
+        let is_heard = machine.reaches() && now >= world.leads_from;
+        let in_use = machine.writing(is_heard.then_some(&world.state), now);
         for name in machine.disk.data.clone() {
             let content = node.live.entry(name.clone()).or_default();
             let (kept, _) = self.written.entry(name.clone()).or_default();
             if in_use.contains(&name) {
-                if !kept.is_subset(content) || !kept.insert(now_ms) {
+                if !kept.is_subset(content) || !kept.insert(now) {
                     world.panic(&format!(
                         "{id} writes to {name}, which lacks {:?}",
                         kept.difference(content).last()
                     ));
                 }
-                content.insert(now_ms);
+                content.insert(now);
             }
         }
         if is_heard && !world.rng.roll().is_multiple_of(3) {
@@ -156,10 +155,7 @@ impl VolumeWorld {
 
     fn work(&mut self, id: &str, node: &mut NodeVolumes) {
         let World {
-            machines,
-            rng,
-            now_ms,
-            ..
+            machines, rng, now, ..
         } = &mut self.world;
         let reaches = |other: &str| machines[id].reaches() && machines[other].reaches();
         for order in node
@@ -173,7 +169,7 @@ impl VolumeWorld {
                     .nodes
                     .get_mut(&peer.node_id)
                     .filter(|node| node.accepts(id, "", &order.volumes));
-                peer.and_then(|peer| node.send(peer, "", &order.volumes, *now_ms));
+                peer.and_then(|peer| node.send(peer, "", &order.volumes, *now));
             }
         }
         for order in node.orders.steps.clone() {
@@ -193,15 +189,15 @@ impl VolumeWorld {
                 continue;
             }
             // A step that reports a failure may have had its effect.
-            let taken_ms = node
-                .step(&order, target, *now_ms)
+            let taken_at = node
+                .step(&order, target, *now)
                 .filter(|_| !rng.roll().is_multiple_of(self.failing));
             node.steps.push(StepReport {
                 operation: order.operation,
                 phase: order.phase,
                 done: true,
-                taken_ms: taken_ms.unwrap_or(0),
-                error: taken_ms.map_or("it has failed", |_| "").to_owned(),
+                taken_at: taken_at.filter(|time| *time != Timestamp::EPOCH),
+                error: taken_at.map_or("it has failed", |_| "").to_owned(),
                 ..StepReport::default()
             });
         }
@@ -223,7 +219,7 @@ impl VolumeWorld {
     }
 
     /// The writes that failovers have left behind, and that are in no volume or snapshot.
-    pub fn destroyed(&self, name: &str) -> Vec<i64> {
+    pub fn destroyed(&self, name: &str) -> Vec<Timestamp> {
         let diverged = self
             .nodes
             .values()

@@ -1,13 +1,14 @@
 //! What happens automatically over time: rebalancing, autoscaling, scheduled jobs.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{Autoscale, ServiceSpec, TaskState};
 use orchestrator::autoscale::Usage;
 use world::specs::{job, rebalanced, replicated};
 use world::{Behaviour, World};
 
-const MINUTE_MS: i64 = 60_000;
+const MINUTE: Duration = Duration::from_mins(1);
 
 fn world_of(nodes: &[&str], seed: u64) -> World {
     let mut world = World::new(seed);
@@ -35,7 +36,7 @@ fn tasks_are_spread_anew_when_a_node_joins() {
     world
         .create(replicated("api", "api:1", 6))
         .expect("it can be meant");
-    assert!(world.settle(MINUTE_MS));
+    assert!(world.settle(MINUTE));
     world.node("n3", &[]);
     let commits = world.commits();
     let mut least = 9;
@@ -43,7 +44,7 @@ fn tasks_are_spread_anew_when_a_node_joins() {
         if second == 150 {
             world.kill_leader();
         }
-        world.run_for(1000);
+        world.run_for(Duration::from_secs(1));
         least = least.min(world.running("web").len());
     }
     assert_eq!(
@@ -64,7 +65,7 @@ fn tasks_are_spread_anew_when_a_node_joins() {
     assert_eq!(moved, 3, "no more than that takes");
     assert!(world.commits() - commits < 100);
     let settled = world.commits();
-    world.run_for(60 * MINUTE_MS);
+    world.run_for(60 * MINUTE);
     assert_eq!(world.commits(), settled, "and it stays so");
 }
 
@@ -73,7 +74,7 @@ fn tasks_are_spread_anew_when_a_node_joins() {
 fn under_load(world: &mut World, service: &str, load: f64, minutes: u32) -> Vec<u64> {
     let mut seen = Vec::new();
     for _ in 0..minutes * 12 {
-        world.run_for(5000);
+        world.run_for(Duration::from_secs(5));
         let running = world.running(service);
         let each = load / running.len().max(1) as f64;
         let usage = running.iter().map(|task| {
@@ -106,7 +107,7 @@ fn scaled(name: &str) -> ServiceSpec {
 fn a_service_grows_and_shrinks_with_its_use() {
     let mut world = world_of(&["n1", "n2", "n3"], 2);
     world.create(scaled("web")).expect("it can be meant");
-    assert!(world.settle(MINUTE_MS));
+    assert!(world.settle(MINUTE));
     assert_eq!(under_load(&mut world, "web", 1.0, 5), [0; 0], "as aimed at");
     assert_eq!(under_load(&mut world, "web", 2.5, 5), [5]);
     assert_eq!(
@@ -125,7 +126,7 @@ fn a_service_grows_and_shrinks_with_its_use() {
 fn a_rollout_is_let_finish_before_anything_is_scaled() {
     let mut world = world_of(&["n1", "n2", "n3"], 3);
     world.create(scaled("web")).expect("it can be meant");
-    assert!(world.settle(MINUTE_MS));
+    assert!(world.settle(MINUTE));
     world.image(
         "web:2",
         Behaviour {
@@ -134,13 +135,13 @@ fn a_rollout_is_let_finish_before_anything_is_scaled() {
         },
     );
     world.update("web", |spec| spec.task.container.image = "web:2".to_owned());
-    world.run_for(1000);
+    world.run_for(Duration::from_secs(1));
     assert_eq!(
         under_load(&mut world, "web", 8.0, 2),
         [0; 0],
         "it is being rolled out"
     );
-    assert!(world.settle(30 * MINUTE_MS));
+    assert!(world.settle(30 * MINUTE));
     assert_eq!(under_load(&mut world, "web", 4.0, 3), [8]);
     assert_eq!(
         world.service("web").revision,
@@ -148,7 +149,7 @@ fn a_rollout_is_let_finish_before_anything_is_scaled() {
         "a scaled service runs the same"
     );
     assert!(world.roll_back("web").is_ok());
-    world.run_for(20 * MINUTE_MS);
+    world.run_for(20 * MINUTE);
     let images = world.running("web");
     assert!(images.iter().all(|task| task.revision == 1), "{images:?}");
 }
@@ -165,30 +166,34 @@ fn a_job_runs_by_the_clock_whoever_leads() {
         let of = |task: &&std::sync::Arc<model::Task>| task.status.state() == TaskState::Complete;
         tasks.iter().filter(of).map(|task| task.job_iteration).max()
     };
-    world.run_for(MINUTE_MS);
-    let first_ms = world.service("report").next_run_ms();
-    assert_eq!(first_ms % (5 * MINUTE_MS), 0, "on the fifth minute");
+    world.run_for(MINUTE);
+    let first_at = world.service("report").next_run.expect("a next run");
+    assert_eq!(
+        first_at.as_millis() % (5 * 60_000),
+        0,
+        "on the fifth minute"
+    );
     assert!(world.tasks("report").is_empty(), "not before its time");
-    world.run_for(first_ms - world.now_ms() + MINUTE_MS);
+    world.run_for(first_at - world.now() + MINUTE);
     assert_eq!(completed(&world), Some(1));
     // A new leader knows when the next run is due, and doesn't repeat the last one.
     world.kill_leader();
-    world.run_for(5 * MINUTE_MS);
+    world.run_for(5 * MINUTE);
     assert_eq!(completed(&world), Some(2));
     // If there is no leader at that time, the job runs later, once.
-    let due_ms = world.service("report").next_run_ms();
-    world.run_for(due_ms - world.now_ms() - 100);
+    let due_at = world.service("report").next_run.expect("a next run");
+    world.run_for(due_at - world.now() - Duration::from_millis(100));
     world.kill_leader();
-    world.run_for(MINUTE_MS);
+    world.run_for(MINUTE);
     assert_eq!(completed(&world), Some(3));
     assert_eq!(
-        world.service("report").next_run_ms(),
-        due_ms + 5 * MINUTE_MS
+        world.service("report").next_run.expect("a next run"),
+        due_at + 5 * MINUTE
     );
     // If a run takes longer than the interval, the next one is skipped.
     world.image("report:1", Behaviour::ending(7 * 60_000, 0));
     for _ in 0..40 {
-        world.run_for(30_000);
+        world.run_for(Duration::from_secs(30));
         let running = world.running("report");
         let runs: std::collections::BTreeSet<u64> =
             running.iter().map(|task| task.job_iteration).collect();

@@ -1,5 +1,7 @@
 //! A deployment reports its own result, and the last good one can always be restored.
 
+use std::time::Duration;
+
 use model::DeploymentOutcome::{Failed, Pending, Replaced, RolledBack, Succeeded};
 use model::{
     DeploymentOutcome, FailureAction, FileReference, SecretSpec, ServiceSpec, StackSpec,
@@ -9,7 +11,7 @@ use orchestrator::images::{ImageUse, references};
 use world::specs::{probed, replicated, stack, where_};
 use world::{Behaviour, World};
 
-const MINUTE_MS: i64 = 60_000;
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// A cluster in which `web:1` has been deployed. The image `web:bad` never gets healthy, and
 /// `web:slow` needs at least ten minutes to stop.
@@ -43,13 +45,13 @@ fn shop(image: &str) -> StackSpec {
 /// Deploys a stack, and lets two minutes pass.
 fn up(world: &mut World, spec: &StackSpec) {
     world.deploy(spec).expect("the stack is valid");
-    world.run_for(2 * MINUTE_MS);
+    world.run_for(2 * MINUTE);
 }
 
 /// Deploys a stack, and lets too little time pass for a result.
 fn begin(world: &mut World, spec: &StackSpec) {
     world.deploy(spec).expect("the stack is valid");
-    world.run_for(200);
+    world.run_for(Duration::from_millis(200));
 }
 
 fn outcome(world: &World, number: u64) -> DeploymentOutcome {
@@ -94,7 +96,7 @@ fn a_deployment_does_not_get_the_result_of_a_later_command() {
         let mut world = deployed();
         begin(&mut world, &shop("web:bad"));
         command(&mut world);
-        world.run_for(MINUTE_MS);
+        world.run_for(MINUTE);
         assert_eq!(outcome(&world, 2), Replaced, "command {index}");
     }
 }
@@ -129,7 +131,7 @@ fn there_is_no_result_until_the_old_tasks_are_gone() {
         assert!(world.status(&next.services[0].name).converged);
         assert_eq!(outcome(&world, 3), Pending);
         world.kill_leader();
-        world.run_for(40 * MINUTE_MS);
+        world.run_for(40 * MINUTE);
         assert_eq!(outcome(&world, 3), Succeeded);
     }
 }
@@ -142,7 +144,7 @@ fn a_result_stays_and_a_repetition_gets_its_own() {
     up(&mut world, &spec);
     assert_eq!(outcome(&world, 2), Failed);
     world.node("n2", &[("disk", "ssd")]);
-    world.run_for(MINUTE_MS);
+    world.run_for(MINUTE);
     assert_eq!(outcome(&world, 2), Failed);
     up(&mut world, &spec);
     assert_eq!(outcome(&world, 3), Succeeded);
@@ -152,7 +154,7 @@ fn a_result_stays_and_a_repetition_gets_its_own() {
     assert_eq!(world.deployment("shop", 4), None);
 
     world.remove_node("n2");
-    world.run_for(2 * MINUTE_MS);
+    world.run_for(2 * MINUTE);
     assert!(world.status("shop_db").failing);
     up(&mut world, &shop("web:2"));
     assert_eq!(outcome(&world, 3), Succeeded);
@@ -188,7 +190,7 @@ fn the_last_good_deployment_outlives_any_number_of_bad_ones() {
     assert!(references(world.view()).any(|used| used == ("api:2", ImageUse::Needed)));
 
     world.roll_back_stack("shop", None).expect("one has worked");
-    world.run_for(2 * MINUTE_MS);
+    world.run_for(2 * MINUTE);
     assert_eq!(outcome(&world, 30), Succeeded);
     assert_eq!(image(&world, "shop_api"), "api:2");
     assert_eq!(image(&world, "shop_web"), "web:2");

@@ -2,6 +2,8 @@
 //! however slowly nodes program changes: the same number of tasks keeps serving, and no node sends
 //! requests to a task that is stopped.
 
+use std::time::Duration;
+
 use model::reason::sentences;
 use model::{Availability, ServiceSpec, UpdateOrder};
 use proptest::prelude::*;
@@ -9,7 +11,7 @@ use world::World;
 use world::specs::{attached, global, probed, published, rebalanced, replicated, updated, where_};
 
 const NODES: [&str; 4] = ["n1", "n2", "n3", "n4"];
-const MINUTE_MS: i64 = 60_000;
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// What people ask for, and what may pass.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +30,7 @@ enum Event {
     Listen(usize),
     KillLeader,
     KillLeaderAfter(u64),
-    Pass(i64),
+    Pass(u64),
 }
 
 fn events() -> impl Strategy<Value = Vec<Event>> {
@@ -47,8 +49,8 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
         node.prop_map(Event::Listen),
         Just(Event::KillLeader),
         (1..20_u64).prop_map(Event::KillLeaderAfter),
-        (1..20_000_i64).prop_map(Event::Pass),
-        (1..500_i64).prop_map(Event::Pass),
+        (1..20_000_u64).prop_map(Event::Pass),
+        (1..500_u64).prop_map(Event::Pass),
     ];
     proptest::collection::vec(event, 1..30)
 }
@@ -93,7 +95,7 @@ fn apply_event(world: &mut World, event: Event) {
         Event::Listen(node) => world.resume_programming(NODES[node]),
         Event::KillLeader => world.kill_leader(),
         Event::KillLeaderAfter(commits) => world.kill_leader_after(commits),
-        Event::Pass(ms) => world.run_for(ms),
+        Event::Pass(ms) => world.run_for(Duration::from_millis(ms)),
     }
     guard(world);
 }
@@ -106,8 +108,8 @@ fn live(spec: ServiceSpec, seed: u64, program_ms: u64, events: &[Event]) {
     world.program_in(program_ms);
     world.network("back");
     world.create(spec).expect("it can be meant");
-    assert!(world.settle(MINUTE_MS), "{:?}", world.status("web"));
-    world.run_for(MINUTE_MS);
+    assert!(world.settle(MINUTE), "{:?}", world.status("web"));
+    world.run_for(MINUTE);
     guard(&mut world);
     for event in events {
         apply_event(&mut world, *event);
@@ -118,14 +120,14 @@ fn live(spec: ServiceSpec, seed: u64, program_ms: u64, events: &[Event]) {
         label(&mut world, node, true);
     }
     guard(&mut world);
-    world.run_for(10 * MINUTE_MS);
+    world.run_for(10 * MINUTE);
     // The service is updated without canaries, so that it doesn't wait for a person.
     world.update("web", |spec| {
         spec.canary = None;
         "web:9".clone_into(&mut spec.task.container.image);
     });
     guard(&mut world);
-    world.run_for(10 * MINUTE_MS);
+    world.run_for(10 * MINUTE);
     let status = world.status("web");
     assert!(status.converged, "{status:?}");
     let wanted = usize::try_from(status.wanted).expect("a few");
@@ -202,22 +204,22 @@ fn one_after_the_other_no_node_sends_to_what_ends() {
         world
             .create(published(global("log", "log:1"), 8081))
             .expect("it can be meant");
-        assert!(world.settle(MINUTE_MS));
-        world.run_for(MINUTE_MS);
+        assert!(world.settle(MINUTE));
+        world.run_for(MINUTE);
         // One slot at once is without a task.
         world.guard("web", 3);
         world.guard("log", 3);
         for name in ["web", "log"] {
             world.update(name, |spec| spec.task.force += 1);
         }
-        world.run_for(2 * MINUTE_MS);
+        world.run_for(2 * MINUTE);
         // Those of a drained node go together.
         let tasks = world.running("web");
         let stay = tasks.iter().filter(|task| task.node_id != "n1").count();
         world.guard("web", stay);
         world.availability("n1", Availability::Drain);
-        world.run_for(MINUTE_MS);
-        assert!(world.settle(MINUTE_MS), "{:?}", world.statuses());
+        world.run_for(MINUTE);
+        assert!(world.settle(MINUTE), "{:?}", world.statuses());
         assert_eq!((world.serving("web"), world.serving("log")), (4, 3));
     }
 }
@@ -231,11 +233,11 @@ fn a_new_constraint_drains_a_global_service_from_the_other_nodes() {
     world.program_in(200);
     let everywhere = published(global("log", "log:1"), 8081);
     world.create(everywhere.clone()).unwrap();
-    assert!(world.settle(MINUTE_MS));
+    assert!(world.settle(MINUTE));
     world
         .create(where_(everywhere, "node.hostname == n1"))
         .unwrap();
-    assert!(world.settle(2 * MINUTE_MS), "{:?}", world.statuses());
+    assert!(world.settle(2 * MINUTE), "{:?}", world.statuses());
     assert_eq!(world.serving("log"), 1);
 }
 
@@ -252,8 +254,8 @@ fn a_node_that_programs_nothing_is_named_and_holds_up_nothing_else() {
     world
         .create(replicated("own", "own:1", 3))
         .expect("it can be meant");
-    assert!(world.settle(MINUTE_MS));
-    world.run_for(MINUTE_MS);
+    assert!(world.settle(MINUTE));
+    world.run_for(MINUTE);
     world.stop_programming("n4");
     world.guard("web", 3);
     world.guard("api", 1);
@@ -264,7 +266,7 @@ fn a_node_that_programs_nothing_is_named_and_holds_up_nothing_else() {
     world.update("own", |spec| {
         "own:2".clone_into(&mut spec.task.container.image)
     });
-    world.run_for(MINUTE_MS);
+    world.run_for(MINUTE);
     let late = "waiting for node n4 to update its endpoints before old tasks are stopped";
     let told = |world: &World, name: &str| sentences(&world.status(name).reasons);
     assert_eq!(
@@ -274,13 +276,13 @@ fn a_node_that_programs_nothing_is_named_and_holds_up_nothing_else() {
     assert_eq!(told(&world, "api")[0], late);
     assert!(world.status("own").converged);
     let before = world.commits();
-    world.run_for(10 * MINUTE_MS);
+    world.run_for(10 * MINUTE);
     assert_eq!(world.commits(), before, "it only waits");
     // Nothing waits for a down node.
     world.unguard("web");
     world.unguard("api");
     world.partition("n4");
-    world.run_for(2 * MINUTE_MS);
+    world.run_for(2 * MINUTE);
     for name in ["web", "api", "own"] {
         assert!(world.status(name).converged, "{:?}", world.status(name));
     }

@@ -1,6 +1,8 @@
 //! Random failures of nodes and leaders. Nothing may run twice or exceed a node's resources, and
 //! when everything is repaired, all services have to run.
 
+use std::time::Duration;
+
 use model::{
     Availability, DependencyCondition, FailureAction, Replicated, ServiceMode, UpdateOrder,
 };
@@ -29,7 +31,7 @@ enum Event {
     RollBack,
     RunAgain,
     Lose(usize),
-    Pass(i64),
+    Pass(u64),
 }
 
 fn events() -> impl Strategy<Value = Vec<Event>> {
@@ -51,8 +53,8 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
         Just(Event::RollBack),
         Just(Event::RunAgain),
         (0..NODES.len()).prop_map(Event::Lose),
-        (1..40_000_i64).prop_map(Event::Pass),
-        (1..500_i64).prop_map(Event::Pass),
+        (1..40_000_u64).prop_map(Event::Pass),
+        (1..500_u64).prop_map(Event::Pass),
     ];
     proptest::collection::vec(event, 1..30)
 }
@@ -83,10 +85,10 @@ fn apply_event(world: &mut World, event: Event) {
         Event::RunAgain => world.update("once", |spec| spec.task.force += 1),
         Event::Lose(node) => {
             world.remove_node(NODES[node]);
-            world.run_for(10);
+            world.run_for(Duration::from_millis(10));
             world.node(NODES[node], &[]);
         }
-        Event::Pass(ms) => world.run_for(ms),
+        Event::Pass(ms) => world.run_for(Duration::from_millis(ms)),
     }
 }
 
@@ -129,13 +131,13 @@ fn recovers(events: Vec<Event>, seed: u64, step: usize, order: i32) -> Result<()
         world.heal(node);
         world.availability(node, Availability::Active);
     }
-    world.run_for(10 * 60_000);
+    world.run_for(Duration::from_mins(10));
     // Repairs everything, and retries what was given up.
     world.update("web", |spec| spec.task.container.image = "web:9".to_owned());
     for name in ["web", "api"] {
         world.update(name, |_| {});
     }
-    world.run_for(10 * 60_000);
+    world.run_for(Duration::from_mins(10));
     for (name, status) in world.statuses() {
         prop_assert!(status.converged, "{}: {:?}", name, status);
     }
@@ -197,13 +199,13 @@ proptest! {
                 spec = on_host_port(spec, 80);
             }
             world.create(spec).expect("it can be meant");
-            world.run_for(100);
+            world.run_for(Duration::from_millis(100));
         }
-        world.run_for(5000);
+        world.run_for(Duration::from_secs(5));
         world.availability(NODES[drained], Availability::Drain);
-        world.run_for(60_000);
+        world.run_for(Duration::from_mins(1));
         world.availability(NODES[drained], Availability::Active);
-        world.run_for(5 * 60_000);
+        world.run_for(Duration::from_mins(5));
         // A pending task shows a reason for every node.
         for task in world.view().tasks().iter().filter(|task| task.is_wanted() && task.node_id.is_empty()) {
             let told = &task.status.message;

@@ -1,5 +1,7 @@
 //! Any acyclic graph of services converges, or says what it waits for.
 
+use std::time::Duration;
+
 use model::reason::sentences;
 use model::{DependencyCondition, ServiceSpec};
 use proptest::prelude::*;
@@ -102,7 +104,7 @@ proptest! {
             })
             .collect();
         world.deploy(&stack("g", services)).expect("it can be meant");
-        world.run_for(12 * 60_000);
+        world.run_for(Duration::from_mins(12));
         // Whether a service and all of its dependencies work.
         let mut sound = vec![true; graph.len()];
         for at in 0..graph.len() {

@@ -1,5 +1,7 @@
 //! One stack can't keep the leader from working for the others.
 
+use std::time::Duration;
+
 use model::{DeployKey, NetworkSpec, StackSpec};
 use orchestrator::keys;
 use world::specs::{attached, published, replicated, stack};
@@ -30,8 +32,8 @@ fn network(number: u64) -> NetworkSpec {
     }
 }
 
-/// Returns the simulated milliseconds from the loss of a node until its task runs on another one.
-fn replacement_ms(is_attacked: bool) -> i64 {
+/// Returns the simulated time from the loss of a node until its task runs on another one.
+fn replacement_time(is_attacked: bool) -> Duration {
     let mut world = World::new(1);
     for name in ["n1", "n2", "n3"] {
         world.node(name, &[]);
@@ -40,7 +42,7 @@ fn replacement_ms(is_attacked: bool) -> i64 {
     world
         .deploy(&stack("shop", vec![replicated("shop_web", "web", 1)]))
         .unwrap();
-    world.run_for(10_000);
+    world.run_for(Duration::from_secs(10));
     let key = DeployKey {
         stack: "evil".to_owned(),
         ..DeployKey::default()
@@ -59,7 +61,7 @@ fn replacement_ms(is_attacked: bool) -> i64 {
         .hostname
         .clone();
     world.crash_node(&node);
-    let began = world.now_ms();
+    let began = world.now();
     let mut round = 0;
     while world
         .running("shop_web")
@@ -70,19 +72,19 @@ fn replacement_ms(is_attacked: bool) -> i64 {
             keys::check_spec(world.view(), &key, &hostile(round)).unwrap();
             world.deploy(&hostile(round)).unwrap();
         }
-        world.run_for(500);
+        world.run_for(Duration::from_millis(500));
         round += 1;
         assert!(round < 500, "the task is not replaced");
     }
-    world.now_ms() - began
+    world.now() - began
 }
 
 #[test]
 fn a_task_is_replaced_in_time_beside_a_hostile_stack() {
-    let quiet = replacement_ms(false);
-    let attacked = replacement_ms(true);
+    let quiet = replacement_time(false);
+    let attacked = replacement_time(true);
     assert!(
         attacked <= quiet * 3 / 2,
-        "{attacked} ms instead of {quiet}"
+        "{attacked:?} instead of {quiet:?}"
     );
 }

@@ -9,7 +9,7 @@ use sys::error::chain;
 use super::job::{Cancellation, POLL_INTERVAL, Protected, Turn, directory};
 use crate::copies::capture::{Capture, Taken};
 use crate::copies::handle::{Backups, Copies};
-use crate::copies::store::{Place, now_ms, refusal};
+use crate::copies::store::{Place, now, refusal};
 use crate::error::{Error, ErrorKind, Result};
 use crate::state::lock::Lock;
 use crate::volume::Volume;
@@ -146,7 +146,7 @@ impl Backups<'_> {
         };
         Ok(Still {
             taken: Taken {
-                at_ms: now_ms(),
+                at: now(),
                 ..Taken::default()
             },
             directories: volumes.iter().map(live).collect::<Result<_>>()?,
@@ -168,7 +168,7 @@ impl Backups<'_> {
         };
         let request = Save {
             sources: of.parts().map(source).collect(),
-            taken_ms: still.taken.at_ms,
+            taken_at: still.taken.at,
             consent,
         };
         self.run_job(of, Action::Save(request), turn)

@@ -6,7 +6,7 @@ use sys::files::Durable;
 
 use super::job::Protected;
 use crate::copies::handle::{Backups, Copies};
-use crate::copies::store::{Place, now_ms};
+use crate::copies::store::{Place, now};
 use crate::error::{Error, Result};
 use crate::state::json;
 use crate::state::lock::Lock;
@@ -63,7 +63,7 @@ impl Backups<'_> {
             {
                 known.history
             }
-            Ok(_) | Err(Error::Damaged { .. }) => History::since(now_ms()),
+            Ok(_) | Err(Error::Damaged { .. }) => History::since(now()),
             Err(error) => return Err(error),
         };
         json::write(&path, &ScheduledBackups { schedule, history }, Durable::Yes)
@@ -99,7 +99,7 @@ impl Backups<'_> {
 
     /// Notes an outcome in the history of a volume, and returns it.
     pub(super) fn record(&self, of: &Protected, duty: Duty, outcome: Outcome) -> Outcome {
-        match self.update_history(of, |history| history.record(duty, &outcome, now_ms())) {
+        match self.update_history(of, |history| history.record(duty, &outcome, now())) {
             // That its data has left a full or read-only disk matters more than the note.
             Err(error) if outcome.is_ok() && Copies::new(self.base).has_room_for_copies() => {
                 Err(error.into())

@@ -6,7 +6,7 @@ use sys::error::chain;
 
 use super::job::{Cancellation, Protected};
 use crate::copies::handle::{Backups, Copies};
-use crate::copies::store::now_ms;
+use crate::copies::store::now;
 use crate::error::Result;
 use crate::volume::Volume;
 
@@ -36,7 +36,7 @@ impl Backups<'_> {
                     }
                 }
                 Duty::ReadBack => {
-                    let parts = due.history.parts_due(now_ms());
+                    let parts = due.history.parts_due(now());
                     report(volume, duty, self.read_back(&due, parts, &cancellation));
                 }
                 Duty::Drill => {
@@ -56,12 +56,12 @@ impl Backups<'_> {
     }
 
     fn if_due(&self, volume: &Volume, duty: Duty) -> Result<Option<Protected>> {
-        let now_ms = now_ms();
-        let due_ms = self.scheduled(volume)?.and_then(|known| {
+        let now = now();
+        let due_at = self.scheduled(volume)?.and_then(|known| {
             let plan = &known.schedule.plan;
-            known.history.due_ms(duty, plan, now_ms)
+            known.history.due_at(duty, plan, now)
         });
-        if due_ms.is_none_or(|due_ms| due_ms > now_ms) {
+        if due_at.is_none_or(|due_at| due_at > now) {
             return Ok(None);
         }
         self.protected(volume.clone(), None)
@@ -80,7 +80,7 @@ impl Backups<'_> {
             let mut problems = Vec::new();
             let plan = &known.schedule.plan;
             let of = BackupOf::Volume(volume.name.clone());
-            for trouble in known.history.troubles(&of, plan, now_ms()) {
+            for trouble in known.history.troubles(&of, plan, now()) {
                 let sentence = if trouble.is_late {
                     "check that mini-jobs.timer is active, and back it up now with {}"
                 } else {

@@ -12,11 +12,11 @@ fn a_new_service_goes_to_the_node_that_has_the_data() {
         world.create_data("n3", source.trim_end_matches(":ro"));
         crowd(&mut world, "n3");
         world.crash_node("n3");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         start(&mut world, db(source));
         assert_waits(&world, "db", "is on n3, which is down");
         world.restart_node("n3");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_eq!(world.has_run_on("db.1"), ["n3"], "{source}");
     }
 }
@@ -35,7 +35,7 @@ fn an_external_volume_must_exist() {
     );
     world.create_data("n2", "precious");
     world.deploy(&shop).unwrap();
-    world.run_for(LONG_MS);
+    world.run_for(LONG);
     assert_eq!(nodes_of(&world, "shop_db"), ["n2", "n2"]);
 }
 
@@ -48,7 +48,7 @@ fn services_that_share_new_volumes_start_on_one_node() {
         let init = mounting(job("s_init", "job", 1), "uploads");
         let services = vec![app, where_(proxy, "node.hostname == n2"), init];
         world.deploy(&stack("s", services)).unwrap();
-        assert!(world.settle(LONG_MS), "{:#?}", world.statuses());
+        assert!(world.settle(LONG), "{:#?}", world.statuses());
         for slot in ["s_app.1", "s_app.2", "s_proxy.1", "s_init.1"] {
             assert_eq!(world.has_run_on(slot), ["n2"], "seed {seed}: {slot}");
         }
@@ -80,7 +80,7 @@ fn sockets_system_paths_and_file_servers_bind_no_node() {
         let mut world = cluster(1);
         start(&mut world, spec);
         world.crash_node("n1");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_eq!(nodes_of(&world, "db"), ["n2"]);
     }
 }
@@ -113,7 +113,7 @@ fn surprises_are_announced() {
 fn a_new_path_is_refused_while_a_node_that_may_have_it_is_down() {
     let mut world = cluster(1);
     world.crash_node("n2");
-    world.run_for(LONG_MS);
+    world.run_for(LONG);
     let refusal = world.create(db("/srv/pg")).unwrap_err();
     assert!(
         refusal.to_string().contains("n2 doesn't answer"),

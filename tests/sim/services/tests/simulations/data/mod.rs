@@ -6,13 +6,15 @@ mod random;
 mod staying;
 mod writers;
 
+use std::time::Duration;
+
 use model::ServiceSpec;
 use world::specs::{mounting, replicated, where_};
 use world::{Behaviour, World};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// Long enough for a node to be down, and for every restart.
-const LONG_MS: i64 = 120_000;
+const LONG: Duration = Duration::from_mins(2);
 
 /// Returns a world with three nodes. The image `declares` has a volume, and `job` ends by itself.
 fn cluster(seed: u64) -> World {
@@ -37,7 +39,7 @@ fn db(source: &str) -> ServiceSpec {
 /// Creates a service, lets it settle, and returns the warnings.
 fn start(world: &mut World, spec: ServiceSpec) -> String {
     let warnings = world.create(spec).unwrap();
-    world.run_for(LONG_MS);
+    world.run_for(LONG);
     warnings.join("\n")
 }
 

@@ -18,7 +18,7 @@ enum Event {
 }
 
 /// Events, each with the time that passes after it.
-fn events() -> impl Strategy<Value = Vec<(Event, i64)>> {
+fn events() -> impl Strategy<Value = Vec<(Event, u64)>> {
     let node = || prop::sample::select(&NODES[..]);
     let event = prop_oneof![
         1 => node().prop_map(Event::Crash),
@@ -29,7 +29,7 @@ fn events() -> impl Strategy<Value = Vec<(Event, i64)>> {
         3 => (0..3_u64, 0..4_u64).prop_map(|(version, replicas)| Event::Deploy { version, replicas }),
         1 => Just(Event::RemoveStack),
     ];
-    prop::collection::vec((event, prop_oneof![0..150_i64, 0..40_000_i64]), 1..25)
+    prop::collection::vec((event, prop_oneof![0..150_u64, 0..40_000_u64]), 1..25)
 }
 
 fn shop(version: u64, replicas: u64) -> StackSpec {
@@ -79,15 +79,15 @@ proptest! {
         world.commit_in_steps_of(step);
         // The managers only know of the volumes of an image after a node has reported them.
         world.deploy(&stack("s", vec![replicated("s_cache", "declares", 1)])).unwrap();
-        world.run_for(100);
+        world.run_for(Duration::from_millis(100));
         for (event, pause_ms) in events {
             apply(&mut world, event);
-            world.run_for(pause_ms);
+            world.run_for(Duration::from_millis(pause_ms));
         }
         for node in NODES.into_iter() { apply(&mut world, Event::Repair(node)); }
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         world.deploy(&shop(9, 3)).unwrap();
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         for (name, status) in world.statuses() {
             prop_assert!(status.converged, "{name}: {status:#?}");
             for slot in (1..=status.wanted).map(|slot| format!("{name}.{slot}")) {

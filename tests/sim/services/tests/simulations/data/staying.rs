@@ -21,7 +21,7 @@ fn with_each_kind(test: impl Fn(&mut World, ServiceSpec)) {
 
 #[track_caller]
 fn assert_stayed(world: &mut World) {
-    world.run_for(LONG_MS);
+    world.run_for(LONG);
     assert_eq!(world.has_run_on("db.1"), ["n1"]);
     assert!(world.status("db").converged, "{:#?}", world.status("db"));
 }
@@ -32,11 +32,11 @@ fn a_slot_stays_through_updates_scaling_and_removal() {
         world.update("db", |spec| spec.task.force += 1);
         assert_stayed(world);
         world.scale("db", 0);
-        world.run_for(10 * LONG_MS);
+        world.run_for(10 * LONG);
         world.scale("db", 1);
         assert_stayed(world);
         world.remove("db");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         start(world, rebalanced(spec));
         assert_stayed(world);
     });
@@ -47,7 +47,7 @@ fn a_task_on_a_node_that_is_cut_off_is_not_replaced() {
     with_each_kind(|world, _| {
         let task = world.running("db")[0].id.clone();
         world.partition("n1");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_waits(world, "db", "is on n1, which is down");
         assert_eq!(world.status("db").running, 0);
         world.heal("n1");
@@ -60,12 +60,12 @@ fn a_task_on_a_node_that_is_cut_off_is_not_replaced() {
 fn an_update_waits_for_the_node() {
     with_each_kind(|world, _| {
         world.crash_node("n1");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         world.update("db", |spec| spec.task.force += 1);
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_waits(world, "db", "is on n1, which is down");
         world.restart_node("n1");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_eq!(nodes_of(world, "db"), ["n1"]);
         assert_eq!(world.running("db")[0].revision, 2);
     });
@@ -76,7 +76,7 @@ fn a_drain_leaves_the_task_running_and_says_so() {
     with_each_kind(|world, _| {
         let task = world.running("db")[0].id.clone();
         world.availability("n1", Availability::Drain);
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         let kept = data::kept_by_drain(world.view(), world.view().nodes().get("n1").unwrap());
         assert!(
             kept.concat().starts_with("db.1 still runs here"),
@@ -97,7 +97,7 @@ fn a_constraint_does_not_move_a_slot() {
         assert_waits(world, "db", reason);
         assert_eq!(nodes_of(world, "db"), ["n1"]);
         world.move_slot("db", None, "n2").unwrap();
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_eq!(nodes_of(world, "db"), ["n2"]);
     });
 }
@@ -106,14 +106,14 @@ fn a_constraint_does_not_move_a_slot() {
 fn only_a_person_starts_a_slot_without_its_data() {
     with_each_kind(|world, _| {
         world.remove_node("n1");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_waits(world, "db", "n1, which was removed from the cluster");
         assert_waits(world, "db", "service move --without-data db.1 NODE");
         let warnings = world.move_slot("db", None, "n3").unwrap();
         assert!(warnings[0].contains("stays on n1"), "{warnings:?}");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         world.update("db", |spec| spec.task.force += 1);
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_eq!(world.has_run_on("db.1"), ["n3"]);
     });
 }
@@ -122,12 +122,12 @@ fn only_a_person_starts_a_slot_without_its_data() {
 fn a_moved_slot_does_not_return_to_its_old_copy() {
     with_each_kind(|world, spec| {
         world.partition("n1");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         world.move_slot("db", Some(1), "n3").unwrap();
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         world.heal("n1");
         world.remove("db");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         start(world, spec);
         assert_eq!(nodes_of(world, "db"), ["n3"]);
     });
@@ -138,7 +138,7 @@ fn a_stateless_service_goes_anywhere() {
     with_each_kind(|world, _| {
         world.crash_node("n1");
         world.update("db", |spec| spec.task.placement.stateless = true);
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_eq!(nodes_of(world, "db"), ["n2"]);
     });
 }
@@ -161,12 +161,12 @@ fn data_that_was_deleted_is_not_created_again() {
         let mut world = cluster(1);
         start(&mut world, db(source));
         world.scale("db", 0);
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         world.remove_data("n1", source);
         start(&mut world, db(source));
         assert_waits(&world, "db", "its data is missing");
         world.create_data("n1", source);
-        world.run_for(2 * LONG_MS);
+        world.run_for(2 * LONG);
         assert_stayed(&mut world);
     }
 }
@@ -191,11 +191,11 @@ fn a_host_that_joins_again_is_recognised_by_its_name_and_its_data() {
         world.node("again", &[]);
         world.change_node("again", |node| node.description.hostname = "n1".to_owned());
         world.report_storage();
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_waits(&world, "db", "which is down");
         world.create_data("again", source);
         world.report_storage();
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_eq!(nodes_of(&world, "db"), ["again"]);
     }
 }
@@ -225,11 +225,11 @@ fn other_services_and_jobs_run_where_the_data_is() {
         // An old copy elsewhere must not attract them.
         world.create_data("n2", source);
         world.partition("n1");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         start(&mut world, other);
         assert_waits(&world, "other", "is on n1, which is down");
         world.heal("n1");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         let tasks = world.tasks("other");
         assert!(!tasks.is_empty() && tasks.iter().all(|task| task.node_id == "n1"));
         assert!(world.status("other").converged);
@@ -253,12 +253,12 @@ fn a_renamed_service_finds_the_volume() {
 fn scaling_down_keeps_the_first_slot_even_while_it_waits() {
     with_each_kind(|world, _| {
         world.scale("db", 3);
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         let nodes = nodes_of(world, "db");
         world.crash_node("n1");
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         world.scale("db", 1);
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert_waits(world, "db", "db.1 is waiting");
         world.restart_node("n1");
         world.scale("db", 3);

@@ -33,7 +33,7 @@ fn deploy_apart(world: &mut World, spec: &StackSpec, one: &str, other: &str) {
     assert!(writes(world, one));
     world.deploy(spec).unwrap();
     for _ in 0..600 {
-        world.run_for(100);
+        world.run_for(Duration::from_millis(100));
         assert!(!(writes(world, one) && writes(world, other)));
     }
     assert!(writes(world, other));
@@ -48,7 +48,7 @@ fn a_volume_goes_from_one_service_to_the_next_without_an_overlap() {
     };
     world.image("slow", slow);
     world.deploy(&file(&["db+"], false)).unwrap();
-    world.run_for(LONG_MS);
+    world.run_for(LONG);
 
     let refusal = world.deploy(&file(&["renamed+"], false)).unwrap_err();
     assert!(
@@ -66,7 +66,7 @@ fn a_volume_goes_from_one_service_to_the_next_without_an_overlap() {
     );
 
     world.deploy(&file(&["renamed+", "next+"], false)).unwrap();
-    world.run_for(LONG_MS);
+    world.run_for(LONG);
     assert_eq!(nodes_of(&world, "s_renamed"), nodes_of(&world, "s_next"));
 }
 
@@ -74,12 +74,12 @@ fn a_volume_goes_from_one_service_to_the_next_without_an_overlap() {
 fn a_rename_is_rolled_back_as_often_as_it_is_deployed() {
     let mut world = cluster(1);
     world.deploy(&file(&["db+"], false)).unwrap();
-    world.run_for(LONG_MS);
+    world.run_for(LONG);
     for _ in 0..3 {
         world.deploy(&file(&["renamed+"], true)).unwrap();
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         world.roll_back_stack("s", None).unwrap();
-        world.run_for(LONG_MS);
+        world.run_for(LONG);
         assert!(world.status("s_db").converged);
         assert!(world.view().services().named("s_renamed").is_none());
     }
