@@ -1,7 +1,8 @@
 //! Benchmarks of one host, of a cluster and of its network. Peers are measured in the same run.
 //!
-//! `bench [ROW]...` measures those rows, or all. It exits with 1 if a row misses its limit, unless
-//! `MINI_BENCH_DIVISOR` has made the rows smaller than the limits expect. Goals are only printed.
+//! `bench [ROW]...` measures those rows, or all. It exits with 1 if a row can't be measured or
+//! misses its limit. The limits don't apply if `MINI_BENCH_DIVISOR` has made the rows smaller than
+//! they expect. Goals are only printed.
 
 mod adopt;
 mod applications;
@@ -54,10 +55,7 @@ fn main() -> ExitCode {
     if divisor > 1 {
         println!("Rounds and sizes are divided by {divisor}, so the limits don't apply.\n");
     }
-    let mut report = report::Report {
-        selected,
-        has_missed_a_limit: false,
-    };
+    let mut report = report::Report::new(selected);
     host::measure(&mut report);
     cluster::measure(&mut report);
     for (name, measure) in network::ROWS {
@@ -84,5 +82,5 @@ fn main() -> ExitCode {
     report.add("ingress-memory", || {
         row::table("ingress-memory", ingress::memory())
     });
-    ExitCode::from(u8::from(report.has_missed_a_limit && divisor == 1))
+    report.finish(divisor == 1)
 }

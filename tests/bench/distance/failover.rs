@@ -20,11 +20,17 @@ const TRIALS: Count = Count(5);
 /// A new attempt starts this often, because one that went to the dead leader may wait for long.
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(250);
 
+/// A trial is given up after this many attempts. That happens to Docker Swarm now and then.
+const MAX_ATTEMPTS: usize = 500;
+
 /// The time for a member that was started again to catch up.
 const SETTLE: Duration = Duration::from_secs(10);
 
 /// Three members, one on each of [`NODES`].
 trait Group {
+    /// The name of the program, for messages.
+    const NAME: &'static str;
+
     /// Returns the index of the member that leads, if the first member knows one.
     fn leader(&self) -> Option<usize>;
 
@@ -38,10 +44,19 @@ trait Group {
 }
 
 pub(super) fn rows() -> Vec<Row> {
-    let ours = measure(&mut Links::CitiesWithLoss.hosts(&[]));
+    let ours = trials(&mut Links::CitiesWithLoss.hosts(&[]));
+    assert!(
+        ours.iter().all(|time| time.is_finite()),
+        "mini has not recovered"
+    );
+    let ours = median(ours);
     let hosts = Links::CitiesWithLoss.hosts(&["--no-cluster"]);
-    let etcd = measure(&mut Etcd::start(&hosts));
-    let swarm = measure(&mut Swarm::start(&hosts));
+    let etcd = median(trials(&mut Etcd::start(&hosts)));
+    let swarm = median(trials(&mut Swarm::start(&hosts)));
+    assert!(
+        etcd.is_finite() && swarm.is_finite(),
+        "a peer has failed most trials, so there is nothing to compare with"
+    );
     let row = |peer, bar| Row {
         work: "kill -9 of the leader to the next change, with loss".to_owned(),
         rounds: format!("median of {TRIALS}"),
@@ -52,34 +67,48 @@ pub(super) fn rows() -> Vec<Row> {
     };
     vec![
         row(
-            ("Docker Swarm", swarm),
+            (Swarm::NAME, swarm),
             Bar::limit(AtMost(0.65)).goal(AtMost(0.4)),
         ),
-        row(("etcd", etcd), Bar::NONE),
+        row((Etcd::NAME, etcd), Bar::NONE),
     ]
 }
 
-/// Returns the median of the trials, in seconds.
-fn measure(group: &mut impl Group) -> f64 {
+/// Returns the time of each trial in seconds, and infinity for one that was given up.
+fn trials<G: Group>(group: &mut G) -> Vec<f64> {
     let mut times = Vec::new();
     for trial in 0..TRIALS.get() {
+        wait_for_all_members(group, trial);
         sleep(SETTLE);
         let leader = tests::eventually("a member leads", || group.leader());
         let began = Instant::now();
         group.kill(leader);
         let accepted = first_change(group, (leader + 1) % NODES.len(), trial);
-        times.push((accepted - began).as_secs_f64());
+        times.push(accepted.map_or(f64::INFINITY, |at| (at - began).as_secs_f64()));
         group.start(leader);
     }
-    eprintln!("bench: failovers in {times:.2?} s");
-    median(times)
+    eprintln!("bench: failovers of {} in {times:.2?} s", G::NAME);
+    times
+}
+
+/// Waits until each member accepts a change. Without the one that was killed last, the next kill
+/// would leave no majority.
+fn wait_for_all_members<G: Group>(group: &G, trial: usize) {
+    for (member, node) in NODES.iter().enumerate() {
+        let mut attempt = 0;
+        tests::eventually(&format!("{} on {node} accepts a change", G::NAME), || {
+            attempt += 1;
+            let change = group.change(member, &format!("{node}-{trial}-{attempt}"));
+            (run(change).code == 0).then_some(())
+        });
+    }
 }
 
 /// Attempts changes until one succeeds, and returns when that was.
-fn first_change(group: &impl Group, member: usize, trial: usize) -> Instant {
+fn first_change(group: &impl Group, member: usize, trial: usize) -> Option<Instant> {
     let (successes, success) = mpsc::channel();
     std::thread::scope(|threads| {
-        for attempt in 0..500 {
+        for attempt in 0..MAX_ATTEMPTS {
             let mut command = group.change(member, &format!("c{trial}-{attempt}"));
             command.stdout(Stdio::null()).stderr(Stdio::null());
             let successes = successes.clone();
@@ -89,10 +118,10 @@ fn first_change(group: &impl Group, member: usize, trial: usize) -> Instant {
                 }
             });
             if let Ok(accepted) = success.recv_timeout(ATTEMPT_INTERVAL) {
-                return accepted;
+                return Some(accepted);
             }
         }
-        panic!("no change was accepted");
+        None
     })
 }
 
@@ -100,6 +129,8 @@ fn first_change(group: &impl Group, member: usize, trial: usize) -> Instant {
 const CONTENT: &str = "/etc/os-release";
 
 impl Group for Cluster {
+    const NAME: &'static str = "mini";
+
     fn leader(&self) -> Option<usize> {
         let leader = Cluster::leader(self, "node1");
         NODES.iter().position(|node| *node == leader)
@@ -147,6 +178,8 @@ impl<'a> Etcd<'a> {
 }
 
 impl Group for Etcd<'_> {
+    const NAME: &'static str = "etcd";
+
     fn leader(&self) -> Option<usize> {
         (0..NODES.len()).find(|member| {
             let answer = run(self.request(*member, "maintenance/status", "{}"));
@@ -199,6 +232,8 @@ impl<'a> Swarm<'a> {
 }
 
 impl Group for Swarm<'_> {
+    const NAME: &'static str = "Docker Swarm";
+
     fn leader(&self) -> Option<usize> {
         let format = "{{.ManagerStatus.Leader}}";
         self.members.iter().position(|member| {
