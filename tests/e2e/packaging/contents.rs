@@ -14,15 +14,11 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
         package.ends_with(format!("mini_{VERSION}_{architecture}.deb")),
         "{path}"
     );
-    let fields = sh(&format!(
-        "dpkg-deb -f {path} Package Version Architecture Depends"
-    ))
-    .ok();
+    let fields = sh(&format!("dpkg-deb -f {path} Package Version Architecture")).ok();
     for field in [
         "Package: mini\n",
         &format!("Version: {VERSION}\n"),
         &format!("Architecture: {architecture}\n"),
-        "libc6 (>= 2.",
     ] {
         assert!(fields.stdout.contains(field), "{field} in {fields}");
     }
@@ -89,6 +85,7 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
         assert!(unit.lines().any(|have| have == line), "{line} in:\n{unit}");
     }
     let at = root.display();
+    depends_on_what_its_programs_load(&at.to_string());
     sh(&format!("cd {at} && md5sum --check --quiet DEBIAN/md5sums")).ok();
     for script in ["preinst", "postinst", "prerm", "postrm"] {
         let text = fs::read_to_string(root.join("DEBIAN").join(script)).expect("a script");
@@ -112,6 +109,23 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
     verified(&at.to_string());
     completed(&at.to_string());
     readable(&at.to_string());
+}
+
+/// The package depends on a library if, and only if, one of its programs loads it. The programs of
+/// a release are static, and load none.
+fn depends_on_what_its_programs_load(root: &str) {
+    let depends = sh(&format!("grep ^Depends: {root}/DEBIAN/control")).ok();
+    let loaded = sh(&format!("readelf --dynamic {root}/usr/bin/*")).ok();
+    for (library, dependency) in [
+        ("[libc.so.6]", "libc6 (>= 2."),
+        ("[libgcc_s.so.1]", "libgcc-s1 (>= "),
+    ] {
+        assert_eq!(
+            depends.stdout.contains(dependency),
+            loaded.stdout.contains(library),
+            "{library}: {depends}\n{loaded}"
+        );
+    }
 }
 
 /// systemd accepts the units.
