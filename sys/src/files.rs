@@ -231,6 +231,18 @@ pub fn write_out(file: &File) -> io::Result<()> {
     let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
         | libc::SYNC_FILE_RANGE_WRITE
         | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    sync_range(file, flags)
+}
+
+/// Asks the disk to write the dirty pages of a file, and doesn't wait for that. A later fsync(2)
+/// has less to do, and still reports what has failed (sync_file_range(2)).
+#[cfg(target_os = "linux")]
+pub fn start_writeback(file: &File) -> io::Result<()> {
+    sync_range(file, libc::SYNC_FILE_RANGE_WRITE)
+}
+
+#[cfg(target_os = "linux")]
+fn sync_range(file: &File, flags: libc::c_uint) -> io::Result<()> {
     // SAFETY: the descriptor is open, and no memory is involved.
     let result = unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, flags) };
     Ok(nix::errno::Errno::result(result).map(drop)?)

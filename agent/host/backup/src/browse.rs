@@ -14,6 +14,7 @@ use tar::{EntryType, Header};
 
 use crate::error::{Error, Result};
 use crate::job::find;
+use crate::queue::write_to;
 use crate::repository::{Listing, Place, Repository};
 use crate::restore::{BATCH, Output, Reader, attributes};
 
@@ -123,9 +124,10 @@ impl Browser {
             let draft = target.with_file_name(format!(".mini-extract-{}", std::process::id()));
             fs::create_dir(&draft).map_err(at(&draft))?;
             let write = || -> Result<()> {
-                let mut output = Output::new(reader, &draft)?.on_host();
-                output.add(NAME.as_ref(), node)?;
-                output.writer.sync()?;
+                write_to(&draft, |queue| {
+                    let mut output = Output::new(reader, queue).on_host();
+                    output.add(NAME.as_ref(), node)
+                })?;
                 renameat_with(CWD, draft.join(NAME), CWD, target, RenameFlags::NOREPLACE)
                     .map_err(|errno| at(target)(errno.into()).into())
             };

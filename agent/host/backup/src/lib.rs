@@ -26,6 +26,7 @@ mod error;
 mod job;
 mod key;
 mod lock;
+mod queue;
 mod read_back;
 mod repair;
 mod repository;

@@ -6,10 +6,9 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
 
 use bytes::Bytes;
-use mirror::{Attributes, BLOCK, Change, Sink, Special, Writer};
+use mirror::{Attributes, Change, Special};
 use rustic_core::repofile::{BlobType, Metadata, Node, NodeType, SnapshotFile};
 use rustic_core::{DataId, FileType, Id, TreeId};
 use spec::backup::{Backup, Cause, Failure, Restore};
@@ -17,6 +16,7 @@ use sys::parallel::at_most;
 
 use crate::error::{Error, Result};
 use crate::key::name_of;
+use crate::queue::{Queue, write_to};
 use crate::repository::{DOWNLOADS, Repository};
 use crate::source::DATA;
 use crate::storage::Prefetched;
@@ -65,10 +65,11 @@ pub(crate) fn restore(
         };
         let others = request.targets.iter().map(|other| &other.path);
         let covered = others.filter_map(|other| other.strip_prefix(&target.path).ok());
-        let mut output = Output::new(&reader, &target.parent.join(DATA))?;
-        output.covered = covered.map(Path::to_owned).collect();
-        output.directory(&node)?;
-        output.writer.sync()?;
+        write_to(&target.parent.join(DATA), |queue| {
+            let mut output = Output::new(&reader, queue);
+            output.covered = covered.map(Path::to_owned).collect();
+            output.directory(&node)
+        })?;
     }
     Ok(())
 }
@@ -109,27 +110,6 @@ impl<'a> Reader<'a> {
             return Ok(Vec::new());
         };
         Ok(self.index.get_tree(&id).map_err(|_| damaged(node))?.nodes)
-    }
-
-    /// Reads a file. While `each` works on some chunks of a large one, the next are read.
-    fn for_each_batch(
-        &self,
-        node: &Node,
-        mut each: impl FnMut(Vec<Bytes>) -> Result<()>,
-    ) -> Result<()> {
-        let ids = node.content.as_deref().unwrap_or_default();
-        if ids.len() <= BATCH {
-            return each(self.chunks(ids, node)?);
-        }
-        std::thread::scope(|scope| {
-            let (sender, batches) = mpsc::sync_channel(1);
-            // It ends when the receiver is dropped.
-            scope.spawn(move || {
-                let mut batches = ids.chunks(BATCH);
-                batches.try_for_each(|batch| sender.send(self.chunks(batch, node)))
-            });
-            batches.into_iter().try_for_each(|batch| each(batch?))
-        })
     }
 
     /// Reads at most [`BATCH`] chunks of a file.
@@ -190,7 +170,7 @@ impl<'a> Reader<'a> {
 /// Fills an empty directory.
 pub(crate) struct Output<'a> {
     reader: &'a Reader<'a>,
-    pub(crate) writer: Writer,
+    queue: &'a mut Queue,
     path: Vec<CString>,
     /// The directories that stay empty, because other volumes are mounted on them.
     covered: Vec<PathBuf>,
@@ -201,15 +181,15 @@ pub(crate) struct Output<'a> {
 }
 
 impl<'a> Output<'a> {
-    pub(crate) fn new(reader: &'a Reader<'a>, directory: &Path) -> io::Result<Output<'a>> {
-        Ok(Output {
+    pub(crate) fn new(reader: &'a Reader<'a>, queue: &'a mut Queue) -> Output<'a> {
+        Output {
             reader,
-            writer: Writer::new(directory)?,
+            queue,
             path: Vec::new(),
             covered: Vec::new(),
             links: HashMap::new(),
             is_on_host: false,
-        })
+        }
     }
 
     /// Refuses devices, and leaves out setuid bits and capabilities. A container has chosen them,
@@ -259,15 +239,14 @@ impl<'a> Output<'a> {
                 self.add(&node.name(), &node)?;
             }
         }
-        Ok(self
-            .writer
-            .apply(&Change::Leave(attributes(&directory.meta)?))?)
+        self.queue
+            .apply(Change::Leave(attributes(&directory.meta)?))
     }
 
     fn node(&mut self, name: CString, node: &Node) -> Result<()> {
         let special = match &node.node_type {
             NodeType::Dir => {
-                self.writer.apply(&Change::Enter(name))?;
+                self.queue.apply(Change::Enter(name))?;
                 return self.directory(node);
             }
             NodeType::File => match self.links.get(&node.meta.inode) {
@@ -285,32 +264,24 @@ impl<'a> Output<'a> {
             NodeType::Fifo => Special::Fifo,
             NodeType::Socket => return Ok(()),
         };
-        Ok(self
-            .writer
-            .apply(&Change::Create(name, special, attributes(&node.meta)?))?)
+        self.queue
+            .apply(Change::Create(name, special, attributes(&node.meta)?))
     }
 
     fn file(&mut self, name: CString, node: &Node) -> Result<()> {
         if node.meta.links > 1 {
             self.links.insert(node.meta.inode, self.path.clone());
         }
-        self.writer.apply(&Change::Open(name, node.meta.size))?;
+        self.queue.apply(Change::Open(name, node.meta.size))?;
         let mut offset = 0;
-        let reader = self.reader;
-        reader.for_each_batch(node, |chunks| {
-            for block in chunks.iter().flat_map(|chunk| chunk.chunks(BLOCK)) {
-                if *block != [0; BLOCK][..block.len()] {
-                    self.writer.apply(&Change::Write(offset, block))?;
-                }
-                offset += block.len() as u64;
-            }
-            Ok(())
-        })?;
+        for batch in node.content.as_deref().unwrap_or_default().chunks(BATCH) {
+            offset = self.queue.write(offset, self.reader.chunks(batch, node)?)?;
+        }
         if offset != node.meta.size {
             return Err(damaged(node));
         }
         let attributes = self.attributes(node)?;
-        Ok(self.writer.apply(&Change::Close(attributes))?)
+        self.queue.apply(Change::Close(attributes))
     }
 }
 

@@ -107,7 +107,8 @@ impl Writer {
         self.entered.last().unwrap_or(&self.top)
     }
 
-    fn file(&self) -> io::Result<&File> {
+    /// Returns the file that [`Change::Open`] has opened, or an error if it was closed again.
+    pub fn file(&self) -> io::Result<&File> {
         self.file.as_ref().ok_or_else(|| invalid("no file is open"))
     }
 
@@ -115,7 +116,10 @@ impl Writer {
         if let Some(allowance) = &mut self.allowance {
             *allowance = match allowance.checked_sub(bytes) {
                 Some(left) => left,
-                None => check_room(&self.top, ROOM_INTERVAL as u64).map(|()| ROOM_INTERVAL)?,
+                None => {
+                    check_room(&self.top, bytes.max(ROOM_INTERVAL) as u64)?;
+                    ROOM_INTERVAL
+                }
             };
         }
         Ok(())
