@@ -32,8 +32,13 @@ const MAX_ELAPSED: Duration = Duration::from_secs(60);
 /// The thread can't be started.
 pub fn start(config: Config) -> io::Result<()> {
     let work = move || {
+        // The last time at which the host was unused. Requests may come before the next look at it.
+        let mut unused_at = None;
         loop {
-            if let Err(error) = record(&config) {
+            let now = Timestamp::now();
+            if !config.data_root.join("containers").is_dir() {
+                unused_at = Some(now);
+            } else if let Err(error) = record(&config, unused_at.take().unwrap_or(now)) {
                 let mut status = Status::default();
                 status.add(Frame::starting_at(Timestamp::now()));
                 status.error = Some(chain(&error));
@@ -49,11 +54,9 @@ pub fn start(config: Config) -> io::Result<()> {
         .map(drop)
 }
 
-/// Returns at once if it is not this process's turn, and later if it has to begin anew.
-fn record(config: &Config) -> Result<(), Error> {
-    if !config.data_root.join("containers").is_dir() {
-        return Ok(());
-    }
+/// Returns at once if it is not this process's turn, and later if it has to begin anew. No
+/// other recorder has counted requests since `began`.
+fn record(config: &Config, began: Timestamp) -> Result<(), Error> {
     let frames = FrameStore::under(&config.data_root);
     let directory = frames.directory().to_owned();
     let lock =
@@ -64,7 +67,7 @@ fn record(config: &Config) -> Result<(), Error> {
     let mut recorder = Recorder {
         config,
         containers: ContainerSampler::new(Engine::open(config.clone())?)?,
-        traffic: TrafficSampler::new(config.ingress_socket()),
+        traffic: TrafficSampler::new(config.ingress_socket(), began),
         host: HostCounters::read()?,
         requests: RequestStore::new(&directory, config.ingress_socket()),
         frames,
@@ -75,9 +78,8 @@ fn record(config: &Config) -> Result<(), Error> {
     let mut sampled = Instant::now();
     recorder.containers.sample(Duration::ZERO, &mut frame)?;
     // If the ingress fails, a later sample reports that.
-    let _ = recorder.traffic.sample(&mut frame);
+    let _ = recorder.traffic.take_baseline();
     frame.services.clear();
-    frame.sites.clear();
     loop {
         frame.start = wait_for_end_of_step();
         let elapsed = std::mem::replace(&mut sampled, Instant::now()).elapsed();
