@@ -102,6 +102,26 @@ fn policies_decide_whether_a_container_is_restarted() {
 }
 
 #[test]
+fn the_last_restart_is_not_lost_if_the_cleanup_is_killed_after_counting_it() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let created = host.minictl(format!(
+        "create --name job --network none --restart on-failure:1 {image} sh -c 'echo ran; exit 3'"
+    ));
+    // The mark of a pending restart is a named pipe, which is made after the restart is counted.
+    let mark = format!("$MINI_RUN_ROOT/restarts/{}.new", created.ok().text());
+    let killed = format!("strace -f -o trace -P {mark} -e inject=mknodat:signal=KILL");
+    host.script(&format!("{killed} minictl start job; cat trace"))
+        .ok()
+        .has("killed by SIGKILL");
+
+    host.wait_for_status("job", "exited");
+    host.minictl("logs job").ok().prints("ran\nran");
+    assert_eq!(host.inspect("job", "/RestartCount"), 1);
+    host.minictl("rm job").ok();
+}
+
+#[test]
 fn a_backoff_ends_with_stop_kill_or_rm() {
     let mut host = tests::host!();
     let image = host.busybox();

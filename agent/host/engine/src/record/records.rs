@@ -280,30 +280,47 @@ fn ended(exit: ExitStatus) -> State {
 /// seen as exited or created.
 fn observe_with_restarts(layout: &Layout, runtime: &Runtime, record: &Record) -> Result<State> {
     let id = &record.id;
-    // An exit comes before the pending restart, which lasts until the container runs again. So look
-    // before and after.
     let has_policy = record.spec.restart != RestartPolicy::No;
-    let was_pending = has_policy && restart::is_pending(layout, id);
     let mut state = observe(layout, runtime, id)?;
-    let backoff = restart::backoff(layout, id);
-    if has_policy && matches!(state.status, Status::Created | Status::Exited) {
-        // Until its monitor has recorded the exit, a container has no exit code.
-        let has_exited = || state.status == Status::Exited || backoff.is_some();
-        let is_undecided = layout.run_container(id).exists() && has_exited();
-        let exit_code = state.exit_code.unwrap_or(UNKNOWN_EXIT_CODE);
-        if was_pending
-            || (is_undecided && restart::follows(layout, record, exit_code, backoff.as_ref()))
-            || restart::is_pending(layout, id)
-        {
-            if let (None, Some(backoff)) = (state.exit_code, &backoff) {
-                state = ended(backoff.exit.clone());
+    while has_policy && matches!(state.status, Status::Created | Status::Exited) {
+        if is_going_to_restart(layout, record, &state) {
+            if let (None, Some(backoff)) = (state.exit_code, restart::backoff(layout, id)) {
+                state = ended(backoff.exit);
             }
             state.status = Status::Restarting;
+            break;
         }
+        // No lock is held, so the restart may also have been carried out since the first look.
+        let again = observe(layout, runtime, id)?;
+        if again == state {
+            break;
+        }
+        state = again;
     }
-    state.backoff = backoff;
+    state.backoff = restart::backoff(layout, id);
     state.stopped = restart::is_stopped(layout, id);
     Ok(state)
+}
+
+/// Whether a restart follows for a container that doesn't run.
+///
+/// The cleanup after an exit counts the restart, marks it as pending, and then removes the run
+/// directory. So the directory is checked first: if it is gone, the mark is already there.
+fn is_going_to_restart(layout: &Layout, record: &Record, state: &State) -> bool {
+    let id = &record.id;
+    let awaits_cleanup = layout.run_container(id).exists();
+    let backoff = restart::backoff(layout, id);
+    // Until its monitor has recorded the exit, a container has no exit code.
+    let has_exited = state.status == Status::Exited || backoff.is_some();
+    let exit_code = state.exit_code.unwrap_or(UNKNOWN_EXIT_CODE);
+    let follows = restart::follows(
+        layout,
+        record,
+        exit_code,
+        state.finished_at,
+        backoff.as_ref(),
+    );
+    (awaits_cleanup && has_exited && follows) || restart::is_pending(layout, id)
 }
 
 /// A container with its state; `endpoints` of others are left out.
@@ -460,5 +477,99 @@ mod tests {
                 (Status::Exited, Some(255))
             );
         }
+    }
+
+    /// A container with `--restart on-failure:1`, whose files a test changes step by step.
+    struct RetriedOnce {
+        _directory: tempfile::TempDir,
+        layout: Layout,
+        record: Record,
+    }
+
+    impl RetriedOnce {
+        fn new() -> Self {
+            let directory = tempfile::tempdir().unwrap();
+            let layout = layout(directory.path());
+            let mut record = crate::oci::test_record();
+            record.id = format!("{:064}", 1);
+            record.spec.restart = RestartPolicy::OnFailure { max_retries: 1 };
+            add(&layout, &record.id, "job");
+            RetriedOnce {
+                _directory: directory,
+                layout,
+                record,
+            }
+        }
+
+        /// Leaves the files of a run that has failed at `second`, and was not cleaned up.
+        fn fail_at(&self, second: i64) -> ExitStatus {
+            let time = jiff::Timestamp::from_second(second).ok();
+            let exit = ExitStatus {
+                exit_code: 1,
+                signal: None,
+                oom_killed: false,
+                pid: None,
+                started_at: time,
+                finished_at: time,
+                error: None,
+            };
+            fs::create_dir_all(self.layout.run_container(&self.record.id)).unwrap();
+            json::write(&self.layout.exit(&self.record.id), &exit, Durable::No).unwrap();
+            exit
+        }
+
+        fn schedule(&self, exit: &ExitStatus) {
+            restart::schedule_after_run(&self.layout, &self.record, exit).unwrap();
+        }
+
+        fn status_and_restarts(&self) -> (Status, u32) {
+            let runtime = Runtime::new(self.layout.runtime());
+            let state = observe_with_restarts(&self.layout, &runtime, &self.record).unwrap();
+            (state.status, state.restart_count())
+        }
+    }
+
+    #[test]
+    fn a_container_is_restarting_at_each_step_before_its_last_restart() {
+        let job = RetriedOnce::new();
+        let id = &job.record.id;
+        let exit = job.fail_at(1);
+        assert_eq!(job.status_and_restarts(), (Status::Restarting, 0));
+
+        // The restart is counted, but not yet marked as pending.
+        job.schedule(&exit);
+        fs::remove_file(job.layout.pending_restart(id)).unwrap();
+        assert_eq!(job.status_and_restarts(), (Status::Restarting, 1));
+
+        job.schedule(&exit);
+        fs::remove_dir(job.layout.run_container(id)).unwrap();
+        assert_eq!(job.status_and_restarts(), (Status::Restarting, 1));
+
+        restart::cancel(&job.layout, id).unwrap();
+        let last_exit = job.fail_at(2);
+        assert_eq!(job.status_and_restarts(), (Status::Exited, 1));
+        job.schedule(&last_exit);
+        assert_eq!(job.status_and_restarts(), (Status::Exited, 1));
+    }
+
+    #[test]
+    fn a_repeated_cleanup_neither_counts_a_restart_twice_nor_cancels_it() {
+        let job = RetriedOnce::new();
+        let exit = job.fail_at(1);
+        job.schedule(&exit);
+        job.schedule(&exit);
+        assert!(restart::is_pending(&job.layout, &job.record.id));
+        assert_eq!(job.status_and_restarts(), (Status::Restarting, 1));
+    }
+
+    #[test]
+    fn a_failed_start_uses_up_a_restart() {
+        let job = RetriedOnce::new();
+        let exit = job.fail_at(1);
+        job.schedule(&exit);
+        fs::remove_dir(job.layout.run_container(&job.record.id)).unwrap();
+        // Such a failure keeps the times of the last run.
+        restart::schedule_after_failed_start(&job.layout, &job.record, &exit).unwrap();
+        assert_eq!(job.status_and_restarts(), (Status::Exited, 1));
     }
 }

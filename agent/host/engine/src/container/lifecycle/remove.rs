@@ -370,7 +370,7 @@ fn after_exit(base: &Base, record: &Record, exit: &ExitStatus) -> Result<()> {
     // Without the directory, the exit was handled already, or the host has booted since: then
     // `start_at_boot` decides.
     if base.layout.run_container(&record.id).exists() {
-        restart::schedule(&base.layout, record, exit, exit.run_time())?;
+        restart::schedule_after_run(&base.layout, record, exit)?;
     }
     end_run(base, record).and(synced)
 }

@@ -5,7 +5,6 @@ use std::io::{self, Write};
 use std::net::Ipv4Addr;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use spec::mount::MountSource;
 use spec::security::SecurityOption;
@@ -122,7 +121,7 @@ fn by_policy(base: &Base, id: &str, is_wanted: impl FnOnce() -> Result<bool>) ->
     let Err(error) = start_locked(base, &record, Stdio::Detached, volumes) else {
         return restart::cancel(layout, id).map(drop);
     };
-    restart::schedule(layout, &record, &failure(&error, former), Duration::ZERO)?;
+    restart::schedule_after_failed_start(layout, &record, &failure(&error, former))?;
     restart::attend(base, id)?;
     Err(error)
 }

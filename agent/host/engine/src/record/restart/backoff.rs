@@ -33,6 +33,16 @@ impl Backoff {
         }
     }
 
+    /// Whether the latest restart is the one after the run that ended at `finished_at`.
+    pub(super) fn was_caused_by(&self, finished_at: Option<Timestamp>) -> bool {
+        finished_at.is_some() && self.exit.finished_at == finished_at
+    }
+
+    /// The number of restarts before the latest one.
+    pub(super) fn earlier_restarts(&self) -> u32 {
+        self.count.saturating_sub(1)
+    }
+
     /// The time until the restart. It is never longer than the delay, even if the clock was set
     /// back.
     pub fn remaining(&self, now: Timestamp) -> Duration {

@@ -55,26 +55,44 @@ pub(crate) fn check(policy: RestartPolicy, spec: &RunSpec) -> Result<()> {
     )))
 }
 
-/// Marks a restart as pending if the policy asks for one after `exit`. `ran` is how long the
-/// container has run. The caller holds its lock.
-pub(crate) fn schedule(
+/// Marks a restart as pending if the policy asks for one after the run that has ended with `exit`.
+/// A run is counted once, even if its cleanup was killed and is repeated. The caller holds the
+/// container's lock.
+pub(crate) fn schedule_after_run(
     layout: &Layout,
     record: &Record,
     exit: &ExitStatus,
-    ran: Duration,
 ) -> Result<()> {
     if record.spec.restart == RestartPolicy::No {
         return Ok(());
     }
+    let backoff = match backoff(layout, &record.id) {
+        Some(counted) if counted.was_caused_by(exit.finished_at) => counted,
+        previous => Backoff::next(previous.as_ref(), exit, exit.run_time(), Timestamp::now()),
+    };
+    schedule(layout, record, &backoff)
+}
+
+/// Marks another attempt as pending if the policy asks for one after a start that has failed. The
+/// caller holds the container's lock.
+pub(crate) fn schedule_after_failed_start(
+    layout: &Layout,
+    record: &Record,
+    failure: &ExitStatus,
+) -> Result<()> {
+    let previous = backoff(layout, &record.id);
+    let next = Backoff::next(previous.as_ref(), failure, Duration::ZERO, Timestamp::now());
+    schedule(layout, record, &next)
+}
+
+fn schedule(layout: &Layout, record: &Record, next: &Backoff) -> Result<()> {
     let id = &record.id;
-    let previous = backoff(layout, id);
-    if !follows(layout, record, exit.exit_code, previous.as_ref()) {
+    if !is_wanted(layout, record, next.exit.exit_code, next.earlier_restarts()) {
         // The restart that has just failed is still marked, or one whose process was killed right
         // after the start.
         return cancel(layout, id).map(drop);
     }
-    let next = Backoff::next(previous.as_ref(), exit, ran, Timestamp::now());
-    if json::write(&layout.backoff(id), &next, Durable::No).is_err() {
+    if json::write(&layout.backoff(id), next, Durable::No).is_err() {
         // The disk is full. Without the file, the restart waits for the longest delay.
         json::remove(&layout.backoff(id))?;
     }
@@ -83,15 +101,27 @@ pub(crate) fn schedule(
     pending::create(&layout.pending_restart(id))
 }
 
-/// Whether a restart follows an exit that was not cleaned up yet.
+/// Whether a restart follows the exit of a run that was not cleaned up yet. The answer is the same
+/// before and after [`schedule_after_run`] has counted that restart in `backoff`.
 pub(crate) fn follows(
     layout: &Layout,
     record: &Record,
     exit_code: i32,
-    previous: Option<&Backoff>,
+    finished_at: Option<Timestamp>,
+    backoff: Option<&Backoff>,
 ) -> bool {
-    let restarts = previous.map_or(0, |previous| previous.count);
-    record.spec.restart.restarts_after_exit(exit_code, restarts)
+    let earlier_restarts = match backoff {
+        Some(counted) if counted.was_caused_by(finished_at) => counted.earlier_restarts(),
+        Some(previous) => previous.count,
+        None => 0,
+    };
+    is_wanted(layout, record, exit_code, earlier_restarts)
+}
+
+/// Whether the policy asks for another restart, and nobody has stopped the container.
+fn is_wanted(layout: &Layout, record: &Record, exit_code: i32, earlier_restarts: u32) -> bool {
+    let policy = record.spec.restart;
+    policy.restarts_after_exit(exit_code, earlier_restarts)
         && !is_stopped(layout, &record.id)
         && !layout.shutdown_mark(&record.id).exists()
 }
