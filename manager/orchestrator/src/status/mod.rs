@@ -333,6 +333,7 @@ fn is_failing(
         if restart::is_retried(newest, service.retry_version, now)
             || condition::has_done(view, service, newest)
             || (is_tried && moves(service))
+            || (!is_tried && has_just_moved(view, service, newest.slot, now))
         {
             return false;
         }
@@ -348,6 +349,14 @@ fn is_failing(
         stability::keeps_failing(&current, worked_for, monitor, now)
     };
     !is_scheduled(service) && !service.removing && tasks.iter().any(keeps_failing)
+}
+
+/// Whether the claims of a slot have just changed, as they do when it gets another node. Its task
+/// then has the full time to be placed again, however long it has waited for the old node.
+fn has_just_moved(view: &View, service: &Service, slot: u64, now: Timestamp) -> bool {
+    view.claims_of(&service.spec.name)
+        .filter(|claim| claim.slot == slot)
+        .any(|claim| now < claim.meta.updated_at + stability::PLACEMENT_TIMEOUT)
 }
 
 fn runs(view: &View, task: &Task) -> bool {

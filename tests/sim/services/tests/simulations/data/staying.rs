@@ -119,6 +119,22 @@ fn only_a_person_starts_a_slot_without_its_data() {
 }
 
 #[test]
+fn a_slot_that_has_waited_for_long_is_no_longer_failing_once_it_is_moved() {
+    with_each_kind(|world, _| {
+        world.remove_node("n1");
+        world.run_for(LONG);
+        assert_waits(world, "db", "n1, which was removed from the cluster");
+        world.move_slot("db", None, "n3").unwrap();
+        // The command looks at the service before the scheduler has placed the task.
+        let tasks = world.tasks("db");
+        assert!(tasks.iter().all(|task| task.node_id != "n3"), "{tasks:#?}");
+        assert!(!world.status("db").failing, "{:#?}", world.status("db"));
+        world.run_for(LONG);
+        assert_eq!(nodes_of(world, "db"), ["n3"]);
+    });
+}
+
+#[test]
 fn a_moved_slot_does_not_return_to_its_old_copy() {
     with_each_kind(|world, spec| {
         world.partition("n1");
