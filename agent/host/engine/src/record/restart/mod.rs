@@ -118,7 +118,7 @@ pub(crate) fn follows(
     is_wanted(layout, record, exit_code, earlier_restarts)
 }
 
-/// Whether the policy asks for another restart, and nobody has stopped the container.
+/// Returns true if the policy asks for another restart and nobody has stopped the container.
 fn is_wanted(layout: &Layout, record: &Record, exit_code: i32, earlier_restarts: u32) -> bool {
     let policy = record.spec.restart;
     policy.restarts_after_exit(exit_code, earlier_restarts)
