@@ -29,6 +29,12 @@ pub(crate) fn run(words: Vec<OsString>, perform: impl FnOnce(CommandLine) -> Out
 
 /// Runs a command that was typed on this machine, where its verb says that it runs.
 pub(crate) fn typed_here(line: CommandLine, this_host: Option<&'static dyn ThisHost>) -> Outcome {
+    if line.verb.starts_with("internal ") {
+        console::debug_log::start_in_background(line.global.internal_debug_file.clone());
+    } else {
+        console::debug_log::start(line.global.debug);
+    }
+
     let program = match this_host {
         Some(_) => Program::Complete,
         None => Program::Client,

@@ -82,6 +82,12 @@ pub(crate) struct Global {
         help_heading = "Global options"
     )]
     pub(crate) context: Option<String>,
+    /// Print each step to standard error [env: MINI_DEBUG=]
+    #[arg(short = 'D', long, global = true, help_heading = "Global options")]
+    pub(crate) debug: bool,
+    /// Append the debug log of an internal command to this file
+    #[arg(long, hide = true, value_name = "FILE")]
+    pub(crate) internal_debug_file: Option<PathBuf>,
 }
 
 /// The parts of the program that only Linux has: the engine and the registry client.

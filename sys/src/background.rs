@@ -17,6 +17,8 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 
+use crate::debug_log::Logged;
+
 const READY: &[u8] = b"ready\n";
 
 /// How long a process may take to be ready, on a machine that is slow or busy. One that fails says
@@ -33,7 +35,7 @@ pub struct Starting {
 }
 
 impl Starting {
-    /// Starts a command. Its standard input is up to the caller.
+    /// Starts a command, and logs its arguments. Its standard input is up to the caller.
     pub fn spawn(command: &mut Command) -> io::Result<Starting> {
         let names = iter::once(command.get_program())
             .chain(command.get_args())
@@ -42,7 +44,7 @@ impl Starting {
             .collect();
         let (output, writer) = io::pipe()?;
         command.stdout(writer.try_clone()?).stderr(writer);
-        let child = command.spawn();
+        let child = command.logged().spawn();
         // The command would keep the pipe open.
         command.stdout(Stdio::null()).stderr(Stdio::null());
         Ok(Starting {

@@ -7,6 +7,7 @@
 pub mod attributes;
 #[cfg(target_os = "linux")]
 pub mod background;
+pub mod debug_log;
 pub mod error;
 pub mod files;
 #[cfg(target_os = "linux")]

@@ -10,6 +10,8 @@ use std::process::{Command, Stdio};
 
 use nix::unistd::{Gid, Group, Uid};
 
+use crate::debug_log::Logged;
+
 const IS_STATIC: bool = cfg!(target_feature = "crt-static");
 
 /// Restricts this process to the sources that are built into glibc: the files in `/etc`, and DNS.
@@ -75,6 +77,7 @@ fn getent<const FIELDS: usize>(database: &str, key: &str) -> io::Result<Option<[
     let output = match Command::new("/usr/bin/getent")
         .args([database, key])
         .stdin(Stdio::null())
+        .logged()
         .output()
     {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

@@ -91,6 +91,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "adopt",
         &[
             "client",
+            "console",
             "docker-api",
             "engine",
             "fabric",

@@ -4,7 +4,7 @@ use api::v1;
 use api::v1::host_client::HostClient;
 use api::v1::image_upload_client::ImageUploadClient;
 use tokio_stream::Stream;
-use tonic::{Status, Streaming};
+use tonic::{Code, Status, Streaming};
 
 use crate::{Client, Connection, Error};
 
@@ -15,10 +15,14 @@ macro_rules! requests {
         impl Connection {$(
             #[doc = concat!("Sends the request `", stringify!($name), "` of `", $service, "`.")]
             pub async fn $name(&self, request: $request) -> Result<$reply, Status> {
-                self.$send(request, |channel, request| async move {
-                    $stub(channel).$name(request).await
-                })
-                .await
+                let reply = self
+                    .$send(request, |channel, request| async move {
+                        $stub(channel).$name(request).await
+                    })
+                    .await;
+
+                log_request(stringify!($name), reply.as_ref().err());
+                reply
             }
         )*}
 
@@ -202,4 +206,10 @@ impl Client {
                 }),
         )
     }
+}
+
+/// The message of a refusal may quote the request, so only its code is logged.
+fn log_request(request: &str, refusal: Option<&Status>) {
+    let result = refusal.map_or(Code::Ok, Status::code);
+    tracing::debug!(request, ?result, "cluster request");
 }

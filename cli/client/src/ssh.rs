@@ -47,6 +47,9 @@ pub fn address(host: &str) -> &str {
 pub fn command(host: &str, words: &[&str]) -> Command {
     let line = shell_line(host, words);
     let host = address(host);
+    // The user is left out, because people may write a password after it.
+    sys::debug_log::child_process("ssh", host.rsplit('@').next());
+
     let mut ssh = program();
     ssh.args([
         "-T",
@@ -154,6 +157,8 @@ fn route(host: &str, configuration: impl Fn(&str) -> Option<String>) -> Option<S
 /// The settings that ssh would use for a destination, as `ssh -G` prints them. If they can't be
 /// read, the connection itself reports why.
 fn configuration(host: &str) -> Option<String> {
+    sys::debug_log::child_process("ssh", ["-G"]);
+
     let mut ssh = program();
     ssh.args(["-T", "-G"]).args(destination(host));
     let output = ssh.stdin(Stdio::null()).output().ok()?;

@@ -2,6 +2,7 @@
 //! The standard streams and the terminal of a command: messages, raw mode, signals, lines that are
 //! drawn again, and output files. It knows nothing of containers or clusters.
 
+pub mod debug_log;
 pub mod file;
 pub mod instant;
 pub mod order;

@@ -41,6 +41,11 @@ pub fn stdin_is_terminal() -> bool {
     stdin().is_terminal()
 }
 
+/// Returns whether raw mode is on, in which a line feed doesn't return the cursor.
+pub(crate) fn is_on() -> bool {
+    BEFORE.lock().is_ok_and(|before| before.is_some())
+}
+
 fn restore() {
     let before = BEFORE
         .lock()

@@ -13,6 +13,7 @@ use std::thread;
 
 use client::ssh;
 use console::{print_stderr, warn};
+use sys::debug_log::Logged;
 use tempfile::NamedTempFile;
 
 use crate::wire::Ask;
@@ -131,6 +132,7 @@ fn open_browser(link: &str) -> io::Result<NamedTempFile> {
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
+        .logged()
         .spawn()?;
     thread::spawn(move || child.wait());
     Ok(file)

@@ -33,6 +33,7 @@ pub(crate) fn adopt(args: &AdoptArgs, invocation: &Invocation) -> Outcome {
     let error = Command::new(program)
         .arg0("mini-adopt")
         .arg(options.to_string())
+        .envs(invocation.global.debug.then_some(("MINI_DEBUG", "1")))
         .exec();
     Err(Failure::new(format!("can't run minid: {error}")))
 }

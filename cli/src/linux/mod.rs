@@ -26,6 +26,8 @@ fn perform(line: CommandLine) -> Outcome {
     };
     let (caller, words) = args.receive()?;
     Ok(dispatch::run(words, |line| {
+        console::debug_log::start(line.global.debug);
+
         // This is the host that the command line names.
         let invocation = Invocation::new(line.global, None, Some(&Linux), caller);
         commands::perform(line.command.into(), &invocation)

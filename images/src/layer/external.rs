@@ -5,6 +5,8 @@ use std::io::{self, Cursor, Read};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::thread;
 
+use sys::debug_log::Logged;
+
 /// The first bytes of each compression, and its program.
 const PROGRAMS: [(&[u8], &str); 2] = [(b"\xfd7zXZ\0", "xz"), (b"BZh", "bzip2")];
 
@@ -46,6 +48,7 @@ impl Expanded {
             .arg("-dc")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
+            .logged()
             .spawn()?;
         let (mut input, output) = child
             .stdin

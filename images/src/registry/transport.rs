@@ -16,7 +16,7 @@ use ::trust::Trusted;
 use bytes::Bytes;
 use futures_util::stream;
 use reqwest::header::{CONTENT_LENGTH, HeaderMap};
-use reqwest::{Method, RequestBuilder, Response, Url, redirect};
+use reqwest::{Method, RequestBuilder, Response, StatusCode, Url, redirect};
 use rustls::ClientConfig;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
@@ -92,6 +92,30 @@ impl Transport {
 
     /// Sends a request and waits for the response's headers.
     pub(super) async fn send(
+        &self,
+        method: Method,
+        url: Url,
+        headers: HeaderMap,
+        body: &Body<'_>,
+    ) -> Result<Response, TransportError> {
+        let begun = Instant::now();
+        let result = self
+            .exchange(method.clone(), url.clone(), headers, body)
+            .await;
+
+        // The text of an error may hold the whole URL.
+        let status = result.as_ref().map(Response::status);
+        tracing::debug!(
+            %method,
+            url = %without_secrets(&url),
+            status = %status.as_ref().map_or("none", StatusCode::as_str),
+            took = ?begun.elapsed(),
+            "registry request"
+        );
+        result
+    }
+
+    async fn exchange(
         &self,
         method: Method,
         url: Url,
@@ -256,6 +280,20 @@ impl Transport {
             reason: super::failure::innermost(&error),
         })
     }
+}
+
+/// Returns a URL without its user and query. Some registries sign a redirect in its path, so
+/// segments that are longer than a digest are left out too.
+fn without_secrets(url: &Url) -> String {
+    const DIGEST_LENGTH: usize = "sha256:".len() + 64;
+
+    let mut text = url.origin().ascii_serialization();
+    for segment in url.path().split('/').skip(1) {
+        let is_long = segment.len() > DIGEST_LENGTH;
+        text.push('/');
+        text.push_str(if is_long { "..." } else { segment });
+    }
+    text
 }
 
 /// Configures TLS with the files of a registry's directory: `*.crt` are trusted, and `*.cert` with

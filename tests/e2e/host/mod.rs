@@ -10,6 +10,7 @@ mod commit;
 mod compose;
 mod contexts;
 mod copy;
+mod debug_log;
 mod docker_api;
 mod events;
 mod exec;

@@ -19,6 +19,9 @@ use engine::journal::{self, Journal, Phase};
 
 /// Runs the program `mini-adopt`. Its only argument is the options of `minictl adopt`, as JSON.
 pub fn main() -> ExitCode {
+    // `minictl` passes its `--debug` on as a variable.
+    console::debug_log::start(false);
+
     match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

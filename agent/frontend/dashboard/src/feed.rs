@@ -118,6 +118,7 @@ impl Dashboard {
                     .as_ref()
                     .map(|host| ("MINI_MINIRUN", host.runtime())),
             )
+            .env_remove("MINI_DEBUG")
             .env_remove("NOTIFY_SOCKET");
         command
     }

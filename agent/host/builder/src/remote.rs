@@ -191,6 +191,9 @@ fn git(
     login: Option<&GitLogin>,
     arguments: &[&str],
 ) -> Result<String, String> {
+    // The later arguments may hold a URL with a password.
+    sys::debug_log::child_process("git", arguments.first());
+
     let mut command = Command::new("git");
     command.args(settings.iter().flat_map(|setting| ["-c", setting]));
     if let Some(GitLogin { setting, header }) = login {

@@ -7,6 +7,7 @@ use diagnosis::{Advice, Kind, Problem, Subject};
 use engine::system::minirun_version;
 use engine::{Config, Container};
 use spec::restart::RestartPolicy;
+use sys::debug_log::Logged;
 
 pub(crate) fn check(config: &Config, containers: &[Container]) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -95,6 +96,7 @@ impl BootUnit {
             let status = Command::new("systemctl")
                 .args([question, "--quiet", "mini-containers.service"])
                 .stderr(Stdio::null())
+                .logged()
                 .status();
             status.map(|status| status.success())
         };

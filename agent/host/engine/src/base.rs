@@ -214,6 +214,11 @@ fn internal(config: &Config, words: &[&str]) -> Vec<OsString> {
         command.push(option.into());
         command.push(value.to_owned());
     }
+    // Background processes inherit no environment.
+    if let Some(file) = sys::debug_log::FILE.get() {
+        command.push("--internal-debug-file".into());
+        command.push(file.into());
+    }
     command.push("internal".into());
     command.extend(words.iter().map(Into::into));
     command

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use nix::unistd::geteuid;
+use sys::debug_log::Logged;
 use sys::name_service::{self, User};
 
 /// How long systemd may take to move this process.
@@ -66,6 +67,7 @@ pub(super) fn join_user_manager(uid: u32, cgroup_parent: &str) {
         .env("XDG_RUNTIME_DIR", runtime)
         .env_remove("DBUS_SESSION_BUS_ADDRESS")
         .stdin(Stdio::null())
+        .logged()
         .output();
     if asked.is_ok_and(|output| output.status.success()) {
         // The call only queues a job.

@@ -129,7 +129,7 @@ pub fn forward(host: &str, forwarding: Forwarding) -> Result<i32, Error> {
 }
 
 fn start(hangup: Hangup) -> Start {
-    let mut display: Vec<_> = ["TERM", "NO_COLOR"]
+    let mut display: Vec<_> = ["TERM", "NO_COLOR", "MINI_DEBUG"]
         .into_iter()
         .filter_map(|name| Some((name.to_owned(), variable(name)?)))
         .collect();

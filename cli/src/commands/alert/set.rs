@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use console::warn;
+use sys::debug_log::Logged;
 
 use super::store::{Document, Store};
 use super::tracker::Tracker;
@@ -85,6 +86,7 @@ fn has_timer(invocation: &Invocation) -> Result<bool, Failure> {
     let is_default = invocation.config()?.data_root == engine::Config::defaults()?.data_root;
     let answer = Command::new("systemctl")
         .args(["is-active", "mini-jobs.timer"])
+        .logged()
         .output();
     Ok(is_default
         && !engine::rootless::is_rootless()

@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::process::{Command, Stdio};
 
 use serde::Deserialize;
+use sys::debug_log::Logged;
 
 use crate::auth::Credentials;
 
@@ -101,6 +102,7 @@ fn run(name: &str, action: &str, input: &str) -> Result<HelperOutput, HelperErro
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
+            .logged()
             .spawn()?;
         if let Some(mut stdin) = child.stdin.take() {
             // A helper that does not read its input fails or does not need it.

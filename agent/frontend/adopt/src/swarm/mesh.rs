@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 
 use fabric::takeover;
 use network::{Networks, Protocol};
+use sys::debug_log::Logged;
 
 use crate::error::{Error, Result, fail};
 use crate::ports::forget_udp_flows;
@@ -74,6 +75,7 @@ fn iptables(words: &str) -> Result<String> {
         .args(["--wait", "--table", "nat"])
         .args(words.split(' '))
         .stderr(Stdio::inherit())
+        .logged()
         .output()
         .map_err(Error::io("run", "iptables"))?;
     if !output.status.success() {

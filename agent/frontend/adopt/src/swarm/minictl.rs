@@ -101,7 +101,13 @@ impl Minictl<'_> {
     pub(super) fn command(&self) -> Command {
         let config = self.context.engine.config();
         let mut command = Command::new(&config.minictl);
-        let kept = ["PATH", "HOME", "DOCKER_CONFIG", "MINI_CONFIG_DIR"];
+        let kept = [
+            "PATH",
+            "HOME",
+            "DOCKER_CONFIG",
+            "MINI_CONFIG_DIR",
+            "MINI_DEBUG_FILE",
+        ];
         command.env_clear().envs(
             kept.iter()
                 .filter_map(|name| Some((name, std::env::var_os(name)?))),

@@ -231,6 +231,8 @@ impl<'a> Swarm<'a> {
             command.args(["adopt", "--node"]);
             return Session::open(node.hostname(), command);
         }
+
+        sys::debug_log::child_process("ssh", [node.hostname()]);
         let mut ssh = Command::new("ssh");
         ssh.args([
             "-T",

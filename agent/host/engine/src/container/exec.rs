@@ -106,6 +106,7 @@ fn without_container(base: &Base, record: &Record, requested: &ExecSpec) -> Resu
     apparmor::profile(&base.layout, &record.spec)?;
     let descriptor = write(&process)?;
 
+    sys::debug_log::child_process(&base.config.minirun, ["exec", record.id.as_str()]);
     let mut command = Command::new(base.minirun());
     command
         .arg0(&base.config.minirun)

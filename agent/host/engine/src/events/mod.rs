@@ -119,6 +119,21 @@ impl Event {
 /// Appends an event to the journal. If the disk is full the event is lost, and the operation that
 /// it reports still succeeds.
 pub(crate) fn record(base: &Base, event: Event) {
+    // Secrets may be in the other attributes, which include labels, and in the command of an exec.
+    let attribute = |name: &str| event.attributes.get(name).map(String::as_str);
+    let action = match event.action.split_once(':') {
+        Some((action, _)) if action != "health_status" => action,
+        _ => event.action.as_str(),
+    };
+    tracing::debug!(
+        id = event.id.as_str(),
+        name = attribute("name"),
+        signal = attribute("signal"),
+        exit_code = attribute("exitCode"),
+        "{} {action}",
+        event.kind
+    );
+
     let _ = journal::append(&base.layout.events(), &event, journal::MAX_FILE_SIZE);
 }
 

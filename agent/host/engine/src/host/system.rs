@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{fs, io};
 
+use sys::debug_log::Logged;
+
 /// A runtime that can't be executed.
 #[derive(Debug, thiserror::Error)]
 #[error("not usable: {}: {source}", path.display())]
@@ -56,7 +58,7 @@ pub fn cgroup_version() -> &'static str {
 
 /// The version of minirun, or why it can't be executed.
 pub fn minirun_version(minirun: &Path) -> Result<String, UnusableRuntime> {
-    let output = Command::new(minirun).arg("--version").output();
+    let output = Command::new(minirun).arg("--version").logged().output();
     let output = output.map_err(|source| UnusableRuntime {
         path: minirun.to_owned(),
         source,

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use spec::security::SecurityOption;
+use sys::debug_log::Logged;
 
 use crate::error::{Error, Result};
 use crate::record::request::RunSpec;
@@ -106,6 +107,7 @@ fn run_parser() -> io::Result<Output> {
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
+        .logged()
         .spawn()?;
     if let Some(mut input) = parser.stdin.take() {
         let abi = if Path::new("/etc/apparmor.d").join(ABI).exists() {

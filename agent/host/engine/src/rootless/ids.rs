@@ -5,6 +5,7 @@ use std::process::Command;
 use std::{fs, io};
 
 use nix::unistd::{Gid, Uid};
+use sys::debug_log::Logged;
 
 use crate::error::{Error, Result};
 
@@ -51,6 +52,7 @@ impl Mappings {
             let output = Command::new(program)
                 .arg(pid.to_string())
                 .args(ranges.iter().flatten().map(u32::to_string))
+                .logged()
                 .output();
             let output = output.map_err(|error| match error.kind() {
                 io::ErrorKind::NotFound => Error::Environment(format!(

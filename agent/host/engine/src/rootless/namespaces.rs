@@ -21,6 +21,7 @@ use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::statfs::{NSFS_MAGIC, statfs};
 use nix::unistd::fchdir;
 use serde::{Deserialize, Serialize};
+use sys::debug_log::Logged;
 use sys::files::Durable;
 use sys::lock::{self, Lock};
 use sys::user_namespace;
@@ -121,6 +122,7 @@ fn new_user_namespace(mappings: &Mappings) -> Result<File> {
     command.stdin(Stdio::piped()).stdout(Stdio::null());
     user_namespace::start_in_new(&mut command);
     let mut child = command
+        .logged()
         .spawn()
         .map_err(|error| match error.raw_os_error() {
             Some(libc::EPERM | libc::EACCES | libc::ENOSPC | libc::EINVAL) => forbidden(),

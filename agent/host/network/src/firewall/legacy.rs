@@ -7,6 +7,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use sys::debug_log::Logged;
+
 use super::opening::{self, OURS};
 use super::{Change, Edit, Hook, Needs, Outcome, Place, Rule, plan};
 use crate::error::{Error, Result};
@@ -108,6 +110,7 @@ fn run(program: &str, arguments: &[String]) -> Result<String> {
     let output = Command::new(find(program).map_err(failed)?)
         .args(["-w", PATIENCE])
         .args(arguments)
+        .logged()
         .output()
         .map_err(failed)?;
     if output.status.success() {

@@ -47,7 +47,7 @@ impl Nft {
     pub fn replace_most(&mut self, table: &mut Table) -> Result<Vec<String>> {
         let refused: Vec<(usize, Element, io::Error)> = {
             let (batch, singles) = table.replace_one_by_one();
-            let answers = self.exchange(&batch);
+            let answers = self.exchange("write", &batch);
             let answers = answers.map_err(|error| failed("write", &batch, "all", error))?;
             let refused = answers.into_iter().filter_map(|(sequence, refusal)| {
                 let (set, element) = singles.get(&sequence)?;
@@ -205,7 +205,7 @@ impl Nft {
         if batch.is_empty() {
             return Ok(());
         }
-        let answers = self.exchange(&batch);
+        let answers = self.exchange(operation, &batch);
         let answers = answers.map_err(|error| failed(operation, &batch, "all", error))?;
         if answers.is_empty() {
             let silence = io::Error::other("the kernel gave no answer");
@@ -225,7 +225,30 @@ impl Nft {
     /// Sends a batch and returns what the kernel says of single messages, by their sequence
     /// numbers: a refusal, or none for an acknowledgement. The kernel does all work and queues all
     /// answers before `send` returns.
-    fn exchange(&mut self, batch: &Batch<'_>) -> io::Result<Vec<(u32, Option<io::Error>)>> {
+    fn exchange(
+        &mut self,
+        operation: &str,
+        batch: &Batch<'_>,
+    ) -> io::Result<Vec<(u32, Option<io::Error>)>> {
+        let answers = self.send_batch(batch);
+
+        let error = match &answers {
+            Ok(answers) => answers.iter().find_map(|(_, refusal)| refusal.as_ref()),
+            Err(error) => Some(error),
+        };
+        tracing::debug!(
+            operation,
+            family = batch.family.name(),
+            table = batch.table,
+            changes = batch.subjects.len(),
+            first = batch.subjects.first().map(|(_, subject)| subject.as_str()),
+            error = error.map(tracing::field::display),
+            "nftables transaction"
+        );
+        answers
+    }
+
+    fn send_batch(&mut self, batch: &Batch<'_>) -> io::Result<Vec<(u32, Option<io::Error>)>> {
         if batch.bytes.len() > 64 * 1024 {
             setsockopt(&self.socket, sockopt::SndBufForce, &(2 * batch.bytes.len()))?;
         }

@@ -8,6 +8,8 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use sys::debug_log::Logged;
+
 use crate::error::{Error, Result};
 
 const PROGRAM: &str = "slirp4netns";
@@ -52,7 +54,7 @@ impl Slirp {
             .stdout(Stdio::null())
             .stderr(Stdio::piped());
         sys::process::inherit(&mut command, vec![ready_writer.into(), exit_reader.into()]);
-        let mut child = command.spawn()?;
+        let mut child = command.logged().spawn()?;
         drop(command);
         if ready.read(&mut [0])? == 0 {
             let output = child.wait_with_output()?;

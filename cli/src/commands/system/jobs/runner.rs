@@ -54,6 +54,7 @@ pub(super) fn run(jobs: &[HostJob], invocation: &Invocation) -> Outcome {
 
 impl Running {
     fn start(job: HostJob, invocation: &Invocation) -> Result<Running, Failure> {
+        sys::debug_log::child_process("minictl", ["system", "jobs", "--run", job.name()]);
         let process = Command::new(std::env::current_exe()?)
             .args(invocation.options())
             .args(["system", "jobs", "--run", job.name()])

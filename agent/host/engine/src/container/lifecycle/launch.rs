@@ -82,6 +82,10 @@ pub(crate) fn launch(launch: Launch<'_>) -> Result<Option<AttachClient>> {
     // Our own descriptors are close-on-exec already. Inherited ones (a lock of the calling script,
     // a pipe that is read to its end) would stay open as long as the container runs.
     runtime::close_on_exec_from(3).map_err(Error::errno("mark", "inherited descriptors"))?;
+    sys::debug_log::child_process(
+        command.get_program(),
+        ["monitor", launch.record.id.as_str()],
+    );
     let child = spawn_detached(&launch.base.minirun(), &command, &inherited)
         .map_err(|source| not_started(&launch.base.config.minirun, source))?;
     // Close our copies: the report ends when the monitor closes its own.

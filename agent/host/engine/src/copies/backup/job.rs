@@ -12,6 +12,7 @@ use spec::backup::{
     Action, BackupOf, Cause, Destination, Directory, Failure, History, Job, Outcome, Plan,
     Repository,
 };
+use sys::debug_log::Logged;
 use sys::error::chain;
 use sys::root::read_at_most;
 
@@ -231,6 +232,7 @@ impl Backups<'_> {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
+            .logged()
             .spawn()?;
         // The process ends when this is closed, so it doesn't outlive us.
         let mut input = child.stdin.take();

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use spec::restart::RestartPolicy;
+use sys::debug_log::Logged;
 use sys::files::{Durable, if_there, sync_directory};
 
 pub(crate) use pending::Pending;
@@ -214,6 +215,7 @@ pub(crate) fn attend(base: &Base, id: &str) -> Result<()> {
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
+        .logged()
         .status()
         .map_err(Error::io("execute", &base.config.minirun))?;
     if status.success() {
