@@ -488,6 +488,9 @@ impl<'a> Replica<'a> {
         let Some(watch) = RequestWatch::without_baseline(service, new) else {
             return Ok(());
         };
+
+        // It may have been killed before it told the ingress of the new container.
+        self.runner.engine.sites().sync()?;
         let tried = watch.judge(self.runner, &self.name, new);
         tried.or_else(|error| {
             self.stop_successor();

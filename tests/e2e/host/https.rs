@@ -1,5 +1,5 @@
 //! Sites of `minictl up`, and certificates from real ACME servers. Tests whose names begin with
-//! `with_` need programs that `make test` doesn't download.
+//! `with_` need programs that CI doesn't download.
 
 use tests::acme::{AcmeServer, site};
 use tests::cluster_with_client::Phase;
@@ -244,6 +244,24 @@ fn a_version_whose_requests_fail_replaces_nothing() {
     sites.host.script("curl -f localhost:8080").ok().has("two ");
     let unchecked = keys("failure_action: continue");
     sites.up("a", "broken", &unchecked).ok();
+}
+
+#[test]
+fn a_container_gets_requests_even_if_its_start_was_killed_before_it_told_the_ingress() {
+    let Some(sites) = Sites::start() else { return };
+    let host = &sites.host;
+    let port = "ports: [{published: 8080, target: 80, mode: http}]";
+    sites.up("a", "one", port).ok();
+    host.minictl("stop a-web-1").ok();
+
+    // Without the controller's socket, `start` waits at its last step.
+    host.script("mv run/sites/control.sock hidden.sock").ok();
+    let start = host.spawn("start a-web-1");
+    host.wait_for_status("a-web-1", "running");
+    start.kill9();
+    host.script("mv hidden.sock run/sites/control.sock").ok();
+
+    sites.until("curl -f -m 1 localhost:8080 | grep one");
 }
 
 #[test]

@@ -27,6 +27,9 @@ use crate::trial;
 
 /// How often the proxy and the certificates are looked at.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// How often the containers are read without an event. A command that is killed just after it has
+/// started one reports nothing.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(10);
 /// The ports are released when all containers have been stopped for so long.
 const IDLE: Duration = Duration::from_secs(60);
 
@@ -59,6 +62,7 @@ pub fn serve(engine: &Engine) -> Result<(), Error> {
             certificates: acme::State::default(),
             leaving: BTreeSet::new(),
             is_stale: true,
+            last_read: Instant::now(),
             last_active: None,
             requests: SiteRequests::new(),
         };
@@ -122,6 +126,8 @@ struct Controller<'a> {
     certificates: acme::State,
     /// Whether the containers have to be read again.
     is_stale: bool,
+    /// When they were last read.
+    last_read: Instant,
     /// When a container was last seen running.
     last_active: Option<Instant>,
     requests: SiteRequests,
@@ -172,7 +178,7 @@ impl Controller<'_> {
     /// Reads the containers again if they may have changed, and notes that one is `leaving`.
     fn read_containers(&mut self, leaving: Option<&str>) -> Result<(), Error> {
         let mut has_trial = false;
-        if self.is_stale {
+        if self.is_stale || self.last_read.elapsed() >= RESYNC_INTERVAL {
             let mut containers = services::containers(self.shared.engine)?;
             for container in &mut containers {
                 if trial::is_on_trial(self.shared.engine, container)? {
@@ -182,6 +188,7 @@ impl Controller<'_> {
                 }
             }
             self.shared.containers.send_replace(containers);
+            self.last_read = Instant::now();
         }
         let containers = self.shared.containers.borrow();
         // A trial, and the pause for a snapshot, end without an event.
