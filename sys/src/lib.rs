@@ -31,3 +31,12 @@ pub mod tcp;
 pub mod tree;
 #[cfg(target_os = "linux")]
 pub mod user_namespace;
+
+/// The version that the programs show. Those of `make build` are hardly optimised, and say that
+/// they are for a trial. dpkg and rpm sort `~` before the end of a version, so the optimised
+/// package is an upgrade: see deb-version(7).
+pub const VERSION: &str = if cfg!(debug_assertions) {
+    concat!(env!("CARGO_PKG_VERSION"), "~trial")
+} else {
+    env!("CARGO_PKG_VERSION")
+};

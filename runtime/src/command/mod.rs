@@ -175,10 +175,7 @@ fn absolute(path: PathBuf) -> Result<PathBuf> {
 }
 
 fn version() -> String {
-    format!(
-        "minirun version {}\nspec: {OCI_VERSION}\n",
-        env!("CARGO_PKG_VERSION")
-    )
+    format!("minirun version {}\nspec: {OCI_VERSION}\n", sys::VERSION)
 }
 
 #[cfg(test)]

@@ -95,7 +95,7 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
 
     // The package is reproducible, whatever the time, directory and umask.
     let again = sh(&format!(
-        "cd / && umask 077 && TZ=Pacific/Apia MINI_PACK_FAST=1 {} {} {}",
+        "cd / && umask 077 && TZ=Pacific/Apia MINI_PACK_FAST=1 MINI_VERSION={VERSION} {} {} {}",
         tests::images::repository()
             .join("packaging/build")
             .display(),

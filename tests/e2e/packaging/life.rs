@@ -13,7 +13,8 @@ fn a_package_is_installed_upgraded_under_running_containers_removed_purged_and_n
     host.pull_prebuilt("debian");
     let packages = Packages::new();
     let debian = Debian::on(&host);
-    let old = debian.put(&packages.build("0.0.1"));
+    let trial = format!("{VERSION}~trial");
+    let old = debian.put(&packages.build(&trial));
     let new = debian.put(&packages.build(VERSION));
 
     debian.sh(&format!("dpkg -i {old}")).ok();
@@ -44,8 +45,11 @@ fn a_package_is_installed_upgraded_under_running_containers_removed_purged_and_n
     debian
         .sh("echo 'name = \"mine\"' >>/etc/mini/minid.toml")
         .ok();
-    let replaced = debian.sh(&format!("dpkg -i {new}")).ok();
-    assert!(replaced.stdout.contains("over (0.0.1)"), "{replaced}");
+    let replaced = debian.sh(&format!("dpkg --refuse-downgrade -i {new}")).ok();
+    assert!(
+        replaced.stdout.contains(&format!("over ({trial})")),
+        "{replaced}"
+    );
     debian
         .sh("dpkg-query -W -f '${Version} ${db:Status-Abbrev}' mini")
         .ok()

@@ -11,6 +11,12 @@ use tests::{Host, Output, images};
 /// The version of the workspace and of the package.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The version that the programs under test show. It ends in `~trial`, unless they are optimised.
+pub(crate) fn version_of_programs() -> String {
+    let printed = sh(&format!("{} --version", binary("minictl").display())).ok();
+    printed.text().replace("minictl ", "")
+}
+
 /// Builds packages of the programs under test.
 pub(crate) struct Packages {
     directory: tempfile::TempDir,
@@ -51,13 +57,14 @@ impl Packages {
     pub(crate) fn release(&self) -> PathBuf {
         let place = self.directory.path();
         let scripts = images::repository().join("packaging");
-        for step in [
-            "build bin release deb rpm",
-            "build bin release tar",
-            "checksums release",
+        let version = format!("MINI_VERSION={}", version_of_programs());
+        for (variable, step) in [
+            ("MINI_PACK_FAST=1", "build bin release deb rpm"),
+            ("MINI_PACK_FAST=1", "build bin release tar"),
+            (&version, "checksums release"),
         ] {
             sh(&format!(
-                "cd {}; MINI_PACK_FAST=1 {}/{step}",
+                "cd {}; {variable} {}/{step}",
                 place.display(),
                 scripts.display()
             ))
@@ -146,6 +153,7 @@ impl<'a> Debian<'a> {
         command.env("MINI_DATA_ROOT", "/var/lib/mini");
         command.env("MINI_RUN_ROOT", "/run/mini");
         command.env("DEBIAN_FRONTEND", "noninteractive");
+        command.env_remove("MINI_DEBUG_FILE");
         run(command)
     }
 }

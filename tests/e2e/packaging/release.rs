@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::packaging::package::{Debian, Packages, VERSION};
+use crate::packaging::package::{Debian, Packages, VERSION, version_of_programs};
 
 #[test]
 fn each_format_is_installed_but_no_damaged_file_and_no_version_that_is_too_old() {
@@ -25,7 +25,7 @@ fn each_format_is_installed_but_no_damaged_file_and_no_version_that_is_too_old()
     found().prints("");
     install("/release")
         .ok()
-        .has(&format!("mini {VERSION} is installed"));
+        .has(&format!("mini {} is installed", version_of_programs()));
     debian.sh("tar -xf /release/*.tar.xz").ok();
     let refused = debian.sh("/mini-*/install").code(1);
     assert!(refused.stderr.contains("a package of mini"), "{refused}");

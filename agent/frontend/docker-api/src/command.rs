@@ -35,7 +35,7 @@ const MAX_THREADS: usize = 16_384;
 #[derive(Debug, Parser)]
 #[command(
     name = "mini-docker-api",
-    version,
+    version = sys::VERSION,
     args_override_self = true,
     max_term_width = 120
 )]

@@ -45,7 +45,7 @@ fn arguments() -> Result<Option<Arguments>, lexopt::Error> {
                 return Ok(None);
             }
             Long("version") => {
-                println!("mini-ingress {}", env!("CARGO_PKG_VERSION"));
+                println!("mini-ingress {}", sys::VERSION);
                 return Ok(None);
             }
             other => return Err(other.unexpected()),

@@ -17,7 +17,7 @@ pub(crate) fn describe(options: &Options) -> NodeDescription {
             nano_cpus: i64::try_from(cpus).unwrap_or(1) * 1_000_000_000,
             memory_bytes: i64::try_from(system::memory()).unwrap_or(i64::MAX),
         },
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: sys::VERSION.to_owned(),
         labels: options.node.names().labels,
         feature_level: FEATURE_LEVEL,
         // The error was logged when the daemon started.

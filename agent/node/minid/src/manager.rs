@@ -35,7 +35,7 @@ impl Daemon {
             directory: self.files().raft(),
             raft_id,
             hostname: hostname(self.options()),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: sys::VERSION.to_owned(),
             advertise: state.advertise,
             tls: member.tls().clone(),
             data_key: member.data_key().clone(),

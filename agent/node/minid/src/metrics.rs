@@ -288,10 +288,7 @@ fn about_host(phase: &Phase) -> Vec<Metric> {
     let build = gauge("mini_build_info", "Version of this daemon.", 1.0);
     let mut metrics = vec![labelled(
         build,
-        &[
-            ("version", env!("CARGO_PKG_VERSION")),
-            ("feature_level", &level),
-        ],
+        &[("version", sys::VERSION), ("feature_level", &level)],
     )];
     let now = match phase {
         Phase::Inactive => "inactive",

@@ -54,11 +54,7 @@ minid runs as a systemd service and is controlled with `minictl`:
   journalctl -u minid                   show the log";
 
 fn version_and_level() -> &'static str {
-    let text = format!(
-        "{}\nfeature level {}",
-        env!("CARGO_PKG_VERSION"),
-        model::FEATURE_LEVEL
-    );
+    let text = format!("{}\nfeature level {}", sys::VERSION, model::FEATURE_LEVEL);
     Box::leak(text.into_boxed_str())
 }
 

@@ -136,7 +136,7 @@ Run 'minictl COMMAND --help' for more information on a command.
 #[derive(Debug, Parser)]
 #[command(
     name = "minictl",
-    version,
+    version = sys::VERSION,
     help_template = HELP,
     disable_version_flag = true,
     args_override_self = true,

@@ -39,7 +39,7 @@ pub(crate) fn info(args: InfoArgs, invocation: &Invocation) -> Outcome {
         "Images": images,
         "Networks": networks,
         "Volumes": volumes,
-        "ServerVersion": env!("CARGO_PKG_VERSION"),
+        "ServerVersion": sys::VERSION,
         "Driver": "overlay",
         "LoggingDriver": "cri",
         "DataRoot": config.data_root,
@@ -74,7 +74,7 @@ pub(crate) fn info(args: InfoArgs, invocation: &Invocation) -> Outcome {
             table.row(["Images:", &images.to_string()]);
             table.row(["Networks:", &networks.to_string()]);
             table.row(["Volumes:", &volumes.to_string()]);
-            table.row(["Version:", env!("CARGO_PKG_VERSION")]);
+            table.row(["Version:", sys::VERSION]);
             table.row(["Runtime:", &config.minirun.display().to_string()]);
             table.row(["Data root:", &config.data_root.display().to_string()]);
             table.row(["Run root:", &config.run_root.display().to_string()]);

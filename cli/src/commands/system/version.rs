@@ -13,7 +13,7 @@ use crate::output::template::Template;
 
 /// Prints the versions of the programs, the kernel and the platform.
 pub(crate) fn version(args: VersionArgs, invocation: &Invocation) -> Outcome {
-    let own = env!("CARGO_PKG_VERSION");
+    let own = sys::VERSION;
     let minirun = invocation.config()?.minirun;
     let runtime = system::minirun_version(&minirun).unwrap_or_else(|error| error.to_string());
     let platform = format!("{}/{}", consts::OS, architecture());

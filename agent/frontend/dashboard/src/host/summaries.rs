@@ -74,7 +74,7 @@ pub(super) fn overview(
         role: "host".to_owned(),
         reachable: true,
         availability: "active".to_owned(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: sys::VERSION.to_owned(),
         problem: sentences(&problems, |subject| subject.id().is_none()),
         usage,
         ..NodeSummary::default()

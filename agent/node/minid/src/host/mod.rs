@@ -190,7 +190,7 @@ impl Host {
     fn describe(&self) -> HostReply {
         let options = self.0.options();
         let mut reply = HostReply {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: sys::VERSION.to_owned(),
             hostname: hostname(options),
             ..HostReply::default()
         };
