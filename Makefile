@@ -1,15 +1,15 @@
-# All commands for developers. `make` without a target lists them.
+# All commands for developers. `make` without a target lists the main ones, and tests/README.md the others.
 
 CARGO      ?= cargo
 DESTDIR    ?=
 PREFIX     ?= /usr/local
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 
-# The binaries of each profile are copied here, so tests run what `make` built, even if cargo builds something else
+# The binaries of each profile are linked here, so tests run what `make` built, even if cargo builds something else
 # meanwhile.
 DEV_BIN    := $(abspath $(TARGET_DIR))/mini/debug
-QUICK_BIN  := $(abspath $(TARGET_DIR))/mini/quick
 DIST_BIN   := $(abspath $(TARGET_DIR))/mini/dist
+RESULTS    := $(abspath $(TARGET_DIR))/mini/results
 
 # The processor that `make optimised` compiles for, and the platforms of `make dist`.
 ARCH       := $(shell uname -m)
@@ -17,74 +17,97 @@ PLATFORMS  := linux-x86_64 linux-aarch64 macos-x86_64 macos-aarch64
 
 # $(call collect,PROFILE,DIRECTORY,OTHERS): minid, mini-ingress and mini-docker-api are one file with three names.
 define collect
-	@install -D -C $(TARGET_DIR)/$(1)/mini $(2)/minid
-	@ln -f $(2)/minid $(2)/mini-ingress
-	@ln -f $(2)/minid $(2)/mini-docker-api
-	@install -C $(addprefix $(TARGET_DIR)/$(1)/,minictl minirun $(3)) $(2)
+	@mkdir -p $(2)
+	@for name in minid mini-ingress mini-docker-api; do ln -f $(TARGET_DIR)/$(1)/mini $(2)/$$name || exit 1; done
+	@ln -f $(addprefix $(TARGET_DIR)/$(1)/,minictl minirun $(3)) $(2)
 endef
 
 BUILD_PACKAGES := gcc libc6-dev
-TEST_PACKAGES  := mmdebstrap buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables \
-                  acl attr btrfs-progs e2fsprogs libcap2-bin openssh-client procps prometheus restic rpm rsyslog rsyslog-gnutls strace sudo xfsprogs
-DEMO_PACKAGES  := mmdebstrap docker-registry iproute2 nftables curl openssl
+TEST_PACKAGES  := mmdebstrap debian-archive-keyring buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables \
+                  acl attr btrfs-progs e2fsprogs libcap2-bin netbase openssh-client procps prometheus restic rpm rsyslog rsyslog-gnutls strace sudo xfsprogs
+DEMO_PACKAGES  := mmdebstrap debian-archive-keyring docker-registry iproute2 nftables curl openssl
 BENCH_PACKAGES := $(TEST_PACKAGES) python3
 
 ROOT := $(filter 0,$(shell id -u))
 SUDO := $(if $(ROOT),,sudo)
 
-# The profile that `make deb` packages: dist, or debug, which builds much faster.
-PROFILE        ?= dist
+# Selects, builds and runs tests: see tests/runner/src/main.rs.
+RUNNER := CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) $(DEV_BIN)/runner
 
-.PHONY: help build optimised dist test-arm test-optimised dev deb docs demo shell pictures test test-all test-one stress test-vm test-callers lab-test lab-files lab-tools clients bench test-tools chaos chaos-volumes chaos-https scenarios scenarios-simulated scenarios-lab differential soak soak-dashboard fuzz lint lint-text images install uninstall clean build-packages test-packages
+# `make deb`, `make lab-files` and `make bench` use the optimised programs. With TRIAL=1, they use those of `make build`.
+CHOSEN_BIN := $(if $(TRIAL),$(DEV_BIN),$(DIST_BIN))
+
+# `su` without a login leaves these out, and `nft` is there.
+export PATH := $(PATH):/usr/sbin:/sbin
+# For the remedy that tests/setup/needs prints.
+export MINI_MAKE_GOALS ?= $(strip $(MAKECMDGOALS) $(if $(TESTS),TESTS='$(TESTS)'))
+
+MAKEFLAGS += --no-print-directory
+# Needs are checked before anything is compiled, in the order of the prerequisites. Cargo uses all processors by itself.
+.NOTPARALLEL:
+
+.PHONY: help build test-programs tools optimised dist deb docs demo shell pictures install uninstall clean lint audit publish
+.PHONY: build-packages basics demo-packages test-packages fixtures ci-fixtures bench-packages bench-programs lab-files lab-tools
+.PHONY: check test test-tier test-all test-list stress test-vm test-arm test-optimised test-callers test-tools lab-test clients bench bench-rows
+.PHONY: chaos chaos-volumes chaos-https scenarios scenarios-simulated scenarios-lab differential soak soak-distance soak-dashboard fuzz
 
 help:
-	@echo 'make build      the programs, lightly optimised: $(QUICK_BIN)/{minictl,minid,minirun,mini-ingress,mini-docker-api}'
-	@echo 'make optimised  the same, fully optimised and statically linked, for packages and benchmarks: $(DIST_BIN)'
-	@echo 'make dev        the same, unoptimised, for tests: $(DEV_BIN)'
-	@echo 'make demo       runs two containers, a cluster that loses its leader, and a blog that is updated under load; leaves nothing behind'
-	@echo "make shell      opens a shell on the demo's host, to try things out; leaves nothing behind"
-	@echo 'make test       runs what CI checks: lint, unit tests, simulations, and the main end-to-end tests (these need root)'
-	@echo 'make test-all   the same with all end-to-end tests, and three virtual machines in place of one'
-	@echo 'make test-tools runs benchmarks, chaos, scenarios, soak, differential and fuzzers once, at a tiny size, and builds the docs (part of make test-all)'
-	@echo 'make test-one   builds the programs, and runs some end-to-end tests (TESTS=NAME, or a folder of tests/e2e: TESTS=stacks::)'
-	@echo 'make stress     repeats tests on a busy machine (TESTS=NAME TIMES=20)'
-	@echo "make test-vm    tests a cluster of three virtual machines with Debian 12's kernel and systemd (part of make test-all)"
-	@echo 'make lab-test   the same, with power cuts, reboots, pulled cables, and the tests of single hosts on that kernel'
-	@echo 'make test-arm   installs the release on an emulated ARM machine, which then joins two x86 machines'
-	@echo 'make test-optimised  runs the main end-to-end tests with the programs as they are shipped'
-	@echo 'make test-callers  runs podman, buildah, Docker and containerd with minirun and with runc, and compares (CALLERS=podman)'
-	@echo 'make lab-files  builds what the machines of vagrant/ need: the package and the images of the demo'
-	@echo "make clients    lets real clients of Docker's API do a job each: Compose, Traefik, Testcontainers and others (JOBS='compose traefik')"
-	@echo 'make pictures   takes the pictures of the dashboard in docs/pictures, from a running lab'
-	@echo 'make bench      measures time and memory, and compares with Docker, Swarm, containerd, runc, crun and etcd; fails if a limit is missed (ROWS=push)'
-	@echo 'make chaos      causes random failures for ten minutes, in a lab whose services are under load (SEED=17 MINUTES=1 ONLY=drained; CITIES=1: far apart)'
-	@echo 'make chaos-volumes  causes random failures while four databases are moved and replicated (FAULTS=50 for each)'
-	@echo 'make chaos-https  kills leaders and nodes for half an hour, while the certificates of a site expire every two minutes (MINUTES=5)'
-	@echo 'make scenarios  types random commands on simulated clusters and on labs, and checks what the product promises (SIMULATED=0..2000 LABS=0..12)'
-	@echo 'make differential  runs random compose commands with minictl and with Docker Compose, and compares their effects (SCRIPTS=0..300; API=1: requests)'
-	@echo "make soak       simulates 6,000 clusters of managers with crashes and bad disks, and as many of services (SEEDS=0..6000; takes minutes)"
-	@echo "make soak-dashboard  leaves the dashboard's page open for a day, with a new leader twice a minute (MINUTES=60)"
-	@echo 'make fuzz       fuzzes all parsers of untrusted input, a minute each (TARGET=layer SECONDS=3600; INPUT=FILE repeats one input)'
-	@echo 'make lint       checks format, code (clippy), spelling, workflows, and the licences and sources of dependencies'
-	@echo 'make audit      checks the dependencies for known vulnerabilities (needs the Internet)'
-	@echo 'make publish    uploads the files of make dist as a draft release: see docs/design/releasing.md'
-	@echo "make install    installs the programs and minid's systemd unit to \$$(DESTDIR)\$$(PREFIX), $(PREFIX) by default"
-	@echo 'make uninstall  removes them again'
-	@echo "make deb        builds a Debian package: $(DIST_BIN)/mini_VERSION_ARCH.deb (PROFILE=debug: with the binaries of make dev)"
-	@echo 'make dist       builds all files of a release: $(TARGET_DIR)/mini/release (PLATFORMS=linux-x86_64 for fewer)'
-	@echo 'make docs       builds the documentation as a site, and checks its links: $(TARGET_DIR)/site/index.html'
-	@echo 'make clean      removes what make built here, but not the cached images (tests/images/build --print)'
+	@echo 'make demo      Run containers, a cluster that loses its leader, and an update under load'
+	@echo 'make build     Build the programs for a trial, into $(TARGET_DIR)/mini/debug'
+	@echo 'make deb       Build the optimised Debian package. With TRIAL=1, pack the programs of make build'
+	@echo 'make check     Test what you have changed, or the tests that TESTS=NAME selects'
+	@echo 'make test      Run the unit tests, short simulations and the main end-to-end tests'
+	@echo 'make lint      Check format, code, spelling, workflows and licences'
+	@echo 'make test-all  Run all tests, in parts. A run continues where the last one ended (PARTS=NAME)'
+	@echo 'make bench     Compare time and memory with Docker and others, in parts too (PARTS=NAME, or ROWS=NAME)'
+	@echo
+	@echo 'Run .ci/run before you submit a change. tests/README.md lists the other targets.'
 
 build-packages:
 	@command -v cc >/dev/null || tests/setup/packages 'building' $(BUILD_PACKAGES)
+	@CARGO='$(CARGO)' tests/setup/needs compiler
 
-test-packages:
-	@$(if $(ROOT),tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick gunicorn python3-grpcio)
-	@$(if $(ROOT),command -v node >/dev/null || tests/setup/packages 'the tests' nodejs)
+# What `make test` needs. If the machine can't have it, tests are skipped, and this says so before the long wait.
+basics: build-packages
+	@if tests/setup/needs privileges >/dev/null; then \
+	    tests/setup/needs ip nft curl >/dev/null || tests/setup/packages 'the tests' iproute2 nftables curl; \
+	    tests/setup/basics >/dev/null; \
+	fi; \
+	reason=$$(tests/setup/needs hosts) || { echo "The tests with containers can't run, because $$reason"; [ -z '$(NO_SKIPS)' ]; }
 
+demo-packages: build-packages
+	@[ -z '$(SUDO)' ] || command -v sudo >/dev/null || { echo 'The demo needs root, and there is no sudo; run make as root'; exit 1; }
+	@reason=$$($(SUDO) tests/setup/needs privileges) || { echo "The demo can't run, because $${reason:-sudo has failed}"; exit 1; }
+	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
+
+test-packages: build-packages
+	@reason=$$(tests/setup/needs privileges) || { echo "These tests can't run, because $$reason"; exit 1; }
+	@tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick gunicorn python3-grpcio tmux
+	@command -v node >/dev/null || tests/setup/packages 'the tests' nodejs
+
+# What the tests beyond `make test` share. The few that need more get it when they first run, except those of the ingress, which
+# have no network.
+fixtures: test-packages basics
+	@{ tests/images/build && tests/setup/newest oauth2-proxy; } >/dev/null
+
+ci-fixtures: fixtures
+	@{ tests/setup/browser && tests/setup/databases && vagrant/image/build; } >/dev/null
+
+# The demo and all tests share one build. With --workspace, each dependency has the same features in all of them.
+PROGRAMS := mini minictl minirun load
 build: build-packages
-	$(CARGO) build --profile quick --package cli --package mini --package runtime --package load
-	$(call collect,quick,$(QUICK_BIN),load)
+	$(CARGO) build --workspace $(PROGRAMS:%=--bin %)
+	$(call collect,debug,$(DEV_BIN),load)
+
+# `probe` is the program that tests run inside containers.
+TEST_PROGRAMS := minictl-client probe isolate runner
+test-programs: build-packages
+	$(CARGO) build --workspace $(PROGRAMS:%=--bin %) $(TEST_PROGRAMS:%=--bin %)
+	$(call collect,debug,$(DEV_BIN),load $(TEST_PROGRAMS))
+
+# The programs for chaos, scenarios and comparisons.
+tools: test-programs
+	$(CARGO) build --workspace --bins
 
 optimised: build-packages
 	CARGO='$(CARGO)' packaging/compile $(ARCH)
@@ -94,92 +117,76 @@ dist: optimised
 	@tests/setup/packages 'the release' binutils python3-pip rpm xz-utils
 	@CARGO='$(CARGO)' packaging/release $(PLATFORMS)
 
-# The same for tests: quick to build. `probe` is the program that tests run inside containers. `make test` builds the test programs in
-# the same run of cargo, which keeps all processors busy to its end, and compiles each dependency with one set of features.
-DEV_TARGETS ?= --bins
-dev: build-packages
-	$(CARGO) build --workspace $(DEV_TARGETS)
-	$(call collect,debug,$(DEV_BIN),minictl-client probe load isolate)
+deb: $(if $(TRIAL),build,optimised)
+	@MINI_PACK_FAST=$(TRIAL) packaging/build $(CHOSEN_BIN)
 
-deb: $(if $(filter debug,$(PROFILE)),dev,optimised)
-	@packaging/build $(if $(filter debug,$(PROFILE)),$(DEV_BIN),$(DIST_BIN))
-
-docs: dev
+docs: build
 	@packaging/site $(DEV_BIN) $(TARGET_DIR)/site
 
-images:
-	@tests/images/build >/dev/null
+demo: demo-packages build
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run
 
-demo: build
-	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
-	@$(SUDO) env MINI_BIN_DIR=$(QUICK_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run
-
-shell: build
-	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
-	@$(SUDO) env MINI_BIN_DIR=$(QUICK_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run shell
+shell: demo-packages build
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run shell
 
 pictures: SCRIPT := pictures.js
 soak-dashboard: SCRIPT := soak.js
-pictures soak-dashboard: dev
-	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
+pictures soak-dashboard: demo-packages test-programs
 	@echo 'node tests/e2e/dashboard/$(SCRIPT) </dev/null || kill -TERM $$PPID' | $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    MINUTES=$(or $(MINUTES),1440) PATH="$$PATH" NODE_PATH="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/browser)" tests/demo/run shell
 
-lint: lint-text
-	$(CARGO) clippy --workspace --all-targets --quiet -- -D warnings
-
-# The checks that need no compiler.
-lint-text: build-packages
+lint: build-packages
 	$(CARGO) fmt --all --check
 	@tests/setup/typos
 	tests/setup/linter actionlint .github/workflows/*.yml examples/*/.github/workflows/*.yml
 	tests/setup/linter cargo-deny --locked check licenses bans sources
-
-.PHONY: audit nextest publish
+	$(CARGO) clippy --workspace --all-targets --quiet -- -D warnings
 
 audit: build-packages
 	tests/setup/linter cargo-deny --locked check advisories
 
-# For the workflows, whose machines lack it.
-nextest: build-packages
-	@$(CARGO) nextest --version >/dev/null 2>&1 || $(CARGO) install --locked --debug cargo-nextest@0.9.143
-
 publish:
 	@packaging/publish $(TARGET_DIR)/mini/release
 
-# The images of containers and machines are built while the compiler runs, because that is half waiting. `make test-all` begins
-# with the parts that CI never runs, because they are the most likely to be broken.
-test: TIER := gate
-test: AFTER_TESTS := test-vm VM_EXTENT=one
-test-all: TIER := all
-test-all: BEFORE_TESTS := test-tools test-vm
-test test-all: export DEV_TARGETS := --bins --tests
-test test-all: export RUSTC_WORKSPACE_WRAPPER := $(abspath .cargo/clippy)
-test test-all: build-packages
-ifeq ($(ROOT),)
-	@echo 'not root: the tests that need it are skipped (to run them too: sudo -E make $@)'
-	@$(MAKE) --no-print-directory lint-text dev
-else
-	@$(MAKE) --no-print-directory test-packages
-	@{ tests/images/build && tests/setup/browser && tests/setup/databases && vagrant/image/build; } >/dev/null & images=$$!; \
-	    $(MAKE) --no-print-directory lint-text dev; status=$$?; wait $$images && exit $$status
-endif
-	@$(if $(and $(ROOT),$(BEFORE_TESTS)),$(MAKE) --no-print-directory $(BEFORE_TESTS))
-	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run $(TIER)
-	@$(if $(and $(ROOT),$(AFTER_TESTS)),$(MAKE) --no-print-directory $(AFTER_TESTS))
+# SINCE=origin/main also tests what was committed since then.
+check: basics test-programs
+	@$(RUNNER) $(if $(TESTS),run $(TESTS),check $(if $(SINCE),--since '$(SINCE)'))
 
-# Builds only the end-to-end tests, which is quicker than all test programs.
-test-one: dev test-packages
-	@MINI_BIN_DIR=$(DEV_BIN) $(CARGO) nextest run --workspace --test e2e $(TESTS)
+test: basics test-programs
+	@$(RUNNER) run --tier quick
 
-stress: dev test-packages
-	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) tests/run stress '$(TESTS)'
+# SHARD=1/2 runs the first half.
+test-tier: fixtures test-programs
+	@$(RUNNER) run --tier '$(TIER)' $(if $(SHARD),--shard $(SHARD))
+
+test-list: test-programs
+	@$(RUNNER) list
+
+stress: basics test-programs
+	@$(RUNNER) run --busy --times $(or $(TIMES),20) $(or $(TESTS),$(error name the tests: make stress TESTS=NAME))
+
+# With one of these, a step would do less than its kept result says.
+NARROWING := ROWS TARGET INPUT SEED OPTIONS API PROXIES VM_EXTENT MINI_VM_ONLY MINI_DEB MINI_BENCH_PHASE PROPTEST_CASES
+
+# $(call parts,SUITE,VARIANT) runs a suite of tests/runner/parts.toml. Each variant has its own results.
+define parts
+	$(foreach name,$(NARROWING),$(if $($(name)),$(error make $(1) keeps its results, so $(name) must not be set; choose with PARTS=NAME)))
+	@$(CARGO) build --quiet --workspace --bin runner
+	@$(TARGET_DIR)/debug/runner parts $(1) --results $(RESULTS)/$(1)$(2) $(if $(AGAIN),--again) $(if $(SUMMARY),--summary) $(PARTS)
+endef
+
+# The other commands always try the same random cases. This one tries new ones.
+test-all: export PROPTEST_RNG_SEED := $(or $(PROPTEST_RNG_SEED),$(shell date +%s))
+test-all: export NO_SKIPS := 1
+test-all: $(if $(SUMMARY),,bench-packages ci-fixtures test-programs)
+	@$(if $(SUMMARY),,echo 'The random cases are those of PROPTEST_RNG_SEED=$(PROPTEST_RNG_SEED)')
+	$(call parts,test-all)
 
 # On Debian 12's own kernel and systemd, cgroup v2 only: three virtual machines, provisioned as in vagrant/README.md.
 # Unoptimised binaries are ten times slower on emulated CPUs, so the long run is worth a release build.
 test-vm: VM_EXTENT := short
 test-vm: VM_BIN := $(DEV_BIN)
-test-vm: dev
+test-vm: test-programs
 lab-test: VM_EXTENT := all
 lab-test: VM_BIN := $(DIST_BIN)
 lab-test: lab-tools
@@ -188,57 +195,71 @@ test-vm lab-test:
 	@program=$$($(CARGO) test --workspace --test e2e --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
 	    $(SUDO) env MINI_BIN_DIR=$(VM_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_TEST_PROGRAM="$$program" tests/vm/run $(VM_EXTENT)
 
-# Static linking and link-time optimisation can break programs that work unoptimised.
-test-optimised: dev lab-tools test-packages
+# Link-time optimisation can break programs that work unoptimised.
+test-optimised: ci-fixtures test-programs lab-tools
 	@install -C $(DEV_BIN)/minictl-client $(DIST_BIN)
-	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DIST_BIN) tests/run programs
+	@CARGO='$(CARGO)' MINI_BIN_DIR=$(DIST_BIN) NO_SKIPS=1 $(DEV_BIN)/runner run --tier quick --tier ci tests::
 
 test-arm: PLATFORMS := linux-x86_64 linux-aarch64
 test-arm: dist lab-tools
 	@tests/setup/packages 'the tests in virtual machines' $(TEST_PACKAGES) kmod
 	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_RELEASE=$(abspath $(TARGET_DIR))/mini/release tests/vm/run arm
 
-test-callers: dev
+test-callers: test-programs
 	@tests/setup/packages 'the tests with other engines' $(TEST_PACKAGES)
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' tests/compat/callers/run $(CALLERS)
 
 lab-files: deb
 	@tests/setup/packages 'the images of the demo' $(TEST_PACKAGES)
 	@mkdir -p vagrant/files/images
-	@install -m 644 $$(ls -t $(if $(filter debug,$(PROFILE)),$(DEV_BIN),$(DIST_BIN))/mini_*.deb | head -n 1) vagrant/files/
+	@install -m 644 $$(ls -t $(CHOSEN_BIN)/mini_*.deb | head -n 1) vagrant/files/
 	@images=$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build) && cp -r $$images/registry vagrant/files/images/
 	@install -m 755 $$(command -v docker-registry) vagrant/files/images/docker-registry
 	@install -m 644 tests/images/registry.yml vagrant/files/images/
 	@install -m 644 tests/demo/blog.yaml vagrant/files/
 	@du -sh vagrant/files
 
-clients: dev
+clients: test-programs
 	@command -v npm >/dev/null || tests/setup/packages 'the clients' nodejs npm
 	@tests/setup/packages 'the clients' $(TEST_PACKAGES) python3-venv tmux
 	$(CARGO) build --manifest-path tests/compat/clients/files/bollard/Cargo.toml --target-dir $(TARGET_DIR)/clients
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' RANDOM_SECONDS='$(SECONDS)' \
 	    BOLLARD=$(abspath $(TARGET_DIR))/clients/debug/bollard-job tests/compat/clients/run $(JOBS)
 
-# ROWS selects rows, and DIVISOR=10 divides their rounds and sizes.
-bench: lab-tools
-	$(CARGO) build --profile measure --package bench
-	@$(call bench,$(DIST_BIN),measure,$(or $(DIVISOR),1))
+# DIVISOR=10 divides the rounds and sizes of all rows. ROWS measures those rows now, and keeps no result.
+BENCH_VARIANT := $(if $(TRIAL),-trial)$(if $(DIVISOR),-divided-by-$(DIVISOR))$(if $(MINI_HOLLOW_AGENTS),-agents-$(MINI_HOLLOW_AGENTS))
+ifdef ROWS
+bench: bench-rows
+else
+bench: $(if $(SUMMARY),,bench-programs)
+	$(call parts,bench,$(BENCH_VARIANT))
+endif
 
-# $(call bench,PROGRAMS,PROFILE,DIVISOR)
-bench = tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES) && $(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(1) MINI_CACHE='$(MINI_CACHE)' \
-    MINI_BENCH_DIVISOR=$(3) $(if $(MINI_HOLLOW_AGENTS),MINI_HOLLOW_AGENTS=$(MINI_HOLLOW_AGENTS)) tests/bench/run $(TARGET_DIR)/$(2)/bench $(ROWS)
+bench-packages: build-packages
+	@$(SUDO) tests/setup/needs privileges
+	@tests/setup/needs micromamba
+	@tests/setup/packages 'the benchmarks' $(BENCH_PACKAGES)
+
+bench-programs: bench-packages $(if $(TRIAL),tools,lab-tools)
+	$(if $(TRIAL),,$(CARGO) build --profile measure --package bench)
+
+bench-rows: bench-programs
+	@$(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(CHOSEN_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_DIVISOR=$(or $(DIVISOR),1) \
+	    $(foreach name,MINI_HOLLOW_AGENTS MINI_BENCH_BEFORE MINI_BENCH_PHASE,$(if $($(name)),$(name)='$($(name))')) \
+	    tests/bench/run $(TARGET_DIR)/$(if $(TRIAL),debug,measure)/bench $(ROWS)
+
+soak-distance: ROWS := distance-quiet
+soak-distance: bench-rows
 
 # Runs the tools that are too slow for tests once, at a tiny size, so that they don't break unnoticed.
-test-tools: dev docs
-	@$(call bench,$(DEV_BIN),debug,100)
+test-tools: fixtures tools
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/cluster-chaos --seed 1 --minutes 0.1 --only scaled
-	@$(MAKE) --no-print-directory chaos-volumes FAULTS=1
+	@$(MAKE) chaos-volumes FAULTS=1
 	$(TARGET_DIR)/debug/soak --seeds 0..2
 	$(TARGET_DIR)/debug/chaos --seeds 0..2
 	$(TARGET_DIR)/debug/scenarios --seeds 0..2
-	@$(MAKE) --no-print-directory scenarios-lab LABS=0..1 OPTIONS='--steps 5'
-	@$(MAKE) --no-print-directory differential SCRIPTS=0..2
-	@$(MAKE) --no-print-directory fuzz SECONDS=1 FUZZ_PROFILE=unoptimised
+	@$(MAKE) scenarios-lab LABS=0..1 OPTIONS='--steps 5'
+	@$(MAKE) differential SCRIPTS=0..2
 
 # Extra tools for tests in a lab: a server and a load generator.
 lab-tools: optimised
@@ -249,18 +270,18 @@ lab-tools: optimised
 # ONLY=drained. The program itself is not a release build, which would abort on a panic before it takes the lab down.
 chaos: lab-tools
 	@tests/setup/packages 'the chaos' $(TEST_PACKAGES)
-	$(CARGO) build --package tests --bin cluster-chaos
+	$(CARGO) build --workspace --bin cluster-chaos
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
 	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    $(TARGET_DIR)/debug/cluster-chaos $(if $(SEED),--seed $(SEED)) --minutes $(or $(MINUTES),10) --only '$(ONLY)' $(if $(CITIES),--cities)
 
 # Four seeds in a row give the four databases.
-chaos-volumes: dev test-packages images
+chaos-volumes: fixtures tools
 	@for seed in $(or $(SEED),0 1 2 3); do \
 	    $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/volume-chaos $$seed $(or $(FAULTS),50) || exit 1; \
 	done
 
-chaos-https: dev test-packages images
+chaos-https: fixtures tools
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/https-chaos $(or $(SEED),0) $(or $(MINUTES),30)
 
 # The random operator. Each seed in SIMULATED or LABS gives one script. OPTIONS="--script 'up shop; leave home'" runs that one.
@@ -271,7 +292,7 @@ scenarios-simulated: build-packages
 	$(TARGET_DIR)/measure/scenarios --seeds $(or $(SIMULATED),0..2000) --jobs $$(nproc) $(OPTIONS)
 
 # Labs mostly wait, so there are more of them than processors.
-scenarios-lab: dev test-packages
+scenarios-lab: fixtures tools
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    $(TARGET_DIR)/debug/lab-scenarios --seeds $(or $(LABS),0..12) --jobs $$((2 * $$(nproc))) $(OPTIONS)
 
@@ -281,7 +302,7 @@ differential: build-packages
 	@program=$$($(CARGO) test --workspace --test processes --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
 	    $(SUDO) env MINI_CACHE='$(MINI_CACHE)' MINI_PROXY_CASES=$(or $(SCRIPTS),0..2000) $$program --ignored --nocapture differential
 else
-differential: dev
+differential: tools
 	@tests/setup/packages 'the comparison with Docker' $(TEST_PACKAGES)
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
@@ -291,7 +312,7 @@ differential: dev
 endif
 
 # Prints a line for each failed simulation, with its seed. The same seed always gives the same run. The random tests of services, of
-# which `make test` tries about 50 cases each, get CASES.
+# which CI tries about 50 cases each, get CASES.
 SEEDS ?= 0..6000
 
 soak: build-packages

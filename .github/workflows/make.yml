@@ -1,9 +1,9 @@
-# The job of the other workflows: runs targets of the Makefile as root on Debian 12.
+# The job of the other workflows: runs a command as root on Debian 12.
 name: Make
 on:
   workflow_call:
     inputs:
-      targets:
+      command:
         type: string
         required: true
 jobs:
@@ -17,15 +17,19 @@ jobs:
       volumes: ["/dev:/dev", /tmp, /var/cache]
     env:
       CARGO_INCREMENTAL: "0"
-      CARGO_PROFILE_DEV_DEBUG: "false"
       # The checkout belongs to the runner's user, not to root.
       GIT_CONFIG_PARAMETERS: "'safe.directory=*'"
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: make ${{ inputs.targets }}
-      - if: inputs.targets == 'dist'
+      # The commands install Debian's packages themselves. Linters, mdBook and the newest peers come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: ${{ inputs.command }}
+      - if: inputs.command == 'make dist'
         uses: actions/upload-artifact@v4
         with:
           name: release

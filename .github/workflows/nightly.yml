@@ -10,7 +10,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        targets: [audit, nextest test-all, nextest test-optimised, test-arm, dist, chaos, soak, fuzz]
+        targets: [audit, test-all, test-optimised, test-arm, dist, chaos, soak, soak-distance, fuzz]
     uses: ./.github/workflows/make.yml
     with:
-      targets: ${{ matrix.targets }}
+      command: make ${{ matrix.targets }}

@@ -12,4 +12,4 @@ jobs:
   test:
     uses: ./.github/workflows/make.yml
     with:
-      targets: nextest test
+      command: .ci/run

@@ -8,14 +8,14 @@ jobs:
   test:
     strategy:
       matrix:
-        targets: [audit, nextest test-all, nextest test-optimised, test-arm]
+        targets: [audit, test-all, test-optimised, test-arm]
     uses: ./.github/workflows/make.yml
     with:
-      targets: ${{ matrix.targets }}
+      command: make ${{ matrix.targets }}
   build:
     uses: ./.github/workflows/make.yml
     with:
-      targets: dist
+      command: make dist
   # Only this job may write, and it runs no code of dependencies.
   publish:
     needs: [test, build]

@@ -21,6 +21,8 @@ mod volumes;
 
 use std::process::ExitCode;
 
+const PARTS: &str = include_str!("../runner/parts.toml");
+
 fn main() -> ExitCode {
     let selected: Vec<String> = std::env::args().skip(1).collect();
     if let [word, plan] = &selected[..]
@@ -47,6 +49,12 @@ fn main() -> ExitCode {
         ],
     ]
     .concat();
+    for name in &known {
+        assert!(
+            PARTS.contains(&format!("\"{name}\"")),
+            "the row {name} would never run: add it to tests/runner/parts.toml"
+        );
+    }
     if let Some(unknown) = selected.iter().find(|name| !known.contains(&name.as_str())) {
         eprintln!("bench: no row {unknown}; there are {}", known.join(" "));
         return ExitCode::from(2);

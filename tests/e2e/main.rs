@@ -14,3 +14,5 @@ mod rules;
 mod runtime;
 mod services;
 mod stacks;
+
+testkit::module_settings!(tier = ci, isolation = processes);

@@ -3,11 +3,10 @@
 //!
 //! The test then sees neither the processes nor the cgroups of other tests, and none of its
 //! processes outlives it. It shares these namespaces with its hosts, so that a process ID means the
-//! same to both. Without root, the program runs as it is.
+//! same to both.
 
 use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{self, Command};
 use std::{env, fs};
@@ -16,7 +15,7 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitStatus, wait};
-use nix::unistd::{Pid, Uid};
+use nix::unistd::Pid;
 use tests::leaks::cgroup_mounts;
 use tests::{namespaces, sweep};
 
@@ -28,9 +27,6 @@ fn main() {
         .expect("a program to run");
     let mut test = Command::new(program);
     test.args(rest);
-    if !Uid::effective().is_root() {
-        panic!("start {program:?}: {}", test.exec());
-    }
     if process::id() != 1 {
         process::exit(run_as_init(&arguments));
     }

@@ -11,6 +11,7 @@ use super::{name, packages};
 /// The maximum number of files in a circle.
 const MOST: usize = 4;
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn few_files_refer_to_each_other_in_a_circle() {
     for package in packages() {

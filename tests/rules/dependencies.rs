@@ -1,8 +1,14 @@
-//! Which of other people's crates are compiled in two versions. `deny.toml` has the other rules.
+//! Which of other people's crates are compiled twice. `deny.toml` has the other rules.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::Command;
+
+use tests::command::run;
+use tests::images::repository;
 
 use super::{metadata, name};
+
+testkit::module_settings!(tier = ci);
 
 /// Crates that are compiled in more than one version, because crates that we use disagree.
 const DOUBLED: &[&str] = &[
@@ -55,4 +61,38 @@ fn every_crate_is_compiled_once() {
         "in several versions: {:?}; `cargo tree --duplicates` shows who uses which",
         versions.keys()
     );
+}
+
+/// Otherwise `make check` would compile dependencies that `make build` has compiled already.
+#[test]
+fn a_part_of_the_workspace_gets_the_features_of_the_whole() {
+    let whole = features(&["--workspace"]);
+    let part = features(&["--package", "workspace-features"]);
+    assert!(part.len() > 300, "{part:?}");
+
+    let differing: Vec<&String> = part.difference(&whole).collect();
+    assert!(
+        differing.is_empty(),
+        "these lack features; add them to tests/runner/features/Cargo.toml: {differing:#?}"
+    );
+}
+
+/// A line for each dependency of the selected packages, with its features.
+fn features(selection: &[&str]) -> BTreeSet<String> {
+    let mut tree = Command::new(env!("CARGO"));
+    tree.args([
+        "tree",
+        "--locked",
+        "--color=never",
+        "--edges=no-build",
+        "--prefix=none",
+        "--format={p} {f}",
+    ]);
+    tree.args(selection).current_dir(repository());
+
+    let lines = run(tree).ok().lines();
+    lines
+        .iter()
+        .map(|line| line.replace(" (*)", "").trim().to_owned())
+        .collect()
 }

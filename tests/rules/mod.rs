@@ -4,6 +4,7 @@
 mod circles;
 mod dependencies;
 mod problems;
+mod programs;
 mod scenarios;
 mod strangers;
 mod wording;
@@ -14,6 +15,8 @@ use std::process::Command;
 
 use serde_json::Value;
 use tests::images::repository;
+
+testkit::module_settings!(tier = quick, isolation = none);
 
 /// The crates of the workspace, and which other crates of the workspace each may use besides `sys`.
 const MAY_USE: &[(&str, &[&str])] = &[
@@ -248,7 +251,13 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "model",
         ],
     ),
-    ("testkit", &[]),
+    ("testkit", &["testkit-macros"]),
+    ("testkit-macros", &[]),
+    ("runner", &["testkit"]),
+    (
+        "workspace-features",
+        &["adopt", "cli", "minid", "simulation", "tests", "world"],
+    ),
     ("scenario", &[]),
     ("tests", &["diagnosis", "scenario", "testkit"]),
     ("load", &[]),
@@ -313,7 +322,7 @@ fn packages() -> Vec<Value> {
 fn metadata(options: &[&str]) -> Vec<Value> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let printed = Command::new(cargo)
-        .args(["metadata", "--offline", "--format-version", "1"])
+        .args(["metadata", "--locked", "--format-version", "1"])
         .args(options)
         .current_dir(repository())
         .output()
@@ -505,6 +514,7 @@ fn every_crate_has_a_description() {
 }
 
 /// Lines of the log and names of metrics that docs/operations/monitoring.md explains.
+#[testkit::settings(tier = ci)]
 #[test]
 fn log_messages_in_the_operations_page_exist() {
     let mut printed = String::new();

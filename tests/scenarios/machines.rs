@@ -145,7 +145,9 @@ impl Lab {
             process.node == node
                 && process.pid != self.holders[node.index()]
                 && !process.command.is_empty()
-                && !process.command.starts_with(b"docker-registry")
+                && !process
+                    .command
+                    .starts_with(tests::images::registry_program().as_bytes())
         };
         self.cluster.lab("kill", node.to_string());
         wait::eventually("the processes of the host have ended", || {

@@ -113,7 +113,7 @@ fn list_tree(directory: &Path, own: &Path) -> Vec<(PathBuf, [i64; 7])> {
 mod tests {
     #[test]
     fn seeds_are_layers() {
-        if !testkit::is_root() {
+        if !testkit::has(testkit::Need::Privileges) {
             return;
         }
         let directory = tempfile::tempdir().expect("a directory");

@@ -329,10 +329,9 @@ mod tests {
 
     #[test]
     fn the_kernel_accepts_the_program() {
-        match load(&build(&devices::rules(&[]).unwrap())) {
-            Ok(_) => {}
-            Err(error) if error.raw_os_error() == Some(libc::EPERM) && !testkit::is_root() => {}
-            Err(error) => panic!("{error}"),
+        if !testkit::has(testkit::Need::Privileges) {
+            return;
         }
+        load(&build(&devices::rules(&[]).unwrap())).unwrap();
     }
 }

@@ -1,7 +1,22 @@
 use oci_spec::runtime::LinuxResources;
 
+use super::error::NEEDS_DELEGATION;
 use super::layout::{Controller, Layout, V1, V2};
 use super::{Cgroups, Entry, limits};
+
+/// The refusal of a limit whose controller is missing. Its advice depends on who runs the test.
+fn no_controller(limit: &str, name: &str) -> String {
+    let reason = if crate::sys::is_rootless() {
+        format!(
+            "the {name} cgroup controller is not delegated to you ({NEEDS_DELEGATION}); remove the limit, or add the controller to Delegate= of user@.service"
+        )
+    } else {
+        format!(
+            "this host has no {name} cgroup controller; remove the limit, or enable the controller in the kernel"
+        )
+    };
+    format!("! {limit} can't be set: {reason}")
+}
 
 /// Checks what each limit becomes, with one table for both cgroup versions.
 #[test]
@@ -181,23 +196,20 @@ fn limits_become_writes() {
     // Others
     check(
         json!({"hugepageLimits": [{"pageSize": "2MB", "limit": 9223372}]}),
-        &[
-            "! limit of 2MB huge pages 9223372 can't be set: this host has no hugetlb cgroup controller; remove the limit, or enable the controller in the kernel",
-        ],
+        &[&no_controller("limit of 2MB huge pages 9223372", "hugetlb")],
         &["hugetlb.2MB.max=9223372", "hugetlb.2MB.rsvd.max=9223372"],
     );
     check(
         json!({"network": {"classID": 1048577, "priorities": [{"name": "eth0", "priority": 5}]}}),
         &["net_cls.classid=1048577", "net_prio.ifpriomap=eth0 5"],
-        &[
-            "! network class 1048577 can't be set: this host has no net_cls cgroup controller; remove the limit, or enable the controller in the kernel",
-        ],
+        &[&no_controller("network class 1048577", "net_cls")],
     );
     check(
         json!({"rdma": {"mlx5_1": {"hcaHandles": 3, "hcaObjects": 10000}}}),
-        &[
-            "! RDMA limit mlx5_1 hca_handle=3 hca_object=10000 can't be set: this host has no rdma cgroup controller; remove the limit, or enable the controller in the kernel",
-        ],
+        &[&no_controller(
+            "RDMA limit mlx5_1 hca_handle=3 hca_object=10000",
+            "rdma",
+        )],
         &["rdma.max=mlx5_1 hca_handle=3 hca_object=10000"],
     );
     check(
@@ -286,7 +298,7 @@ fn shares_become_weights() {
 fn own(name: &str, resources: serde_json::Value) -> Option<Cgroups> {
     let resources: LinuxResources = serde_json::from_value(resources).unwrap();
     let path = format!("/mini-test-limits-{}/{name}", std::process::id());
-    testkit::is_root().then(|| {
+    testkit::has(testkit::Need::Privileges).then(|| {
         let mut groups = Cgroups::plan(&path, Some(&resources)).unwrap();
         groups.create().unwrap();
         groups
@@ -452,7 +464,7 @@ fn devices_are_guarded() {
 
 #[test]
 fn errors_name_file_and_value() {
-    if !testkit::is_root() {
+    if !testkit::has(testkit::Need::Privileges) {
         return;
     }
     let path = format!("/mini-test-limits-{}/refused", std::process::id());

@@ -214,14 +214,22 @@ mod tests {
 
     #[test]
     fn immutable_files_are_removed() {
+        if !testkit::has(testkit::Need::Privileges) {
+            return;
+        }
+
         check(|tree| {
             fs::create_dir(tree.join("fixed")).unwrap();
             fs::write(tree.join("fixed/file"), "x").unwrap();
-            // Without the right to set the flag the plain case is tried again.
-            let _ = std::process::Command::new("chattr")
-                .args(["-R", "+i"])
-                .arg(tree.join("fixed"))
-                .output();
+            for name in ["fixed/file", "fixed"] {
+                let file = File::open(tree.join(name)).unwrap();
+                let set = rustix::fs::ioctl_getflags(&file).and_then(|flags| {
+                    rustix::fs::ioctl_setflags(&file, flags | rustix::fs::IFlags::IMMUTABLE)
+                });
+                if set.is_err() {
+                    testkit::skip("files can't be made immutable; set TMPDIR to ext4 or xfs");
+                }
+            }
         });
     }
 }

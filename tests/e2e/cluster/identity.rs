@@ -20,6 +20,7 @@ pub(crate) fn join(cluster: &Cluster, node: &str, token: &str, manager: &str) ->
     cluster.on(node, ["cluster", "join", "--token", token, manager])
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn a_host_needs_a_valid_token_to_join() {
     let Some(cluster) = Cluster::unjoined_hosts(3) else {
@@ -49,6 +50,7 @@ fn a_host_needs_a_valid_token_to_join() {
     cluster.wait_until_ready("node1", "node3");
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn a_worker_cannot_run_manager_commands() {
     let cluster = tests::cluster!(1, 1);
@@ -131,6 +133,7 @@ fn two_nodes_cannot_have_the_same_address() {
     cluster.wait_until_ready("node1", "node3");
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn a_worker_that_nobody_has_approved_gets_nothing() {
     let Some(cluster) = Cluster::unjoined_hosts(2) else {
@@ -194,6 +197,7 @@ fn a_worker_that_nobody_has_approved_gets_nothing() {
     }
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn a_worker_that_needs_approval_cannot_take_the_name_of_a_node_that_is_down() {
     let cluster = tests::cluster!(1, 1);

@@ -2,6 +2,9 @@
 
 use tests::Cluster;
 
+testkit::module_settings!(tier = ci);
+
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_cluster_is_created_step_by_step_and_survives_its_leader() {
     let Some(cluster) = Cluster::unjoined_hosts(4) else {

@@ -2,6 +2,8 @@
 
 use tests::Cluster;
 
+testkit::module_settings!(tier = ci);
+
 #[test]
 fn invalid_commands_are_refused_and_change_nothing() {
     let cluster = tests::cluster!(1, 1);

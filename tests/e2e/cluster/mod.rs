@@ -10,3 +10,5 @@ mod life;
 mod mistakes;
 mod recovery;
 mod writes;
+
+testkit::module_settings!(tier = release, speed = slow);

@@ -2,6 +2,8 @@
 
 use tests::{Cluster, Running};
 
+testkit::module_settings!(tier = ci);
+
 #[test]
 fn a_cluster_that_lost_its_quorum_can_be_forced_and_extended() {
     let cluster = tests::cluster!(3, 1);

@@ -3,3 +3,5 @@
 
 mod page;
 mod terminal;
+
+testkit::module_settings!(tier = release, speed = slow, load = medium);

@@ -48,6 +48,7 @@ fn cluster(managers: usize, workers: usize, options: &str) -> Option<Cluster> {
     Some(cluster)
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn the_page_shows_and_changes_a_cluster() {
     let Some(cluster) = cluster(1, 1, "--ui-actions") else {
@@ -71,6 +72,7 @@ fn the_page_shows_a_host_without_a_cluster() {
     run_script(&host, "host.js", "", &image);
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn the_page_explains_a_site_and_starts_rollbacks_and_backups() {
     let mut host = tests::host!();

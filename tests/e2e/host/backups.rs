@@ -135,6 +135,7 @@ secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
     host.script("minictl down -v").ok();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn mounts_that_no_backup_has_are_named() {
     let mut host = tests::host!();

@@ -4,6 +4,7 @@ use tests::fake_registry::FakeRegistry;
 use tests::image::Image;
 use tests::registry::{PASSWORD, Registry, USER};
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn the_debug_log_shows_each_step_and_no_secret() {
     let host = tests::host!();

@@ -13,6 +13,7 @@ fn running(host: &mut Host, options: &[&str]) -> String {
     host.minictl(line).ok().text()
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn exec_runs_in_the_same_container() {
     let mut host = tests::host!();
@@ -35,6 +36,7 @@ fn exec_runs_in_the_same_container() {
     host.minictl("rm -f there").ok();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn exec_passes_on_streams_and_exit_codes() {
     let mut host = tests::host!();

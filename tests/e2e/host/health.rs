@@ -69,6 +69,7 @@ fn has_ended(pid: &str) -> bool {
         .unwrap_or(true)
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_container_becomes_healthy_unhealthy_and_healthy_again() {
     let mut host = tests::host!();

@@ -336,6 +336,7 @@ acl:\n - id: acme\n   key: mini\n   action: update\nzone:\n - domain: test\n   s
     assert_eq!(acme.orders(), (2, 1));
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn with_caddy_a_failed_challenge_is_reported_and_a_new_directory_gets_new_orders() {
     let Some(sites) = Sites::start() else { return };
@@ -379,6 +380,7 @@ fn with_caddy_a_failed_challenge_is_reported_and_a_new_directory_gets_new_orders
         .has("will expire");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn with_a_browser_and_scanners_the_site_is_served_soundly() {
     let Some(sites) = Sites::start() else { return };

@@ -5,6 +5,7 @@ use tests::image::Image;
 use tests::leaks;
 use tests::peer::Peer;
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_host_starts_empty_and_ends_empty() {
     let host = tests::host!();
@@ -12,6 +13,7 @@ fn a_host_starts_empty_and_ends_empty() {
     assert_eq!(host.leaks(), Vec::<String>::new());
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn leaks_are_found() {
     let mut host = tests::host!();

@@ -41,6 +41,7 @@ fn several_containers_are_stopped_at_the_same_time() {
     host.minictl("volume rm both").ok();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn run_detached_prints_the_id_and_exits() {
     let mut host = tests::host!();
@@ -82,6 +83,7 @@ fn run_detached_prints_the_id_and_exits() {
     host.minictl(["rm", "-f", &id]).ok();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn run_with_rm_removes_the_container() {
     let mut host = tests::host!();
@@ -96,6 +98,7 @@ fn run_with_rm_removes_the_container() {
     });
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn stop_sends_a_signal_and_kills_after_the_timeout() {
     let mut host = tests::host!();
@@ -172,6 +175,7 @@ fn kill_sends_the_given_signal() {
     host.minictl("rm -f hears").ok();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_running_container_is_removed_only_by_force() {
     let mut host = tests::host!();

@@ -1,5 +1,6 @@
 //! `minictl logs`.
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn both_streams_are_kept_apart_and_in_order() {
     let mut host = tests::host!();

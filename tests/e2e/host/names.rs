@@ -5,6 +5,7 @@ use std::net::{IpAddr, UdpSocket};
 use tests::namespaces::Namespaces;
 use tests::peer::Peer;
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn containers_find_each_other_by_name() {
     let mut host = tests::host!();
@@ -43,6 +44,7 @@ fn containers_find_each_other_by_name() {
     host.minictl("network rm own").ok();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_name_resolves_only_in_its_own_network() {
     let mut host = tests::host!();

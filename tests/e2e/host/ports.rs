@@ -34,6 +34,7 @@ fn silent(namespaces: &Namespaces, address: &str) {
     );
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_published_port_is_reached_from_everywhere() {
     let mut host = tests::host!();
@@ -152,6 +153,7 @@ fn connections_survive_when_other_containers_are_removed() {
     host.minictl("rm -f published reached").ok();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn containers_see_the_address_of_the_client() {
     let mut host = tests::host!();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tests::fake_registry::{FakeRegistry, Fault};
 use tests::image::{Compression, Image, Layer, busybox_layer};
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn layers_can_use_any_compression() {
     let mut host = tests::host!();
@@ -55,6 +56,7 @@ fn the_platform_is_that_of_the_host_unless_an_option_says_otherwise() {
         .refused(125, &["linux/amd64"]);
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn nothing_is_fetched_twice() {
     let host = tests::host!();
@@ -126,6 +128,7 @@ fn two_pulls_at_once_share_the_work() {
     assert_eq!(fake.get_count(&layer), 1, "the layer is fetched once");
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_tag_that_moved_is_followed() {
     let mut host = tests::host!();

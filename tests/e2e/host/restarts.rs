@@ -59,6 +59,7 @@ fn running(host: &Host) -> String {
     names.join(" ")
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn policies_decide_whether_a_container_is_restarted() {
     let mut host = tests::host!();
@@ -195,6 +196,7 @@ fn a_restarted_container_has_its_port_and_name_again() {
     host.minictl("network rm shop").ok();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_boot_starts_containers_as_their_policies_say() {
     let mut host = tests::host!();

@@ -15,6 +15,7 @@ fn sh(host: &Host, image: &str, options: &[&str], script: &str) -> tests::Output
     host.minictl(line)
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_named_volume_is_kept_and_shared() {
     let mut host = tests::host!();
@@ -55,6 +56,7 @@ fn a_named_volume_is_kept_and_shared() {
     host.minictl("volume rm store").refused(1, &["store"]);
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn an_empty_volume_is_filled_with_files_of_the_image() {
     let mut host = tests::host!();
@@ -119,6 +121,7 @@ fn copy_up_cannot_leave_the_image() {
     host.minictl("volume rm v1 v2").ok();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_bind_mount_shows_the_hosts_files() {
     let mut host = tests::host!();

@@ -3,6 +3,7 @@
 
 use tests::wait::eventually;
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn why_and_doctor_explain_what_is_wrong() {
     let mut host = tests::host!();

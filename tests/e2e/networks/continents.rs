@@ -15,6 +15,7 @@ const SERVERS: [(&str, &str); 3] = [
 ];
 const LAPTOP: &str = "node4";
 
+#[testkit::settings(load = exclusive)]
 #[test]
 fn from_bare_servers_to_updates_under_load() {
     let Some(host) = Host::start() else { return };

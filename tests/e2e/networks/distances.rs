@@ -7,6 +7,8 @@ use tests::cluster_registry::BUSYBOX;
 use tests::cluster_with_client::ClusterWithClient;
 use tests::host::Host;
 
+testkit::module_settings!(tier = ci);
+
 const CITIES: [&str; 3] = ["node1", "node2", "node3"];
 
 /// The cases share a cluster, because it takes long to start one.

@@ -59,6 +59,7 @@ fn none_failed(cluster: &ClusterWithClient, load: Load) {
 }
 
 /// The cases share a cluster, because it takes seconds to start one.
+#[testkit::settings(tier = ci)]
 #[test]
 fn every_node_leads_requests_to_their_service() {
     let cluster = tests::cluster_with_client!(1, 2);

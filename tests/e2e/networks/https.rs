@@ -2,6 +2,8 @@
 
 use tests::acme::SiteCluster;
 
+testkit::module_settings!(tier = ci);
+
 const FAST: &str = "deploy: {update_config: {monitor: 100ms}}";
 
 #[test]

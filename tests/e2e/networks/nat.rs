@@ -8,6 +8,8 @@ use tests::command::{Running, run};
 use tests::host::Host;
 use tests::images::repository;
 
+testkit::module_settings!(tier = ci);
+
 /// The host that translates addresses. It is no node.
 const ROUTER: &str = "node4";
 

@@ -4,6 +4,8 @@ use tests::cluster::Cluster;
 use tests::cluster_with_client::ClusterWithClient;
 use tests::sshd::SshLab;
 
+testkit::module_settings!(tier = ci);
+
 /// Drops packets on their way into a node, before any of its firewalls could accept them.
 fn drop_at(cluster: &Cluster, node: &str, packets: &str) {
     let chain = "add chain ip provider in { type filter hook prerouting priority -500; }";
@@ -120,6 +122,8 @@ fn clear_text_between_public_addresses_is_a_problem_unless_it_is_allowed() {
     };
     // With WireGuard there is no clear text, which the virtual machines check.
     if cluster.sh("node1", "ip link add test type wireguard").code == 0 {
+        let problems = cluster.on("node1", "node ls --format {{.Problems}}").ok();
+        assert!(!problems.stdout.contains("clear text"), "{problems}");
         return;
     }
     wait_for_problem(

@@ -3,6 +3,8 @@
 use tests::cluster_registry::BUSYBOX;
 use tests::cluster_with_client::{ClusterWithClient, PORT};
 
+testkit::module_settings!(tier = ci);
+
 /// The cases share a cluster, because it takes seconds to start one.
 #[test]
 fn services_are_reached_by_port_and_by_name() {

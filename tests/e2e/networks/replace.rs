@@ -44,6 +44,7 @@ fn changes(cluster: &ClusterWithClient, manner: &str, drain: &str, flags: &str) 
     load.none_failed();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn no_request_fails_with_graceful_servers_and_persistent_connections() {
     let cluster = tests::cluster_with_client!(1, 2);

@@ -5,3 +5,5 @@ mod contents;
 mod life;
 mod package;
 mod release;
+
+testkit::module_settings!(speed = slow, load = medium);

@@ -118,6 +118,8 @@ fn cgroup_paths_cannot_leave_the_hierarchy() {
     bundle.verb_with("delete", &["--force"], &[]).ok();
 }
 
+// The machine's systemd would not know the process IDs of another namespace.
+#[testkit::settings(isolation = none)]
 #[test]
 fn systemd_creates_the_scope_if_asked() {
     let host = tests::host!();

@@ -3,6 +3,7 @@
 use serde_json::json;
 use tests::bundle::{Bundle, minirun};
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_container_is_created_started_killed_and_deleted() {
     let host = tests::host!();
@@ -51,6 +52,7 @@ fn a_container_is_created_started_killed_and_deleted() {
     });
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn run_passes_on_streams_and_the_exit_code() {
     let host = tests::host!();
@@ -68,6 +70,7 @@ fn run_passes_on_streams_and_the_exit_code() {
     minirun(&host, ["list"]).ok();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn exec_joins_all_namespaces() {
     let host = tests::host!();
@@ -132,6 +135,7 @@ fn containers_are_listed_and_write_a_pid_file() {
     bundle.verb_with("delete", &["--force"], &[]).ok();
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn containers_can_be_paused_and_updated() {
     let host = tests::host!();

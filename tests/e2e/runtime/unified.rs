@@ -10,6 +10,8 @@ use serde_json::{Value, json};
 use tests::Host;
 use tests::bundle::Bundle;
 
+testkit::module_settings!(tier = vm);
+
 /// Creates a host. Where the machine has cgroup v1, `tests/run` leaves these tests to a virtual
 /// one.
 macro_rules! unified_host {

@@ -8,6 +8,8 @@ use tests::{Cluster, Output};
 
 use crate::services::kit::create;
 
+testkit::module_settings!(tier = ci);
+
 fn manager() -> Option<Cluster> {
     let mut cluster =
         Cluster::start_with_options(1, 0, "node1", "--metrics-address 127.0.0.1:9323")?;

@@ -9,6 +9,8 @@ use tests::{Cluster, Running, wait};
 
 use crate::services::kit::{address, cluster, wait_for_copy};
 
+testkit::module_settings!(tier = ci);
+
 /// `web` runs on the worker, and `db` has its data there.
 const SHOP: &str = "
 x-idle: &idle

@@ -5,6 +5,8 @@ use tests::cluster_registry::BUSYBOX;
 
 use crate::services::kit::{cluster, wait_for_copy, wait_for_volume};
 
+testkit::module_settings!(tier = ci);
+
 /// Deploys a stack whose service keeps its rows in an anonymous volume below `data`. `volume` has
 /// further keys of that, and `mounts` further mounts.
 fn deploy(cluster: &Cluster, stack: &str, volume: &str, mounts: &str) -> tests::Output {

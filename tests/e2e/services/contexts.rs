@@ -4,6 +4,8 @@ use tests::cluster::program;
 
 use crate::services::kit::cluster;
 
+testkit::module_settings!(tier = ci);
+
 #[test]
 fn commands_for_another_host_see_its_cluster_and_nothing_of_this_host() {
     let Some(cluster) = cluster(1, 0) else {

@@ -8,6 +8,8 @@ use tests::{Cluster, Output};
 
 use crate::services::kit::{SLEEP, containers, create, processes, spread, wait_for_spread};
 
+testkit::module_settings!(tier = ci);
+
 /// An image that declares the volume `/d`.
 const DECLARES: &str = "127.0.0.1:5000/declares:latest";
 

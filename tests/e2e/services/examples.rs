@@ -12,6 +12,8 @@ use tests::{Cluster, Host, Output, Running, eventually, images, wait};
 
 use crate::services::kit::create;
 
+testkit::module_settings!(tier = ci);
+
 /// A copy of an example on a host.
 struct Example<'a> {
     host: &'a Host,

@@ -4,6 +4,8 @@ use tests::cluster_registry::BUSYBOX;
 
 use crate::services::kit::{SLEEP, cluster, create, running, tasks};
 
+testkit::module_settings!(tier = ci);
+
 #[test]
 fn tasks_get_their_secrets_configs_and_variables() {
     let Some(cluster) = cluster(1, 1) else {

@@ -8,6 +8,8 @@ use tests::sshd::SshLab;
 use super::applications::{in_shop, shop_script};
 use crate::services::kit::{address, cluster};
 
+testkit::module_settings!(tier = ci);
+
 /// It has data of every kind. With `BROKEN`, only its tasks fail, after they have written a row.
 const WITH_DATA: &str = r#"
 services:

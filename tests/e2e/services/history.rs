@@ -13,6 +13,8 @@ use tests::{Cluster, Host, Output, Running, wait};
 use crate::services::kit::address;
 use crate::services::webhooks::{SET, webhook};
 
+testkit::module_settings!(tier = ci);
+
 const SHOP: &str = "
 name: shop
 x-common: &common

@@ -4,6 +4,8 @@ use tests::cluster_registry::BUSYBOX;
 
 use crate::services::kit::{cluster, create, inspect, tasks};
 
+testkit::module_settings!(tier = ci);
+
 #[test]
 fn jobs_run_until_they_complete_or_fail() {
     let Some(cluster) = cluster(1, 2) else {

@@ -7,6 +7,8 @@ use tests::cluster_registry::BUSYBOX;
 
 use crate::services::kit::{SLEEP, address, cluster, create};
 
+testkit::module_settings!(tier = ci);
+
 const SHOP: &str = "
 services:
   web:

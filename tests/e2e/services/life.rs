@@ -4,6 +4,7 @@ use tests::cluster_registry::BUSYBOX;
 
 use crate::services::kit::{SLEEP, cluster, containers, create, inspect, running, spread, tasks};
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_service_is_created_updated_rolled_back_and_removed() {
     let Some(cluster) = cluster(1, 2) else {

@@ -34,3 +34,5 @@ mod talk;
 mod updates;
 mod volumes;
 mod webhooks;
+
+testkit::module_settings!(tier = release, speed = slow);

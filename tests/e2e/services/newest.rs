@@ -5,6 +5,8 @@ use tests::Cluster;
 
 use crate::services::kit::{cluster, database_file, running, wait_for_copy, wait_for_volume};
 
+testkit::module_settings!(tier = ci);
+
 /// The first copy is made at once, and no other during a test.
 const RARE_COPIES: &str = "x-replicate: {every: 30m, failover: {max-age: 1h}}";
 

@@ -7,6 +7,8 @@ use crate::services::kit::{
     SLEEP, cluster, create, database_file, processes, wait_for_copy, wait_for_volume,
 };
 
+testkit::module_settings!(tier = ci);
+
 const FAILOVER: &str = "x-replicate: {every: 1s, failover: {max-age: 1h}}";
 
 fn deploy(cluster: &Cluster, words: &str, service: &str, volume: &str) -> Output {

@@ -7,6 +7,8 @@ use tests::{Cluster, Output, Running};
 
 use crate::services::kit::{address, wait_for_spread, wait_for_volume};
 
+testkit::module_settings!(tier = ci);
+
 /// The old cluster begins with `node1`, and the new one with `node3`. `node5` is the Internet.
 const NODES: [&str; 4] = ["node1", "node2", "node3", "node4"];
 
@@ -405,6 +407,7 @@ fn a_bind_mount_is_restored_in_place_and_on_a_new_server() {
         .prints("1");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn valkey_comes_back_from_backups_in_s3_with_the_right_password_only() {
     let Some(mut servers) = Servers::start(3) else {

@@ -10,6 +10,8 @@ use tests::image::Image;
 
 use crate::services::kit::{SLEEP, cluster, create};
 
+testkit::module_settings!(tier = ci);
+
 /// Waits until the containers of old tasks are gone.
 fn wait_for_containers(cluster: &Cluster, node: &str, count: usize) {
     cluster.eventually("old containers are removed", || {

@@ -4,6 +4,7 @@ use tests::cluster_registry::BUSYBOX;
 
 use crate::services::kit::{cluster, create, running, tasks};
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn service_logs_combine_the_logs_of_all_nodes() {
     let Some(cluster) = cluster(1, 2) else {
@@ -145,6 +146,7 @@ fn service_logs_end_with_an_error_when_their_leader_is_replaced() {
     cluster.wait_until_ready(other, &old);
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn service_exec_runs_commands_on_other_nodes() {
     let Some(cluster) = cluster(1, 1) else {

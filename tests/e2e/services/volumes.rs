@@ -12,6 +12,7 @@ fn assert_no_volumes(lab: &LedgerCluster, node: &str) {
         });
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn a_move_and_a_drain_lose_no_commit() {
     let Some(mut lab) = LedgerCluster::start(1, 2) else {
@@ -69,6 +70,7 @@ fn a_move_and_a_drain_lose_no_commit() {
     assert_no_volumes(&lab, &first);
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn a_drain_that_fails_leaves_the_task_running_on_its_data() {
     let Some(mut lab) = LedgerCluster::start(1, 2) else {
@@ -108,6 +110,7 @@ fn a_drain_that_fails_leaves_the_task_running_on_its_data() {
 
 /// Checks a failover after the first writer's daemon is killed, so that only the lease can stop
 /// that writer.
+#[testkit::settings(tier = ci)]
 #[test]
 fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
     let Some(mut lab) = LedgerCluster::start(1, 3) else {
@@ -308,6 +311,7 @@ fn a_new_cluster_restores_from_s3_with_the_compose_file_and_the_password() {
     new.minictl("volume verify s_data").ok();
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn a_backup_that_cannot_work_is_reported_before_it_is_due() {
     let Some(lab) = LedgerCluster::start(1, 2) else {

@@ -9,6 +9,8 @@ use tests::{Cluster, Host, Running};
 
 use crate::services::kit::create;
 
+testkit::module_settings!(tier = ci);
+
 pub(crate) const SET: &str = "alert set --webhook http://u:hunter2@127.0.0.1:9000/hunter2 --heartbeat http://127.0.0.1:9000/hunter2";
 
 pub(crate) fn webhook(host: &Host, mut python: Command) -> Running {

@@ -20,6 +20,7 @@ services:
       update_config: {monitor: 500ms}
 "#;
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn gate_point_01_a_gate_delays_only_the_start() {
     let stack = stack!(1, 0);
@@ -165,6 +166,7 @@ fn gate_point_12_waiting_services_say_what_they_wait_for() {
     stack.wait_for_state("load", 1, "Complete");
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn gate_point_12_exit_codes_say_how_a_deployment_ended() {
     let stack = stack!(1, 0);

@@ -76,6 +76,7 @@ fn a_plan_changes_nothing_and_a_second_deployment_has_nothing_to_do() {
         .has("~ update service shop_web");
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn a_stack_can_be_rolled_back_to_any_deployment() {
     let stack = stack!(1, 0);

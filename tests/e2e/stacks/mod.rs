@@ -14,3 +14,5 @@ mod secrets;
 mod size;
 mod stack;
 mod updates;
+
+testkit::module_settings!(tier = release, speed = slow);

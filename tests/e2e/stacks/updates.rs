@@ -175,6 +175,7 @@ services:
     );
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn gate_point_11_a_stack_stops_in_reverse_order() {
     let stack = stack!(1, 1);

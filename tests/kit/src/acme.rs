@@ -95,7 +95,7 @@ pub struct SiteCluster {
 }
 
 impl SiteCluster {
-    /// Certificates are valid for `seconds`. `None` without root.
+    /// Certificates are valid for `seconds`. `None` if skipped.
     pub fn start(managers: usize, seconds: u64) -> Option<SiteCluster> {
         let cluster = ClusterWithClient::start(managers, 0)?;
         let nodes: Vec<_> = (1..=managers)

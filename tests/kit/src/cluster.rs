@@ -32,7 +32,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Starts a cluster and waits until all nodes are ready. `node1` and the next ones are
-    /// managers, the last ones workers. `None` without root.
+    /// managers, the last ones workers. `None` if skipped.
     pub fn start(managers: usize, workers: usize) -> Option<Cluster> {
         Cluster::up(managers, workers, &[])
     }
@@ -361,7 +361,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Starts a [`Cluster`]. Without root, it returns from the test.
+/// Starts a [`Cluster`]. If the machine can't have one, the test is skipped.
 #[macro_export]
 macro_rules! cluster {
     ($managers:expr, $workers:expr) => {

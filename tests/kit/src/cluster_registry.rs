@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::Cluster;
 use crate::image::Image;
+use crate::images::registry_program;
 use crate::registry::Registry;
 
 /// The image of most tasks in tests: [`Image::busybox`].
@@ -17,7 +18,7 @@ impl Cluster {
     pub fn registry(&mut self, nodes: &[&str]) -> &Registry {
         let directory = self.host().path("registry");
         for node in nodes {
-            let command = self.command(node, "docker-registry");
+            let command = self.command(node, &registry_program());
             let registry = Registry::spawn(command, &directory, 5000, None);
             self.registries.push(registry);
         }
@@ -39,7 +40,7 @@ impl Cluster {
         port: u16,
         auth: Option<()>,
     ) -> Registry {
-        let command = self.command(node, "docker-registry");
+        let command = self.command(node, &registry_program());
         let registry = Registry::spawn(command, directory, port, auth);
         self.wait_until_listening(node, &registry);
         registry

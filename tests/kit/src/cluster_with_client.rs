@@ -29,7 +29,7 @@ impl Deref for ClusterWithClient {
 }
 
 impl ClusterWithClient {
-    /// Starts a cluster with one more worker, the client, which is drained. `None` without root.
+    /// Starts a cluster with one more worker, the client, which is drained. `None` if skipped.
     pub fn start(managers: usize, workers: usize) -> Option<ClusterWithClient> {
         let cluster = Cluster::start(managers, workers + 1)?;
         Some(ClusterWithClient::on_last_node(
@@ -274,7 +274,7 @@ impl Phase {
     }
 }
 
-/// Starts a [`ClusterWithClient`]. Without root, it returns from the test.
+/// Starts a [`ClusterWithClient`]. If the machine can't have one, the test is skipped.
 #[macro_export]
 macro_rules! cluster_with_client {
     ($managers:expr, $workers:expr) => {

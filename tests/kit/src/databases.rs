@@ -126,7 +126,7 @@ pub struct LedgerCluster {
 }
 
 impl LedgerCluster {
-    /// Starts the cluster; `None` without root.
+    /// Starts the cluster; `None` if skipped.
     pub fn start(managers: usize, workers: usize) -> Option<LedgerCluster> {
         let mut cluster = Cluster::start(managers, workers)?;
         let mut nodes: Vec<_> = (1..=managers + workers)

@@ -38,9 +38,9 @@ pub struct Host {
 }
 
 impl Host {
-    /// Creates a host. Returns `None` and prints a message if the test does not run as root.
+    /// Creates a host. If the machine can't have one, this returns `None`, and the test is skipped.
     pub fn start() -> Option<Host> {
-        if !testkit::is_root() {
+        if !testkit::has(testkit::Need::Hosts) {
             return None;
         }
         SWEPT.call_once(sweep::sweep);
@@ -64,9 +64,11 @@ impl Host {
                 "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".to_owned(),
             ),
         ]);
-        // Scripts look for the cached images.
-        if let Ok(cache) = std::env::var("MINI_CACHE") {
-            environment.insert("MINI_CACHE".to_owned(), cache);
+        // Scripts look for the cached images, and the runner prints the debug log of a failed test.
+        for name in ["MINI_CACHE", "MINI_DEBUG_FILE"] {
+            if let Ok(value) = std::env::var(name) {
+                environment.insert(name.to_owned(), value);
+            }
         }
         let namespaces = Namespaces::new();
         let mut host = Host {
@@ -367,14 +369,14 @@ impl Drop for Host {
     }
 }
 
-/// The path of a program under test. `MINI_BIN_DIR` is the output directory of `make dev` by
+/// The path of a program under test. `MINI_BIN_DIR` is the output directory of `make build` by
 /// default.
 pub fn binary(name: &str) -> PathBuf {
     let directory = std::env::var_os("MINI_BIN_DIR").map_or_else(built_here, PathBuf::from);
     let path = directory.join(name);
     assert!(
         path.exists(),
-        "{} is missing: `make dev` builds it (or set MINI_BIN_DIR)",
+        "{} is missing: `make build` builds it (or set MINI_BIN_DIR)",
         path.display()
     );
     path

@@ -15,24 +15,38 @@ pub fn repository() -> PathBuf {
 /// The output directory of `tests/images/build`.
 pub fn directory() -> &'static Path {
     static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
-    DIRECTORY.get_or_init(find)
-}
-
-fn find() -> PathBuf {
-    let build = repository().join("tests/images/build");
-    let printed = Command::new(&build)
-        .arg("--print")
-        .output()
-        .expect("tests/images/build runs");
-    let directory = PathBuf::from(String::from_utf8(printed.stdout).expect("a path").trim());
-    assert!(
-        directory.join("complete").exists(),
-        "the images are not built: `make images` builds them"
-    );
-    directory
+    DIRECTORY.get_or_init(|| output_directory("tests/images/build"))
 }
 
 /// Returns the path of Debian's static busybox.
 pub fn busybox() -> PathBuf {
-    directory().join("busybox")
+    basics().join("bin/busybox")
+}
+
+/// Returns the path of Debian's docker-registry.
+pub fn registry_program() -> String {
+    basics()
+        .join("usr/bin/docker-registry")
+        .display()
+        .to_string()
+}
+
+/// The output directory of `tests/setup/basics`, which is ready long before the images.
+fn basics() -> &'static Path {
+    static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
+    DIRECTORY.get_or_init(|| output_directory("tests/setup/basics"))
+}
+
+fn output_directory(script: &str) -> PathBuf {
+    let printed = Command::new(repository().join(script))
+        .arg("--print")
+        .output()
+        .expect("the script runs");
+    let directory = PathBuf::from(String::from_utf8(printed.stdout).expect("a path").trim());
+
+    assert!(
+        directory.join("complete").exists(),
+        "{script} has not run yet: `make fixtures` runs it"
+    );
+    directory
 }

@@ -53,7 +53,7 @@ pub use command::{Output, Running};
 pub use host::Host;
 pub use testkit::wait::{self, eventually};
 
-/// Creates a [`Host`]. Without root, it returns from the test.
+/// Creates a [`Host`]. If the machine can't have one, the test is skipped.
 #[macro_export]
 macro_rules! host {
     () => {

@@ -39,7 +39,7 @@ impl Registry {
         port: u16,
         auth: Option<()>,
     ) -> Registry {
-        let mut command = Command::new("docker-registry");
+        let mut command = Command::new(images::registry_program());
         namespaces.start_inside(&mut command);
         let registry = Registry::spawn(command, directory, port, auth);
         namespaces.enter(|| {
@@ -78,9 +78,7 @@ impl Registry {
             .stdin(Stdio::null())
             .stdout(log.expect("the registry's log"))
             .stderr(Stdio::null());
-        let server = command
-            .spawn()
-            .expect("docker-registry starts (make images, or its Debian package)");
+        let server = command.spawn().expect("docker-registry starts");
         Registry {
             server,
             storage,

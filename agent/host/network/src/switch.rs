@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn hosts_talk_until_they_are_cut_off_and_again_afterwards() {
-        if !testkit::is_root() {
+        if !testkit::has(testkit::Need::Networking) {
             return;
         }
         let hosts = [Netns::create().unwrap(), Netns::create().unwrap()];

@@ -3,3 +3,5 @@
 mod cluster;
 mod ingress;
 mod ports;
+
+testkit::module_settings!(tier = ci, isolation = network);

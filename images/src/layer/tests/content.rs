@@ -66,7 +66,7 @@ fn old_gnu_sparse_files_keep_their_holes() {
 
 #[test]
 fn times_and_attributes_survive() {
-    if !is_root() {
+    if !testkit::has(testkit::Need::Privileges) {
         return;
     }
     let temporary = tempfile::tempdir().unwrap();

@@ -15,8 +15,6 @@ use std::path::Path;
 use sys::attributes as xattr;
 use tar::{EntryType, Header};
 
-use testkit::is_root;
-
 use super::*;
 use crate::store::Store;
 
@@ -286,7 +284,7 @@ fn list(root: &Path, path: &Path, lines: &mut Vec<String>) {
 }
 
 fn check(layers: &[&[E]], expected: &[&str]) {
-    if !is_root() {
+    if !testkit::has(testkit::Need::Privileges) {
         return;
     }
     let layers: Vec<Vec<u8>> = layers.iter().map(|layer| archive(layer)).collect();
@@ -295,7 +293,7 @@ fn check(layers: &[&[E]], expected: &[&str]) {
 }
 
 fn refused(layers: &[&[E]], part: &str) {
-    if !is_root() {
+    if !testkit::has(testkit::Need::Privileges) {
         return;
     }
     let layers: Vec<Vec<u8>> = layers.iter().map(|layer| archive(layer)).collect();

@@ -66,7 +66,7 @@ fn whiteouts_hide_files_of_lower_layers() {
 
 #[test]
 fn an_opaque_root_hides_all_layers_below() {
-    if !is_root() {
+    if !testkit::has(testkit::Need::Privileges) {
         return;
     }
     let (tree, opaque) = stack(&[

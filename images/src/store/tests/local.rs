@@ -11,9 +11,9 @@ use sys::files::beneath;
 use super::*;
 use crate::{ChangeKind, GcOptions, Layer, LayerDraft, LayerOptions, VerifyOptions};
 
-/// A store with a base image, and the layers of that image; `None` without root.
+/// A store with a base image, and the layers of that image; `None` if skipped.
 fn with_base() -> Option<(TestStore, Vec<Layer>)> {
-    if !testkit::is_root() {
+    if !testkit::has(testkit::Need::Privileges) {
         return None;
     }
     let test = TestStore::new();

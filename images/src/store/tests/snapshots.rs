@@ -70,7 +70,7 @@ fn layers_below_an_opaque_root_are_not_mounted() {
 
 #[test]
 fn a_detached_mount_shows_the_merged_tree() {
-    if !testkit::is_root() {
+    if !testkit::has(testkit::Need::Privileges) {
         return;
     }
     let test = TestStore::new();

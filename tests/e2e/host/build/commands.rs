@@ -8,6 +8,7 @@ use tests::image::Image;
 
 use super::{context, inside, layers};
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_built_image_runs_and_its_layers_have_only_the_changes() {
     let mut host = tests::host!();

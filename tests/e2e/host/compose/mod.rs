@@ -141,6 +141,7 @@ secrets: {key: {file: ./key}}
 configs: {motd: {content: hello}}
 "#;
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn a_project_comes_up_from_nothing_and_goes_down_to_nothing() {
     let shop = Shop::new(tests::host!());
@@ -232,6 +233,7 @@ fn web(command: &str) -> String {
     )
 }
 
+#[testkit::settings(tier = quick)]
 #[test]
 fn an_update_loses_no_request_and_a_broken_one_changes_nothing() {
     let shop = Shop::new(tests::host!());

@@ -12,6 +12,8 @@ use tests::docker_socket::DockerSocket;
 
 use crate::services::kit::cluster;
 
+testkit::module_settings!(tier = ci);
+
 /// A manager and a worker, with their Docker sockets.
 struct Swarm<'a> {
     cluster: &'a Cluster,

@@ -12,6 +12,8 @@ use diagnosis::Kind;
 
 use self::lab::Lab;
 
+testkit::module_settings!(tier = ci);
+
 /// How to cause a problem, and how to end it. Scripts are explained at [`Lab::run`].
 struct Case {
     /// The subject, as `doctor` prints it.

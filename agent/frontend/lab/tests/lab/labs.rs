@@ -17,9 +17,9 @@ pub(crate) struct TestLabs {
 }
 
 impl TestLabs {
-    /// Creates a directory and a name for a test's labs. Returns `None` without root.
+    /// Creates a directory and a name for a test's labs. Returns `None` if skipped.
     pub(crate) fn new() -> Option<TestLabs> {
-        if !testkit::is_root() {
+        if !testkit::has(testkit::Need::Networking) {
             return None;
         }
         let number = COUNT.fetch_add(1, Ordering::Relaxed);

@@ -19,6 +19,8 @@ use lab::{Condition, Error, Lab, Labs, Spec};
 
 use labs::{FAKE, TestLabs, UnusedCluster, hierarchies, parent, processes};
 
+testkit::module_settings!(tier = ci, isolation = processes);
+
 /// Names of links and of routes of the namespace that the calling thread is in.
 fn own_network() -> (Vec<String>, String) {
     let text = fs::read_to_string("/proc/thread-self/net/dev").unwrap();

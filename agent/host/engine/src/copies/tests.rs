@@ -19,7 +19,7 @@ struct Hosts {
 
 impl Hosts {
     fn new() -> Option<Hosts> {
-        let directory = testkit::is_root().then(|| TempDir::new().unwrap())?;
+        let directory = testkit::has(testkit::Need::Privileges).then(|| TempDir::new().unwrap())?;
         let [from, to] = ["from", "to"].map(|name| {
             let root = directory.path().join(name);
             Engine::open(Config {

@@ -23,8 +23,12 @@ fn rules(host: &Host) -> String {
     String::from_utf8(listed.unwrap().stdout).unwrap()
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn firewalls_of_others_let_containers_pass() {
+    if !testkit::has(testkit::Need::Program("iptables-legacy")) {
+        return;
+    }
     let Some(host) = Host::new() else {
         return;
     };

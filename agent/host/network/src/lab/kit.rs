@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use super::{EndpointSpec, Netns, Networks, Options, PortMapping, Protocol};
 
-/// Runs `work` in a thread with its own network namespace; without root it says so and returns.
+/// Runs `work` in a thread with its own network namespace; without privileges the test is skipped.
 pub(crate) fn in_own_netns(work: impl FnOnce() + Send) {
-    if !testkit::is_root() {
+    if !testkit::has(testkit::Need::Networking) {
         return;
     }
     let netns = Netns::create().unwrap();

@@ -33,9 +33,9 @@ const HOST: &str = "192.0.2.10";
 const OUTSIDE: &str = "192.0.2.20";
 
 impl Host {
-    /// Creates a host with its wire. Returns `None` without root.
+    /// Creates a host with its wire. Returns `None` if skipped.
     fn new() -> Option<Host> {
-        if !testkit::is_root() {
+        if !testkit::has(testkit::Need::Networking) {
             return None;
         }
         let netns = Netns::create().unwrap();

@@ -205,29 +205,28 @@ fn reserved_ports() {
         } => assert_eq!(id, "web"),
         other => panic!("{other:?}"),
     }
-    let child = inside(&host.netns, || {
-        Command::new("python3")
-            .args(["-c", "import socket,time; s=socket.socket(); s.bind(('',8090)); s.listen(); time.sleep(60)"])
+
+    // Another process holds a port: it has inherited the socket.
+    let mut holder = inside(&host.netns, || {
+        let socket = std::os::fd::OwnedFd::from(TcpListener::bind("0.0.0.0:8090").unwrap());
+        Command::new("sleep")
+            .arg("600")
+            .stdin(socket)
             .spawn()
+            .unwrap()
     });
-    if let Ok(mut child) = child {
-        let mut wait = testkit::Wait::start();
-        while ask_tcp(&host.netns, "127.0.0.1:8090", Duration::from_millis(50)).is_none()
-            && inside(&host.netns, || TcpListener::bind("0.0.0.0:8090")).is_ok()
-        {
-            assert!(wait.pause(), "python3 does not listen");
-        }
-        let error = taken(port("", 8090, 80, Protocol::Tcp));
-        let pid = child.id();
-        child.kill().unwrap();
-        child.wait().unwrap();
-        assert!(
-            error
-                .to_string()
-                .contains(&format!("by process {pid} (python3")),
-            "{error}"
-        );
-    }
+    let name = format!("/proc/{}/comm", holder.id());
+    testkit::wait::eventually("sleep has started", || {
+        (std::fs::read_to_string(&name).unwrap() == "sleep\n").then_some(())
+    });
+    let error = taken(port("", 8090, 80, Protocol::Tcp)).to_string();
+    holder.kill().unwrap();
+    holder.wait().unwrap();
+    assert!(
+        error.contains(&format!("by process {} (sleep", holder.id())),
+        "{error}"
+    );
+
     assert!(matches!(
         taken(port("203.0.113.9", 1, 1, Protocol::Tcp)),
         Error::NoSuchHostAddress { .. }

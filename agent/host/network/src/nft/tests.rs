@@ -195,6 +195,8 @@ fn comparable(text: &str) -> Vec<String> {
     lines
 }
 
+// It expects the spelling of Debian 12's `nft`.
+#[testkit::settings(tier = ci)]
 #[test]
 fn the_kernel_reads_the_table_as_we_do() {
     lab::in_own_netns(|| {
@@ -212,13 +214,10 @@ fn the_kernel_reads_the_table_as_we_do() {
                 .unwrap()
         );
 
-        let Ok(listing) = Command::new("nft")
+        let listing = Command::new("nft")
             .args(["list", "table", "ip", "mini"])
             .output()
-        else {
-            println!("not compared with nft's listing: no nft here");
-            return;
-        };
+            .unwrap();
         let listing = String::from_utf8(listing.stdout).unwrap();
         println!("{listing}");
         assert_eq!(comparable(&listing), comparable(&whole().to_string()));

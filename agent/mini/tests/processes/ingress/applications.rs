@@ -59,7 +59,11 @@ async fn ruby_sees_no_forged_headers() {
 
 /// Sends forged headers to an application that answers with its `HTTP_` variables. The last number
 /// in the first line of its standard error is its port.
-async fn sees_no_forged_headers(interpreter: &str, options: &[&str], application: &str) {
+async fn sees_no_forged_headers(interpreter: &'static str, options: &[&str], application: &str) {
+    if !testkit::has(testkit::Need::Program(interpreter)) {
+        return;
+    }
+
     let directory = tempfile::tempdir().expect("a directory");
     let script = directory.path().join("application");
     std::fs::write(&script, application).expect("a script");
@@ -72,13 +76,7 @@ async fn sees_no_forged_headers(interpreter: &str, options: &[&str], application
         .stderr(Stdio::piped())
         .kill_on_drop(true)
         .spawn();
-    let Ok(mut server) = started else {
-        assert!(
-            !testkit::is_root(),
-            "{interpreter} is missing: `make test` installs it"
-        );
-        return;
-    };
+    let mut server = started.expect("the interpreter starts");
     let mut log = BufReader::new(server.stderr.take().expect("its standard error"));
     let mut line = String::new();
     log.read_line(&mut line).await.expect("a line");

@@ -7,7 +7,7 @@ use crate::ports::free_port;
 
 #[tokio::test]
 async fn the_process_and_its_successor_have_no_rights() {
-    if !testkit::is_root() {
+    if !testkit::has(testkit::Need::Privileges) {
         return;
     }
     let mut first = Ingress::start().await;

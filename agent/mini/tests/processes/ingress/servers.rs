@@ -21,9 +21,9 @@ pub(crate) struct Servers {
 }
 
 impl Servers {
-    /// Returns `None` without root, because `make test` has installed no servers then.
+    /// Returns `None` without privileges, because no servers have been installed then.
     pub(crate) async fn new() -> Option<Servers> {
-        if !testkit::is_root() {
+        if !testkit::has(testkit::Need::Privileges) {
             return None;
         }
         Some(Servers {
@@ -255,9 +255,7 @@ async fn oauth2_proxy_sees_the_credentials_that_it_may_replace() {
     };
     let program = set_up("newest oauth2-proxy");
     if !Path::new(&program).exists() {
-        return eprintln!(
-            "skipped: oauth2-proxy comes from conda-forge, and micromamba is missing"
-        );
+        return testkit::skip("oauth2-proxy comes from conda-forge; install micromamba");
     }
     // The password is `correct horse`.
     servers.write(

@@ -158,7 +158,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_blob_is_sent_only_as_a_part_of_the_image_that_was_allowed() {
-        if !rustix::process::geteuid().is_root() {
+        if !testkit::has(testkit::Need::Privileges) {
             return;
         }
         let directory = tempfile::tempdir().unwrap();

@@ -24,7 +24,7 @@ const PARENT: &str = "mini-test-worker";
 fn runtime() -> Option<PathBuf> {
     let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../target/debug");
     let directory = std::env::var_os("MINI_BIN_DIR").map_or(built, PathBuf::from);
-    testkit::is_root().then(|| directory.join("minirun"))
+    testkit::has(testkit::Need::Privileges).then(|| directory.join("minirun"))
 }
 
 fn digest(bytes: &[u8]) -> String {

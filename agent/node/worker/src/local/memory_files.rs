@@ -267,7 +267,7 @@ mod tests {
 
     #[test]
     fn files_are_in_memory_as_long_as_a_task_needs_them() {
-        if !testkit::is_root() {
+        if !testkit::has(testkit::Need::Privileges) {
             return;
         }
         let outer = tempfile::tempdir().unwrap();

@@ -18,7 +18,7 @@ const NETWORK: &str = "front0network0id";
 const PORT: u16 = 30_080;
 
 fn on_a_host(test: impl FnOnce(NetworkProgrammer, Arc<Engine>, &std::path::Path) + Send) {
-    if !testkit::is_root() {
+    if !testkit::has(testkit::Need::Networking) {
         return;
     }
     let dir = tempfile::tempdir().unwrap();

@@ -4,3 +4,5 @@ mod linear;
 mod planted;
 mod rng;
 mod seeds;
+
+testkit::module_settings!(tier = ci);

@@ -149,6 +149,7 @@ fn canary(mut spec: ServiceSpec, replicas: u64, for_ms: u64) -> ServiceSpec {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(48) })]
 
+    #[testkit::settings(tier = ci)]
     #[test]
     fn replicas_serve_without_a_gap(
         events in events(),
@@ -165,6 +166,7 @@ proptest! {
         live(if rebalances { rebalanced(web) } else { web }, seed, program_ms, &events);
     }
 
+    #[testkit::settings(tier = ci)]
     #[test]
     fn what_is_reached_by_its_name_alone_serves_without_a_gap(
         events in events(),
@@ -189,6 +191,7 @@ fn a_draining_task_whose_node_becomes_unsuitable_is_not_stopped_early() {
     live(web, 1, 10, &events);
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn one_after_the_other_no_node_sends_to_what_ends() {
     for seed in 0..32 {

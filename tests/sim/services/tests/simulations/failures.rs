@@ -169,6 +169,7 @@ fn a_move_is_abandoned_when_its_new_node_is_lost_and_the_old_one_is_active_again
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(64) })]
 
+    #[testkit::settings(tier = ci)]
     #[test]
     fn when_all_is_well_again_everything_runs_once(
         events in events(),

@@ -44,6 +44,7 @@ const FOUND: &[&str] = &[
     "up shop; up shop service=store; save-managers; drain home; power-off home; restore-managers; up shop; drain home; return-first",
 ];
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn what_was_found_stays_fixed() {
     for text in FOUND {
@@ -52,6 +53,7 @@ fn what_was_found_stays_fixed() {
     }
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn random_commands_break_no_promise() {
     for seed in 0..24 {

@@ -19,9 +19,9 @@ struct Fixture {
     dir: tempfile::TempDir,
 }
 
-/// An engine with one image, `app`; `None` (and why, printed) without root.
+/// An engine with one image, `app`; `None` if skipped.
 fn fixture() -> Option<Fixture> {
-    if !testkit::is_root() {
+    if !testkit::has(testkit::Need::Privileges) {
         return None;
     }
     let dir = tempfile::tempdir().unwrap();

@@ -15,7 +15,7 @@ impl Cluster {
         for (number, netns) in (1..).zip(hosts.chain([&self.client])) {
             let last = if number > 3 { 100 } else { number };
             let address = format!(
-                "sysctl -qw net.ipv6.conf.eth0.disable_ipv6=0; ip address add 2001:db8::{last}/64 dev eth0 nodad"
+                "echo 0 >/proc/sys/net/ipv6/conf/eth0/disable_ipv6; ip address add 2001:db8::{last}/64 dev eth0 nodad"
             );
             assert!(sh(netns, &address));
         }
@@ -211,7 +211,7 @@ fn a_host_without_ipv6_says_so_and_has_ipv4() {
     };
     assert!(sh(
         cluster.host(1),
-        "sysctl -qw net.ipv6.conf.all.disable_ipv6=1"
+        "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6"
     ));
     cluster.fabric = samples::with_ipv6(cluster.fabric.clone());
     let warnings = cluster.program();

@@ -33,10 +33,10 @@ struct Member {
 const CLIENT: &str = "192.0.2.100";
 
 impl Cluster {
-    /// Creates a cluster, or returns `None` without root. Its networks are `front` and `back`,
+    /// Creates a cluster, or returns `None` if skipped. Its networks are `front` and `back`,
     /// which lead out, and `vault`.
     fn new() -> Option<Cluster> {
-        if !testkit::is_root() {
+        if !testkit::has(testkit::Need::Networking) {
             return None;
         }
         let mut switch = Switch::create(Netns::create().unwrap()).unwrap();

@@ -38,7 +38,7 @@ const MTU: u32 = 1400;
 
 impl Hosts {
     fn new(count: u32) -> Option<Hosts> {
-        if !testkit::is_root() {
+        if !testkit::has(testkit::Need::Networking) {
             return None;
         }
         let mut switch = Switch::create(Netns::create().unwrap()).unwrap();

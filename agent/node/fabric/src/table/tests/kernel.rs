@@ -61,6 +61,8 @@ fn comparable(text: &str) -> Vec<String> {
     lines.filter(|line| !line.is_empty()).collect()
 }
 
+// It expects the spelling of Debian 12's `nft`.
+#[testkit::settings(tier = ci)]
 #[test]
 fn the_kernel_reads_the_table_as_we_do() {
     lab::in_own_netns(|| {
@@ -78,11 +80,8 @@ fn read_by_the_kernel(whole: &Table) {
     assert!(nft.holds(whole).unwrap());
     let listing = Command::new("nft")
         .args(["list", "table", whole.family.name(), CLUSTER_TABLE])
-        .output();
-    let Ok(listing) = listing else {
-        println!("not compared with nft's listing: no nft here");
-        return;
-    };
+        .output()
+        .unwrap();
     let listing = String::from_utf8(listing.stdout).unwrap();
     assert_eq!(comparable(&listing), comparable(&whole.to_string()));
     // `nft` accepts its own output.
@@ -109,10 +108,8 @@ fn what_somebody_else_does_is_seen() {
             nft.replace(&whole).unwrap();
             let before = nft.generation().unwrap();
             let words: Vec<&str> = command.split(' ').collect();
-            match Command::new("nft").args(words).status() {
-                Ok(status) => assert!(status.success(), "{command}"),
-                Err(_) => return println!("not tried: no nft here"),
-            }
+            let status = Command::new("nft").args(words).status().unwrap();
+            assert!(status.success(), "{command}");
             assert_ne!(nft.generation().unwrap(), before, "{command}");
             assert_eq!(nft.holds(&whole).unwrap(), held, "{command}");
         };
