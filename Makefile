@@ -53,13 +53,14 @@ MAKEFLAGS += --no-print-directory
 
 help:
 	@echo 'make demo      Run containers, a cluster that loses its leader, and an update under load'
+	@echo 'make shell     Open a shell on the host of the demo, to try things out'
 	@echo 'make build     Build the programs for a trial, into $(TARGET_DIR)/mini/debug'
 	@echo 'make deb       Build the optimised Debian package. With TRIAL=1, pack the programs of make build'
 	@echo 'make check     Test what you have changed, or the tests that TESTS=NAME selects'
 	@echo 'make test      Run the unit tests, short simulations and the main end-to-end tests'
 	@echo 'make lint      Check format, code, spelling, workflows and licences'
 	@echo 'make test-all  Run all tests, in parts. A run continues where the last one ended (PARTS=NAME)'
-	@echo 'make bench     Compare time and memory with Docker and others, in parts too (PARTS=NAME, or ROWS=NAME)'
+	@echo 'make bench     Compare time and memory with Docker and others, in parts (PARTS=NAME, or ROWS=NAME)'
 	@echo
 	@echo 'Run .ci/run before you submit a change. tests/README.md lists the other targets.'
 

@@ -1,7 +1,11 @@
 //! Removes what killed tests left behind. Its names contain the process ID of the test.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use testkit::wait;
 
 use crate::leaks::{below, hierarchies};
 
@@ -20,14 +24,19 @@ pub fn sweep() {
 
 /// Removes the temporary directory and the cgroups of this name, and the processes in these.
 pub fn remove(name: &str) {
-    let _ = fs::remove_dir_all(std::env::temp_dir().join(name));
     for root in hierarchies() {
         thaw(&root.join(name));
         for group in tree(&root.join(name)) {
             end_members_of(&group);
-            let _ = fs::remove_dir(group);
+            // A cgroup is busy until its killed processes have ended.
+            wait::within(Duration::from_secs(2), || match fs::remove_dir(&group) {
+                Err(error) if error.kind() == ErrorKind::ResourceBusy => None,
+                _ => Some(()),
+            });
         }
     }
+
+    let _ = fs::remove_dir_all(std::env::temp_dir().join(name));
 }
 
 /// Thaws a cgroup of v1, and all below it.

@@ -19,10 +19,14 @@ pub(crate) enum Error {
     Cargo(#[from] serde_json::Error),
     #[error("{0} is not a valid setting; tests/README.md lists them")]
     Setting(String),
-    #[error("no test matches {0:?}; name a unit test as CRATE::WORDS, and see `make test-list`")]
+    #[error(
+        "no test matches {0:?}; `make test-list` prints all names. For a unit test, begin with its crate, as in orchestrator::scheduler"
+    )]
     NoSuchTest(String),
     #[error("{0} would never run in its tier; see tests/runner/src/selection.rs")]
     NeverRun(String),
+    #[error("can't compare with {0:?}; name a commit or a branch, such as SINCE=origin/main")]
+    NoSuchCommit(String),
     #[error("no test was selected")]
     NothingSelected,
     #[error("tests/runner/areas.toml names {0}, but no test of CI begins with that")]

@@ -42,7 +42,7 @@ pub(crate) fn run(tests: &[&Test]) -> Result<Report> {
         .build();
     let runtime = runtime.map_err(Error::io("start", "the async runtime"))?;
 
-    runtime.block_on(async {
+    let result = runtime.block_on(async {
         tokio::select! {
             report = run_all(tests) => report,
             signal = interruption() => {
@@ -50,7 +50,29 @@ pub(crate) fn run(tests: &[&Test]) -> Result<Report> {
                 Err(Error::Interrupted)
             }
         }
-    })
+    });
+
+    // This kills the tests that still run.
+    drop(runtime);
+    if result.is_err() && why_missing(Need::Privileges).is_none() {
+        sweep().map_err(Error::io("clean up after", "the killed tests"))?;
+    }
+    result
+}
+
+/// Removes the cgroups and files of killed tests. `isolate` does that before it runs anything, for
+/// each test whose process has been reaped.
+fn sweep() -> io::Result<()> {
+    while nix::sys::wait::wait().is_ok() {}
+
+    std::process::Command::new(isolate()?)
+        .arg("true")
+        .status()?;
+    Ok(())
+}
+
+fn isolate() -> io::Result<PathBuf> {
+    Ok(std::env::current_exe()?.with_file_name("isolate"))
 }
 
 /// Starts a busy loop for each processor. They end with this program.
@@ -166,7 +188,7 @@ fn command(test: &Test, debug_log: &Path) -> io::Result<Command> {
     let isolation = test.settings.isolation;
     let mut words: Vec<PathBuf> = Vec::new();
     if isolation != Isolation::None && why_missing(Need::Privileges).is_none() {
-        words.push(std::env::current_exe()?.with_file_name("isolate"));
+        words.push(isolate()?);
         if isolation == Isolation::Network {
             words.push("--network".into());
         }

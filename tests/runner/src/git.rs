@@ -50,7 +50,8 @@ impl fmt::Display for Sources {
 /// files, or those of the last commit if there are none.
 pub(crate) fn changed_files(since: Option<&str>) -> Result<Vec<String>> {
     if let Some(commit) = since {
-        let base = line(git().args(["merge-base", commit, "HEAD"]))?;
+        let base = line(git().args(["merge-base", commit, "HEAD"]))
+            .map_err(|_| Error::NoSuchCommit(commit.to_owned()))?;
         return changed_since(&base);
     }
 

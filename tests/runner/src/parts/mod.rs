@@ -18,7 +18,7 @@ use serde::Deserialize;
 
 use crate::error::{Error, Result};
 use crate::git::Sources;
-use progress::{Progress, Status};
+use progress::Progress;
 use results::{Results, StepResult};
 
 #[derive(Args)]
@@ -71,10 +71,17 @@ pub(crate) fn run(args: &PartsArgs) -> Result<bool> {
 
     let progress = progress(&results)?;
     println!("\n{}", progress.summary(&suite.parts));
-    println!("The output of each step is in {}", args.results.display());
-    Ok(steps
-        .iter()
-        .all(|step| progress.status(step) == Status::Passed))
+    if !progress.results.is_empty() {
+        println!("The output of each step is in {}", args.results.display());
+    }
+
+    let left = progress.steps_to_run(&steps).len();
+    println!(
+        "{} of {} chosen steps have passed with these sources.",
+        steps.len() - left,
+        steps.len()
+    );
+    Ok(left == 0)
 }
 
 fn progress(results: &Results) -> Result<Progress> {

@@ -11,7 +11,7 @@ const LONGEST_PART_SECONDS: u64 = 30 * 60;
 /// The state of a step, in the order in which steps are run. After a commit, a run first finishes
 /// what the last one has left, and only then repeats what has passed before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Status {
+enum Status {
     NotRun,
     Failed,
     /// It has passed with other sources.
@@ -26,7 +26,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn status(&self, step: &str) -> Status {
+    fn status(&self, step: &str) -> Status {
         match self.results.get(step) {
             None => Status::NotRun,
             Some(result) if !result.passed => Status::Failed,
