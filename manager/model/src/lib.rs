@@ -13,6 +13,7 @@ pub mod config;
 pub mod container;
 pub mod endpoint;
 pub mod gate;
+mod hosts;
 pub mod http;
 pub mod image;
 pub mod key;
@@ -50,6 +51,7 @@ pub use endpoint::{
     Endpoint, EndpointAddress, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
 };
 pub use gate::{GateWait, Latch};
+pub use hosts::{NodeHost, NodeHosts, Presence, Registration};
 pub use http::HttpRules;
 pub use image::{ClusterImage, ImageBlob};
 pub use key::DeployKey;

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use spec::Timestamp;
 
+use crate::hosts::NodeHosts;
 use crate::{Meta, NodeStorage};
 
 /// A machine of the cluster.
@@ -188,6 +189,9 @@ pub struct NodeStatus {
     /// and has not registered since. Its disk may still hold the old cluster.
     #[prost(bool, tag = "20")]
     pub former_manager: bool,
+    /// The host that is this node, and its clones.
+    #[prost(message, required, tag = "21")]
+    pub hosts: NodeHosts,
 }
 
 impl NodeStatus {

@@ -16,6 +16,8 @@ const MAX_MISSED_HEARTBEATS: u32 = 3;
 const MAX_HEARTBEATS_PER_SECOND: u64 = 500;
 /// After a change of the leader, nodes get this much more time to find the new one.
 const ELECTION_GRACE: Duration = Duration::from_secs(10);
+/// A clone that has not tried to register for this long is no longer reported.
+const CLONE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The sessions of all nodes with the leader.
 #[derive(Default)]
@@ -24,6 +26,8 @@ pub(crate) struct Sessions {
     nodes: BTreeMap<String, Session>,
     /// Why nodes were refused that have not registered since.
     refused: BTreeMap<String, String>,
+    /// When each clone was last turned away, by the ID of the node and the address of the clone.
+    clones: BTreeMap<(String, String), Instant>,
     /// Locks of the names and addresses that are being given to nodes.
     reservations: BTreeMap<String, Arc<tokio::sync::Mutex<()>>>,
     drawn: u64,
@@ -131,6 +135,29 @@ impl Sessions {
     /// Why nodes were turned away.
     pub(crate) fn refused(&self) -> BTreeMap<String, String> {
         self.refused.clone()
+    }
+
+    /// Notes that the clone of a node was turned away. Returns whether that is news.
+    pub(crate) fn note_clone(&mut self, node: &str, from: &str, now: Instant) -> bool {
+        self.expire_clones(now);
+        let key = (node.to_owned(), from.to_owned());
+        self.clones.insert(key, now).is_none()
+    }
+
+    /// Stops reporting a clone that has left.
+    pub(crate) fn forget_clone(&mut self, node: &str, from: &str) {
+        self.clones.remove(&(node.to_owned(), from.to_owned()));
+    }
+
+    /// Returns the node's ID and the address for each clone that keeps trying to register.
+    pub(crate) fn clones(&mut self, now: Instant) -> Vec<(String, String)> {
+        self.expire_clones(now);
+        self.clones.keys().cloned().collect()
+    }
+
+    fn expire_clones(&mut self, now: Instant) {
+        self.clones
+            .retain(|_, tried_at| *tried_at + CLONE_TIMEOUT > now);
     }
 
     /// The lock for a name or address, to hold while it is checked and given to a node.

@@ -18,6 +18,7 @@ pub(crate) struct Daemon(Arc<Inner>);
 struct Inner {
     options: Options,
     files: Files,
+    boot_id: u64,
     phase: RwLock<Phase>,
     /// Held while the phase changes, or the manager starts or stops.
     changing: Mutex<()>,
@@ -40,6 +41,7 @@ impl Daemon {
     pub(crate) fn new(options: Options) -> Self {
         Daemon(Arc::new(Inner {
             files: Files::under(&options.data_root),
+            boot_id: crate::boot_id::of(&options.run_root),
             options,
             phase: RwLock::new(Phase::Inactive),
             changing: Mutex::default(),
@@ -52,6 +54,11 @@ impl Daemon {
 
     pub(crate) fn files(&self) -> &Files {
         &self.0.files
+    }
+
+    /// Returns the number that tells this host from a clone of its disk.
+    pub(crate) fn boot_id(&self) -> u64 {
+        self.0.boot_id
     }
 
     pub(crate) fn phase(&self) -> Phase {

@@ -25,6 +25,7 @@ const MEMORY: i64 = 32;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct HostState {
     description: NodeDescription,
+    boot_id: u64,
     /// Where other nodes reach it, without port; empty where the managers see it.
     pub(crate) address: String,
 }
@@ -35,6 +36,7 @@ impl HostState {
         HostState {
             address: address(member),
             description: describe(daemon.options()),
+            boot_id: daemon.boot_id(),
         }
     }
 
@@ -51,6 +53,7 @@ impl HostState {
         SessionRequest {
             description: Some(self.description.clone()),
             address: self.address.clone(),
+            boot_id: self.boot_id,
         }
     }
 }
@@ -192,6 +195,7 @@ mod tests {
     fn what_has_changed_is_reported() {
         let mut reported = HostState {
             description: NodeDescription::default(),
+            boot_id: 1,
             address: "192.0.2.1".to_owned(),
         };
         reported.description.resources.memory_bytes = 3200;

@@ -13,6 +13,7 @@
 mod addresses;
 mod alerts;
 mod backups;
+mod boot_id;
 mod cluster;
 mod daemon;
 mod description;

@@ -50,6 +50,8 @@ pub(crate) enum Admission {
     /// It waits for `minictl node approve`.
     Pending,
     Removed,
+    /// Another host is this node.
+    Cloned,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

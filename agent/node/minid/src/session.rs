@@ -102,6 +102,13 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
             }
             Reason::DuplicateIdentity => {
                 tracing::error!(address, reason, "this host is no longer the same node");
+                // The other host runs the tasks, and speaks for the volumes.
+                member.worker().removed();
+                if let Some(volumes) = member.worker().volumes() {
+                    volumes.disconnect();
+                }
+                member.set_admission(Admission::Cloned);
+                member.set_gossip_keys(None);
                 pause = LONGEST_PAUSE;
             }
             _ if is_refusal(&status) => {

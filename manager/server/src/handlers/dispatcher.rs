@@ -1,9 +1,9 @@
 //! The service for nodes: registration, heartbeats, settings, assignments and reports.
 
 use std::pin::Pin;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use api::refusal::{self, Reason};
+use api::refusal;
 use api::v1::dispatcher_server::Dispatcher as Service;
 use api::v1::{
     AssignmentsMessage, AssignmentsRequest, DepartReply, DepartRequest, ExecInput, ExecOutput,
@@ -11,7 +11,7 @@ use api::v1::{
     NodeExec, NodeLogs, NodeProblems, SendLogsReply, SessionMessage, SessionRequest,
     UpdateTasksReply, UpdateTasksRequest,
 };
-use model::{Node, NodeState};
+use model::{Node, NodeHost, NodeState};
 use prost::Message;
 use store::{Change, View};
 use tokio::sync::mpsc;
@@ -20,9 +20,8 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::description::{self, Reservation, UniqueValue};
-use super::nodes;
 use super::request::caller;
-use crate::access::Caller;
+use super::{clones, nodes};
 use crate::dispatcher::{Report, check_report, send_assignments, send_session};
 use crate::errands::{CallerChannels, Errands, LogMessage};
 use crate::leader;
@@ -30,8 +29,6 @@ use crate::manager::Manager;
 
 /// The reply to a node whose session has ended. It registers again.
 const SESSION_OVER: &str = "this session has ended; start a new one";
-/// How long a node may take to send a heartbeat when another host uses its certificate.
-const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many bytes of what a node cannot do are kept.
 const MAX_PROBLEM_BYTES: usize = 64 << 10;
 
@@ -51,7 +48,7 @@ impl Service for Dispatcher {
         let node_id = caller.node_id()?.to_owned();
         let from = caller.address.clone().unwrap_or_default();
         let info = request.into_inner();
-        self.refuse_clone(&node_id, &from).await?;
+        clones::admit(&self.0, &node_id, &clones::host_of(&caller, info.boot_id)).await?;
         self.note(&node_id, &from, info, true).await?;
         let term = self.0.status().leadership.term;
         let opened = self
@@ -125,8 +122,9 @@ impl Service for Dispatcher {
         let caller = caller(&request)?;
         let node_id = caller.node_id()?.to_owned();
         let mut reply = DepartReply::default();
-        if self.other_host(&node_id, &caller).is_none() {
-            let departure = *request.get_ref();
+        let departure = *request.get_ref();
+        let host = clones::host_of(&caller, departure.boot_id);
+        if !clones::is_clone(&self.0, &node_id, &host) {
             let step = |view: &View| {
                 let Some(node) = view.nodes().get(&node_id) else {
                     return Ok(Vec::new());
@@ -161,13 +159,17 @@ impl Service for Dispatcher {
     ) -> Result<Response<GoodbyeReply>, Status> {
         let caller = caller(&request)?;
         let node_id = caller.node_id()?.to_owned();
-        if self.other_host(&node_id, &caller).is_some() {
-            return Ok(Response::new(GoodbyeReply {}));
-        }
         let GoodbyeRequest {
             left_running,
             join_failed,
+            boot_id,
         } = *request.get_ref();
+        let host = clones::host_of(&caller, boot_id);
+        if clones::is_clone(&self.0, &node_id, &host) {
+            clones::forget(&self.0, &node_id, &host).await?;
+            return Ok(Response::new(GoodbyeReply {}));
+        }
+
         let (state, message) = if left_running {
             (
                 NodeState::Down,
@@ -320,55 +322,6 @@ impl Service for Dispatcher {
 }
 
 impl Dispatcher {
-    /// The address of another host that has a session as this node. A cloned host must not be able
-    /// to make the node leave.
-    fn other_host(&self, node_id: &str, caller: &Caller) -> Option<String> {
-        let from = caller.address.as_deref().unwrap_or_default();
-        self.0
-            .sessions()
-            .other_address(node_id, from, Instant::now())
-    }
-
-    /// Refuses a host that uses the certificate of a node while another host has a session as that
-    /// node. Both would run all of its tasks. If the address of a host has changed, its old session
-    /// has ended, so it is not refused.
-    async fn refuse_clone(&self, node_id: &str, from: &str) -> Result<(), Status> {
-        let other = self
-            .0
-            .sessions()
-            .other_address(node_id, from, Instant::now());
-        let Some(other) = other else {
-            return Ok(());
-        };
-        self.0.sessions().request_heartbeat(node_id);
-        let deadline = Instant::now() + HEARTBEAT_TIMEOUT;
-        while self.0.sessions().awaits_heartbeat(node_id) {
-            if Instant::now() > deadline {
-                return Ok(());
-            }
-            tokio::time::sleep(HEARTBEAT_TIMEOUT / 40).await;
-        }
-        let still = self
-            .0
-            .sessions()
-            .other_address(node_id, from, Instant::now());
-        if still.as_ref() != Some(&other) {
-            return Ok(());
-        }
-        tracing::warn!(
-            node = node_id,
-            hosts = format!("{other}, {from}"),
-            "one identity on two hosts: the second one is turned away"
-        );
-        Err(refusal::refuse(
-            Code::FailedPrecondition,
-            Reason::DuplicateIdentity,
-            format!(
-                "another host, {other}, uses the identity of this node; if this host ({from}) is a clone of it, run `minictl cluster leave --force` here and join again"
-            ),
-        ))
-    }
-
     /// Stores the node's description, and marks it as ready if it has just registered. A refusal is
     /// logged, and shown by `node ls`.
     async fn note(
@@ -419,6 +372,10 @@ impl Dispatcher {
                 node.status.former_manager = false;
                 node.status.unreachable = false;
                 node.status.message.clear();
+                node.status.hosts.current.get_or_insert(NodeHost {
+                    boot_id: info.boot_id,
+                    address: from.to_owned(),
+                });
             }
             node.status.address.clone_from(&address);
             Ok(if node == **known {

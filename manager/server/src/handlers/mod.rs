@@ -3,6 +3,7 @@
 mod alerting;
 mod authority;
 pub(crate) mod certificates;
+mod clones;
 mod cluster;
 mod configs;
 mod control;

@@ -16,6 +16,7 @@ use spec::units::progress;
 use store::View;
 
 use super::certificates;
+use super::clones;
 use super::nodes::unfinished;
 use super::paths;
 use super::subject::{node_subject, service_subject};
@@ -58,6 +59,7 @@ impl Problems {
         let policies = volumes::Policies::of(view);
         let mut of_nodes = of_ready_nodes(view, manager);
         let mut refused = manager.sessions().refused();
+        let all_clones = manager.sessions().clones(std::time::Instant::now());
         let measured = manager.dispatcher().measurements();
         let mut downloads = Vec::new();
         for node in view.nodes().iter() {
@@ -76,6 +78,8 @@ impl Problems {
                     .remove(&node.id)
                     .map(|cause| problem(Kind::Membership, cause)),
             );
+            let own_clones = all_clones.iter().filter(|(id, _)| *id == node.id);
+            entries.extend(own_clones.map(|(_, address)| clones::problem(node, address)));
             let of_data = data::kept_by_drain(view, node)
                 .into_iter()
                 .chain(volumes::node_problems(view, &policies, node, now()));

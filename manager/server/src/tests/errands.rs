@@ -92,8 +92,8 @@ async fn logs_of_several_tasks_are_merged() {
         let node = place.worker("w1").await;
         let mut dispatcher = node.dispatcher.clone();
         let goodbye = GoodbyeRequest {
-            join_failed: false,
             left_running,
+            ..GoodbyeRequest::default()
         };
         dispatcher.goodbye(goodbye).await.expect("gone");
         let replies = place.control.logs(asked.clone()).await.expect("logs");

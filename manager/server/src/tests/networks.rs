@@ -273,7 +273,7 @@ async fn a_node_that_comes_while_it_is_marked_as_down_is_called_again() {
         let mut dispatcher = node.dispatcher.clone();
         let asked = SessionRequest {
             description: Some(description(name)),
-            address: String::new(),
+            ..SessionRequest::default()
         };
         tokio::spawn(async move { dispatcher.session(asked).await })
     };
@@ -314,7 +314,7 @@ async fn of_two_nodes_that_ask_for_a_free_name_at_once_one_gets_it() {
             let mut dispatcher = node.dispatcher.clone();
             let asked = SessionRequest {
                 description: Some(description(&format!("free{round}"))),
-                address: String::new(),
+                ..SessionRequest::default()
             };
             async move { dispatcher.session(asked).await.is_ok() }
         };

@@ -261,6 +261,7 @@ impl Hollow {
         let asked = SessionRequest {
             description: Some(description(name)),
             address: address_of(name),
+            ..SessionRequest::default()
         };
         let session = dispatcher.session(asked).await.expect("a session");
         let mut messages = session.into_inner();

@@ -114,7 +114,7 @@ impl Node {
             .max_decoding_message_size(api::MAX_REPLY_BYTES);
         let asked = SessionRequest {
             description: Some(description(&self.name)),
-            address: String::new(),
+            ..SessionRequest::default()
         };
         let mut session = dispatcher.session(asked).await?.into_inner();
         let first = session.message().await?;

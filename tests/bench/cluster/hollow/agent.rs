@@ -171,7 +171,7 @@ impl Agent {
         let mut dispatcher = DispatcherClient::new(channel.clone());
         let asked = SessionRequest {
             description: Some(self.description()),
-            address: String::new(),
+            ..SessionRequest::default()
         };
         let late = |_| Status::deadline_exceeded("no answer");
         let opened = tokio::time::timeout(BEGIN, dispatcher.session(asked)).await;

@@ -147,7 +147,7 @@ async fn strangers_and_expired_nodes_are_turned_away() {
         };
         let asked = SessionRequest {
             description: Some(description),
-            address: String::new(),
+            ..SessionRequest::default()
         };
         let refused = dispatcher.session(asked).await.map(drop);
         refused.expect_err("it says what it should not")

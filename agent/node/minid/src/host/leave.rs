@@ -47,6 +47,7 @@ impl Host {
         let departure = DepartRequest {
             force: request.force,
             without_volumes: request.without_volumes,
+            boot_id: self.0.boot_id(),
         };
         let mut unanswered = 0;
         loop {
@@ -113,6 +114,7 @@ impl Host {
         let departure = DepartRequest {
             force: true,
             without_volumes: true,
+            boot_id: self.0.boot_id(),
         };
         let ends_tasks = depart(member, departure)
             .await
@@ -128,6 +130,7 @@ impl Host {
             let goodbye = GoodbyeRequest {
                 left_running: !left.is_empty(),
                 join_failed: false,
+                boot_id: self.0.boot_id(),
             };
             report_departure(member, goodbye).await;
         }

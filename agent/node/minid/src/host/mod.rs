@@ -251,7 +251,7 @@ impl Host {
             settled |= status.leadership.leader.is_some();
         }
         reply.set_state(match admission {
-            Admission::Removed => State::Error,
+            Admission::Removed | Admission::Cloned => State::Error,
             _ if settled => State::Active,
             _ => State::Pending,
         });
@@ -385,6 +385,7 @@ impl Host {
                     let goodbye = GoodbyeRequest {
                         left_running: !left.is_empty(),
                         join_failed: true,
+                        boot_id: self.0.boot_id(),
                     };
                     report_departure(&member, goodbye).await;
                     self.0.deactivate().await.map_err(Status::internal)?;

@@ -79,6 +79,12 @@ impl Volumes {
         }));
     }
 
+    /// Stops all work and all reports until the next session, because another host is this node.
+    pub fn disconnect(&self) {
+        self.link.send_replace(None);
+        self.orders.send_replace(None);
+    }
+
     pub(super) fn link(&self) -> Result<Link, Status> {
         let link = self.link.borrow().clone();
         link.ok_or_else(|| Status::unavailable("this node has not reached a manager yet"))

@@ -17,7 +17,7 @@ async fn its_session_ends_in_order_and_the_next_begins_without_another_question(
     let mut node = DispatcherClient::new(channel(other, group.workers["w1"].clone()));
     let asked = SessionRequest {
         description: Some(description("w1")),
-        address: String::new(),
+        ..SessionRequest::default()
     };
     let session = node.session(asked.clone()).await.expect("a session");
     let mut session = session.into_inner();

@@ -304,7 +304,7 @@ async fn a_leader_that_stops_leaves_nobody_waiting() {
     let node = DispatcherClient::new(channel(address, group.workers["w1"].clone()));
     let asked = SessionRequest {
         description: Some(description("w1")),
-        address: String::new(),
+        ..SessionRequest::default()
     };
     let mut session = answered(asked, async |asked| node.clone().session(asked).await).await;
     let first = session.message().await.expect("a message").expect("one");
