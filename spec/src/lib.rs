@@ -22,6 +22,7 @@ pub mod fields;
 pub mod filter;
 pub mod health;
 pub mod limit;
+pub mod lineage;
 pub mod log;
 pub mod mode;
 pub mod moment;

@@ -22,6 +22,7 @@ mod life;
 mod moves;
 mod networks;
 mod newest;
+mod old_disks;
 mod owners;
 mod placement;
 mod problems;

@@ -172,6 +172,9 @@ pub(crate) struct MoveArgs {
 /// What was written after the copy was made is missing; `volume ls` shows how old it is. If the
 /// lost node comes back, it keeps its data as a snapshot. No copy is used while a node that answers
 /// has a newer one.
+///
+/// If the volume's node was restored from an image, and has older data than a copy or a backup, the
+/// tasks wait for you. To go on with the older data, name that node.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl volume failover shop_pgdata")]
 pub(crate) struct FailoverArgs {

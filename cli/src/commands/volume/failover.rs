@@ -15,6 +15,14 @@ pub(crate) fn fail_over(args: FailoverArgs, invocation: &Invocation) -> Outcome 
     };
     let done = cluster::run(&invocation.client()?, &request)?;
     let names = done.volumes.join(", ");
+    if done.operation.keeps_volumes() {
+        print(&format!(
+            "Going on with {names} on {}. Newer copies are kept as snapshots.\n",
+            done.node
+        ))?;
+        return Ok(0);
+    }
+
     let taken_at = done.operation.taken_at.unwrap_or_default();
     print(&format!(
         "Failed over to the copy of {names} on {}. It is {} old: changes after {} are missing.\n",

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 mod backups;
+mod lineage;
 mod object;
 mod operation;
 mod orders;
@@ -12,14 +13,15 @@ mod writer;
 pub use backups::{
     BackupFault, BackupHistory, BackupProof, BackupResult, StoredAttempt, StoredBackup,
 };
+pub use lineage::{StoredLineage, StoredMark};
 pub use object::{FormerNode, Holding, Inheritance, Replica, Volume, VolumeSnapshot};
 pub use operation::{
     BackupConsent, Direction, OperationKind, OperationPhase, SlotRef, StepReport, VolumeOperation,
     VolumeRequest,
 };
 pub use orders::{
-    BackupAccess, IncomingVolumes, NestedMount, ReplicationOrder, Retirement, StandbyImage,
-    StepOrder, VolumeOrders, VolumePeer,
+    BackupAccess, ExpectedMarks, IncomingVolumes, NestedMount, ReplicationOrder, Retirement,
+    StandbyImage, StepOrder, VolumeOrders, VolumePeer,
 };
 pub use policy::{BackupPolicy, DrillPolicy, ReplicationPolicy, Retention, VolumePolicy};
 pub use writer::VolumeWriter;

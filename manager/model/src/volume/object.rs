@@ -6,6 +6,7 @@ use spec::Timestamp;
 use spec::volume::DIRECTORY_LABEL;
 
 use super::backups::BackupHistory;
+use super::lineage::{StoredLineage, StoredMark};
 use crate::Meta;
 
 /// A named volume with its copies. It exists for as long as a node reports anything of it.
@@ -57,8 +58,8 @@ pub struct Volume {
     #[prost(message, optional, tag = "14")]
     pub rewound_to: Option<Timestamp>,
     /// The highest generation that the managers know of. Each move, failover and restore begins a
-    /// higher one, and nodes store it with the files. A copy with a higher generation than this
-    /// shows that the managers were restored from a backup, and have missed a relocation.
+    /// higher one, and nodes store it with the files. If a node reports a higher one than this,
+    /// the managers have gone back in time and missed a relocation, or the node lies.
     #[prost(uint64, tag = "15")]
     pub generation: u64,
     /// Since when its node is down, gone, or has a failed disk.
@@ -74,6 +75,13 @@ pub struct Volume {
     /// See [`Volume::backup_owner`].
     #[prost(string, optional, tag = "19")]
     pub new_backup_owner: Option<String>,
+    /// The mark that it had after its last backup.
+    #[prost(message, optional, tag = "20")]
+    pub backup_mark: Option<StoredMark>,
+    /// The IDs of the nodes to which it may have gone after the backup that the managers were
+    /// restored from. A node leaves the list with its first report that says otherwise.
+    #[prost(string, repeated, tag = "21")]
+    pub possible_nodes: Vec<String>,
 }
 
 /// What a restored cluster knows about a volume of the cluster that it was restored from.
@@ -123,6 +131,19 @@ pub struct Holding {
     /// started will. Older versions don't say.
     #[prost(bool, optional, tag = "10")]
     pub requires_leases: Option<bool>,
+    /// The lineage of the live volume. Older versions don't say.
+    #[prost(message, optional, tag = "11")]
+    pub lineage: Option<StoredLineage>,
+    /// The [expected marks](super::ExpectedMarks) that the live volume lacks.
+    #[prost(message, repeated, tag = "12")]
+    pub missing_marks: Vec<StoredMark>,
+}
+
+impl Holding {
+    /// Returns the latest mark of the live volume.
+    pub fn last_mark(&self) -> Option<StoredMark> {
+        self.lineage.as_ref()?.marks.last().copied()
+    }
 }
 
 /// A copy of a volume on another node.
@@ -141,6 +162,10 @@ pub struct Replica {
     /// The [generation](Volume::generation) of the volume that it was copied from.
     #[prost(uint64, tag = "4")]
     pub generation: u64,
+    /// The latest mark of the volume that it was copied from; `None` if it is incomplete, or if
+    /// that volume had none.
+    #[prost(message, optional, tag = "5")]
+    pub mark: Option<StoredMark>,
 }
 
 /// A snapshot of a volume.
@@ -182,6 +207,19 @@ pub struct FormerNode {
     /// written to them, so they may be much older than `since`.
     #[prost(bool, tag = "5")]
     pub never_used: bool,
+}
+
+impl FormerNode {
+    /// Returns the record for a node whose files stop counting although no copy was taken of them.
+    pub fn overruled(name: String, volume: &Volume, now: Timestamp) -> FormerNode {
+        FormerNode {
+            name,
+            since: now,
+            group: vec![volume.id.clone()],
+            copied_at: Some(now),
+            never_used: false,
+        }
+    }
 }
 
 impl Volume {
@@ -227,14 +265,50 @@ impl Volume {
         self.on(node_id)?.replica?.taken_at
     }
 
-    /// Returns the volume's snapshot with this name, and the node that has it.
+    /// Returns the volume's snapshot with this name, and the node that has it. The volume's own
+    /// node comes first, because any other could report a snapshot with the same name.
     pub fn snapshot(&self, name: &str) -> Option<(&VolumeSnapshot, &str)> {
-        self.holdings.iter().find_map(|on| {
+        let mut holdings = self.on(&self.node_id).into_iter().chain(&self.holdings);
+        holdings.find_map(|on| {
             Some((
                 on.snapshots.iter().find(|snapshot| snapshot.name == name)?,
                 &*on.node_id,
             ))
         })
+    }
+
+    /// Returns the latest mark of the files that a node has beside the volume itself.
+    pub fn mark_of_copy(&self, holding: &Holding) -> Option<StoredMark> {
+        if holding.live && holding.node_id != self.node_id {
+            holding.last_mark()
+        } else {
+            holding.replica?.mark
+        }
+    }
+
+    /// Whether its node has found that it is older than a copy or than its last backup, as after
+    /// that node's disk was restored from an image.
+    pub fn is_outdated(&self) -> bool {
+        self.has_newer_backup() || self.newer_copies().next().is_some()
+    }
+
+    /// Returns the IDs of the nodes whose copies have writes that it has lost.
+    pub fn newer_copies(&self) -> impl Iterator<Item = &str> {
+        let holdings = self.holdings.iter();
+        holdings
+            .filter(|holding| self.lacks(self.mark_of_copy(holding)))
+            .map(|holding| &*holding.node_id)
+    }
+
+    /// Whether its last backup has writes that it has lost.
+    pub fn has_newer_backup(&self) -> bool {
+        self.lacks(self.backup_mark)
+    }
+
+    fn lacks(&self, mark: Option<StoredMark>) -> bool {
+        let home = self.on(&self.node_id);
+        home.zip(mark)
+            .is_some_and(|(home, mark)| home.missing_marks.contains(&mark))
     }
 
     /// Returns the volume with only the fields that never change, which are all that a node needs

@@ -322,6 +322,12 @@ impl VolumeOperation {
         self.direction() != Direction::Forward
     }
 
+    /// Whether it is a failover to the very files that are in use: a person has chosen them,
+    /// although a copy or a backup is newer.
+    pub fn keeps_volumes(&self) -> bool {
+        self.reuses_volumes && self.from == self.to
+    }
+
     /// Whether it is over.
     pub fn has_ended(&self) -> bool {
         self.phase() == OperationPhase::Ended

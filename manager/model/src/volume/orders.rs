@@ -1,9 +1,13 @@
 //! What the managers want of a node's volumes. Orders follow from the state, and are not stored.
 
+use std::collections::BTreeMap;
+
 use spec::Timestamp;
 use spec::backup::Wanted;
+use spec::lineage::{Lineage, Relation};
 
 use super::backups::BackupHistory;
+use super::lineage::{StoredLineage, StoredMark};
 use super::object::{FormerNode, Volume};
 use super::operation::{OperationPhase, VolumeRequest};
 use super::policy::{BackupPolicy, ReplicationPolicy};
@@ -40,6 +44,42 @@ pub struct VolumeOrders {
     /// The images to keep, so that tasks can start on its replicas without a registry.
     #[prost(message, repeated, tag = "9")]
     pub standby: Vec<StandbyImage>,
+    /// What its volumes must descend from.
+    #[prost(message, repeated, tag = "10")]
+    pub expected: Vec<ExpectedMarks>,
+    /// Volumes whose replicas it should turn into snapshots, because they don't descend from these.
+    #[prost(message, repeated, tag = "11")]
+    pub diverged: Vec<Volume>,
+}
+
+impl VolumeOrders {
+    /// Returns the expected marks that the live volume with an ID lacks.
+    pub fn missing_marks(&self, id: &str, lineage: &Lineage, generation: u64) -> Vec<StoredMark> {
+        let own = self.expected.iter().filter(|order| order.volume.id == id);
+        own.flat_map(|order| order.missing(lineage, generation))
+            .collect()
+    }
+}
+
+/// The marks of the copies of a volume, and of its last backup.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ExpectedMarks {
+    /// The volume.
+    #[prost(message, required, tag = "1")]
+    pub volume: Volume,
+    /// The marks, in no order.
+    #[prost(message, repeated, tag = "2")]
+    pub marks: Vec<StoredMark>,
+}
+
+impl ExpectedMarks {
+    /// Returns the marks that are ahead of a live volume with this lineage and generation.
+    pub fn missing(&self, lineage: &Lineage, generation: u64) -> Vec<StoredMark> {
+        let marks = self.marks.iter().copied();
+        marks
+            .filter(|&mark| lineage.relation(generation, mark.into()) == Relation::Ahead)
+            .collect()
+    }
 }
 
 /// An image that a node needs if it takes over a volume.
@@ -93,6 +133,13 @@ pub struct StepOrder {
     /// Whether the managers have begun it by themselves.
     #[prost(bool, tag = "12")]
     pub automatic: bool,
+    /// See [`VolumeOperation::keeps_volumes`](super::VolumeOperation::keeps_volumes).
+    #[prost(bool, tag = "13")]
+    pub keeps_volumes: bool,
+    /// The lineages that restored files continue, by the ID of the volume. They are those of the
+    /// files that the restore replaces, if their node keeps these as a snapshot.
+    #[prost(btree_map = "string, message", tag = "14")]
+    pub lineages: BTreeMap<String, StoredLineage>,
 }
 
 impl StepOrder {

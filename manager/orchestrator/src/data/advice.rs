@@ -7,7 +7,22 @@ use model::{TaskSpec, Volume};
 use store::View;
 
 use super::suits;
-use crate::service::slots::{NodeCondition, condition_of, node_condition};
+use crate::service::slots::{NodeCondition, condition_of, node_condition, node_name};
+
+/// Why a task can't run until a person acts or a node returns.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct DataWait {
+    /// ``its data (volume `pgdata`) is on node2, which is down``.
+    pub reason: String,
+    /// What a person can do.
+    pub advice: String,
+}
+
+impl std::fmt::Display for DataWait {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}; {}", self.reason, self.advice)
+    }
+}
 
 /// Finds the volume with a name, or that stands for a path, on one of some nodes.
 pub(super) fn volume_on<'a>(
@@ -66,4 +81,59 @@ pub(super) fn with_data(view: &View, volume: &Volume) -> Option<String> {
     } else {
         return None;
     })
+}
+
+/// Describes the choice between an [outdated](Volume::is_outdated) volume and what is newer.
+pub(crate) fn outdated(view: &View, volume: &Volume) -> DataWait {
+    let name = &volume.name;
+    let home = &volume.node_name;
+    let is_up = |node_id: &&str| {
+        !matches!(
+            node_condition(view, node_id),
+            NodeCondition::Down | NodeCondition::Gone
+        )
+    };
+    let best = volume
+        .newer_copies()
+        .max_by_key(|node_id| (is_up(node_id), volume.replica_time(node_id)));
+
+    let (newer, way) = match best {
+        Some(node_id) => {
+            let holder = node_name(view, node_id);
+            let first = if is_up(&node_id) {
+                ""
+            } else {
+                "bring that node back and "
+            };
+            (
+                format!("the copy on {holder}"),
+                format!("{first}use that copy with `minictl volume failover {name}`"),
+            )
+        }
+        None => (
+            "the last backup".to_owned(),
+            format!("use that backup with `minictl volume restore --all --at latest {name}`"),
+        ),
+    };
+    DataWait {
+        reason: format!("{home} has gone back in time, and has older data than {newer}"),
+        advice: format!(
+            "{way}, or go on with the older data with `minictl volume failover {name} {home}`; neither deletes anything"
+        ),
+    }
+}
+
+/// Describes the choice between a volume and files of a later generation that a node reports.
+pub(crate) fn unknown_copy(view: &View, volume: &Volume, node_id: &str) -> DataWait {
+    let name = &volume.name;
+    let home = &volume.node_name;
+    let holder = node_name(view, node_id);
+    DataWait {
+        reason: format!(
+            "{holder} says that it has newer data than {home}, from a move or a failover that the managers don't know of, so no copies or backups are made"
+        ),
+        advice: format!(
+            "if the managers were restored, use that data with `minictl volume failover {name} {holder}`; otherwise check who has changed that host, and overrule it with `minictl volume failover {name} {home}`"
+        ),
+    }
 }

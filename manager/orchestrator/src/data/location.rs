@@ -10,9 +10,9 @@ use model::{
 };
 use store::View;
 
-use super::advice::{is_about_to_be_restored, volume_on, with_data};
-use super::storage::{holders, is_outdated};
-use super::users::{leaving, stays};
+use super::advice::{DataWait, is_about_to_be_restored, outdated, volume_on, with_data};
+use super::storage::{holders, is_superseded};
+use super::users::{leaving, outdated_on, stays};
 use super::{
     DataMount, Source, is_active, is_path, is_stranded, may_have_data, mounts, node_of, own_claim,
     slot_count, spec_of, suits,
@@ -30,6 +30,8 @@ pub(crate) struct Location {
     awaited: Option<String>,
     /// The phase of a relocation that is about to replace its volumes.
     relocation: Option<OperationPhase>,
+    /// What a person has to decide first, because one of its volumes has gone back in time.
+    choice: Option<DataWait>,
     /// The strongest access of the slot's mounts, which decides whether a person can move it.
     access: Option<DataAccess>,
 }
@@ -41,21 +43,6 @@ struct Need {
     nodes: Nodes,
     /// The other service whose data this slot follows.
     followed: Option<String>,
-}
-
-/// Why a task can't run until a person acts or a node returns.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct DataWait {
-    /// ``its data (volume `pgdata`) is on node2, which is down``.
-    pub reason: String,
-    /// What a person can do.
-    pub advice: String,
-}
-
-impl std::fmt::Display for DataWait {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}; {}", self.reason, self.advice)
-    }
 }
 
 /// Locates the data of slots. It knows which services mount what, so it is built once for many
@@ -120,7 +107,11 @@ impl Locator {
             .places()
             .filter_map(|(source, node)| Some(leaving(view, source, node)?.phase()))
             .max();
-        location
+        let choice = location
+            .places()
+            .find_map(|(source, node)| outdated_on(view, source, node))
+            .map(|volume| outdated(view, volume));
+        Location { choice, ..location }
     }
 
     /// What one mount asks of the node.
@@ -327,7 +318,7 @@ fn copies(view: &View, service_name: &str, source: &str, claims: &[&DataClaim]) 
     let readers: Vec<_> = with(DataAccess::Reader).collect();
     let mut nodes = need(view, service_name, source, &readers).nodes;
     let mut current = holders(view, source);
-    current.retain(|node| !is_outdated(view, source, node));
+    current.retain(|node| !is_superseded(view, source, node));
     nodes.extend(names(view, current.into_iter()));
     Need {
         source: source.to_owned(),
@@ -371,10 +362,13 @@ impl Location {
     }
 
     /// The drained node that may still run the slot, because its volumes could not leave.
-    pub(crate) fn last_resort(&self, view: &View) -> Option<&str> {
-        let is_drained = |node| condition_and_node(view, node).0 == NodeCondition::Draining;
+    pub(crate) fn last_resort(&self, view: &View, task: &TaskSpec) -> Option<&str> {
+        let is_only_drained = |id| {
+            let (condition, node) = condition_and_node(view, id);
+            condition == NodeCondition::Draining && node.is_some_and(|node| suits(task, node))
+        };
         let found = self.places().find(|(source, node)| {
-            stays(view, source, node) && is_drained(*node) && self.allows(node)
+            stays(view, source, node) && is_only_drained(*node) && self.allows(node)
         });
         found.map(|(_, node)| node)
     }
@@ -387,6 +381,7 @@ impl Location {
     /// Whether the slot may run on this node.
     pub(crate) fn allows(&self, node_id: &str) -> bool {
         self.awaited.is_none()
+            && self.choice.is_none()
             && self.relocation < Some(OperationPhase::Stop)
             && self
                 .needs
@@ -428,11 +423,11 @@ impl Location {
         let is_usable = |id: &String| {
             self.needs.iter().all(|need| need.nodes.contains_key(id)) && obstacle(id).is_none()
         };
-        if self.relocation.is_some()
-            || self.last_resort(view).is_some()
-            || self.needs.first()?.nodes.keys().any(is_usable)
-        {
+        if self.relocation.is_some() || self.last_resort(view, task).is_some() {
             return None;
+        }
+        if self.needs.first()?.nodes.keys().any(is_usable) {
+            return self.choice.clone();
         }
         let command = |slot: &str| format!("`minictl service move --without-data {slot} NODE`");
         let blocked = self

@@ -45,17 +45,20 @@ use spec::mount::normal;
 use store::View;
 
 pub use adoption::{Adoption, AnonymousVolume};
+pub use advice::DataWait;
+pub(crate) use advice::{outdated, unknown_copy};
 pub(crate) use check::{abandoned, check, left_behind};
 pub(crate) use claims::{claim_for, claim_on, put, record};
 pub(crate) use error::DataError;
-pub use location::{DataWait, kept_by_drain, wait_of};
 pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, is_relocated};
+pub use location::{kept_by_drain, wait_of};
 pub use moves::{MoveError, Moved, move_slot};
 pub(crate) use project_files::check_renamed;
 pub(crate) use storage::sources;
 pub use storage::{has_unclaimed_volume, mounted_paths, new_sources, report};
 pub(crate) use users::{
-    User, global_restore_wait, has_future_user, has_user, ignores_drain, must_stop, users_on,
+    User, global_restore_wait, has_future_user, has_user, ignores_drain, reason_to_stop,
+    services_of, users_on,
 };
 pub use writers::is_going;
 pub(crate) use writers::{check_orphans, check_owner, other_writer, writes_of};

@@ -94,7 +94,7 @@ pub(super) fn holders<'a>(view: &'a View, source: &str) -> Vec<&'a Node> {
 }
 
 /// Whether a node should have given up its volume with this name, and another one has later files.
-pub(super) fn is_outdated(view: &View, name: &str, node: &Node) -> bool {
+pub(super) fn is_superseded(view: &View, name: &str, node: &Node) -> bool {
     view.volumes_named(name).any(|volume| {
         let own = volume.on(&node.id).filter(|holding| holding.live);
         let mut former = volume.former_nodes.iter();

@@ -100,13 +100,30 @@ pub(crate) fn has_user(view: &View, name: &str, node_id: &str) -> bool {
 /// Whether a service mounts a volume that no slot has claimed yet, as after a rename whose first
 /// task can't start. That task will go to the node that has the volume.
 pub(crate) fn has_future_user(view: &View, name: &str) -> bool {
-    let mounts_it = |service: &Service| {
-        let mut mounts = service.spec.task.container.mounts.iter();
-        !service.removing && !service.spec.is_global() && mounts.any(|mount| mount.source == name)
-    };
     view.claims_to(name)
         .all(|claim| user_of(view, claim).is_none())
-        && view.services().iter().any(|service| mounts_it(service))
+        && future_users(view, name).next().is_some()
+}
+
+fn future_users<'a>(view: &'a View, name: &str) -> impl Iterator<Item = &'a Service> {
+    let services = view.services().iter().map(AsRef::as_ref);
+    services.filter(move |service: &&Service| {
+        let mut mounts = service.spec.task.container.mounts.iter();
+        !service.removing && !service.spec.is_global() && mounts.any(|mount| mount.source == name)
+    })
+}
+
+/// Returns the services whose slots would go wherever a volume goes. One may be listed twice.
+pub(crate) fn services_of<'a>(view: &'a View, volume: &Volume) -> Vec<&'a Service> {
+    let claims = view.claims_to(&volume.name);
+    let here = claims.filter(|claim| claim.node_id == volume.node_id);
+    let claimants: Vec<&Service> = here.filter_map(|claim| user_of(view, claim)).collect();
+
+    if claimants.is_empty() {
+        future_users(view, &volume.name).collect()
+    } else {
+        claimants
+    }
 }
 
 /// Says why a global service has no tasks yet in a cluster that was restored without its nodes. It
@@ -153,20 +170,31 @@ pub(super) fn leaving<'a>(
     })
 }
 
-/// Whether a task has to stop, because one of its volumes is being replaced.
-pub(crate) fn must_stop(view: &View, service: &Service, task: &Task) -> bool {
-    let stops = |name: &str| {
-        leaving(view, name, &task.node_id)
-            .is_some_and(|operation| operation.phase() >= OperationPhase::Stop)
-    };
+/// Returns the volume with this name on a node, if it is older than a copy or a backup of it.
+pub(super) fn outdated_on<'a>(
+    view: &'a View,
+    name: &'a str,
+    node_id: &'a str,
+) -> Option<&'a Volume> {
+    named_on(view, name, node_id).find(|volume| volume.is_outdated())
+}
+
+/// Says why a task has to stop because of its volumes; `None` if it may run.
+pub(crate) fn reason_to_stop(view: &View, service: &Service, task: &Task) -> Option<&'static str> {
     // Work that is done, or that a job is doing, is not begun again.
     let is_spared = task.status.state() == TaskState::Complete
         || (service.spec.is_job() && task.desired_state() == TaskState::Running);
-    !is_spared
-        && !view.operations().is_empty()
-        && mounts_of(view, service, task)
-            .iter()
-            .any(|mount| stops(&mount.source))
+    if is_spared || view.volumes().is_empty() {
+        return None;
+    }
+
+    mounts_of(view, service, task).iter().find_map(|mount| {
+        let relocation = leaving(view, &mount.source, &task.node_id);
+        if relocation.is_some_and(|operation| operation.phase() >= OperationPhase::Stop) {
+            return Some("its volumes are moved or restored");
+        }
+        outdated_on(view, &mount.source, &task.node_id).map(|_| "its volume has gone back in time")
+    })
 }
 
 /// Whether a volume could not leave its drained node.

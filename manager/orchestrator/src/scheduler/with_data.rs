@@ -58,7 +58,7 @@ impl<'a> DataPlacement<'a> {
         let nodes = &scheduler.node_set;
         let place = Chooser::new(nodes, group, &location, &replaced, now).next(nodes, group);
         let place = place.or_else(|| {
-            let place = nodes.find(location.last_resort(view)?)?;
+            let place = nodes.find(location.last_resort(view, spec)?)?;
             refusal(CAPACITY_FILTERS, group, nodes.at(place))
                 .is_none()
                 .then_some(place)

@@ -77,8 +77,8 @@ fn retry<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, slot: &[&'a Task], ta
     draft.end(task, TaskState::Shutdown, "");
 }
 
-/// Stops tasks whose node leaves the cluster, or whose volumes are being replaced. Returns whether
-/// there were any.
+/// Stops tasks whose node leaves the cluster, or whose volumes are outdated or being replaced.
+/// Returns whether there were any.
 fn stop_at_once<'a>(draft: &mut Draft<'a, '_>, current: &SlotTasks<'a>) -> bool {
     let mut found = false;
     for task in current.tasks() {
@@ -92,12 +92,9 @@ fn stop_at_once<'a>(draft: &mut Draft<'a, '_>, current: &SlotTasks<'a>) -> bool 
                 ),
                 true,
             )
-        } else if data::must_stop(draft.view, &draft.service, task) {
+        } else if let Some(reason) = data::reason_to_stop(draft.view, &draft.service, task) {
             // If no other task can take the requests, draining only adds to the downtime.
-            (
-                "its volumes are moved or restored".to_owned(),
-                data::slot_count(&draft.service) > 1,
-            )
+            (reason.to_owned(), data::slot_count(&draft.service) > 1)
         } else {
             continue;
         };

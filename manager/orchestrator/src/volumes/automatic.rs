@@ -3,18 +3,19 @@
 use std::time::Duration;
 
 use super::obstacle::Obstacle;
-use model::volume::{BackupHistory, FormerNode, LEASE, ReplicationPolicy};
+use model::volume::{BackupHistory, FormerNode, Holding, LEASE, ReplicationPolicy};
 use model::{DataClaim, OperationKind, Volume, VolumeOperation, VolumeRequest};
 use spec::Timestamp;
 use spec::backup::History;
 use spec::duration::rough;
 use store::{Change, View};
 
+use super::descent::is_eligible;
 use super::group::{
     Group, has_broken_disk, is_claimed, is_up, on_node, operations_on, relocation_of,
 };
 use super::lease::is_awaited;
-use super::newest::{Newest, generation, is_lost, newest};
+use super::newest::{Newest, former, generation, is_lost, newest};
 use super::policy::Policies;
 use super::progress::advance;
 use super::request::{create, plan, unfenced, was_lost_without_leases};
@@ -235,6 +236,9 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now: Timestamp) ->
     volume
         .holdings
         .retain(|holding| view.nodes().get(&holding.node_id).is_some());
+    volume
+        .possible_nodes
+        .retain(|id| view.nodes().get(id).is_some());
     // A volume that is lost but still wanted can be restored.
     let is_wanted = || {
         is_claimed(view, &known.name, &known.node_id)
@@ -253,6 +257,7 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now: Timestamp) ->
         changes = adopt(view, &mut volume, node_id, now);
     }
     volume.generation = generation(&volume);
+    dismiss_excluded(view, &mut volume, now);
     volume.lost_at = is_lost(view, &volume.node_id).then(|| volume.lost_at.unwrap_or(now));
     if let Some(node) = view.nodes().get(&volume.node_id) {
         volume.left_behind = node.leaving_since.is_some();
@@ -268,9 +273,26 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now: Timestamp) ->
         .filter(|backup| backup.to != known.backups.to)
     {
         volume.backups = BackupHistory::new(policy.to.clone(), History::since(now));
+        volume.backup_mark = None;
     }
     changes.extend((volume != *known).then(|| Change::update(volume)));
     changes
+}
+
+/// Tells the nodes that may not have a volume to give it up, if they report it in a generation that
+/// the managers don't know. Their files become snapshots, which are reported as problems.
+fn dismiss_excluded(view: &View, volume: &mut Volume, now: Timestamp) {
+    let is_unknown = |holding: &&Holding| holding.live && holding.generation > volume.generation;
+    let unknown = volume.holdings.iter().filter(is_unknown);
+    let excluded = unknown
+        .filter(|holding| !is_eligible(view, volume, &holding.node_id))
+        .filter_map(|holding| view.nodes().get(&holding.node_id));
+
+    let dismissed: Vec<FormerNode> = excluded
+        .filter(|node| former(volume, node).is_none())
+        .map(|node| FormerNode::overruled(node.description.hostname.clone(), volume, now))
+        .collect();
+    volume.former_nodes.extend(dismissed);
 }
 
 /// Gives a volume to the node that has its newest data. Returns the changes that let its slots
@@ -285,13 +307,8 @@ fn adopt(view: &View, volume: &mut Volume, node_id: &str, now: Timestamp) -> Vec
         volume
             .former_nodes
             .retain(|former| former.name != volume.node_name);
-        volume.former_nodes.push(FormerNode {
-            name: volume.node_name.clone(),
-            since: now,
-            group: vec![volume.id.clone()],
-            copied_at: Some(now),
-            never_used: false,
-        });
+        let old_node = FormerNode::overruled(volume.node_name.clone(), volume, now);
+        volume.former_nodes.push(old_node);
     }
     volume.former_nodes.retain(|former| former.name != name);
     // Another volume with this name may have taken its place on the old node.
@@ -309,6 +326,7 @@ fn adopt(view: &View, volume: &mut Volume, node_id: &str, now: Timestamp) -> Vec
             })
         })
         .collect();
+    volume.possible_nodes.retain(|id| id != node_id);
     volume.node_id = node_id.to_owned();
     volume.node_name = name;
     changes

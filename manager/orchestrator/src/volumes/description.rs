@@ -25,6 +25,7 @@ pub fn describe(view: &View, operation: &VolumeOperation) -> String {
         RemoveSnapshot | Remove => return format!("deleting files on {to}"),
         Move if operation.is_moving_back() => format!("moving back to {to}"),
         Move => format!("moving to {to}"),
+        Failover if operation.keeps_volumes() => format!("going on with the files on {to}"),
         Failover => format!("failing over to the copy on {to}"),
         Restore => format!("restoring on {to}"),
     };

@@ -9,7 +9,8 @@ use spec::Timestamp;
 use store::View;
 
 use super::newest::{
-    Freshness, Newest, copy_time, earlier_volume, freshness, newest, offers_replica,
+    Freshness, Newest, copy_time, earlier_volume, freshness, has_unknown_volume, is_lost, newest,
+    offers_replica,
 };
 use crate::data::{self, User};
 use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
@@ -127,10 +128,22 @@ impl<'a> Group<'a> {
             .max()
     }
 
-    /// Whether the copies of a node are [earlier volumes](earlier_volume), and no replicas.
+    /// Whether the copies of a node are live volumes, and no replicas.
     pub(super) fn was_on(&self, view: &View, node_id: &str) -> bool {
         let mut volumes = self.volumes.iter();
-        volumes.all(|volume| earlier_volume(view, volume, node_id).is_some())
+        volumes.all(|volume| {
+            earlier_volume(view, volume, node_id).is_some()
+                || has_unknown_volume(view, volume, node_id)
+        })
+    }
+
+    /// Whether its node answers and has all its volumes, although a copy or a backup of one is
+    /// newer. A person has to choose then.
+    pub(super) fn is_disputed(&self, view: &View) -> bool {
+        let is_here = |volume: &&Volume| {
+            volume.is_live_on(self.node_id) && !matches!(newest(view, volume), Newest::LiveOn(_))
+        };
+        !is_lost(view, self.node_id) && self.volumes.iter().all(is_here) && !self.is_available(view)
     }
 
     pub(super) fn relocation(&self, view: &'a View) -> Option<&'a VolumeOperation> {

@@ -17,6 +17,8 @@
 //!   has written since. A replica is only deleted while the volume is in good order.
 //! - No copy is activated, overwritten or pruned while a node that answers has a newer one
 //!   (`newest`). A node that leaves hands its volumes over first ([`departure`]).
+//! - A replica is only overwritten or deleted if the volume descends from it (`descent`). A volume
+//!   that has gone back in time waits for a person, and a report alone gives a node no volume.
 //! - A cluster that was restored without its nodes restores their volumes by itself ([`recover`]).
 //! - A task on a lost node counts as running until its lease has expired ([`Fences`]).
 //!
@@ -26,6 +28,7 @@ mod automatic;
 mod check;
 mod coverage;
 mod departure;
+mod descent;
 mod description;
 mod duties;
 mod group;

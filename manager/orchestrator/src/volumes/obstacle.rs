@@ -1,6 +1,8 @@
 //! Why an operation on volumes can't begin, or fails. The messages follow the name of a volume, and
 //! name nodes by their host names.
 
+use crate::data::DataWait;
+
 /// Why the policy of a volume is not in force.
 pub(super) const LEFT_OUT: &str = "it is neither replicated nor backed up, because another node has an older volume with its name; keep its tasks on one node, or put {{.Task.Slot}} in its name";
 
@@ -114,6 +116,9 @@ pub(super) enum Obstacle {
     OtherMounts(String),
     #[error("{0}")]
     RestoredTogether(String),
+    /// A copy or a backup is newer than the volume, and a person has to choose.
+    #[error("{0}")]
+    Disputed(DataWait),
     /// The stored error of an earlier attempt.
     #[error("{0}")]
     Earlier(String),

@@ -5,17 +5,19 @@ use std::collections::BTreeMap;
 use model::OperationKind::{Move, Remove, Restore};
 use model::OperationPhase::{Activate, Copy, Finish, Prepare, Start, Stop};
 use model::volume::{
-    BackupAccess, Holding, IncomingVolumes, NestedMount, ReplicationOrder, ReplicationPolicy,
-    Retirement, StandbyImage, StepOrder, VolumePeer,
+    BackupAccess, ExpectedMarks, Holding, IncomingVolumes, NestedMount, ReplicationOrder,
+    ReplicationPolicy, Retirement, StandbyImage, StepOrder, StoredLineage, VolumePeer,
 };
 use model::{ContainerSpec, Service, Volume, VolumeOperation, VolumeOrders};
+use spec::lineage::Relation;
 use store::View;
 
 use super::coverage::nested;
+use super::descent::{expected_marks, relation};
 use super::group::{Group, has_broken_disk, is_claimed, relocation_of};
-use super::newest::{Newest, earlier_volume, freshness, is_lost, newest};
+use super::newest::{Newest, earlier_volume, former, freshness, is_ahead, is_lost, newest};
 use super::policy::Policies;
-use super::target::{former, holders};
+use super::target::holders;
 use crate::service::slots::node_name;
 
 /// The orders of all nodes that have any, by node ID.
@@ -44,6 +46,13 @@ pub fn orders(view: &View) -> BTreeMap<String, VolumeOrders> {
         if has_user {
             orders.of(&volume.node_id).needed.push(volume.id.clone());
         }
+        let marks = expected_marks(view, volume);
+        if !marks.is_empty() {
+            orders.of(&volume.node_id).expected.push(ExpectedMarks {
+                volume: volume.identity(),
+                marks,
+            });
+        }
         for holding in &volume.holdings {
             // A second live volume may be the newer one, or have writes that the first lacks.
             if has_user && holding.live && holding.node_id != volume.node_id {
@@ -51,6 +60,8 @@ pub fn orders(view: &View) -> BTreeMap<String, VolumeOrders> {
             }
             if let Some(retirement) = retirement(view, volume, holding) {
                 orders.of(&holding.node_id).retirements.push(retirement);
+            } else if has_diverged(view, volume, holding) {
+                orders.of(&holding.node_id).diverged.push(volume.identity());
             } else if is_surplus(view, &policies, volume, holding) {
                 orders.of(&holding.node_id).surplus.push(volume.identity());
             }
@@ -200,6 +211,8 @@ impl Orders<'_> {
             backups,
             sources: sources.iter().map(|source| source.identity()).collect(),
             automatic: operation.automatic,
+            keeps_volumes: operation.keeps_volumes(),
+            lineages: replaced_lineages(view, operation, &group.volumes),
         };
         self.of(actor).steps.push(step);
     }
@@ -237,11 +250,12 @@ impl Orders<'_> {
         volumes.sort_by(|one, other| one.name.cmp(&other.name));
         let mut peers = Vec::new();
         for node in holders(view, group, policy.copies) {
-            if !group
-                .volumes
-                .iter()
-                .any(|volume| volume.is_live_on(&node.id))
-            {
+            // What the node has to keep is put aside first.
+            let is_in_the_way = |volume: &&Volume| {
+                let holding = volume.on(&node.id);
+                holding.is_some_and(|holding| holding.live || has_diverged(view, volume, holding))
+            };
+            if !group.volumes.iter().any(is_in_the_way) {
                 peers.push(self.peer(&node.id));
                 let from = group.node_id.to_owned();
                 self.of(&node.id).incoming.push(IncomingVolumes {
@@ -289,6 +303,23 @@ fn backups(
     owners.iter().zip(volumes).filter_map(access).collect()
 }
 
+/// Returns the lineages of the files that a restore replaces, unless these are lost.
+fn replaced_lineages(
+    view: &View,
+    operation: &VolumeOperation,
+    volumes: &[&Volume],
+) -> BTreeMap<String, StoredLineage> {
+    if operation.kind() != Restore || is_lost(view, &operation.from) {
+        return BTreeMap::new();
+    }
+
+    let lineage = |volume: &&Volume| {
+        let lineage = volume.on(&operation.from)?.lineage.clone()?;
+        Some((volume.id.clone(), lineage))
+    };
+    volumes.iter().filter_map(lineage).collect()
+}
+
 fn retirement(view: &View, volume: &Volume, holding: &Holding) -> Option<Retirement> {
     let node = view
         .nodes()
@@ -303,12 +334,21 @@ fn retirement(view: &View, volume: &Volume, holding: &Holding) -> Option<Retirem
         || is_claimed(view, &volume.name, &node.id)
         || !volume.is_live_on(&volume.node_id)
         || newest(view, volume) == Newest::LiveOn(&node.id)
+        || is_ahead(view, volume, &node.id)
         // These files may be the best copy that is left.
         || (is_lost(view, &volume.node_id) && earlier_volume(view, volume, &node.id).is_some());
     (!is_needed).then(|| Retirement {
         volume: volume.identity(),
         former,
     })
+}
+
+/// Whether a replica has writes that were given up, so that it becomes a snapshot. While the volume
+/// is not in good order, it may still be needed for a failover.
+fn has_diverged(view: &View, volume: &Volume, holding: &Holding) -> bool {
+    relation(view, volume, holding) == Relation::Diverged
+        && newest(view, volume) == Newest::AtHome
+        && relocation_of(view, volume).is_none()
 }
 
 fn is_surplus(view: &View, policies: &Policies<'_>, volume: &Volume, holding: &Holding) -> bool {
@@ -320,6 +360,7 @@ fn is_surplus(view: &View, policies: &Policies<'_>, volume: &Volume, holding: &H
         .get(&volume.node_id)
         .is_some_and(|node| !node.status.unreachable);
     if !answers
+        || relation(view, volume, holding) != Relation::Ancestor
         || has_broken_disk(view, &volume.node_id)
         || newest(view, volume) != Newest::AtHome
         || relocation_of(view, volume).is_some()

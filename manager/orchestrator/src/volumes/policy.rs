@@ -6,7 +6,7 @@ use model::volume::{BackupAccess, BackupPolicy, ReplicationPolicy};
 use model::{Service, Volume, VolumePolicy};
 use store::View;
 
-use super::group::{Group, is_claimed, named};
+use super::group::{Group, named};
 use crate::data;
 
 /// The policies in force, by the ID of the volume.
@@ -101,7 +101,9 @@ impl<'a> Policies<'a> {
 /// it, or the service must be allowed on its node.
 fn may_hold(view: &View, service: &Service, volume: &Volume) -> bool {
     let node = view.nodes().get(&volume.node_id);
-    is_claimed(view, &volume.name, &volume.node_id)
+    // A claim also follows a host that joins under the name of its node, which proves nothing.
+    let mut claims = view.claims_to(&volume.name);
+    claims.any(|claim| claim.node_id == volume.node_id)
         || node.is_none_or(|node| data::suits(&service.spec.task, node))
 }
 

@@ -5,14 +5,14 @@ use std::time::Duration;
 use super::obstacle::StepError;
 use model::OperationKind::{Backup, Failover, Move, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
-use model::volume::{BackupHistory, Direction, FormerNode, Inheritance, SlotRef};
+use model::volume::{BackupHistory, Direction, FormerNode, Holding, Inheritance, SlotRef};
 use model::{DataClaim, Service, StepReport, Task, TaskState, Volume, VolumeOperation};
 use spec::Timestamp;
 use spec::backup::{Cause, Failure, History, Report};
 use store::{Change, View};
 
 use super::group::{Group, has_broken_disk, is_up};
-use super::newest::{generation, is_lost};
+use super::newest::{has_unknown_volume, highest_generation, is_lost};
 use super::policy::Policies;
 use super::recovery;
 use super::request::{Refused, split_warning};
@@ -120,6 +120,11 @@ impl<'a> Step<'a> {
         match phase {
             Prepare if !kind.relocates() => self.end(),
             Prepare if kind == Move => self.enter(Copy),
+            // The files stay as they are, so nothing has to wait for the tasks to stop.
+            Prepare if known.keeps_volumes() => {
+                self.stop()?;
+                self.activate();
+            }
             Prepare | Copy if self.group.running_job(view).is_some() => {}
             Prepare | Copy => self.stop()?,
             Stop if self.may_split_unannounced() => {
@@ -165,6 +170,7 @@ impl<'a> Step<'a> {
             {
                 StepError::NoLongerNeeded { node: from }
             }
+            _ if known.keeps_volumes() => return Ok(()),
             (Failover, Prepare | Stop) if self.group.can_move(view) => {
                 StepError::SourceIsBack { node: from }
             }
@@ -258,8 +264,14 @@ impl<'a> Step<'a> {
                 ..self.former_node(node_name(self.view, &self.known.to))
             });
         }
+        self.overrule_unknown_volumes();
+
         // With the time in it, the number also exceeds those that restored managers have forgotten.
-        let highest = self.volumes.iter().map(generation).max().unwrap_or(0);
+        let generations = self
+            .volumes
+            .iter()
+            .map(|volume| highest_generation(self.view, volume));
+        let highest = generations.max().unwrap_or(0);
         let next = highest
             .saturating_add(1)
             .max(self.now.as_millis().unsigned_abs());
@@ -270,6 +282,21 @@ impl<'a> Step<'a> {
             }
         }
         self.enter(Activate);
+    }
+
+    /// Marks the nodes that have the volumes in a generation that the managers didn't know. Once
+    /// the next generation begins, nothing else would show that they have to give these files up.
+    fn overrule_unknown_volumes(&mut self) {
+        for volume in &mut self.volumes {
+            for node in self.view.nodes().iter() {
+                if has_unknown_volume(self.view, volume, &node.id) {
+                    let name = node.description.hostname.clone();
+                    volume.former_nodes.retain(|former| former.name != name);
+                    let former = FormerNode::overruled(name, volume, self.now);
+                    volume.former_nodes.push(former);
+                }
+            }
+        }
     }
 
     /// Returns the record for a node whose files stop counting now.
@@ -315,13 +342,14 @@ impl<'a> Step<'a> {
                 .or(known.taken_at);
             volume.rewound_to = instant.filter(|_| known.kind() != Move);
             volume.stay_reason.clear();
+            volume.possible_nodes.clear();
             volume.lost_at = None;
             volume.left_behind = false;
             volume.set_inheritance(Inheritance::None);
             for former in volume
                 .former_nodes
                 .iter_mut()
-                .filter(|_| known.kind() != Move)
+                .filter(|_| known.kind() != Move && !known.keeps_volumes())
             {
                 former.copied_at = former.copied_at.min(known.taken_at);
             }
@@ -463,9 +491,13 @@ impl<'a> Step<'a> {
             _ => 1,
         };
         for index in 0..count.min(self.volumes.len()) {
-            let volume = &self.volumes[index];
-            let history = self.history_after(volume);
-            self.volumes[index].backups = BackupHistory::new(volume.backups.to.clone(), history);
+            let history = self.history_after(&self.volumes[index]);
+
+            let volume = &mut self.volumes[index];
+            if self.known.kind() == Backup && history.last_good != volume.backups.last_good {
+                volume.backup_mark = volume.on(&self.known.to).and_then(Holding::last_mark);
+            }
+            volume.backups = BackupHistory::new(volume.backups.to.clone(), history);
         }
         self.enter(Ended);
     }

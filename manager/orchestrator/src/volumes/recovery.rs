@@ -48,15 +48,19 @@ pub enum DataWithoutBackups {
 
 /// Returns the changes for a restored cluster whose nodes may come back with their volumes.
 pub fn inherit(view: &View) -> Vec<Change> {
+    let node_ids: Vec<String> = view.nodes().iter().map(|node| node.id.clone()).collect();
+
     let volumes = view.volumes().iter();
-    let own = volumes.filter(|volume| volume.inheritance() == Inheritance::None);
-    own.map(|volume| {
-        Change::update(Volume {
-            inheritance: Inheritance::Unconfirmed.into(),
-            ..Volume::clone(volume)
+    let on_nodes = volumes.filter(|volume| volume.inheritance() != Inheritance::AwaitsRestore);
+    on_nodes
+        .map(|volume| {
+            Change::update(Volume {
+                inheritance: Inheritance::Unconfirmed.into(),
+                possible_nodes: node_ids.clone(),
+                ..Volume::clone(volume)
+            })
         })
-    })
-    .collect()
+        .collect()
 }
 
 /// Returns the changes for a restored cluster whose nodes are all given up, and the warnings about

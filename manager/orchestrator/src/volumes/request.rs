@@ -12,7 +12,7 @@ use spec::Timestamp;
 use store::{Change, View};
 
 use super::group::{Group, is_up, named, on_node, operations_on};
-use super::newest::{Newest, is_lost, newest, offers_replica};
+use super::newest::{Newest, dispute, is_ahead, is_lost, newest, offers_replica};
 use super::policy::Policies;
 use super::restore::{restore, source_of};
 use super::target::relocation;
@@ -148,6 +148,7 @@ pub(super) fn plan<'a>(
         return Err(Obstacle::DutyRuns { what });
     }
 
+    let keeps_volumes = kind == Failover && request.to == group.node_id && group.is_disputed(view);
     let mut warnings = Vec::new();
     let mut sources = Vec::new();
     let to = match kind {
@@ -174,6 +175,7 @@ pub(super) fn plan<'a>(
             .map_or("", |(_, node)| node),
         Remove => removal(view, volume, &request.on)?,
         Move => &relocation(view, &group, &request.to, |_| true)?.id,
+        Failover if keeps_volumes => group.node_id,
         Failover => failover_target(view, &group, &request.to)?,
         Restore => {
             let planned = restore(view, policies, &mut group, request)?;
@@ -197,7 +199,7 @@ pub(super) fn plan<'a>(
     }
     let reuses_volumes = kind == Failover && group.was_on(view, to);
     Ok(VolumeOperation {
-        reuses_volumes,
+        reuses_volumes: reuses_volumes || keeps_volumes,
         source_ids: sources.iter().map(|source| source.id.clone()).collect(),
         // Of any other copy, its node says which instant it shows.
         taken_at: group.copy_time(view, to).filter(|_| reuses_volumes),
@@ -281,7 +283,7 @@ fn unavailable(view: &View, volume: &Volume) -> Obstacle {
         }
         _ if !is_up(view, &volume.node_id) => "is down",
         _ if is_lost(view, &volume.node_id) => "has a failed disk",
-        Newest::CopyOn(_) if volume.is_live_on(&volume.node_id) => "has older data than a copy",
+        _ if let Some(choice) = dispute(view, volume) => return Obstacle::Disputed(choice),
         _ => "no longer has it, or another volume of its service",
     };
     Obstacle::Unavailable {
@@ -353,7 +355,22 @@ fn removal<'a>(view: &View, volume: &Volume, node_id: &'a str) -> Result<&'a str
 fn failover_target<'a>(view: &'a View, group: &Group<'_>, to: &str) -> Result<&'a str, Obstacle> {
     let has_copy =
         |node: &Node| (to.is_empty() || node.id == to) && group.copy_time(view, &node.id).is_some();
-    if group.can_move(view) {
+    let has_newer_copy = |node: &Arc<Node>| {
+        let mut volumes = group.volumes.iter();
+        has_copy(node)
+            && offers_replica(view, &node.id)
+            && volumes.any(|volume| is_ahead(view, volume, &node.id))
+    };
+
+    if group.is_disputed(view)
+        && !view.nodes().iter().any(has_newer_copy)
+        && let Some(choice) = group
+            .volumes
+            .iter()
+            .find_map(|volume| dispute(view, volume))
+    {
+        Err(Obstacle::Disputed(choice))
+    } else if group.can_move(view) {
         Err(Obstacle::NeedsNoFailover {
             node: node_name(view, group.node_id),
         })

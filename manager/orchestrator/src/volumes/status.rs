@@ -14,7 +14,7 @@ use super::automatic::{evacuation, failover};
 use super::coverage::left_out;
 use super::description::describe;
 use super::group::{Group, has_broken_disk, is_up, named, on_node, operations_on, relocation_of};
-use super::newest::{Newest, is_lost, newest};
+use super::newest::{Newest, dispute, is_lost, newest};
 use super::obstacle::LEFT_OUT;
 use super::policy::{Policies, of_service};
 use super::recovery;
@@ -100,6 +100,7 @@ fn summary(view: &View, volume: &Volume, is_used: bool, has_problems: bool) -> S
         Newest::CopyOn(node_id) => {
             return format!("newest copy on {}", node_name(view, node_id));
         }
+        Newest::Unavailable if volume.is_outdated() => "has gone back in time",
         Newest::Unavailable => "missing",
         Newest::AtHome if has_problems => "needs attention",
         Newest::AtHome if is_used => "in use",
@@ -208,18 +209,45 @@ fn of_holding(
             format!("volume {name} stays on {node}, which is drained: {why}; `minictl node drain {node}` tries again")
         });
     }
-    if newest(view, volume) == Newest::CopyOn(node_id)
-        && !is_lost(view, &volume.node_id)
-        && relocation_of(view, volume).is_none()
-        && on_node(view, name, &volume.node_id).is_some_and(|current| current.id == volume.id)
-        && data::has_user(view, name, &volume.node_id)
-    {
-        problems.push(format!(
-            "volume {name}: the copy on {node} is newer than what {} has; `minictl volume failover {name}` starts its tasks on that copy",
-            volume.node_name
-        ));
-    }
+    let newer = of_newer_data(view, volume, node_id);
+    problems.extend(newer.map(|problem| format!("volume {name}: {problem}")));
     problems
+}
+
+/// Returns the problem of a node if the volume's own node doesn't have the newest data.
+fn of_newer_data(view: &View, volume: &Volume, node_id: &str) -> Option<String> {
+    if relocation_of(view, volume).is_some() || is_lost(view, &volume.node_id) {
+        return None;
+    }
+    if volume.is_live_on(&volume.node_id) {
+        let choice = dispute(view, volume).filter(|_| node_id == volume.node_id)?;
+        return Some(choice.to_string());
+    }
+
+    let name = &volume.name;
+    if newest(view, volume) != Newest::CopyOn(node_id)
+        || !data::has_user(view, name, &volume.node_id)
+    {
+        return None;
+    }
+
+    let node = node_name(view, node_id);
+    let home = &volume.node_name;
+    let current = on_node(view, name, &volume.node_id)?;
+    // The image of a disk brings back a volume that was removed. So does a restore, on purpose.
+    let has_reappeared =
+        current.created_ns < volume.created_ns && current.moved_at < Some(volume.meta.created_at);
+    if current.id == volume.id {
+        Some(format!(
+            "the copy on {node} is newer than what {home} has; `minictl volume failover {name}` starts its tasks on that copy"
+        ))
+    } else if has_reappeared {
+        Some(format!(
+            "{home} has gone back to an earlier volume with this name, and {node} has a copy of the later one; to use that, take a snapshot, remove the stack, and run `minictl volume rm --node {home} {name}` and `minictl volume failover {name}`; to give it up, run `minictl volume rm --node {node} {name}`"
+        ))
+    } else {
+        None
+    }
 }
 
 fn of_policies(

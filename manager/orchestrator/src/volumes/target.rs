@@ -3,22 +3,13 @@
 use std::cmp::Reverse;
 
 use super::obstacle::{Obstacle, Unsuitable};
-use model::volume::FormerNode;
 use model::{Node, Volume};
 use store::View;
 
 use super::group::{Group, is_up};
+use super::newest::{former, has_unknown_volume};
 use crate::scheduler;
 use crate::service::slots::{NodeCondition, condition_of, node_name};
-
-/// Why a node has to give up a volume, if it has it.
-pub(super) fn former<'a>(volume: &'a Volume, node: &Node) -> Option<&'a FormerNode> {
-    let mut former = volume
-        .former_nodes
-        .iter()
-        .filter(|_| volume.node_id != node.id);
-    former.find(|former| former.name == node.description.hostname)
-}
 
 /// Fails if a node can't take over a group now. The error continues a sentence about the node.
 pub(super) fn suits(view: &View, group: &Group<'_>, node: &Node) -> Result<(), Unsuitable> {
@@ -40,7 +31,9 @@ pub(super) fn name_taken<'a>(view: &View, group: &Group<'a>, node: &Node) -> Opt
     let taken = group.volumes.iter().find(|volume| {
         view.volumes_named(&volume.name).any(|other| {
             if other.id == volume.id {
-                other.is_live_on(&node.id) && former(other, node).is_none()
+                other.is_live_on(&node.id)
+                    && former(other, node).is_none()
+                    && !has_unknown_volume(view, other, &node.id)
             } else {
                 other.is_live_on(&node.id) || is_coming(other)
             }

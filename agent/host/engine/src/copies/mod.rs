@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! volumes/NAME/                  volume.json, _data; backup.json if this host schedules backups;
-//!                                `captured` if it is replicated
+//!                                in a cluster, copy.json with its lineage, and `captured`
 //! volumes/_snapshot-ID-NAME/     the same, and copy.json: the instant that it shows, its checksum
 //! volumes/_replica-ID/           the same; `changes` and next.json while it is being updated
 //! volumes/_staged-ID-OPERATION/  what a move or a restore in a cluster is about to use
@@ -17,6 +17,7 @@ mod backup;
 mod capture;
 mod freeze;
 pub(crate) mod handle;
+mod lineage;
 mod replace;
 mod replica;
 mod restore;
@@ -30,6 +31,7 @@ pub use backup::{
     BackedUp, BackupSchedule, CancelOnDrop, Cancellation, NestedVolume, Protected, ScheduledBackups,
 };
 pub use capture::{Capture, Taken};
+pub use replace::Activation;
 pub use restore::{Download, Fetched, Restore};
 pub use snapshot::snapshot_name;
 pub use store::{CopyInfo, Origin, Place, StoredCopy};

@@ -1,15 +1,17 @@
 //! Makes a copy the volume, and the volume a copy.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use mirror::{Mirror, Pass};
 use rustix::fs::RenameFlags;
 use spec::Timestamp;
+use spec::lineage::Lineage;
 use sys::files::Durable;
 
 use super::backup::SCHEDULE;
 use super::restore::{Fetched, Restore};
-use super::snapshot::snapshot_name;
+use super::snapshot::{DIVERGED, snapshot_name};
 use super::store::{
     CopyInfo, DATA, Draft, Origin, Place, now, read_info, refusal, sync_file_system, write_info,
 };
@@ -17,14 +19,25 @@ use crate::copies::handle::Copies;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
 use crate::state::json;
-use crate::state::lock::Lock;
 use crate::volume::{self, INCOMPLETE, RESTORING, Volume, Volumes};
 
 const BEFORE_RESTORE: &str = "before-restore-";
 
-/// The file in the directory of a live volume that has the instant of the last capture for its
-/// replicas.
-const CAPTURED: &str = "captured";
+/// Says which copies become the volumes.
+#[derive(Clone, Debug)]
+pub struct Activation {
+    /// Where the copies are.
+    pub from: Place,
+    /// The instant that they must show.
+    pub taken_at: Option<Timestamp>,
+    /// The ID of the move, failover or restore.
+    pub operation: String,
+    /// The generation that the volumes begin.
+    pub generation: u64,
+    /// The lineages that restored files continue if they replace those of another host, by the ID
+    /// of the volume.
+    pub lineages: BTreeMap<String, Lineage>,
+}
 
 impl Copies<'_> {
     /// Replaces the files of volumes, or creates the volumes. What they had is kept as a snapshot.
@@ -43,10 +56,7 @@ impl Copies<'_> {
                 refuse_mounts(volume, &self.directory_of(volume, &Place::Live)?)?;
             }
             // If `install` is interrupted, the draft must not pass for the old files.
-            let info = CopyInfo {
-                live_generation: self.generation(volume)?,
-                ..CopyInfo::default()
-            };
+            let info = CopyInfo::default().continuing(&self.live_info(volume)?.unwrap_or_default());
             write_info(&draft.directory, &info)?;
             json::write_bytes(&draft.directory.join(RESTORING), &[], Durable::Yes)?;
         }
@@ -87,17 +97,13 @@ impl Copies<'_> {
         Ok(fetched)
     }
 
-    /// Makes copies that show the instant `taken_at` the volumes, in a new `generation`. What these
-    /// had is kept as a snapshot.
+    /// Makes copies the volumes. What these had is kept as a snapshot.
     /// Calling it again for the same operation completes it, or does nothing.
-    pub fn activate(
-        &self,
-        volumes: &[Volume],
-        from: &Place,
-        taken_at: Option<Timestamp>,
-        operation: &str,
-        generation: u64,
-    ) -> Result<()> {
+    pub fn activate(&self, volumes: &[Volume], activation: &Activation) -> Result<()> {
+        let from = &activation.from;
+        let taken_at = activation.taken_at;
+        let operation = activation.operation.as_str();
+
         let stored = self.list()?;
         let mut pending = Vec::new();
         for volume in volumes {
@@ -132,7 +138,8 @@ impl Copies<'_> {
                 &copy.directory,
                 &CopyInfo {
                     operation: operation.to_owned(),
-                    live_generation: generation,
+                    live_generation: activation.generation,
+                    lineage: self.next_lineage(volume, &copy.info, activation)?,
                     ..copy.info.clone()
                 },
             )?;
@@ -144,23 +151,43 @@ impl Copies<'_> {
             .try_for_each(|(volume, copy)| self.install(volume, &copy.directory, &replaced))
     }
 
+    /// Returns the lineage of a copy that becomes the volume. Restored files have none of their
+    /// own. They may overwrite the replicas of the files that they replace, since those are kept.
+    fn next_lineage(
+        &self,
+        volume: &Volume,
+        copy: &CopyInfo,
+        activation: &Activation,
+    ) -> Result<Lineage> {
+        if copy.lineage.last().is_some() {
+            return Ok(copy.lineage.clone());
+        }
+
+        let here = self.live_info(volume)?.map(|replaced| replaced.lineage);
+        let elsewhere = || activation.lineages.get(&volume.id()).cloned();
+        Ok(here.or_else(elsewhere).unwrap_or_default())
+    }
+
     /// Lets volumes that this host was about to give up begin a new `generation`.
     ///
     /// # Errors
     /// A container runs with one of them, or the host no longer has it.
     pub fn resume(&self, volumes: &[Volume], generation: u64) -> Result<()> {
         let _locks = self.require_stopped("use", volumes)?;
+        self.begin_generation(volumes, generation)
+    }
+
+    /// Lets volumes begin a new `generation` with the files that they have. Containers may run.
+    ///
+    /// # Errors
+    /// The host no longer has one of them.
+    pub fn begin_generation(&self, volumes: &[Volume], generation: u64) -> Result<()> {
         for volume in volumes {
             self.live(volume)?
                 .ok_or_else(|| refusal("use", volume, "it is no longer on this host"))?;
         }
         for volume in volumes {
-            let live = self.directory_of(volume, &Place::Live)?;
-            let info = CopyInfo {
-                live_generation: generation,
-                ..read_info(&live)?
-            };
-            write_info(&live, &info)?;
+            self.change_info(volume, |info| info.live_generation = generation)?;
         }
         Ok(())
     }
@@ -168,30 +195,6 @@ impl Copies<'_> {
     /// Fails if a container runs with one of the volumes that another host is about to take over.
     pub fn require_unused(&self, volumes: &[Volume]) -> Result<()> {
         self.require_stopped("give up", volumes).map(drop)
-    }
-
-    /// The generation of a live volume; 0 if this host doesn't have it.
-    pub(super) fn generation(&self, volume: &Volume) -> Result<u64> {
-        Ok(read_info(&self.directory_of(volume, &Place::Live)?)?.live_generation)
-    }
-
-    /// Notes the instant of a capture for replicas. If the clock has gone back since the last one,
-    /// the volumes begin a new generation, so that their older replicas don't pass for newer ones.
-    pub fn note_capture(&self, volumes: &[Volume], at: Timestamp) -> Result<()> {
-        for volume in volumes {
-            let live = self.directory_of(volume, &Place::Live)?;
-            let note = live.join(CAPTURED);
-            // If a power cut has left it empty, the last capture may have been at any time.
-            let last_at = json::read_text(&note)?
-                .map(|text| text.parse().map_or(Timestamp::MAX, Timestamp::from_millis));
-            if last_at.is_some_and(|last_at| last_at > at) {
-                let mut info = read_info(&live)?;
-                info.live_generation += 1;
-                write_info(&live, &info)?;
-            }
-            json::write(&note, &at, Durable::No)?;
-        }
-        Ok(())
     }
 
     /// Whether this host has the volume. Fails if another one has its name.
@@ -228,7 +231,7 @@ impl Copies<'_> {
                 replaced.taken_at.unwrap_or_default(),
             )),
         )?;
-        write_info(&live, replaced)?;
+        self.change_info(volume, |info| *info = replaced.clone().continuing(info))?;
         self.rename_copy(copy, &kept, RenameFlags::NOREPLACE)?;
         self.rename_copy(&kept, &live, RenameFlags::EXCHANGE)
     }
@@ -325,15 +328,13 @@ impl Copies<'_> {
                 CopyInfo::of(since, Origin::Replaced, group),
             ),
             false => (
-                Place::Snapshot(snapshot_name("diverged-", since)),
+                Place::Snapshot(snapshot_name(DIVERGED, since)),
                 CopyInfo::of(since, Origin::Diverged, group),
             ),
         };
         let target = self.directory_of(volume, &place)?;
-        if place == Place::Replica
-            && let Some(_older) = Lock::wait(&target)?
-        {
-            self.discard(&target)?;
+        if place == Place::Replica {
+            self.make_room_for_replica(volume, &info)?;
         }
         write_info(&live, &info)?;
         self.rename_copy(&live, &target, RenameFlags::NOREPLACE)?;

@@ -11,6 +11,9 @@ use crate::error::Result;
 use crate::record::records;
 use crate::volume::{Volume, Volumes};
 
+/// The beginning of the name of a snapshot that has writes which its volume lacks.
+pub(super) const DIVERGED: &str = "diverged-";
+
 /// A name for a snapshot, such as `before-restore-20260102-030405.678`. The time is in UTC.
 pub fn snapshot_name(prefix: &str, at: Timestamp) -> String {
     let time = jiff::Timestamp::from(at);

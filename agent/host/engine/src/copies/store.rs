@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde::{Deserialize, Serialize};
 use spec::Timestamp;
+use spec::lineage::Lineage;
 use sys::files::Durable;
 
 use crate::base::Base;
@@ -60,7 +61,7 @@ pub enum Origin {
     Replicated,
     /// It was the volume until a restore.
     Replaced,
-    /// It was the volume until another host took over without its last changes.
+    /// It was the volume or a replica, and has changes that the volume lacks.
     Diverged,
 }
 
@@ -82,6 +83,8 @@ pub struct CopyInfo {
     /// The generation of a live volume: the number of the move, failover or restore by which a
     /// cluster has made these files the volume.
     pub live_generation: u64,
+    /// The history of these files; empty if they are incomplete.
+    pub lineage: Lineage,
     pub(super) checksum: Option<String>,
     /// When its files were last compared with the checksum.
     #[serde(rename = "verified_ms")]
@@ -100,6 +103,15 @@ impl CopyInfo {
             ..CopyInfo::default()
         }
     }
+
+    /// Returns this description with the generation and the lineage of a live volume.
+    pub(super) fn continuing(self, live: &CopyInfo) -> CopyInfo {
+        CopyInfo {
+            live_generation: live.live_generation,
+            lineage: live.lineage.clone(),
+            ..self
+        }
+    }
 }
 
 /// A volume of this host, or a copy of any volume.
@@ -109,7 +121,7 @@ pub struct StoredCopy {
     pub volume: Volume,
     /// The role of these files: the live volume, or a kind of copy.
     pub place: Place,
-    /// What is known about the copy. For a live volume, only `live_generation` counts.
+    /// What is known about the copy. For a live volume, only `live_generation` and `lineage` count.
     pub info: CopyInfo,
 }
 

@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, BufReader, Read};
 use std::time::Duration;
@@ -150,10 +151,14 @@ fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
         })
         .unwrap();
     let activate = |taken_at| {
-        hosts
-            .to
-            .copies()
-            .activate(volumes, &staged, Some(taken_at), "move", 1)
+        let activation = Activation {
+            from: staged.clone(),
+            taken_at: Some(taken_at),
+            operation: "move".to_owned(),
+            generation: 1,
+            lineages: BTreeMap::new(),
+        };
+        hosts.to.copies().activate(volumes, &activation)
     };
     assert!(activate(taken_at - Duration::from_millis(1)).is_err());
     activate(taken_at).unwrap();
@@ -210,7 +215,42 @@ fn a_clock_that_goes_back_begins_a_new_generation() {
             .copies()
             .note_capture(&hosts.volumes, Timestamp::from_secs(seconds))
             .unwrap();
-        hosts.from.copies().generation(&hosts.volumes[0]).unwrap()
+        let info = hosts.from.copies().live_info(&hosts.volumes[0]).unwrap();
+        info.unwrap().live_generation
     };
     assert_eq!([5, 6, 1, 2].map(generation_after), [0, 0, 1, 1]);
+}
+
+#[test]
+fn a_replica_is_only_overwritten_by_a_volume_that_descends_from_it() {
+    let Some(hosts) = Hosts::new() else { return };
+    let copies = hosts.from.copies();
+    let mut capture = Capture::new(copies, hosts.volumes.clone()).unwrap();
+    let mut replicate = |text: &str| {
+        hosts.write(text);
+        let taken = capture.take(copies, None).unwrap();
+        copies.note_capture(&hosts.volumes, taken.at).unwrap();
+        hosts.transfer(&Place::Replica, u64::MAX, |wire| {
+            Sender::default().replicate(copies, &capture, taken, wire)
+        })
+    };
+    let texts = || -> Vec<String> {
+        let stored = contents(&hosts.to).into_iter();
+        stored.map(|(_, text)| text).collect()
+    };
+    let info = hosts.volumes[1].path.with_file_name("copy.json");
+
+    replicate("old").unwrap();
+    let image = fs::read(&info).unwrap();
+    replicate("new").unwrap();
+
+    fs::write(&info, image).unwrap();
+    replicate("old").unwrap_err();
+    assert_eq!(texts(), ["new", "new"]);
+
+    for volume in &hosts.volumes {
+        hosts.to.copies().keep_diverged(volume).unwrap();
+    }
+    replicate("old").unwrap();
+    assert_eq!(texts(), ["old", "old", "new", "new"]);
 }

@@ -9,7 +9,8 @@
 //! ```
 //!
 //! Whatever went wrong before, the receiver's index says what it really has. So one mechanism
-//! resumes a transfer, repairs a damaged copy, and catches up after a restart.
+//! resumes a transfer, repairs a damaged copy, and catches up after a restart. A replica is only
+//! changed if the offer's lineage shows that the volume descends from it.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -21,6 +22,7 @@ use mirror::{Encoder, Index, Pass, Writer};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use spec::Timestamp;
+use spec::lineage::Lineage;
 use sys::files::Durable;
 
 use super::capture::{Capture, Taken};
@@ -73,7 +75,7 @@ fn broken(error: io::Error) -> Error {
     Error::io("talk to", "the other node")(error)
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct Offer {
     /// The ID of each volume, and the checksum of what the sender has sent last.
     volumes: Vec<(String, Option<String>)>,
@@ -83,6 +85,30 @@ struct Offer {
     /// The generation of each volume, by its ID.
     #[serde(default)]
     generations: BTreeMap<String, u64>,
+    /// The lineage of each volume, by its ID. Older versions send none.
+    #[serde(default)]
+    lineages: BTreeMap<String, Lineage>,
+}
+
+impl Offer {
+    fn generation(&self, volume: &Volume) -> u64 {
+        self.generations.get(&volume.id()).copied().unwrap_or(0)
+    }
+
+    /// Fails unless the offered files of a volume descend from its replica.
+    fn require_descent(&self, volume: &Volume, replica: &CopyInfo) -> Result<()> {
+        let Some(mark) = replica.lineage.last() else {
+            return Ok(());
+        };
+        let why = match self.lineages.get(&volume.id()) {
+            Some(lineage) if lineage.may_overwrite(mark) => return Ok(()),
+            Some(_) => "the copy has writes that the volume lacks",
+            // The volume has moved to a node that is not upgraded yet.
+            None if self.generation(volume) > mark.generation => return Ok(()),
+            None => "the volume's node has gone back to an older version of mini; upgrade it",
+        };
+        Err(refusal("overwrite the copy of", volume, why))
+    }
 }
 
 struct Source<'a> {
@@ -162,18 +188,17 @@ impl Sender {
             wire,
         )?;
         for volume in volumes {
-            let generation = copies.generation(volume)?;
-            let info = CopyInfo {
-                taken_at: Some(taken_at),
-                checksum: self.checksum(volume),
-                generation,
-                live_generation: generation,
-                ..CopyInfo::default()
-            };
-            // Without this note, the old files are later kept as if they had changed. So neither a
-            // crash nor a full or read-only disk is a reason to fail.
-            let note = copies.directory_of(volume, &Place::Live)?.join(INFO);
-            let _ = json::write(&note, &info, Durable::No);
+            // Without this note, the old files are later kept as if they had changed. So a full or
+            // read-only disk is no reason to fail.
+            let _ = copies.change_info(volume, |info| {
+                let sent = CopyInfo {
+                    taken_at: Some(taken_at),
+                    checksum: self.checksum(volume),
+                    generation: info.live_generation,
+                    ..CopyInfo::default()
+                };
+                *info = sent.continuing(info);
+            });
         }
         Ok(taken_at)
     }
@@ -191,24 +216,18 @@ impl Sender {
         mut wire: Wire<'_>,
     ) -> Result<()> {
         let scratch = Copies::new(base).scratch();
-        let volumes = sources
-            .iter()
-            .map(|source| (source.volume.id(), self.checksum(source.volume)))
-            .collect();
-        let generations = sources
-            .iter()
-            .map(|source| {
-                Ok((
-                    source.volume.id(),
-                    Copies::new(base).generation(source.volume)?,
-                ))
-            })
-            .collect::<Result<_>>()?;
-        wire.send(&Offer {
-            volumes,
+        let mut offer = Offer {
             taken_at,
-            generations,
-        })?;
+            ..Offer::default()
+        };
+        for Source { volume, .. } in sources {
+            let live = Copies::new(base).live_info(volume)?.unwrap_or_default();
+            offer.volumes.push((volume.id(), self.checksum(volume)));
+            offer.generations.insert(volume.id(), live.live_generation);
+            offer.lineages.insert(volume.id(), live.lineage);
+        }
+        wire.send(&offer)?;
+
         for source in sources {
             if !wire.receive::<bool>()? {
                 let index = Index::receive(wire.input, &scratch)
@@ -278,10 +297,11 @@ impl Copies<'_> {
     /// Updates this host's copies from a [`Sender`], which must offer exactly these volumes.
     ///
     /// # Errors
-    /// The connection or the disk fails. A replica that was complete still is.
+    /// The connection or the disk fails, or a volume doesn't descend from its replica. A replica
+    /// that was complete still is.
     pub fn receive(&self, volumes: &[Volume], place: &Place, mut wire: Wire<'_>) -> Result<()> {
         let offer: Offer = wire.receive()?;
-        let (group, expected): (Vec<_>, Vec<_>) = offer.volumes.into_iter().unzip();
+        let (group, expected): (Vec<_>, Vec<_>) = offer.volumes.iter().cloned().unzip();
         if volumes.iter().map(Volume::id).ne(group.iter().cloned()) {
             return Err(Error::Refused("this node expects other volumes".to_owned()));
         }
@@ -289,6 +309,12 @@ impl Copies<'_> {
             .iter()
             .try_for_each(|volume| self.expect_volume(volume, place))?;
         let mut copies = self.open_copies(volumes, place)?;
+        if *place == Place::Replica {
+            for (volume, replica) in volumes.iter().zip(&copies) {
+                offer.require_descent(volume, &replica.info)?;
+            }
+        }
+
         for (copy, expected) in copies.iter_mut().zip(expected) {
             describe(self.base, copy, expected, &mut wire)?;
         }
@@ -305,7 +331,12 @@ impl Copies<'_> {
         };
         let received = volumes.iter().zip(&copies).try_for_each(|(volume, copy)| {
             let next = CopyInfo {
-                generation: offer.generations.get(&volume.id()).copied().unwrap_or(0),
+                generation: offer.generation(volume),
+                lineage: offer
+                    .lineages
+                    .get(&volume.id())
+                    .cloned()
+                    .unwrap_or_default(),
                 ..next.clone()
             };
             receive(volume, copy, &next, &mut wire)

@@ -56,7 +56,7 @@ pub(crate) fn check_name(name: &str) -> Result<&str, ParseError> {
     Err(ParseError::new("container name", name, why, "web-1"))
 }
 
-fn random<const N: usize>() -> Result<[u8; N]> {
+pub(crate) fn random<const N: usize>() -> Result<[u8; N]> {
     let mut bytes = [0; N];
     File::open("/dev/urandom")
         .and_then(|mut file| file.read_exact(&mut bytes))

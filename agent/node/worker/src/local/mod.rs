@@ -322,6 +322,7 @@ impl Executor for EngineExecutor {
     }
 
     async fn start(&self, assigned: &AssignedTask, container: &str) -> Result<Container, Failure> {
+        self.0.volumes.require_current_mounts(container).await?;
         if assigned.needs_lease() {
             self.0.volumes.acquire_lease(&assigned.task.id).await?;
         }

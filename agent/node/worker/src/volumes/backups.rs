@@ -55,6 +55,12 @@ fn carry_out(
                 engine
                     .backups()
                     .back_up(&volumes, request.consent().into(), lent, cancellation);
+            for one in &volumes {
+                // A volume can also be backed up from a disk that is full or read-only.
+                if let Err(error) = engine.copies().mark(&one.volume) {
+                    tracing::warn!(%error, "can't note on a volume that it was backed up");
+                }
+            }
             let reports = done.outcomes.iter().flatten();
             let backups: Vec<_> = reports.flat_map(|report| report.backups.clone()).collect();
             return Ok(StepReport {

@@ -8,6 +8,7 @@
 mod backups;
 mod leases;
 mod orders;
+mod outdated;
 mod replicate;
 mod report;
 mod standby;

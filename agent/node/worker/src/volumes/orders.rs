@@ -32,6 +32,7 @@ enum Job {
     Replicate(Vec<String>),
     Retire(String),
     RemoveReplica(String),
+    KeepDiverged(String),
     /// The ID of the volume, and the name of the image.
     KeepImage(String, String),
 }
@@ -148,6 +149,13 @@ impl Volumes {
                 self.clone().persist(volume, remove).boxed(),
             );
         }
+        for volume in orders.diverged.iter().cloned() {
+            let keep = |engine: &Engine, volume: &_| engine.copies().keep_diverged(volume);
+            jobs.insert(
+                Job::KeepDiverged(volume.id.clone()),
+                self.clone().persist(volume, keep).boxed(),
+            );
+        }
         for StandbyImage {
             volume_id,
             container,
@@ -176,7 +184,8 @@ impl Volumes {
                     .iter()
                     .map(|retirement| &retirement.volume),
             )
-            .chain(&orders.surplus);
+            .chain(&orders.surplus)
+            .chain(&orders.diverged);
         let mut news = lock(&self.news);
         news.errors
             .retain(|id, _| busy.clone().any(|volume| volume.id == *id));

@@ -132,6 +132,8 @@ impl Volumes {
         order: &ReplicationOrder,
         memory: &mut Memory,
     ) -> Result<Taken, Failure> {
+        self.require_current(&order.volumes).await?;
+
         let known = memory.capture.take();
         let volumes: Vec<_> = order.volumes.iter().map(local).collect();
         let take = move |engine: &Engine| {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use api::v1::VolumeReport;
 use engine::Engine;
 use engine::copies::{Origin, Place, StoredCopy};
+use model::VolumeOrders;
 use model::volume::{Holding, Replica, VolumeSnapshot};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
@@ -40,11 +41,14 @@ impl Volumes {
     }
 
     async fn report(&self, sent: &mut Option<(VolumeReport, Instant)>) -> Result<(), Status> {
-        // The steps come first, so that the disk shows all that they claim.
+        // The orders and the steps come first, so that the disk shows all that they mention.
+        let Some(orders) = self.orders.borrow().clone() else {
+            return Ok(());
+        };
         let news = lock(&self.news).clone();
         let seen = self.blocking(Seen::on).await;
         let seen = seen.map_err(|failure| Status::internal(failure.to_string()))?;
-        let report = describe(seen, news);
+        let report = describe(seen, news, &orders);
         sent.take_if(|(known, at)| *known != report || at.elapsed() > REPEAT_INTERVAL);
         if sent.is_none() {
             self.link()?.leader.report(report.clone()).await?;
@@ -97,7 +101,7 @@ impl Seen {
     }
 }
 
-fn describe(seen: Seen, mut news: News) -> VolumeReport {
+fn describe(seen: Seen, mut news: News, orders: &VolumeOrders) -> VolumeReport {
     let mut volumes = BTreeMap::new();
     for StoredCopy {
         volume,
@@ -129,6 +133,9 @@ fn describe(seen: Seen, mut news: News) -> VolumeReport {
                 holding.live = true;
                 holding.bytes = news.sizes.remove(&described.id).unwrap_or(0);
                 holding.generation = info.live_generation;
+                holding.lineage = Some((&info.lineage).into());
+                holding.missing_marks =
+                    orders.missing_marks(&described.id, &info.lineage, info.live_generation);
                 holding.unleased_writer = seen.unleased.get(&described.name).cloned();
                 holding.requires_leases = Some(seen.fenced.contains(&described.id));
             }
@@ -138,6 +145,7 @@ fn describe(seen: Seen, mut news: News) -> VolumeReport {
                     damaged: info.damaged,
                     replicated: info.origin == Origin::Replicated,
                     generation: info.generation,
+                    mark: info.lineage.last().map(Into::into),
                 })
             }
             Place::Snapshot(name) => holding.snapshots.push(VolumeSnapshot {

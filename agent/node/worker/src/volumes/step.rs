@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
-use engine::copies::{Place, Sender, Taken};
+use engine::copies::{Activation, Place, Sender, Taken};
 use model::OperationKind::{
     Backup, Drill, Failover, ListBackups, Move, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
 };
@@ -38,13 +38,7 @@ impl Volumes {
             lock(&self.news).steps.insert(operation.clone(), report);
         };
         report(StepReport::default());
-        let result = match order.phase() {
-            OperationPhase::Copy => self.copy(&order).await.map(|()| StepReport::default()),
-            OperationPhase::Finish if order.request.kind() == Move => {
-                self.finish(&order).await.map(at)
-            }
-            _ => self.work_here(order.clone()).await,
-        };
+        let result = self.carry_out(&order).await;
         let result = result.unwrap_or_else(|failure| StepReport {
             error: failure.to_string(),
             ..StepReport::default()
@@ -57,6 +51,19 @@ impl Volumes {
             ..result
         });
         self.changed.notify_one();
+    }
+
+    async fn carry_out(self: &Arc<Self>, order: &StepOrder) -> Result<StepReport, Failure> {
+        let kind = order.request.kind();
+        if matches!(kind, Move | Backup) {
+            self.require_current(&order.volumes).await?;
+        }
+
+        match order.phase() {
+            OperationPhase::Copy => self.copy(order).await.map(|()| StepReport::default()),
+            OperationPhase::Finish if kind == Move => self.finish(order).await.map(at),
+            _ => self.work_here(order.clone()).await,
+        }
     }
 
     /// Sends the volumes again and again, for as long as that gets faster.
@@ -157,6 +164,13 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
             .copies()
             .require_unused(&volumes)
             .map(|()| StepReport::default()),
+        Failover if order.keeps_volumes => match order.phase() {
+            OperationPhase::Activate => {
+                engine.copies().begin_generation(&volumes, order.generation)
+            }
+            _ => Ok(()),
+        }
+        .map(|()| StepReport::default()),
         Failover if order.reuses_volumes => match order.phase() {
             OperationPhase::Activate => engine.copies().resume(&volumes, order.generation),
             _ => engine.copies().require_unused(&volumes),
@@ -168,16 +182,18 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
             } else {
                 staged
             };
-            engine
-                .copies()
-                .activate(
-                    &volumes,
-                    &from,
-                    order.taken_at,
-                    &order.operation,
-                    order.generation,
-                )
-                .map(|()| StepReport::default())
+            let lineages = order.lineages.iter();
+            let activation = Activation {
+                from,
+                taken_at: order.taken_at,
+                operation: order.operation.clone(),
+                generation: order.generation,
+                lineages: lineages
+                    .map(|(id, stored)| (id.clone(), stored.into()))
+                    .collect(),
+            };
+            engine.copies().activate(&volumes, &activation)?;
+            Ok(StepReport::default())
         }
         Move => for_each(&|volume| engine.copies().expect_volume(volume, &staged)),
         Failover => engine.copies().verify_replicas(&volumes).map(at),

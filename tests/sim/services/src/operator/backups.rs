@@ -71,6 +71,7 @@ impl Repository {
                 permitted(order.request.consent().into())?;
                 disk.require_writable().map_err(failed)?;
                 let rows = disk.get(volume, &Role::Live).map_err(failed)?.rows.clone();
+                disk.mark(volume).map_err(failed)?;
                 let number = self.backups.len() as u64 + 1;
                 let backup = Backup {
                     id: order.operation.clone(),

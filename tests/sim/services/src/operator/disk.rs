@@ -3,15 +3,20 @@
 use std::collections::BTreeMap;
 
 use super::node_error::NodeError;
-use model::volume::{FormerNode, Holding, Replica, StepOrder, VolumeSnapshot};
-use model::{NodeStorage, Volume};
+use model::volume::{FormerNode, Holding, Replica, StepOrder, StoredMark, VolumeSnapshot};
+use model::{NodeStorage, Volume, VolumeOrders};
 use scenario::{Node, Role, Row};
 use spec::Timestamp;
+use spec::lineage::{Lineage, Mark, Relation};
 
 pub(super) struct Disk {
     node: Node,
     pub(super) state: scenario::Disk,
     pub(super) copies: Vec<Directory>,
+    /// The copies at the time of its last image.
+    pub(super) image: Vec<Directory>,
+    /// The number that its daemon puts in marks. It changes with each boot.
+    pub(super) run: u64,
 }
 
 /// The files of a volume, and what is known about them.
@@ -27,6 +32,7 @@ pub(super) struct Directory {
     pub(super) generation: u64,
     /// The generation of a live volume.
     pub(super) live_generation: u64,
+    pub(super) lineage: Lineage,
     /// The instant of the last capture of a live volume for its replicas.
     pub(super) captured_at: Timestamp,
     pub(super) origin: Origin,
@@ -56,10 +62,15 @@ impl Directory {
             taken_at,
             generation: 0,
             live_generation: 0,
+            lineage: Lineage::default(),
             captured_at: Timestamp::EPOCH,
             origin: Origin::Requested,
             matches_checksum: false,
         }
+    }
+
+    fn missing_marks(&self, orders: &VolumeOrders) -> Vec<StoredMark> {
+        orders.missing_marks(&self.volume.id, &self.lineage, self.live_generation)
     }
 }
 
@@ -69,6 +80,8 @@ impl Disk {
             node,
             state: scenario::Disk::Good,
             copies: Vec::new(),
+            image: Vec::new(),
+            run: (node.index() as u64) << 32,
         }
     }
 
@@ -150,7 +163,44 @@ impl Disk {
         if std::mem::replace(&mut live.captured_at, at) > at {
             live.live_generation += 1;
         }
+        self.mark(volume)
+    }
+
+    /// Adds a mark to the lineage of a volume that has just been copied.
+    pub(super) fn mark(&mut self, volume: &Volume) -> Result<(), NodeError> {
+        let run = self.run;
+        let live = self.writable_live(volume)?;
+        live.lineage.advance(live.live_generation, run);
         Ok(())
+    }
+
+    /// Fails if the volume with this name lacks a mark that the orders expect.
+    pub(super) fn require_current(
+        &self,
+        name: &str,
+        orders: &VolumeOrders,
+    ) -> Result<(), NodeError> {
+        match self.live(name) {
+            Some(live) if !live.missing_marks(orders).is_empty() => Err(NodeError::Outdated),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the latest mark of the replica of a volume.
+    pub(super) fn replica_mark(&self, volume: &Volume) -> Option<Mark> {
+        self.get(volume, &Role::Replica).ok()?.lineage.last()
+    }
+
+    /// Turns the replica of a volume into a snapshot.
+    pub(super) fn keep_diverged(&mut self, volume: &Volume) -> Result<(), NodeError> {
+        let replica = self.get(volume, &Role::Replica)?.clone();
+        let taken_at = replica.taken_at.unwrap_or_default();
+        self.put(Directory {
+            role: Role::Snapshot(format!("diverged-{}", taken_at.as_millis())),
+            origin: Origin::Diverged,
+            ..replica
+        })?;
+        self.remove(volume, &Role::Replica)
     }
 
     /// Lets a volume that it was about to give up begin a new generation.
@@ -176,9 +226,14 @@ impl Disk {
         order: &StepOrder,
         clock: Timestamp,
     ) -> Result<(), NodeError> {
-        let copy = self.get(volume, from)?.clone();
+        let mut copy = self.get(volume, from)?.clone();
         if copy.taken_at.is_none() || copy.taken_at != order.taken_at {
             return Err(NodeError::CopyChanged);
+        }
+        if copy.lineage.last().is_none() {
+            let here = self.live(&volume.name).map(|live| live.lineage.clone());
+            let elsewhere = order.lineages.get(&volume.id).map(Lineage::from);
+            copy.lineage = here.or(elsewhere).unwrap_or_default();
         }
         if let Some(live) = self.live(&volume.name) {
             if live.volume.id != volume.id {
@@ -220,6 +275,12 @@ impl Disk {
         } else {
             snapshot("diverged", Origin::Diverged)
         };
+        if let Some(mark) = self.replica_mark(volume)
+            && kept.role == Role::Replica
+            && kept.lineage.relation(kept.generation, mark) != Relation::Ancestor
+        {
+            self.keep_diverged(volume)?;
+        }
         self.put(kept)?;
         self.remove(volume, &Role::Live)
     }
@@ -240,7 +301,11 @@ impl Disk {
     }
 
     /// Returns its volumes as a worker reports them. `news` says what the disk doesn't show.
-    pub(super) fn report(&self, news: impl Fn(&Volume) -> Holding) -> Vec<Volume> {
+    pub(super) fn report(
+        &self,
+        orders: &VolumeOrders,
+        news: impl Fn(&Volume) -> Holding,
+    ) -> Vec<Volume> {
         let mut volumes = BTreeMap::new();
         for copy in &self.copies {
             if matches!(copy.role, Role::Staged(_)) {
@@ -256,6 +321,8 @@ impl Disk {
                 Role::Live => {
                     holding.live = true;
                     holding.generation = copy.live_generation;
+                    holding.lineage = Some((&copy.lineage).into());
+                    holding.missing_marks = copy.missing_marks(orders);
                 }
                 Role::Replica => {
                     holding.replica = Some(Replica {
@@ -263,6 +330,7 @@ impl Disk {
                         damaged: false,
                         replicated: copy.origin == Origin::Replicated,
                         generation: copy.generation,
+                        mark: copy.lineage.last().map(Into::into),
                     });
                 }
                 Role::Snapshot(name) => holding.snapshots.push(VolumeSnapshot {

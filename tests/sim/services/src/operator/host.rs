@@ -134,6 +134,7 @@ impl Host {
             Link::Up => self.reconnect(),
             Link::Cut => {}
             Link::Off => {
+                self.disk.run += 1;
                 self.guests.clear();
                 self.jobs.stop();
                 for container in self.tasks.values_mut().filter(|found| found.runs()) {
@@ -190,7 +191,7 @@ impl Host {
 
     /// Returns its volumes as a worker reports them.
     pub(super) fn volumes(&self) -> Vec<Volume> {
-        self.disk.report(|volume| {
+        self.disk.report(&self.jobs.orders, |volume| {
             let is_leased = self.jobs.orders.leased.contains(&volume.id);
             let is_live = self.disk.get(volume, &scenario::Role::Live).is_ok();
             let is_unleased = |guest: &&Guest| {
@@ -400,6 +401,9 @@ impl Host {
             return Err(NodeError::RemovedVolume {
                 volume: volume.to_owned(),
             });
+        }
+        if let Some(volume) = container.who.volume() {
+            self.disk.require_current(volume, &self.jobs.orders)?;
         }
         for other in self.tasks.values().filter(|other| other.runs()) {
             let mut pair = [&other.task, &container.task];

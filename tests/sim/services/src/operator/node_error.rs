@@ -17,6 +17,10 @@ pub(super) enum NodeError {
     NoVolume { volume: String },
     #[error("its copy has changed since it was checked")]
     CopyChanged,
+    #[error("the volume has gone back in time")]
+    Outdated,
+    #[error("the copy has writes that the volume lacks")]
+    CopyIsAhead,
     #[error("this host has another volume with that name")]
     NameTaken,
     #[error("the volume has gone meanwhile")]

@@ -19,7 +19,7 @@ const STEP: Duration = Duration::from_millis(200);
 impl Simulation {
     /// Does what is due of a host's orders, and returns whether it has something to report.
     pub(super) fn obey(&mut self, index: usize) -> bool {
-        let orders = std::mem::take(&mut self.hosts[index].jobs.orders);
+        let orders = self.hosts[index].jobs.orders.clone();
         let mut errors = BTreeMap::new();
         let mut has_news = self.tidy(index, &orders, &mut errors);
         for order in &orders.steps {
@@ -49,7 +49,6 @@ impl Simulation {
         has_news |= jobs.errors != errors || jobs.image_errors != image_errors;
         jobs.errors = errors;
         jobs.image_errors = image_errors;
-        jobs.orders = orders;
         has_news
     }
 
@@ -77,6 +76,11 @@ impl Simulation {
         for volume in &orders.surplus {
             if host.disk.get(volume, &Role::Replica).is_ok() {
                 note(volume, host.disk.remove(volume, &Role::Replica));
+            }
+        }
+        for volume in &orders.diverged {
+            if host.disk.get(volume, &Role::Replica).is_ok() {
+                note(volume, host.disk.keep_diverged(volume));
             }
         }
         host.disk.copies.retain(|copy| match &copy.role {
@@ -111,7 +115,10 @@ impl Simulation {
         }
         host.has_news = true;
         for volume in &order.volumes {
-            if let Err(error) = host.disk.note_capture(volume, host.clock(now)) {
+            let current = host.disk.require_current(&volume.name, &host.jobs.orders);
+            if let Err(error) =
+                current.and_then(|()| host.disk.note_capture(volume, host.clock(now)))
+            {
                 return Some(Err(error));
             }
         }
@@ -155,8 +162,15 @@ impl Simulation {
         };
         for volume in volumes {
             let live = self.hosts[index].disk.get(volume, &Role::Live)?;
+            if let Some(mark) = self.hosts[target].disk.replica_mark(volume)
+                && role == Role::Replica
+                && !live.lineage.may_overwrite(mark)
+            {
+                return Err(NodeError::CopyIsAhead);
+            }
             let copy = Directory {
                 origin,
+                lineage: live.lineage.clone(),
                 generation: live.live_generation,
                 matches_checksum: true,
                 ..Directory::new(
@@ -221,8 +235,15 @@ impl Simulation {
         let clock = self.clock(index);
         let phase = order.phase();
         let needs_stop = matches!(phase, OperationPhase::Finish | OperationPhase::Activate);
-        if needs_stop && self.hosts[index].writes_to(&volume.name) {
+        let host = &self.hosts[index];
+        if needs_stop && !order.keeps_volumes && host.writes_to(&volume.name) {
             return Err(NodeError::InUse);
+        }
+        if matches!(
+            order.request.kind(),
+            OperationKind::Move | OperationKind::Backup
+        ) {
+            host.disk.require_current(&volume.name, &host.jobs.orders)?;
         }
         match phase {
             OperationPhase::Finish if order.request.kind() != OperationKind::Move => Ok(None),
