@@ -87,6 +87,9 @@ impl Lab {
             }
             Action::SetLink(node, link) => happen(|| self.set_link(*node, *link)),
             Action::SetDisk(node, disk) => happen(|| self.set_disk(*node, *disk)),
+            Action::SaveDisk(node) => happen(|| self.save_disk(*node)),
+            Action::RestoreDisk(node) => happen(|| self.restore_disk(*node)),
+            Action::Clone(node) => self.try_clone(*node),
             Action::SetRegistry { is_away: true } => happen(|| self.state().registries.clear()),
             Action::SetRegistry { is_away: false } => happen(|| self.start_registries()),
             Action::SetSite { fails } => happen(|| self.set_site(*fails)),

@@ -17,6 +17,8 @@ use tests::registry::Registry;
 use tests::{Cluster, Host, Running, wait};
 
 pub(crate) const MANAGER: &str = "node1";
+/// The host on which clones run. It is no node.
+pub(crate) const CLONE_HOST: &str = "node5";
 pub(crate) const IMAGE: &str = "127.0.0.1:5000/app";
 pub(crate) const METRICS: &str = "127.0.0.1:9090";
 
@@ -80,7 +82,10 @@ impl Lab {
         fs::create_dir(host.path("backups")).expect("a directory for backups");
         let minid = minid.display().to_string();
         let options = ["--minid", &minid, "--dispatcher-heartbeat", "2s"];
-        let cluster = Cluster::up_on(host, 1, Node::ALL.len(), &options);
+        let cluster = Cluster::up_on(host, 1, Node::ALL.len() + 1, &options);
+        cluster.on(CLONE_HOST, "cluster leave").ok();
+        cluster.on(MANAGER, ["node", "rm", CLONE_HOST]).ok();
+        cluster.lab("kill", CLONE_HOST).ok();
         let holders = Node::ALL.map(|node| parent_of(cluster.pid(&node.to_string())));
         let nodes = cluster.host().path("labs").join(cluster.lab_name());
         let data_root = |node: Node| {
@@ -206,6 +211,8 @@ fn changes_nodes(action: &Action) -> bool {
         action,
         Action::SetLink(..)
             | Action::SetDisk(..)
+            | Action::RestoreDisk(_)
+            | Action::Clone(_)
             | Action::Rejoin(_)
             | Action::RestoreManagers
             | Action::Leave(_)

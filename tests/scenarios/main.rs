@@ -6,6 +6,7 @@
 //! disks, without asking the product.
 
 mod commands;
+mod disk_images;
 mod lab;
 mod machines;
 mod observe;

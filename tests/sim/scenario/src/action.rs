@@ -93,6 +93,13 @@ pub enum Action {
     SetLink(Node, Link),
     /// Fills, breaks or repairs a disk.
     SetDisk(Node, Disk),
+    /// Takes an image of the volumes and copies of a host.
+    SaveDisk(Node),
+    /// Switches a host off, puts that image back, and switches it on.
+    RestoreDisk(Node),
+    /// Starts a clone of a host, stops the daemon of the original until that is down, and removes
+    /// the clone. It fails if the clone was not reported, or has taken the place of the original.
+    Clone(Node),
     /// Moves the clock of a host by so many milliseconds.
     JumpClock(Node, i64),
     /// Stops or starts the registry.

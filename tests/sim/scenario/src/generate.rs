@@ -118,6 +118,7 @@ impl Generator {
             Verb::RestoreSnapshot => &[Verb::Snapshot],
             Verb::RestoreBackup | Verb::RestoreById | Verb::Verify | Verb::Drill => &[Verb::Backup],
             Verb::RestoreManagers => &[Verb::SaveManagers],
+            Verb::OldDisk => &[Verb::SaveDisk],
             Verb::Backup | Verb::TakeOver => return self.file.backup,
             Verb::BreakSite => return self.file.site,
             Verb::Wait => &[Verb::PowerOff, Verb::CutOff],
@@ -127,6 +128,7 @@ impl Generator {
                 Verb::Leave,
                 Verb::RemoveNode,
                 Verb::RestoreManagers,
+                Verb::OldDisk,
             ],
             _ => undone_by(verb),
         };
@@ -216,6 +218,9 @@ fn can_overlap(verb: Verb) -> bool {
             | Verb::SaveManagers
             | Verb::RestoreManagers
             | Verb::RepairDisk
+            | Verb::SaveDisk
+            | Verb::OldDisk
+            | Verb::Clone
             | Verb::Wait
             | Verb::Ssh
     )

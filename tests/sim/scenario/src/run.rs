@@ -109,6 +109,8 @@ struct Operator {
     /// How many backups of volumes were asked for.
     backups: usize,
     has_saved_managers: bool,
+    /// The host of the last disk image.
+    imaged: Option<Node>,
     /// The hosts that are off or cut off, in the order in which they went.
     absent: Vec<Node>,
 }
@@ -207,6 +209,17 @@ impl Operator {
             Verb::FillDisk => Action::SetDisk(running?, Disk::Full),
             Verb::BreakDisk => Action::SetDisk(running?, Disk::ReadOnly),
             Verb::RepairDisk => Action::SetDisk(first(|host| host.disk != Disk::Good)?, Disk::Good),
+            Verb::SaveDisk => {
+                Action::SaveDisk(*self.imaged.insert(host.is_well().then_some(node)?))
+            }
+            Verb::OldDisk => {
+                let node = self
+                    .imaged
+                    .filter(|node| seen.host(*node).disk == Disk::Good)?;
+                self.absent.retain(|other| *other != node);
+                Action::RestoreDisk(node)
+            }
+            Verb::Clone => Action::Clone(host.is_well().then_some(node)?),
             Verb::ClockAhead => Action::JumpClock(node, CLOCK_JUMP_MS),
             Verb::ClockBack => Action::JumpClock(node, -CLOCK_JUMP_MS),
             Verb::RegistryAway => Action::SetRegistry { is_away: true },

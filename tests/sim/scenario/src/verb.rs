@@ -55,6 +55,12 @@ pub(crate) enum Verb {
     FillDisk,
     BreakDisk,
     RepairDisk,
+    /// Takes an image of the volumes and copies of a host.
+    SaveDisk,
+    /// Restarts the host of the last image with the volumes and copies of that.
+    OldDisk,
+    /// Starts a clone of a host, and stops the daemon of the original for a while.
+    Clone,
     ClockAhead,
     ClockBack,
     RegistryAway,
@@ -174,6 +180,9 @@ pub(crate) const VERBS: &[Entry] = {
         entry(Verb::FillDisk, "fill-disk", Place, (2, 2), &[]),
         entry(Verb::BreakDisk, "break-disk", Place, (2, 1), &[]),
         entry(Verb::RepairDisk, "repair-disk", Nothing, (10, 16), &[]),
+        entry(Verb::SaveDisk, "save-disk", Place, (6, 6), &[]),
+        entry(Verb::OldDisk, "old-disk", Nothing, (8, 8), &[]),
+        entry(Verb::Clone, "clone", Place, (0, 3), &[]),
         entry(Verb::ClockAhead, "clock-ahead", Place, (2, 0), &[]),
         entry(Verb::ClockBack, "clock-back", Place, (2, 0), &[]),
         entry(Verb::RegistryAway, "registry-away", Nothing, (2, 1), &[]),

@@ -32,6 +32,8 @@ pub enum Kind {
     TwoProjectsWriteSilently,
     /// A volume is written to on two hosts.
     TwoHostsWrite,
+    /// The clone of a host was not reported, or has taken the place of the original.
+    CloneUnnoticed,
     /// A service runs on older rows than a node that answers had.
     OlderCopyWins,
     /// A service runs on older rows, although nobody has asked for a failover or allowed failover.

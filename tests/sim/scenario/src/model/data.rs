@@ -37,6 +37,8 @@ struct History {
     backup: Option<Vec<Row>>,
     /// Whether a restore may have replaced its rows by unknown ones.
     is_uncertain: bool,
+    /// The hosts that have returned with an old disk.
+    gone_back: BTreeSet<Node>,
     /// The hosts that last answered while no service mounted it.
     known_as_unused: BTreeSet<Node>,
 }
@@ -78,6 +80,11 @@ impl Data {
                         .retain(|_, history| history.kept.first().is_some_and(is_older));
                 }
                 Action::SaveManagers => self.saved_line = line.index,
+                Action::RestoreDisk(node) => {
+                    for (volume, history) in &mut self.volumes {
+                        history.lose_disk(&line.before, volume, *node);
+                    }
+                }
                 _ => {}
             }
         }
@@ -91,7 +98,9 @@ impl Data {
         };
         let is_certain = reply.outcome == Outcome::Done && line.only_command().is_some();
         let restored = match action {
-            VolumeAction::Failover(_) => {
+            VolumeAction::Failover(to) => {
+                // A person may choose the rows of an old disk.
+                history.is_uncertain |= to.is_some_and(|node| history.gone_back.contains(&node));
                 self.may_fail_over.insert(volume.to_owned());
                 return;
             }
@@ -288,6 +297,7 @@ impl Data {
                     kept: BTreeSet::new(),
                     backup: None,
                     is_uncertain: false,
+                    gone_back: BTreeSet::new(),
                     known_as_unused: BTreeSet::new(),
                 });
                 history.kept.extend(rows);
@@ -315,6 +325,26 @@ impl Data {
 }
 
 impl History {
+    /// Forgets the rows that only one host had, because its disk is replaced by an older image.
+    fn lose_disk(&mut self, before: &Observation, volume: &str, node: Node) {
+        let mut rest = before.clone();
+        rest.hosts.retain(|host| host.node != node);
+
+        let stored = stored_rows(&rest, volume);
+        self.kept.retain(|row| stored.contains(row));
+        self.gone_back.insert(node);
+
+        if node == self.home {
+            let members = rest
+                .hosts
+                .iter()
+                .filter(|host| host.membership != Membership::Outside);
+            let replicas = members.flat_map(|host| host.rows(volume, &Role::Replica));
+            let copied = replicas.map(|rows| common_length(rows, &self.rows)).max();
+            self.rows.truncate(copied.unwrap_or(0));
+        }
+    }
+
     /// Returns the host whose files count, if this line shows that.
     fn current_host<'a>(
         &self,
@@ -326,7 +356,8 @@ impl History {
         // A copy can take over while the service has no task that works.
         let has_taken_over = |host: &&Host| {
             let before = line.before.host(host.node);
-            has_replica(before)
+            !line.restores_disk()
+                && has_replica(before)
                 && before.live(volume).is_none()
                 && !has_replica(host)
                 && host.live(volume).is_some()
@@ -378,7 +409,9 @@ impl History {
         // The volume may have gone to another node, which was lost before a task wrote there.
         let has_rival = |host: &Host| !host.is_well() && host.live(volume).is_some();
         let can_run = holder.is_well() && !now.is_registry_away && !now.hosts.iter().any(has_rival);
-        (should_run && can_run).then(|| {
+        // A later copy may have the same rows, which the product can't know.
+        let is_asked = !self.gone_back.is_empty() && now.reports("minictl volume failover");
+        (should_run && can_run && !is_asked).then(|| {
             let detail = format!(
                 "{} has all of {volume}, and {} does not run: {}",
                 holder.node,

@@ -25,6 +25,10 @@ impl Line {
         actions.any(|action| matches!(action, Action::RestoreManagers))
     }
 
+    pub(super) fn restores_disk(&self) -> bool {
+        matches!(self.only_command(), Some((Action::RestoreDisk(_), _)))
+    }
+
     pub(super) fn warns_about(&self, name: &str) -> bool {
         let mut replies = self.commands.iter().map(|(_, reply)| reply);
         replies.any(|reply| reply.outcome != Outcome::Refused && reply.warns_about(name))

@@ -51,6 +51,7 @@ impl Model {
         self.protection.note(&self.line);
         let mut found = self.data.note(&self.line);
         found.extend(self.deployments.check_replies(&self.line));
+        found.extend(check_clone(&self.line));
         found
     }
 
@@ -82,6 +83,15 @@ impl Model {
     pub(crate) fn home(&self, volume: &str) -> Option<Node> {
         self.data.home(volume)
     }
+}
+
+/// A node is one host.
+fn check_clone(line: &Line) -> Option<Violation> {
+    let (Action::Clone(node), reply) = line.only_command()? else {
+        return None;
+    };
+    (reply.outcome != Outcome::Done)
+        .then(|| Violation::new(Kind::CloneUnnoticed, &node.to_string(), reply.error.clone()))
 }
 
 /// A command acts on the host that was named.

@@ -134,6 +134,17 @@ impl Simulation {
                 host.disk.state = *state;
                 host.has_news = true;
             }
+            Action::SaveDisk(node) => {
+                let disk = &mut self.hosts[node.index()].disk;
+                disk.image = disk.copies.clone();
+            }
+            Action::RestoreDisk(node) => {
+                let host = &mut self.hosts[node.index()];
+                host.set_link(Link::Off, self.now);
+                host.disk.copies = host.disk.image.clone();
+                host.set_link(Link::Up, self.now);
+                self.wake_leader();
+            }
             Action::JumpClock(node, ms) => self.hosts[node.index()].clock_offset_ms += ms,
             Action::SetRegistry { is_away } => self.is_registry_away = *is_away,
             Action::Wait => self.run_for(FAILOVER),
@@ -142,6 +153,7 @@ impl Simulation {
             | Action::ProjectRollback(..)
             | Action::StackRun { .. }
             | Action::Restart(_)
+            | Action::Clone(_)
             | Action::CreateOverSsh(..)
             | Action::SetSite { .. } => {
                 unreachable!("only scripts for a lab have {action:?}")

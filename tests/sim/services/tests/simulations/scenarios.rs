@@ -1,7 +1,7 @@
 //! Some of the scripts that `make scenarios` runs by the thousand.
 
 use scenario::campaign::findings;
-use scenario::{Row, Stage, generate};
+use scenario::{Observation, Row, Stage, generate};
 use world::operator::Simulation;
 
 /// Shrunk scripts that have broken a promise.
@@ -42,6 +42,8 @@ const FOUND: &[&str] = &[
     "up shop; snapshot; move copy; cut-off home & restore-snapshot",
     "keep-failing shop; up blog volume=external; up blog failover=true; up shop; up blog copies=2; cut-off home; up shop; up-prune shop service=store",
     "up shop; up shop service=store; save-managers; drain home; power-off home; restore-managers; up shop; drain home; return-first",
+    "up shop copies=1; save-disk home; wait; old-disk; up shop copies=0; move spare",
+    "up shop copies=1; save-disk home; wait; old-disk; failover; cut-off home; old-disk",
 ];
 
 #[testkit::settings(tier = ci)]
@@ -103,18 +105,50 @@ fn a_restored_cluster_that_gets_a_volume_from_a_backup_writes_none_until_it_take
     assert_eq!(taken_over, [0, 6, 8]);
 }
 
+#[test]
+fn a_volume_that_has_gone_back_in_time_goes_on_with_what_a_person_chooses() {
+    let replicated = "up shop copies=1; save-disk home; wait; wait; old-disk; wait";
+    let backed_up = "up shop backup=true; save-disk home; wait; backup; old-disk; wait";
+    let table: [(_, _, &[usize]); 4] = [
+        (replicated, "failover", &[0, 1, 2, 6]),
+        (replicated, "failover-on home", &[0, 6]),
+        (backed_up, "restore-backup", &[0, 1, 2, 6]),
+        (backed_up, "failover-on home", &[0, 6]),
+    ];
+
+    for (before, choice, lines) in table {
+        let script = format!("{before}; {choice}");
+        assert_eq!(lines_after(&script), lines, "{script}");
+    }
+}
+
+#[test]
+fn an_old_disk_that_brings_back_a_removed_volume_is_a_problem_with_a_way_out() {
+    let script =
+        "up shop; save-disk home; down shop; remove-volume home; up shop copies=1; wait; old-disk";
+    let problems = observation_after(script).problems.join("\n");
+    assert!(problems.contains("an earlier volume"), "{problems}");
+
+    let advice = "down shop; remove-volume home; failover; up shop";
+    assert_eq!(lines_after(&format!("{script}; {advice}")), [4, 10]);
+}
+
 /// Runs a script, and returns the lines whose rows the task has at its end.
 fn lines_after(script: &str) -> Vec<usize> {
     let rows = rows_after(script);
     rows.iter().map(|row| row.line).collect()
 }
 
-fn rows_after(script: &str) -> Vec<Row> {
+fn observation_after(script: &str) -> Observation {
     let mut simulation = Simulation::default();
     scenario::run(&mut simulation, &script.parse().unwrap(), false, |_, _| {
         true
     });
-    let seen = scenario::Driver::observe(&mut simulation);
+    scenario::Driver::observe(&mut simulation)
+}
+
+fn rows_after(script: &str) -> Vec<Row> {
+    let seen = observation_after(script);
     let mut writers = seen.containers().filter(|(_, found)| found.mount.is_some());
     let (host, _) = writers.next().expect("a task writes");
     host.live("shop_data").expect("it has the volume").to_vec()
