@@ -19,6 +19,7 @@ use crate::agent::Agents;
 use crate::page::{PageOffer, ShownPage};
 use crate::tree::{self, Content, Listing};
 use crate::unpack::unpack;
+use crate::variables::is_needed;
 use crate::wire::{self, Ask, Login, Recording, StreamReader};
 use console::file;
 use console::print_error;
@@ -127,24 +128,6 @@ fn complete(mut recording: Recording) -> io::Result<Vec<u8>> {
         .filter(|(name, _)| is_needed(name, &recording))
         .collect();
     Ok(serde_json::to_vec(&recording)?)
-}
-
-/// Whether a command may use a variable. The others, such as the tokens of a CI job, are not sent.
-fn is_needed(name: &str, recording: &Recording) -> bool {
-    let is_letter = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
-    let has_word = |text: &Vec<u8>| {
-        let text = String::from_utf8_lossy(text);
-        text.match_indices(name).any(|(at, _)| {
-            !text[..at].ends_with(is_letter) && !text[at + name.len()..].starts_with(is_letter)
-        })
-    };
-    name.starts_with("COMPOSE_")
-        || matches!(name, "HOME" | "SOURCE_DATE_EPOCH")
-        || recording
-            .words
-            .iter()
-            .any(|word| word.to_string_lossy().contains(name))
-        || recording.files.values().flatten().any(has_word)
 }
 
 impl Offers {
@@ -288,29 +271,6 @@ fn not_offered(path: &Path) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_variables_that_are_named_are_sent() {
-        let recording = Recording {
-            words: vec!["-eGLUED".into()],
-            files: [(
-                "compose.yaml".into(),
-                Ok(b"image: web:${TAG:-1}\nAPI_TOKEN:".to_vec()),
-            )]
-            .into(),
-            ..Recording::default()
-        };
-        for (name, is_sent) in [
-            ("GLUED", true),
-            ("TAG", true),
-            ("API_TOKEN", true),
-            ("COMPOSE_FILE", true),
-            ("TOKEN", false),
-            ("API", false),
-        ] {
-            assert_eq!(is_needed(name, &recording), is_sent, "{name}");
-        }
-    }
 
     #[test]
     fn the_other_host_gets_only_what_was_offered() {

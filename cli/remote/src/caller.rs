@@ -187,6 +187,7 @@ impl Caller {
 
     /// Reads a Dockerfile or an ignore file. If it is in the context, its links must stay in there.
     pub(crate) fn read_for_build(&self, context: &Path, path: &Path) -> io::Result<Vec<u8>> {
+        self.with_outbox(|outbox| outbox.recording.build_files.push(path.to_owned()));
         let read = || sys::root::read_named(context, path, dockerfile::MAX_BYTES);
         self.read_with(path, read).map_err(sys::root::explain)
     }

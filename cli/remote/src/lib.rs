@@ -23,6 +23,7 @@ pub mod binds;
 #[cfg(target_os = "linux")]
 pub mod build;
 pub mod build_inputs;
+mod build_secret;
 mod caller;
 pub mod compose_files;
 mod error;
@@ -34,6 +35,7 @@ mod page;
 mod place;
 pub mod tree;
 mod unpack;
+mod variables;
 mod wire;
 
 pub use caller::Caller;

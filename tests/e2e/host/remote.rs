@@ -69,6 +69,21 @@ fn streams_signals_and_exit_codes_cross_the_connection(program: &str) {
     );
 }
 
+#[test]
+fn the_server_gets_only_the_variables_that_a_command_uses() {
+    on_laptop(
+        "minictl",
+        r#"
+        # This ssh notes all that is sent.
+        printf '#!/bin/bash\nexec %s "$@" < <(exec tee -a ~/sent 2>&-)' $(command -v ssh) >~/bin/ssh; chmod +x ~/bin/ssh; hash -r
+        export USED=marked-used DB_PASSWORD=marked-unused
+        printf 'FROM scratch\nARG DB_PASSWORD\nCOPY env /' >Dockerfile; echo DB_PASSWORD=other >env
+        minictl run --rm --network none -e USED -e DB_PASSWORD_FILE=/x --env-file env $IMAGE true
+        minictl build -q .
+        [ "$(grep -ao 'marked-[a-z]*' ~/sent)" = marked-used ]"#,
+    );
+}
+
 fn a_lost_connection_is_reported_and_stops_no_container(program: &str) {
     on_laptop(
         program,
