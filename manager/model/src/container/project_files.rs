@@ -34,6 +34,8 @@ pub struct FilesContent {
 }
 
 impl ProjectFiles {
+    /// What follows the name of the stack in the names of the images that carry files.
+    pub const IMAGE_NAME: &str = "project-files";
     /// The label of a volume that has the [`checksum`](Self::checksum) of what it was filled with.
     pub const CHECKSUM_LABEL: &str = "mini.files.checksum";
     /// The label of a volume that has the [`path`](Self::path) for which it was created.

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 pub use model::network::INGRESS;
-use model::{Network, NetworkAttachment, PortSpec, PublishMode, ServiceSpec, TaskSpec};
+use model::{
+    Network, NetworkAttachment, NetworkSpec, PortSpec, PublishMode, ServiceSpec, TaskSpec,
+};
 use store::View;
 
 /// Networks of the node itself, not of the cluster.
@@ -11,7 +13,21 @@ const NODE_NETWORKS: [&str; 2] = ["host", "none"];
 
 /// Returns the specification with its tasks attached to the network `ingress` if published ports
 /// need it, and not attached otherwise.
-pub fn attach_ingress(view: &View, mut spec: ServiceSpec) -> ServiceSpec {
+pub fn attach_ingress(view: &View, spec: ServiceSpec) -> ServiceSpec {
+    attach_ingress_with(view, &[], spec)
+}
+
+/// Works like [`attach_ingress`], before a deployment has created its `new_networks`.
+pub fn attach_ingress_with(
+    view: &View,
+    new_networks: &[NetworkSpec],
+    mut spec: ServiceSpec,
+) -> ServiceSpec {
+    let is_internal = |name: &str| {
+        let known = find_network(view, name).map(|known| &known.spec);
+        let new = new_networks.iter().find(|network| network.name == name);
+        known.or(new).is_some_and(|network| network.internal)
+    };
     spec.task
         .networks
         .retain(|attachment| attachment.network != INGRESS);
@@ -19,8 +35,7 @@ pub fn attach_ingress(view: &View, mut spec: ServiceSpec) -> ServiceSpec {
         |attachment: &NetworkAttachment| NODE_NETWORKS.contains(&&*attachment.network);
     let needed = publishes(&spec)
         && !spec.task.networks.iter().any(of_the_node)
-        && attached_networks(&spec.task)
-            .all(|name| find_network(view, name).is_some_and(|network| network.spec.internal));
+        && attached_networks(&spec.task).all(is_internal);
     if needed {
         spec.task.networks.push(NetworkAttachment {
             network: INGRESS.to_owned(),

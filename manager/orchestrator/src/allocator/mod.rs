@@ -28,8 +28,8 @@ use hosts::HostRanges;
 pub(crate) use error::AllocationError;
 pub(crate) use hosts::{host_ranges, overlaps};
 pub use ingress::{
-    INGRESS, attach_ingress, attached_networks, find_network, ingress_network, is_published,
-    publishes,
+    INGRESS, attach_ingress, attach_ingress_with, attached_networks, find_network, ingress_network,
+    is_published, publishes,
 };
 pub use networks::{RangeError, check_pools, new_ingress_network};
 pub(crate) use ports::{is_shareable, kept_ports, port_taken_error};

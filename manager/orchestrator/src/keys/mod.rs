@@ -13,7 +13,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use model::key::Resource;
-use model::{DeployKey, ServiceSpec, StackSpec};
+use model::{DeployKey, ProjectFiles, ServiceSpec, StackSpec};
 use spec::Timestamp;
 use store::View;
 
@@ -197,7 +197,12 @@ pub fn check_run(
     };
     check_quotas(view, key, &stack_with(job))?;
     // Somebody with more rights may have deployed the service.
-    let spec = stack_with(service);
+    let mut spec = stack_with(service);
+    // The job publishes no ports, so it can end up on other networks than the service.
+    spec.services.push(ServiceSpec {
+        endpoint: job.endpoint.clone(),
+        ..service.clone()
+    });
     let mut missing = missing(view, key, &spec);
     if !allows(key, ALLOWANCE) {
         missing.insert(ALLOWANCE.to_owned(), "`compose run`".to_owned());
@@ -230,6 +235,10 @@ pub fn check_push(view: &View, key: &DeployKey, image: &str) -> Result<(), KeyEr
 /// Whether a key may see and run an image of the cluster.
 pub fn may_use_image(view: &View, key: &DeployKey, image: &str) -> bool {
     let name = repository(image);
+    // Its digests would let a reader test guesses at the files.
+    if key.read_only && name.ends_with(ProjectFiles::IMAGE_NAME) {
+        return false;
+    }
     Owner::new(view, &key.stack).has_image(&name) || allows(key, &format!("image={name}"))
 }
 

@@ -44,7 +44,11 @@ pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
     };
     for service in services {
         needs.service(service);
-        needs.shared_network(service, networks);
+        needs.shared_networks(&allocator::attach_ingress_with(
+            view,
+            networks,
+            service.clone(),
+        ));
     }
     for network in networks {
         needs.network(network);
@@ -167,8 +171,6 @@ impl Needs<'_> {
         self.credentials(name, container);
         // It changes what Docker's clients read, and then write back with their own rights.
         self.add_unless(spelling.is_empty(), "option", "spelling");
-        // A task without networks joins the bridge of its node.
-        self.add_unless(!networks.is_empty(), "network", "bridge");
         for NetworkAttachment {
             network,
             aliases: _,
@@ -217,19 +219,15 @@ impl Needs<'_> {
         }
     }
 
-    /// Requires an allowance for `NET_RAW` if a service keeps it on `ingress`. There, a task with
-    /// raw sockets could send packets in the name of another stack's.
-    fn shared_network(&mut self, service: &ServiceSpec, new_networks: &[NetworkSpec]) {
-        let is_internal = |name: &str| {
-            let new = new_networks.iter().find(|network| network.name == name);
-            let known = allocator::find_network(self.stack.view, name).map(|known| &known.spec);
-            name == INGRESS || known.or(new).is_some_and(|network| network.internal)
-        };
+    /// Checks the networks that a service shares with others without asking for them. The service
+    /// must be as it will run, because the managers add and remove `ingress`.
+    fn shared_networks(&mut self, service: &ServiceSpec) {
         let networks = &service.task.networks;
-        let is_on_ingress = allocator::publishes(service)
-            && networks
-                .iter()
-                .all(|attached| is_internal(&attached.network));
+        // A task without networks joins the bridge of its node.
+        self.add_unless(!networks.is_empty(), "network", "bridge");
+
+        // On `ingress`, a task with raw sockets could send packets in the name of another stack's.
+        let is_on_ingress = networks.iter().any(|attached| attached.network == INGRESS);
         let mut dropped = service
             .task
             .container

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use model::http::Site;
 use model::image::CLUSTER_PREFIX;
-use model::{STACK_LABEL, ServiceSpec};
+use model::{NodeStorage, ProjectSite, STACK_LABEL, ServiceSpec};
 use store::View;
 
 pub(super) type Labels = BTreeMap<String, String>;
@@ -67,7 +67,16 @@ impl<'a> Owner<'a> {
             .iter()
             .filter(|volume| may_be(&volume.name));
         let mut mounts = self.others().flat_map(|spec| &spec.task.container.mounts);
+        // Nodes report the name of a new volume before its labels. That of a task has a claim.
+        let is_unknown = |name: &str| {
+            self.view.volumes_named(name).next().is_none()
+                && self.view.claims_to(name).next().is_none()
+        };
+        let mut reported = self
+            .hosts()
+            .flat_map(|host| host.local.iter().chain(&host.remote));
         self.is_prefix(source)
+            && !reported.any(|name| may_be(name) && is_unknown(name))
             && existing.all(|volume| self.is_in(&volume.labels) && !volume.has_options)
             && !mounts.any(|mount| may_be(&mount.source) && !mount.external)
     }
@@ -141,8 +150,10 @@ impl<'a> Owner<'a> {
 
     /// Whether a service outside the stack serves this host name too; `*` is for any name.
     pub(super) fn shares_host(&self, host: &str) -> bool {
+        let of_projects = self.hosts().flat_map(|storage| &storage.project_sites);
         self.others()
             .flat_map(Site::served)
+            .chain(of_projects.flat_map(ProjectSite::sites))
             .any(|site| host.starts_with('*') || site.rules.names().any(|name| name == host))
     }
 
@@ -152,8 +163,25 @@ impl<'a> Owner<'a> {
             .map(|service| &service.spec)
     }
 
+    /// Returns what the nodes have reported about their own volumes and projects.
+    fn hosts(&self) -> impl Iterator<Item = &NodeStorage> {
+        self.view
+            .nodes()
+            .iter()
+            .filter_map(|node| node.storage.as_ref())
+    }
+
+    /// Checks whether a free name is the stack's. Beside a project `shop_eu`, the name
+    /// `shop_eu_data` is not that of the stack `shop`.
     fn is_prefix(&self, name: &str) -> bool {
-        name.starts_with(&format!("{}_", self.name)) && !name.contains('/')
+        let begins_with = |owner: &str| {
+            name.strip_prefix(owner)
+                .is_some_and(|rest| rest.starts_with('_'))
+        };
+        let mut projects = self.hosts().flat_map(|host| &host.projects);
+        begins_with(self.name)
+            && !name.contains('/')
+            && !projects.any(|project| project.len() > self.name.len() && begins_with(project))
     }
 
     fn is_in(&self, labels: &Labels) -> bool {

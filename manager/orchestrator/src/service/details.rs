@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{
     Canary, CommandLine, ContainerSpec, Dependency, DependencyCondition, EndpointSpec,
     FailureAction, FileReference, HealthCheck, MountSpec, NetworkAttachment, Placement,
-    PortProtocol, PortSpec, ProjectFiles, PublishMode, ResourceSpec, RestartCondition,
-    RestartPolicy, ServiceMode, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder,
+    PortProtocol, PortSpec, PublishMode, ResourceSpec, RestartCondition, RestartPolicy,
+    ServiceMode, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder,
 };
 
 /// The words that, in the name of a variable, make its value hidden.
@@ -190,6 +190,7 @@ impl Lines {
         self.value("user", &old.user, user);
         self.list("groups", &old.groups, groups);
         self.items("mounts", &old.mounts, mounts, self::mounts);
+        self.0.extend(changed_files(&old.mounts, mounts));
         self.described(
             "stop_grace_period",
             &old.stop_grace_ms,
@@ -361,15 +362,20 @@ fn mounts(mounts: &[MountSpec]) -> Vec<String> {
             };
             let volume = mount.directory_volume.as_ref();
             let volume = volume.map_or(String::new(), |name| format!(" (as volume {name})"));
-            let checksum = mount.files.as_ref().and_then(ProjectFiles::checksum);
-            let files =
-                checksum.map_or(String::new(), |checksum| format!(" (files {checksum:.12})"));
-            format!(
-                "{}:{}{mode}{device}{volume}{files}",
-                mount.source, mount.target
-            )
+            format!("{}:{}{mode}{device}{volume}", mount.source, mount.target)
         })
         .collect()
+}
+
+/// Names the files of the project that have changed. A checksum would let readers test guesses.
+fn changed_files(old: &[MountSpec], new: &[MountSpec]) -> BTreeSet<String> {
+    let line = |mount: &MountSpec| {
+        let is = mount.files.as_ref()?;
+        let mut before = old.iter().flat_map(|old| &old.files);
+        let was = before.find(|was| was.path == is.path)?;
+        (was.checksum() != is.checksum()).then(|| format!("files of {}: changed", is.path))
+    };
+    new.iter().filter_map(line).collect()
 }
 
 fn files(files: &[FileReference]) -> Vec<String> {

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Secret, SecretSpec, ServiceSpec, StackSpec, http};
+use model::{MountKind, Secret, SecretSpec, ServiceSpec, StackSpec, http};
 use store::View;
 
 use super::objects::files_of;
@@ -19,8 +19,8 @@ const DIGEST_DIGITS: usize = 10;
 pub enum Contents {
     /// It may: it could deploy a service that prints the secret.
     Compared,
-    /// The caller may not learn it. Secrets, registry credentials and options of volumes that exist
-    /// count as unchanged.
+    /// The caller may not learn it. Secrets, files of the project, registry credentials and
+    /// options of volumes that exist count as unchanged.
     Ignored,
 }
 
@@ -83,6 +83,7 @@ pub fn name_secrets(view: &View, spec: &mut StackSpec, contents: Contents) {
         if contents == Contents::Ignored {
             service.task.container.registry_auth = None;
             keep_volume_options(view, service);
+            keep_project_files(view, service);
         }
     }
 }
@@ -98,6 +99,27 @@ fn keep_volume_options(view: &View, service: &mut ServiceSpec) {
             if new.target == old.target && !new.driver_options.is_empty() {
                 new.driver_options.clone_from(&old.driver_options);
             }
+        }
+    }
+}
+
+/// Gives the files that a service mounts from its project the contents that they have now. Those of
+/// a new mount get none that could be compared with a volume or an earlier version.
+fn keep_project_files(view: &View, service: &mut ServiceSpec) {
+    let known = view.services().named(&service.name);
+    let before = known.map_or(&[][..], |known| &known.spec.task.container.mounts);
+    for mount in &mut service.task.container.mounts {
+        let is_volume = mount.kind() == MountKind::Volume;
+        let old = before.iter().find(|old| old.source == mount.source);
+        let Some(files) = &mut mount.files else {
+            continue;
+        };
+        if let Some(old) = old.and_then(|old| old.files.as_ref()) {
+            files.content.clone_from(&old.content);
+        } else if is_volume {
+            files.content = None;
+        } else if let Some(content) = &mut files.content {
+            content.checksum.clear();
         }
     }
 }

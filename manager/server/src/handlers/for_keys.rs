@@ -194,21 +194,25 @@ impl KeyApi {
     async fn stack(self, request: Request<GetStackRequest>) -> Result<StackView, Status> {
         let id = self.stack_id(&request.get_ref().stack)?;
         let mut stack = stacks::get(&self.manager, &id).await?;
-        strip::stack_for_key(&mut stack);
+        strip::stack_for_key(&self.key, &mut stack);
         Ok(stack)
     }
 
     async fn stacks(self, _: Request<ListStacksRequest>) -> Result<ListStacksReply, Status> {
         let ListStacksReply { mut stacks } = stacks::list(&self.manager).await?;
         stacks.retain(|view| view.stack.iter().any(|stack| stack.name == self.key.stack));
-        stacks.iter_mut().for_each(strip::stack_for_key);
+        for stack in &mut stacks {
+            strip::stack_for_key(&self.key, stack);
+        }
         Ok(ListStacksReply { stacks })
     }
 
     async fn service(self, request: Request<GetServiceRequest>) -> Result<ServiceReply, Status> {
         let id = self.service_id(&request.get_ref().service)?;
         let mut reply = services::get(&self.manager, &id).await?;
-        reply.service.iter_mut().for_each(strip::service_for_key);
+        if let Some(service) = &mut reply.service {
+            strip::service_for_key(&self.key, service);
+        }
         Ok(reply)
     }
 
@@ -218,7 +222,9 @@ impl KeyApi {
     ) -> Result<ListServicesReply, Status> {
         let id = self.stack_id(&request.get_ref().stack)?;
         let mut reply = services::list(&self.manager, &id).await?;
-        reply.services.iter_mut().for_each(strip::service_for_key);
+        for service in &mut reply.services {
+            strip::service_for_key(&self.key, service);
+        }
         Ok(reply)
     }
 
@@ -233,7 +239,11 @@ impl KeyApi {
             service: self.service_id(&service)?,
             stack: self.stack_id(&stack)?,
         };
-        tasks::list(&self.manager, &request).await
+        let mut reply = tasks::list(&self.manager, &request).await?;
+        for revision in &mut reply.revisions {
+            strip::task_for_key(&self.key, &mut revision.task);
+        }
+        Ok(reply)
     }
 
     /// Returns the problems of the key's services, and those of nodes from which they suffer.

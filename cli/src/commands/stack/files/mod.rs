@@ -16,7 +16,9 @@ use client::Client;
 use compose::{Project, Request};
 use console::{print_stderr, warn};
 use model::image::CLUSTER_PREFIX;
-use model::{FilesContent, MountKind, MountSpec, ServiceSpec, StackSpec, VolumePolicy};
+use model::{
+    FilesContent, MountKind, MountSpec, ProjectFiles, ServiceSpec, StackSpec, VolumePolicy,
+};
 use remote::tree::{self, Compared, Content, Listing};
 use remote::{archive, binds};
 use sys::error::at;
@@ -194,7 +196,7 @@ impl Sender<'_> {
             Some((copy, _lock)) => pack(&copy)?,
             None => pack(&tree.source)?,
         };
-        let repository = compose::built_image(stack, "project-files");
+        let repository = compose::built_image(stack, ProjectFiles::IMAGE_NAME);
         let name = format!("{CLUSTER_PREFIX}{repository}:{}", tree.key);
         let reference = format!("{name}@{id}");
         if !self.is_plan {
