@@ -64,6 +64,8 @@ kinds! {
     Volume = "volume", Problem;
     /// The cluster's own backups fail, are late, or are damaged.
     ClusterBackup = "cluster-backup", Problem;
+    /// Stacks or workers may know a key that opens the cluster's state.
+    ExposedKey = "exposed-key", Problem;
     /// A network, a route or a published port can't be set up.
     Network = "network", Problem;
     /// A disk will soon be full, or is full or read-only.

@@ -201,7 +201,7 @@ fn cluster_restore() -> Vec<Row> {
     for (stack, service, fill) in stacks {
         let backup = format!("{{repo: {directory}/ours, schedule: '@yearly', secret: keys}}");
         host.write_file("compose.yml", format!(
-            "services: {{main: {service}}}\nvolumes: {{data: {{x-backup: {backup}}}}}\nsecrets: {{keys: {{file: keys}}}}"
+            "services: {{main: {service}}}\nvolumes: {{data: {{x-backup: {backup}}}}}\nsecrets: {{keys: {{content: RESTIC_PASSWORD=other}}}}"
         ));
         on(
             "node1",

@@ -242,6 +242,7 @@ impl Runner<'_> {
             Some(BackupSchedule {
                 destination: policy.destination(secret),
                 plan: policy.plan(),
+                project: Some(self.name.to_owned()),
             })
         });
         let stored = self.engine.volumes().get(name)?;

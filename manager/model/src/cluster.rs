@@ -64,6 +64,20 @@ pub struct Cluster {
     /// same ID.
     #[prost(string, tag = "17")]
     pub incarnation: String,
+    /// The keys that stacks or workers may know, until all of them have been replaced.
+    #[prost(message, optional, boxed, tag = "30")]
+    pub exposure: Option<Box<Exposure>>,
+}
+
+/// The keys of a cluster that stacks or workers may know.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Exposure {
+    /// Which key was found in which object, for people.
+    #[prost(string, tag = "1")]
+    pub cause: String,
+    /// The values of the keys, including those that have been replaced since.
+    #[prost(string, repeated, tag = "2")]
+    pub keys: Vec<String>,
 }
 
 /// Where and when a cluster backs itself up, and how that has gone.

@@ -40,7 +40,7 @@ pub mod wire;
 pub use alerting::Alerting;
 pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume, is_anonymous_volume_of};
 pub use cluster::{
-    Cluster, ClusterBackups, ClusterSpec, JoinTokens, Revocation, RootCa, RootRotation,
+    Cluster, ClusterBackups, ClusterSpec, Exposure, JoinTokens, Revocation, RootCa, RootRotation,
 };
 pub use config::{Config, ConfigSpec};
 pub use container::{

@@ -101,6 +101,7 @@ pub mod constraint;
 pub mod data;
 mod drain;
 pub mod endpoints;
+pub mod exposure;
 pub mod gate;
 pub mod images;
 pub mod keys;

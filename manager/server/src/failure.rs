@@ -2,6 +2,7 @@
 
 use consensus::{MembershipError, ProposeError, ReadError};
 use identity::IdentityError;
+use orchestrator::exposure::ExposureError;
 use store::Refusal;
 use store::transaction::RefusalKind;
 use tonic::Status;
@@ -37,5 +38,10 @@ pub(crate) fn membership(error: MembershipError) -> Status {
 }
 
 pub(crate) fn identity(error: IdentityError) -> Status {
+    Status::invalid_argument(error.to_string())
+}
+
+/// Converts the refusal to let stacks or workers know a key of the cluster.
+pub(crate) fn exposure(error: ExposureError) -> Status {
     Status::invalid_argument(error.to_string())
 }

@@ -465,6 +465,25 @@ fn a_drill_reaches_nothing_and_leaves_nothing_even_if_it_is_killed() {
 }
 
 #[test]
+fn a_drill_copies_no_container_of_another_project() {
+    let mut host = tests::host!();
+    start_project(&mut host, "drill: {check: '! printenv OTHER'}");
+    let other = format!(
+        "services: {{db: {{image: '{}', init: true, command: sleep 999, environment: [OTHER=1], \
+         healthcheck: {{test: 'true'}}, volumes: ['p_v:/d']}}}}\nvolumes: {{p_v: {{external: true}}}}",
+        host.busybox()
+    );
+    host.write_file("other/compose.yaml", other);
+    host.script("(cd other; minictl up -d); minictl volume backup p_v; minictl volume drill p_v")
+        .ok();
+    host.script("minictl down; minictl volume drill p_v")
+        .refused(1, &["start that service"]);
+    host.script("minictl up -d; minictl volume drill p_v").ok();
+    host.script("(cd other; minictl down); minictl down -v")
+        .ok();
+}
+
+#[test]
 fn a_bind_mount_is_backed_up_drilled_and_restored() {
     let mut host = tests::host!();
     prepare(&mut host);

@@ -31,6 +31,7 @@ mod registries;
 mod reports;
 mod restarts;
 mod retention;
+mod rights;
 mod talk;
 mod updates;
 mod volumes;

@@ -26,6 +26,9 @@ impl Servers {
         cluster.host().script("mkdir backups").ok();
         let keys = "RESTIC_PASSWORD=word\nAWS_ACCESS_KEY_ID=mini\nAWS_SECRET_ACCESS_KEY=key\n";
         cluster.host().write_file("keys", keys);
+        let keys =
+            "RESTIC_PASSWORD=other\nAWS_ACCESS_KEY_ID=volumes\nAWS_SECRET_ACCESS_KEY=second\n";
+        cluster.host().write_file("volume-keys", keys);
         let to = cluster.host().path("backups").display().to_string();
         Some(Servers { cluster, to })
     }
@@ -48,7 +51,7 @@ impl Servers {
     #[track_caller]
     fn deploy(&self, stack: &str, text: &str) -> Output {
         let backup = format!("repo: '{}', schedule: '@yearly', secret: keys", self.to);
-        let text = text.replace("BACKUP", &backup) + "\nsecrets: {keys: {file: ./keys}}\n";
+        let text = text.replace("BACKUP", &backup) + "\nsecrets: {keys: {file: ./volume-keys}}\n";
         let file = self.cluster.host().write_file("compose.yml", text);
         self.on("node1", &format!("stack up -c {} {stack}", file.display()))
             .ok()
@@ -144,6 +147,7 @@ volumes: {{data: {{x-backup: {{BACKUP}}}}}}",
     cluster.lose("node2");
     cluster.lose("node1");
     let written = kinds.map(|kind| ledger(kind).len());
+    cluster.host().script("rm volume-keys").ok();
     let keys = cluster.host().path("keys");
     let restore = format!(
         "cluster restore --repo {} --secret-file {}",
@@ -423,6 +427,8 @@ fn valkey_comes_back_from_backups_in_s3_with_the_right_password_only() {
         ":9000",
         "--auth-key",
         "mini,key",
+        "--auth-key",
+        "volumes,second",
         &servers.to,
     ]);
     let _server = Running::start(command);

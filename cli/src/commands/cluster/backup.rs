@@ -26,9 +26,11 @@ use crate::invocation::Invocation;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  minictl cluster backup --repo s3:https://s3.example.org/backups --secret-file backup.env --schedule @hourly
+  minictl cluster backup --repo s3:https://s3.example.org/cluster --secret-file cluster.env --schedule @hourly
   minictl cluster backup --now
   minictl cluster backup -o cluster.backup
+
+The password and the S3 keys must differ from those of all volumes, because they open the keys of the cluster.
 
 Keep the secret file outside of the cluster too: 'minictl cluster restore' needs nothing else. After that, --take-over lets the \
 restored cluster and its volumes write to their repositories.

@@ -15,7 +15,7 @@ use crate::invocation::Invocation;
 #[command(after_help = "\
 Examples:
   minictl cluster backups
-  minictl cluster backups --repo s3:https://s3.example.org/backups --secret-file backup.env
+  minictl cluster backups --repo s3:https://s3.example.org/cluster --secret-file cluster.env
 
 With --repo, the host need not be in a cluster.")]
 pub(crate) struct Args {

@@ -26,7 +26,7 @@ const CHUNK: usize = 256 << 10;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  minictl cluster restore --repo s3:https://s3.example.org/backups --secret-file backup.env
+  minictl cluster restore --repo s3:https://s3.example.org/cluster --secret-file cluster.env
   minictl cluster restore --advertise-addr 192.0.2.1 cluster.backup
 
 The restored cluster has the same tokens and root certificate. It only reads the backups of the old one until you run \

@@ -174,6 +174,9 @@ pub struct BackupAccess {
     /// The [ID under which they are written](Volume::backup_owner). Older versions leave it empty.
     #[prost(string, tag = "6")]
     pub owner_id: String,
+    /// The tasks whose containers a drill may copy, because they were deployed with the policy.
+    #[prost(string, repeated, tag = "30")]
+    pub drill_task_ids: Vec<String>,
 }
 
 /// The stored form of [`spec::backup::Nested`].

@@ -234,12 +234,12 @@ fn before(known: &Service, spec: &ServiceSpec) -> ServiceSpec {
         Some(earlier) if revision::is_same(&known.spec, spec) => {
             let ports = revision::host_ports(earlier);
             let task = earlier.task.clone();
-            let earlier = model::Revision {
+            let tasks = model::Revision {
                 task,
                 ports,
                 ..model::Revision::default()
             };
-            revision::returned_to(&earlier, spec)
+            revision::returned_to(&tasks, &earlier.volumes, spec)
         }
         Some(earlier) => earlier.clone(),
         None => known.spec.clone(),

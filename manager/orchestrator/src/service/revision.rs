@@ -1,6 +1,6 @@
 //! Creates and compares revisions.
 
-use model::{PortSpec, PublishMode, Revision, Service, ServiceSpec, TaskSpec};
+use model::{PortSpec, PublishMode, Revision, Service, ServiceSpec, TaskSpec, VolumePolicy};
 use store::View;
 
 /// A revision with this number, from the service's current specification.
@@ -54,13 +54,31 @@ pub(super) fn differ_only_in_placement(one: &Revision, other: &Revision) -> bool
         && one.task.placement.at_most_one == other.task.placement.at_most_one
 }
 
-/// The specification with the tasks and host ports of a revision.
-pub(super) fn returned_to(revision: &Revision, spec: &ServiceSpec) -> ServiceSpec {
+/// The specification with the tasks and host ports of a revision. The checks of drills run with the
+/// rights of these tasks, so they come from the `policies` that were deployed with that revision.
+pub(super) fn returned_to(
+    revision: &Revision,
+    policies: &[VolumePolicy],
+    spec: &ServiceSpec,
+) -> ServiceSpec {
     let mut spec = spec.clone();
     spec.task = revision.task.clone();
     let ports = &mut spec.endpoint.ports;
     ports.retain(|port| port.mode() != PublishMode::Host);
     ports.extend(revision.ports.iter().cloned());
+
+    for policy in &mut spec.volumes {
+        if let Some(drill) = policy
+            .backup
+            .as_mut()
+            .and_then(|backup| backup.drill.as_mut())
+        {
+            let earlier = policies
+                .iter()
+                .find(|earlier| earlier.source == policy.source);
+            drill.check = earlier.and_then(|earlier| earlier.backup.as_ref()?.plan().drill.check);
+        }
+    }
     spec
 }
 

@@ -132,7 +132,7 @@ fn spec_of(view: &View, service: &Service, number: u64) -> Option<ServiceSpec> {
     let known = view.revision(&service.id, number)?;
     match service.previous.as_deref() {
         Some(previous) if revision::is_of(known, previous) => Some(previous.clone()),
-        _ => Some(revision::returned_to(known, &service.spec)),
+        _ => Some(revision::returned_to(known, &[], &service.spec)),
     }
 }
 

@@ -6,7 +6,7 @@ use model::volume::{BackupPolicy, LEASE, ReplicationPolicy};
 use model::{
     ClusterBackups, MountKind, MountSpec, SecretSpec, ServiceMode, ServiceSpec, UpdateOrder,
 };
-use spec::backup::{Keys, Location, left_out};
+use spec::backup::{BackupOf, Keys, Location, left_out};
 use spec::duration::rough;
 use spec::schedule::Schedule;
 use store::View;
@@ -40,6 +40,8 @@ pub(crate) enum PolicyError {
         "`max-age` must be at least {least}, because a copy can be that old when the leases of a lost node have expired"
     )]
     MaxAgeTooLow { least: String },
+    #[error("its backups can't be inside the repository of a cluster; choose another `repo`")]
+    InClusterRepository,
     #[error("there is no secret `{secret}`; create it")]
     NoSuchSecret { secret: String },
     #[error("volume `{volume}`: {why}")]
@@ -140,6 +142,31 @@ pub fn check_cluster_backups(wanted: &ClusterBackups) -> Result<(), InvalidBacku
     check().map_err(|why| InvalidBackups(why.to_string()))
 }
 
+/// Returns a warning if the cluster's backups go `to` the bucket or the directory of a volume's.
+/// Only the store knows whether it keeps the two apart.
+pub fn shared_store_warning(view: &View, to: &str) -> Option<String> {
+    let store = |to: &str| {
+        let mut location = Location::parse(to).ok()?;
+        if let Location::S3 { prefix, .. } = &mut location {
+            prefix.clear();
+        }
+        Some(location)
+    };
+    let services = view.services().iter();
+    let shared = services
+        .flat_map(|service| &service.spec.volumes)
+        .find(|policy| {
+            policy
+                .backup
+                .iter()
+                .any(|backup| store(&backup.to) == store(to))
+        })?;
+    Some(format!(
+        "volume {} is backed up to the same place, so its node may be able to delete the cluster's backups; give these a bucket or a directory of their own",
+        shared.source
+    ))
+}
+
 /// Checks the volume that stands for the directory of a bind mount.
 fn directory(view: &View, mount: &MountSpec) -> Result<(), PolicyError> {
     let Some(name) = &mount.directory_volume else {
@@ -190,6 +217,10 @@ fn backup(view: &View, policy: &BackupPolicy) -> Result<(), PolicyError> {
         .and_then(|drill| drill.schedule.as_ref())
     {
         Schedule::parse(text)?;
+    }
+    let mut parts = policy.to.split('/');
+    if parts.any(|part| part == BackupOf::Cluster.repository_name()) {
+        return Err(PolicyError::InClusterRepository);
     }
     let secret = view.secrets().named(&policy.secret);
     let secret = secret.ok_or_else(|| PolicyError::NoSuchSecret {

@@ -49,7 +49,7 @@ mod target;
 mod tests;
 
 pub use automatic::reconcile;
-pub use check::{InvalidBackups, check_cluster_backups};
+pub use check::{InvalidBackups, check_cluster_backups, shared_store_warning};
 pub(crate) use check::{PolicyError, check};
 pub use departure::{Departure, departure, leave_behind};
 pub use description::describe;

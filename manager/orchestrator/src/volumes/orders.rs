@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::OperationKind::{Move, Remove, Restore};
+use model::OperationKind::{Drill, Move, Remove, Restore};
 use model::OperationPhase::{Activate, Copy, Finish, Prepare, Start, Stop};
 use model::volume::{
     BackupAccess, ExpectedMarks, Holding, IncomingVolumes, NestedMount, ReplicationOrder,
@@ -16,7 +16,7 @@ use super::coverage::nested;
 use super::descent::{expected_marks, relation};
 use super::group::{Group, has_broken_disk, is_claimed, relocation_of};
 use super::newest::{Newest, earlier_volume, former, freshness, is_ahead, is_lost, newest};
-use super::policy::Policies;
+use super::policy::{Policies, drill_tasks};
 use super::target::holders;
 use crate::service::slots::node_name;
 
@@ -285,6 +285,9 @@ fn backups(
 ) -> Vec<BackupAccess> {
     let access = |(source, volume): (&&Volume, &&Volume)| {
         let mut access = policies.access(view, source)?;
+        if operation.kind() == Drill {
+            access.drill_task_ids = drill_tasks(view, volume, &access.policy);
+        }
         let mut inner = nested(view, volume, &access.policy.without);
         if operation.kind() == Restore {
             inner.retain(|nested| operation.volume_ids.contains(&nested.volume.id));

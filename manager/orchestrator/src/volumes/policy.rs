@@ -86,6 +86,7 @@ impl<'a> Policies<'a> {
             history: history.cloned().unwrap_or_default(),
             nested: Vec::new(),
             owner_id: volume.backup_owner().to_owned(),
+            drill_task_ids: Vec::new(),
         })
     }
 
@@ -94,6 +95,21 @@ impl<'a> Policies<'a> {
             .iter()
             .find(|(group, _)| group.volumes.iter().any(|member| member.id == volume.id))
     }
+}
+
+/// Returns the tasks whose containers the drill of a volume may copy. Its check is a command, so it
+/// only gets the secrets and rights that were deployed together with it: not those of another
+/// writer, or of an earlier revision.
+pub(super) fn drill_tasks(view: &View, volume: &Volume, policy: &BackupPolicy) -> Vec<String> {
+    let authors = view.services().iter().filter(|service| {
+        let own = of_service(service).remove(&volume.name);
+        own.is_some_and(|own| own.backup.as_ref() == Some(policy))
+    });
+    let tasks = authors.flat_map(|service| {
+        view.tasks_of(&service.id)
+            .filter(|task| task.revision == service.revision && task.node_id == volume.node_id)
+    });
+    tasks.map(|task| task.id.clone()).collect()
 }
 
 /// Returns whether a volume can be that of a service. Any node can report a volume with any name,

@@ -8,13 +8,15 @@ use diagnosis::{Advice, Kind, Problem, Subject};
 use model::periodic::PeriodicJob;
 use model::volume::{BackupHistory, BackupResult};
 use model::{Cluster, ClusterBackups};
-use orchestrator::volumes::check_cluster_backups;
+use orchestrator::exposure;
+use orchestrator::volumes::{check_cluster_backups, shared_store_warning};
 use spec::Timestamp;
 use spec::backup::{Action, BackupOf, Consent, Duty, History, Outcome, Repository, Trouble};
 use store::{Change, State, View};
 use tonic::Status;
 
 use crate::clock::now;
+use crate::failure;
 use crate::manager::Manager;
 
 /// How often the leader looks whether something is due.
@@ -58,7 +60,12 @@ pub(crate) async fn back_up_now(
     consent: Option<Consent>,
 ) -> Result<BackupResult, Status> {
     let _turn = manager.backup_turn().lock().await;
-    carry_out(manager, Duty::BackUp, consent).await
+    let mut result = carry_out(manager, Duty::BackUp, consent).await?;
+    let view = manager.replica().view();
+    result
+        .warnings
+        .extend(shared_store_warning(&view, &result.to));
+    Ok(result)
 }
 
 /// Answers `ScheduleClusterBackups`.
@@ -70,6 +77,7 @@ pub(crate) async fn schedule(
     let view = manager.read().await?;
     if let Some(wanted) = &request.backups {
         check_cluster_backups(wanted).map_err(|why| Status::invalid_argument(why.to_string()))?;
+        check_keys(manager, &view, wanted).await?;
         let tried = with_history(cluster(&view)?, wanted);
         let repository = tried.repository(cluster(&view)?.backup_owner());
         let probe = Action::Probe(request.consent().into());
@@ -86,13 +94,39 @@ pub(crate) async fn schedule(
     let change = |view: &View| {
         let mut cluster = cluster(view)?.clone();
         let wanted = request.backups.as_ref();
-        if wanted.is_none() {
+        // After this change, nothing would show that the old keys were shared.
+        exposure::update(view, &mut cluster);
+        if let Some(wanted) = wanted {
+            exposure::check_backups(view, &cluster, wanted).map_err(failure::exposure)?;
+        } else {
             settings(&cluster)?;
         }
         cluster.backups = wanted.map(|wanted| Box::new(with_history(&cluster, wanted)));
         Ok(vec![Change::update(cluster)])
     };
     manager.change(request_id, change).await.map(drop)
+}
+
+/// Refuses backups that stacks or workers could open.
+async fn check_keys(manager: &Manager, view: &View, wanted: &ClusterBackups) -> Result<(), Status> {
+    let cluster = cluster(view)?;
+    exposure::check_backups(view, cluster, wanted).map_err(failure::exposure)?;
+    if !exposure::needs_new_repository(cluster, wanted) {
+        return Ok(());
+    }
+
+    let repository = wanted.repository(cluster.backup_owner());
+    let why = match host(manager)?.run(repository, Action::List).await {
+        Ok(report) if report.backups.is_empty() => return Ok(()),
+        Ok(_) => format!(
+            "{} has backups of a cluster, and a repository keeps its key when its password is changed",
+            wanted.policy.to
+        ),
+        Err(failure) => failure.message,
+    };
+    Err(Status::failed_precondition(format!(
+        "{why}; to replace an exposed password, name an empty place with --repo"
+    )))
 }
 
 /// Answers `ListClusterBackups`.

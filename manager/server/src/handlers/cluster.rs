@@ -130,6 +130,10 @@ pub(crate) async fn rotate_root(
             for key in &mut cluster.deploy_keys {
                 key.expires_at = key.expires_at.min(now());
             }
+            // Whoever has read the old root key has read the gossip key too.
+            if cluster.exposure.is_some() {
+                crate::leader::gossip::draw_next(&mut cluster);
+            }
             trust(&mut cluster, &bundle.map_err(failure::identity)?)?;
             Ok(vec![Change::update(cluster)])
         })

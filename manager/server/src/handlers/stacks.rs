@@ -9,6 +9,7 @@ use api::v1::{
 };
 use model::{Config, Deployment, Secret, Stack, StackSpec};
 use orchestrator::data::{Adoption, AnonymousVolume};
+use orchestrator::exposure;
 use orchestrator::stack::{self, Contents, DeploymentPlan};
 use prost::Message;
 use spec::Timestamp;
@@ -20,9 +21,9 @@ use super::find::find;
 use super::problems::Problems;
 use super::request::{check_name, check_size};
 use super::{keys, networks, services, strip};
-use crate::actor;
 use crate::clock::now;
 use crate::manager::Manager;
+use crate::{actor, failure};
 
 /// The size in bytes above which the secrets and configs of a deployment, taken together, are
 /// created before it.
@@ -65,8 +66,15 @@ pub(crate) async fn deploy(
             None => stack::deploy(view, &spec, "stack up", now(), ids),
         };
         let mut plan = planned.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        if contents == Contents::Ignored && !spec.secrets.is_empty() {
-            let warning = "a read-only key can't tell whether secrets have changed";
+        // The plans of a deploy key cost nothing, so they must not confirm a guess.
+        if key_id.is_none() {
+            exposure::check_changes(view, &plan.changes).map_err(failure::exposure)?;
+        }
+        let services = spec.services.iter();
+        let mut mounts = services.flat_map(|service| &service.task.container.mounts);
+        let has_contents = !spec.secrets.is_empty() || mounts.any(|mount| mount.files.is_some());
+        if contents == Contents::Ignored && has_contents {
+            let warning = "a read-only key can't tell whether secrets or files have changed";
             plan.warnings.push(warning.to_owned());
         }
         for service in &spec.services {

@@ -4,6 +4,7 @@
 
 pub(crate) mod certificates;
 mod deployments;
+mod exposure;
 mod findings;
 pub(crate) mod gossip;
 mod images;
@@ -52,6 +53,7 @@ pub(crate) async fn lead(manager: Manager) {
                 works.spawn(findings::make_when_wanted(manager.clone()));
                 works.spawn(requests::forget_old_counts(manager.clone()));
                 works.spawn(crate::backup::scheduled::follow_schedule(manager.clone()));
+                works.spawn(exposure::record(manager.clone()));
                 works.spawn(volumes::follow(manager.clone()));
                 works.spawn(volumes::fence(manager.clone(), now.term));
                 let mut silence = silence::SilentManagers::default();

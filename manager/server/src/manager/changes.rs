@@ -1,6 +1,7 @@
 //! How a leading manager reads and changes the cluster's state.
 
 use consensus::ReadError;
+use orchestrator::exposure;
 use store::transaction::RefusalKind;
 use store::{Change, Refusal, Transaction, TransactionReply, View};
 use tonic::Status;
@@ -48,6 +49,8 @@ impl Manager {
                 if changes.is_empty() {
                     return Ok(view.version());
                 }
+                // This is the last check, so that a wrong guess at a key costs a real change.
+                exposure::check_changes(&view, &changes).map_err(failure::exposure)?;
                 let transaction = Transaction {
                     request_id: request_id.to_owned(),
                     actor: actor::current(),

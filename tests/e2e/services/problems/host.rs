@@ -139,6 +139,7 @@ pub(super) fn case(kind: Kind) -> Plan {
             has_command: false,
         }),
         Kind::ClusterBackup
+        | Kind::ExposedKey
         | Kind::Job
         | Kind::Unreachable
         | Kind::Membership

@@ -28,7 +28,8 @@ mod tests;
 mod transfer;
 
 pub use backup::{
-    BackedUp, BackupSchedule, CancelOnDrop, Cancellation, NestedVolume, Protected, ScheduledBackups,
+    Author, BackedUp, BackupSchedule, CancelOnDrop, Cancellation, NestedVolume, Protected,
+    ScheduledBackups,
 };
 pub use capture::{Capture, Taken};
 pub use replace::Activation;

@@ -2,7 +2,7 @@
 
 use engine::Engine;
 use engine::copies::{
-    CancelOnDrop, Cancellation, Capture, Download, NestedVolume, Place, Protected, Restore,
+    Author, CancelOnDrop, Cancellation, Capture, Download, NestedVolume, Place, Protected, Restore,
 };
 use model::volume::{BackupAccess, BackupResult, StepOrder};
 use model::{OperationKind, StepReport};
@@ -119,6 +119,7 @@ fn protected(order: &StepOrder) -> engine::Result<Vec<Protected>> {
             destination: access.policy.destination(&access.secret),
             plan: access.policy.plan(),
             history: History::from(&access.history),
+            author: Author::Tasks(access.drill_task_ids.clone()),
         }
     };
     let volumes: Vec<_> = order

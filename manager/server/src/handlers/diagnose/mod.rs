@@ -3,6 +3,7 @@
 //! [`all`] is that list. `ListProblems` and the metrics return it, and the dashboard's stream keeps
 //! it current from the same three parts: [`of_cluster`], [`of_node`] and [`of_service`].
 
+mod exposure;
 mod node;
 pub(crate) mod probe;
 mod service;
@@ -97,6 +98,7 @@ pub(super) fn of_cluster(view: &View, nodes: &[NodeView]) -> Vec<Problem> {
     quorum::check(managers.count(), reachable)
         .into_iter()
         .chain(undelivered)
+        .chain(exposure::check(view))
         .chain(crate::backup::scheduled::problems(view, now()))
         .collect()
 }

@@ -86,8 +86,11 @@ impl Backups<'_> {
     fn try_out(&self, volumes: &[Protected], turn: &Turn) -> Outcome {
         let first = &volumes[0];
         let writers = self.writers_of(&first.volume)?;
-        let original = writers.first().ok_or_else(|| {
-            failure("no container writes to it, so its image is unknown; start its service first")
+        let own = writers
+            .iter()
+            .find(|writer| first.author.owns(&writer.record));
+        let original = own.ok_or_else(|| {
+            failure("no current container of its own service writes to it; start that service, or finish its update")
         })?;
         let timeout = first.plan.drill.timeout.unwrap_or(DEFAULT_TIMEOUT);
         let mut spec = self.isolated_copy(&original.record, volumes, timeout)?;
@@ -143,11 +146,14 @@ impl Backups<'_> {
             start_interval: Some(Duration::from_millis(500)),
             ..check
         });
+        // A name that the image has without a value would get that of this process.
+        let mut env = original.process.env.clone();
+        env.retain(|variable| variable.contains('='));
         let theirs = original.spec.container.clone();
         Ok(RunSpec {
             container: ContainerConfig {
                 image: original.image_id.clone(),
-                env: original.process.env.clone(),
+                env,
                 mounts: mounts.collect(),
                 health: health
                     .filter(|check| check.command().is_some())

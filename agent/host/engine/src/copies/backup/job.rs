@@ -19,9 +19,11 @@ use sys::root::read_at_most;
 use crate::base::Base;
 use crate::copies::handle::Backups;
 use crate::error::{Error, Result};
+use crate::record::Record;
 use crate::state::lock::Lock;
 use crate::state::{json, lock};
 use crate::volume::Volume;
+use crate::{COMPOSE_PROJECT_LABEL, TASK_LABEL};
 
 /// How often work looks whether it was cancelled.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -48,6 +50,31 @@ pub struct Protected {
     pub plan: Plan,
     /// How they have gone.
     pub history: History,
+    /// Who has asked for them. A drill only copies a container of that author.
+    pub author: Author,
+}
+
+/// The author of the settings of a volume's backups.
+#[derive(Clone, Debug)]
+pub enum Author {
+    /// A person on this host, who may use any container.
+    Person,
+    /// The compose project with this name.
+    Project(String),
+    /// The services of a cluster that have the tasks with these IDs.
+    Tasks(Vec<String>),
+}
+
+impl Author {
+    /// Returns whether a container is the author's. The labels of its image don't count.
+    pub(super) fn owns(&self, record: &Record) -> bool {
+        let labels = &record.spec.container.labels;
+        match self {
+            Author::Person => true,
+            Author::Project(name) => labels.get(COMPOSE_PROJECT_LABEL) == Some(name),
+            Author::Tasks(ids) => labels.get(TASK_LABEL).is_some_and(|id| ids.contains(id)),
+        }
+    }
 }
 
 /// See [`spec::backup::Nested`].

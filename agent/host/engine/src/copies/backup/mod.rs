@@ -8,7 +8,7 @@ mod save;
 mod schedule;
 mod scheduled;
 
-pub use job::{CancelOnDrop, Cancellation, NestedVolume, Protected};
+pub use job::{Author, CancelOnDrop, Cancellation, NestedVolume, Protected};
 pub(super) use job::{Turn, directory};
 pub use save::BackedUp;
 pub(super) use schedule::SCHEDULE;

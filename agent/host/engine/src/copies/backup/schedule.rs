@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 use spec::backup::{Destination, Duty, History, Outcome, Plan};
 use sys::files::Durable;
 
-use super::job::Protected;
+use super::job::{Author, Protected};
+use crate::COMPOSE_PROJECT_LABEL;
 use crate::copies::handle::{Backups, Copies};
 use crate::copies::store::{Place, now};
 use crate::error::{Error, Result};
@@ -23,6 +24,9 @@ pub struct BackupSchedule {
     /// The plan that says when backups are made.
     #[serde(flatten)]
     pub plan: Plan,
+    /// The project whose compose file has the schedule. Earlier versions did not store it; the
+    /// project that has created the volume is then assumed.
+    pub project: Option<String>,
 }
 
 /// A schedule, and how it has gone.
@@ -86,11 +90,16 @@ impl Backups<'_> {
         };
         let plan = scheduled.as_ref().map(|known| known.schedule.plan.clone());
         let plan = plan.unwrap_or_default();
+        let project = scheduled.as_ref().and_then(|known| {
+            let creator = volume.labels.get(COMPOSE_PROJECT_LABEL);
+            known.schedule.project.as_ref().or(creator).cloned()
+        });
         let same = scheduled.filter(|known| known.schedule.destination.has_place_of(&destination));
         Ok(Some(Protected {
             nested: self.nested_volumes(&volume, &plan.without)?,
             history: same.map(|known| known.history).unwrap_or_default(),
             owner_id: volume.id(),
+            author: project.map_or(Author::Person, Author::Project),
             volume,
             destination,
             plan,
