@@ -25,8 +25,8 @@ pub struct Peer {
     /// [`NodeDescription::tunnel_key`](crate::NodeDescription::tunnel_key).
     #[prost(bytes = "vec", tag = "5")]
     pub tunnel_key: Vec<u8>,
-    /// Whether it can encrypt the traffic of all networks, and the cluster wants that between
-    /// public addresses.
+    /// Whether the cluster wants the traffic of all networks encrypted between public addresses.
+    /// A node without a key then exchanges none on such paths.
     #[prost(bool, tag = "6")]
     pub encrypts_public: bool,
 }
@@ -42,7 +42,7 @@ impl Peer {
             number: node.number,
             address: node.status.address.clone(),
             tunnel_key: description.tunnel_key.clone(),
-            encrypts_public: is_wanted && !description.tunnel_key.is_empty(),
+            encrypts_public: is_wanted,
         }
     }
 
@@ -55,6 +55,11 @@ impl Peer {
     /// Returns whether two nodes send the traffic of all networks through their tunnel.
     pub fn tunnels_to(&self, other: &Peer) -> bool {
         self.encrypts_public && other.encrypts_public && self.has_public_path_to(other)
+    }
+
+    /// Returns whether two nodes must use a tunnel, and one of them has no WireGuard.
+    pub fn lacks_tunnel_to(&self, other: &Peer) -> bool {
+        self.tunnels_to(other) && (self.tunnel_key.is_empty() || other.tunnel_key.is_empty())
     }
 }
 

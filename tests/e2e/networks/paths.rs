@@ -1,6 +1,8 @@
 //! Paths between nodes that answer each other, but lose the packets of tasks.
 
+use tests::Host;
 use tests::cluster::Cluster;
+use tests::cluster_registry::BUSYBOX;
 use tests::cluster_with_client::ClusterWithClient;
 use tests::sshd::SshLab;
 
@@ -116,23 +118,60 @@ fn all_nodes_answer(cluster: &ClusterWithClient) {
 }
 
 #[test]
-fn clear_text_between_public_addresses_is_a_problem_unless_it_is_allowed() {
-    let Some(cluster) = Cluster::start_in_subnet("203.0.113.0/24", 1, 1) else {
+fn without_wireguard_public_nodes_are_refused_until_clear_text_is_accepted() {
+    let Some(host) = Host::start() else {
         return;
+    };
+    let mut cluster = Cluster::up_on(host, 2, 0, &["--no-cluster", "--subnet", "203.0.113.0/24"]);
+    cluster.registry(&["node2"]);
+    cluster.on("node1", "cluster init").ok();
+    let token = cluster.on("node1", "cluster join-token -q worker").ok();
+    let join = |options: &str| {
+        cluster.on(
+            "node2",
+            format!(
+                "cluster join {options} --token {} 203.0.113.11",
+                token.text()
+            ),
+        )
     };
     // With WireGuard there is no clear text, which the virtual machines check.
     if cluster.sh("node1", "ip link add test type wireguard").code == 0 {
-        let problems = cluster.on("node1", "node ls --format {{.Problems}}").ok();
-        assert!(!problems.stdout.contains("clear text"), "{problems}");
+        join("").ok();
         return;
     }
+
+    let accept = "cluster update --encrypt-public=false";
+    for options in ["", "--advertise-addr eth0"] {
+        join(options).refused(1, &["node2 has no WireGuard", accept]);
+    }
+    assert_eq!(cluster.nodes("node1").len(), 1);
+    cluster.on("node1", accept).ok();
+    join("").ok();
+    let create = format!(
+        "service create -q --update-monitor 100ms --name web --constraint node.hostname==node2 -p 3001:80 --init {BUSYBOX} httpd -f -h /etc"
+    );
+    cluster.on("node1", create).ok();
+    let answers = || {
+        cluster
+            .sh("node1", "curl -sf -m 2 http://127.0.0.1:3001/passwd")
+            .code
+            == 0
+    };
+    cluster.eventually("the task answers", || answers().then_some(()));
+
+    // Nodes that are members already don't fall back to clear text.
+    cluster
+        .on("node1", "cluster update --encrypt-public=true")
+        .ok();
     wait_for_problem(
         &cluster,
-        "cross public addresses in clear text, such as those to node2",
+        "can't cross public addresses, such as those to node2",
     );
-    cluster
-        .on("node1", "cluster update --encrypt-public=false")
-        .ok();
-    let problems = cluster.on("node1", "node ls --format {{.Problems}}").ok();
-    assert_eq!(problems.text(), "");
+    cluster.eventually("nothing crosses", || (!answers()).then_some(()));
+    cluster.on("node1", accept).ok();
+    cluster.eventually("the task answers again, and no node has a problem", || {
+        let problems = cluster.on("node1", "node ls --format {{.Problems}}").ok();
+        (answers() && problems.text().is_empty()).then_some(())
+    });
 }

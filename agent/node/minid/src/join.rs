@@ -1,7 +1,7 @@
 //! Becoming a node: from a token and an address to a certificate.
 
 use std::convert::Infallible;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use api::v1::authority_client::AuthorityClient;
@@ -34,6 +34,7 @@ pub(crate) async fn request_certificate(
     addresses: &[String],
     description: &NodeDescription,
     wishes: &JoinRequest,
+    chosen_address: Option<IpAddr>,
 ) -> Result<Issued, Status> {
     let token: JoinToken = token
         .parse()
@@ -52,6 +53,9 @@ pub(crate) async fn request_certificate(
         availability: wishes.availability,
         witness: wishes.witness,
         path: None,
+        chosen_address: chosen_address
+            .map(|address| address.to_string())
+            .unwrap_or_default(),
     };
     let has_address = !wishes.advertise_address.is_empty() || !wishes.listen_address.is_empty();
     let call_back = CallBack::listen().await.filter(|_| !has_address);

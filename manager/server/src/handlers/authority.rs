@@ -17,8 +17,8 @@ use store::{Change, View};
 use tonic::{Request, Response, Status};
 
 use super::description::{self, Reservation, UniqueValue};
-use super::join_path;
 use super::request::{caller, request_id};
+use super::{join_path, paths};
 use crate::dispatcher::held_role;
 use crate::failure;
 use crate::manager::{Manager, manager_addresses};
@@ -54,6 +54,12 @@ impl Service for Authority {
                 let seen = caller.address.as_deref().unwrap_or_default();
                 address = join_path::address_of_host(path, seen).await?;
                 join_path::learn_own_address(&self.0, path).await?;
+            }
+            let reached_at = address
+                .or_else(|| request.chosen_address.parse().ok())
+                .or_else(|| caller.address.as_deref()?.parse().ok());
+            if let (Some(description), Some(reached_at)) = (&request.description, reached_at) {
+                paths::check_joiner(&self.0.replica().view(), description, reached_at)?;
             }
         }
         let mut reply = IssueReply::default();

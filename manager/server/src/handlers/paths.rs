@@ -1,17 +1,19 @@
 //! Decides what the paths between nodes mean for the cluster: which faults are problems, which
-//! nodes get no tasks because of them, and where traffic is not encrypted although it should be.
+//! nodes get no tasks because of them, and where traffic can't be encrypted although it must be.
 //! Pure.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use api::v1::PeerPath;
 use api::v1::path_fault::Kind as Fault;
 use diagnosis::{Advice, Kind, Problem};
 use model::endpoint::is_public;
-use model::{Cluster, Node, NodeState, Peer};
+use model::{Cluster, Node, NodeDescription, NodeState, Peer};
 use store::View;
+use tonic::Status;
 
 use super::subject::node_subject;
 use crate::dispatcher::Measurements;
@@ -22,6 +24,8 @@ const TUNNEL_PORT: u32 = 7947;
 /// A new node waits for the tests of its paths with at most this many others. Large clusters take
 /// minutes to test them all.
 const MAX_AWAITED: usize = 16;
+/// What to do about a kernel without WireGuard.
+const WIREGUARD_ADVICE: &str = "run `modprobe wireguard` there, or accept clear text with `minictl cluster update --encrypt-public=false` on a manager";
 
 /// Returns the paths from a node to the other ready ones, without the faults that don't matter.
 pub(super) fn of_node(view: &View, measured: &Measurements, node: &Node) -> Vec<PeerPath> {
@@ -68,6 +72,11 @@ pub(super) fn untested(view: &View, measured: &Measurements, node: &Node) -> Vec
 pub(super) fn problems(view: &View, measured: &Measurements, node: &Node) -> Vec<Problem> {
     let mut problems = Vec::new();
     for path in of_node(view, measured, node) {
+        // A missing tunnel is a problem of its own, which no open port would end.
+        let other = view.nodes().get(&path.node_id);
+        if other.is_some_and(|other| peer(view, node).lacks_tunnel_to(&peer(view, other))) {
+            continue;
+        }
         let faults = path.faults.iter().filter_map(|fault| fault.kind);
         problems.extend(faults.map(|fault| describe(node, &path.hostname, fault)));
     }
@@ -151,8 +160,40 @@ fn describe(node: &Node, to: &str, fault: Fault) -> Problem {
     Problem::new(node_subject(node), Kind::Network, cause).with_advice(Advice::text(advice))
 }
 
+/// Refuses a host that would need a tunnel to a node, if one of the two has no WireGuard.
+pub(super) fn check_joiner(
+    view: &View,
+    description: &NodeDescription,
+    address: IpAddr,
+) -> Result<(), Status> {
+    let mut joiner = Node {
+        description: description.clone(),
+        ..Node::default()
+    };
+    joiner.status.address = address.to_canonical().to_string();
+    let joiner = peer(view, &joiner);
+
+    // A node that is down may be gone for good, and says what it has when it returns.
+    let nodes = view.nodes().iter();
+    let nodes = nodes.filter(|node| !node.pending && node.status.state() != NodeState::Down);
+    let mut others = nodes.map(|node| peer(view, node));
+    let Some(other) = others.find(|other| joiner.lacks_tunnel_to(other)) else {
+        return Ok(());
+    };
+
+    let lacking = if joiner.tunnel_key.is_empty() {
+        &joiner
+    } else {
+        &other
+    };
+    Err(Status::failed_precondition(format!(
+        "traffic between this host ({}) and {} must be encrypted, because it crosses public addresses, but the kernel of {} has no WireGuard: {WIREGUARD_ADVICE}",
+        joiner.address, other.hostname, lacking.hostname
+    )))
+}
+
 /// Returns the problems of the nodes that can't encrypt what they exchange over a public path.
-pub(super) fn clear_text(view: &View) -> Vec<(&Node, Problem)> {
+pub(super) fn without_tunnel(view: &View) -> Vec<(&Node, Problem)> {
     let is_wanted = |cluster: &Arc<Cluster>| cluster.spec.encrypt_public != Some(false);
     let nodes = view.nodes().iter().map(AsRef::as_ref);
     let nodes: Vec<&Node> = nodes.filter(|node| takes_part(node)).collect();
@@ -177,12 +218,10 @@ pub(super) fn clear_text(view: &View) -> Vec<(&Node, Problem)> {
 
 fn without_wireguard(node: &Node, other: &Node) -> Problem {
     let cause = format!(
-        "its kernel has no WireGuard, so the packets of tasks cross public addresses in clear text, such as those to {}",
+        "its kernel has no WireGuard, so the packets of tasks can't cross public addresses, such as those to {}",
         other.description.hostname
     );
-    let advice = Advice::text(
-        "run `modprobe wireguard` there; if the path is private, allow it with `minictl cluster update --encrypt-public=false`",
-    );
+    let advice = Advice::text(WIREGUARD_ADVICE);
     Problem::new(node_subject(node), Kind::Network, cause).with_advice(advice)
 }
 
@@ -284,8 +323,31 @@ mod tests {
     }
 
     #[test]
-    fn clear_text_is_a_problem_only_on_public_paths() {
-        let count = |addresses, has_wireguard| clear_text(&view(addresses, has_wireguard)).len();
+    fn a_public_path_needs_wireguard_at_both_ends() {
+        for (nodes, nodes_have_it, address, joiner_has_it, is_admitted) in [
+            (PRIVATE, false, "10.0.0.9", false, true),
+            (PRIVATE, true, "203.0.113.9", true, true),
+            (PRIVATE, true, "203.0.113.9", false, false),
+            (PRIVATE, false, "::ffff:203.0.113.9", true, false),
+            (ONE_PUBLIC, true, "10.0.0.9", false, false),
+        ] {
+            let joiner = NodeDescription {
+                tunnel_key: vec![2; if joiner_has_it { 32 } else { 0 }],
+                ..NodeDescription::default()
+            };
+            let checked = check_joiner(
+                &view(nodes, nodes_have_it),
+                &joiner,
+                address.parse().unwrap(),
+            );
+            assert_eq!(checked.is_ok(), is_admitted, "{address} to {nodes:?}");
+        }
+    }
+
+    #[test]
+    fn a_missing_wireguard_is_a_problem_only_on_public_paths() {
+        let count =
+            |addresses, has_wireguard| without_tunnel(&view(addresses, has_wireguard)).len();
         assert_eq!(count(PRIVATE, false), 0);
         assert_eq!(count(ONE_PUBLIC, true), 0);
         assert_eq!(count(ONE_PUBLIC, false), 3);

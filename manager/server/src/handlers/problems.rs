@@ -87,8 +87,8 @@ impl Problems {
             of_nodes.extend(entries.into_iter().map(|entry| OfNode::own(node, entry)));
         }
         drop(measured);
-        let in_clear_text = paths::clear_text(view).into_iter();
-        of_nodes.extend(in_clear_text.map(|(node, entry)| OfNode::own(node, entry)));
+        let without_tunnel = paths::without_tunnel(view).into_iter();
+        of_nodes.extend(without_tunnel.map(|(node, entry)| OfNode::own(node, entry)));
 
         let mut certificates = certificates::summaries(view);
         certificates.retain(|certificate| !certificate.problem.is_empty());

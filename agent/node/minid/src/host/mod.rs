@@ -336,9 +336,12 @@ impl Host {
         description.used_ranges.clear();
         // The leader may have to call back.
         paths::open_ports(self.0.options(), true);
-        let issued = join::request_certificate(&request.token, &addresses, &description, &request)
-            .await
-            .inspect_err(|_| paths::open_ports(self.0.options(), false))?;
+        let named = chosen.as_ref().filter(|_| explicit);
+        let named = named.and_then(|(_, advertise)| addresses::ip_of(advertise));
+        let issued =
+            join::request_certificate(&request.token, &addresses, &description, &request, named)
+                .await
+                .inspect_err(|_| paths::open_ports(self.0.options(), false))?;
         let reply = issued.reply;
         let found = reply.address.parse().ok();
         let chosen = found
