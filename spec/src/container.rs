@@ -136,6 +136,13 @@ pub struct ContainerConfig {
 }
 
 impl ContainerConfig {
+    /// Whether the container may reach the metadata service of a cloud. The labels of its image
+    /// don't count.
+    pub fn allows_cloud_metadata(&self) -> bool {
+        let value = self.labels.get("mini.cloud-metadata");
+        value.is_some_and(|value| value == "true")
+    }
+
     /// Sets the log driver and its options. Returns the names of the options that have no effect.
     pub fn set_log(&mut self, log: LogConfig) -> Result<Vec<String>, ParseError> {
         let settings = log.settings()?;

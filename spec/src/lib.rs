@@ -29,6 +29,7 @@ pub mod moment;
 pub mod mount;
 pub mod network;
 pub mod network_driver;
+pub mod own_ports;
 pub mod port;
 pub mod resources;
 pub mod restart;

@@ -7,6 +7,7 @@
 //! never blocks, starts no thread, and keeps no data of its own.
 
 mod epoll;
+mod source;
 mod tcp;
 mod udp;
 
@@ -20,6 +21,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{SockType, getsockopt, sockopt};
 
 use epoll::Epoll;
+pub use source::STRANGER_SOURCE;
 use tcp::{Connection, Progress};
 use udp::{Flow, Sender};
 
@@ -195,7 +197,7 @@ impl Proxy {
                 return;
             };
             // After an error, the next client causes another attempt.
-            let Ok((client, _)) = listener.accept() else {
+            let Ok((client, from)) = listener.accept() else {
                 return;
             };
             if count == BATCH {
@@ -204,7 +206,7 @@ impl Proxy {
             let token = self.new_token();
             if self.connections.len() < MAX_CONNECTIONS
                 && let Some(target) = self.next_target(port)
-                && let Ok(connection) = Connection::open(client, target)
+                && let Ok(connection) = Connection::open(client, from.ip(), target)
                 && connection.watch(&self.epoll, token).is_ok()
             {
                 self.connections.insert(token, connection);

@@ -1,15 +1,16 @@
 //! One forwarded TCP connection.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{Shutdown, SocketAddrV4, TcpStream};
+use std::net::{IpAddr, Shutdown, SocketAddrV4, TcpStream};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 
 use nix::errno::Errno;
 use nix::sys::socket::{
-    AddressFamily, SockFlag, SockType, SockaddrIn, connect, setsockopt, socket, sockopt,
+    AddressFamily, SockFlag, SockType, SockaddrIn, bind, connect, setsockopt, socket, sockopt,
 };
 
 use crate::epoll::Epoll;
+use crate::source;
 
 /// A client's connection, and ours to the server.
 #[derive(Debug)]
@@ -37,9 +38,17 @@ pub(crate) enum Progress {
 
 impl Connection {
     /// Begins to connect to `target` for a client.
-    pub(crate) fn open(client: TcpStream, target: SocketAddrV4) -> io::Result<Connection> {
+    pub(crate) fn open(
+        client: TcpStream,
+        from: IpAddr,
+        target: SocketAddrV4,
+    ) -> io::Result<Connection> {
         let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
         let server = TcpStream::from(socket(AddressFamily::Inet, SockType::Stream, flags, None)?);
+        // The port is then chosen for each target, so one target can't use up those of the host.
+        setsockopt(&server, sockopt::IpBindAddressNoPort, &true)?;
+        let own = SocketAddrV4::new(source::of(from), 0);
+        bind(server.as_raw_fd(), &SockaddrIn::from(own))?;
         match connect(server.as_raw_fd(), &SockaddrIn::from(target)) {
             Ok(()) | Err(Errno::EINPROGRESS) => {}
             Err(errno) => return Err(errno.into()),

@@ -1,7 +1,7 @@
 //! The forwarded datagrams of one UDP client.
 
 use std::io::{self, ErrorKind, IoSlice, IoSliceMut};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, UdpSocket};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::time::Instant;
 
@@ -10,6 +10,8 @@ use nix::sys::socket::{
     ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt,
     sockopt,
 };
+
+use crate::source;
 
 /// The sender of a datagram, and the address of the host that it was sent to. Answers must come
 /// from that address.
@@ -109,7 +111,7 @@ impl Flow {
         target: SocketAddrV4,
         now: Instant,
     ) -> io::Result<Flow> {
-        let server = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
+        let server = UdpSocket::bind((source::of(client.from.ip()), 0))?;
         server.connect(target)?;
         server.set_nonblocking(true)?;
         Ok(Flow {

@@ -8,7 +8,7 @@ use tests::peer::Peer;
 use tests::{Host, http};
 
 /// A peer with the address 2001:db8::2. The host has 2001:db8::1 and 2001:db8::11.
-fn peer(host: &Host) -> Peer {
+pub(crate) fn peer(host: &Host) -> Peer {
     let peer = Peer::join(host);
     host.sh("for n in 1 11; do ip address add 2001:db8::$n/64 dev wire0 nodad; done")
         .ok();

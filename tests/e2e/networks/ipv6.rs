@@ -170,3 +170,58 @@ fn published_ports_answer_and_no_request_fails_while_tasks_are_replaced(
     cluster.wait_for_tasks("web", 3, "node2");
     load.none_failed();
 }
+
+#[test]
+fn tasks_see_no_stranger_as_a_neighbour_and_reach_no_metadata_service() {
+    let cluster = tests::cluster_with_client!(1, 2);
+    give_addresses(&cluster);
+    cluster
+        .on("node1", "network create -d overlay --ipv6 six")
+        .ok();
+    cluster.on("node1", "network create -d overlay four").ok();
+    for (name, options) in [
+        ("six", "-p 3001:80 -p published=3006,target=80,mode=host"),
+        (
+            "four",
+            "-p published=3004,target=80,mode=host --container-label mini.cloud-metadata=true",
+        ),
+    ] {
+        let options = format!("--constraint node.hostname==node1 --network {name} {options}");
+        cluster.serve(name, "graceful", &options);
+    }
+
+    let client = address(&cluster.client);
+    for (node, port, expected) in [
+        ("node1", 3001, client.as_str()),
+        ("node2", 3001, "64:ff9b::f000:1"),
+        ("node1", 3006, client.as_str()),
+        ("node1", 3004, "240.0.0.1"),
+    ] {
+        let url = format!("-g 'http://[{}]:{port}/'", address(node));
+        let answer = cluster.eventually(&url, || {
+            Some(cluster.get(&url)).filter(|answer| answer.code == 0)
+        });
+        answer.has(&format!(" {expected} "));
+    }
+    let from_a_bridge = format!(
+        "run --rm {BUSYBOX} fetch {} 3001 /",
+        cluster.address("node2")
+    );
+    cluster.on("node2", from_a_bridge).ok().has(" 240.0.0.1 ");
+
+    // A published port of the node stands in for the metadata service.
+    let ask = |task: &str, address: &str| {
+        cluster.on(
+            "node1",
+            format!("service exec {task} fetch {address} 3001 /"),
+        )
+    };
+    for address in ["169.254.169.254", "fd00:ec2::254"] {
+        cluster
+            .sh("node1", &format!("ip address add {address} dev lo"))
+            .ok();
+        ask("six", address).code(1);
+    }
+    ask("six", &address("node1")).ok();
+    ask("four", "169.254.169.254").ok();
+}

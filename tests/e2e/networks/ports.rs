@@ -152,9 +152,86 @@ fn only_published_ports_answer_strangers() {
     check("a container", cluster.on("node1", words));
 
     assert_eq!(forged(&cluster), 0);
-    let target = format!("udp/{node}:4789");
+}
+
+#[test]
+fn only_the_kernel_of_a_node_sends_on_the_overlay() {
+    let cluster = tests::cluster_with_client!(1, 1);
     cluster
-        .lab("exec", ["node2", "--", &probe, "ask", &target])
+        .on("node1", "network create -d overlay --attachable shop")
         .ok();
-    assert_eq!(forged(&cluster), 1, "a node is heard");
+    cluster.serve("web", "graceful", "--mode global --network shop -p 3001:80");
+    cluster.sh("node1", COUNT).ok();
+    let probe = program("probe");
+    let ask = format!("ask udp/{}:4789", cluster.address("node1"));
+
+    for node in ["node1", "node2"] {
+        cluster.sh(node, &format!("{probe} {ask}")).ok();
+        for network in ["bridge", "shop", "host", "host --user 1000"] {
+            let run =
+                format!("run --rm --network {network} -v {probe}:/probe:ro {BUSYBOX} /probe {ask}");
+            cluster.on(node, run).ok();
+        }
+        assert_eq!(forged(&cluster), 0, "from {node}");
+    }
+
+    // The same frame does arrive without the sender's rules.
+    cluster.lab("kill", ["node2"]).ok();
+    cluster
+        .sh(
+            "node2",
+            &format!("nft flush chain ip mini-cluster carry; {probe} {ask}"),
+        )
+        .ok();
+    assert_eq!(forged(&cluster), 1);
+}
+
+#[test]
+fn the_ports_of_one_service_stop_no_other() {
+    let cluster = tests::cluster_with_client!(1, 0);
+    for network in ["calls", "shop"] {
+        cluster
+            .on("node1", format!("network create -d overlay {network}"))
+            .ok();
+    }
+    cluster.serve(
+        "calls",
+        "graceful",
+        "--network calls -p 10000-10100:10000-10100/udp -p 10053:80 -p 127.0.0.1:53:53/udp",
+    );
+    cluster.serve("web", "graceful", "--network shop -p 3001:80");
+    let all_works = || {
+        for port in [3001, 10053] {
+            let url = format!("http://{}:{port}/", cluster.address("node1"));
+            cluster.eventually(&url, || (cluster.get(&url).code == 0).then_some(()));
+        }
+        cluster.eventually("names resolve", || {
+            let found = cluster.on("node1", "service exec web nslookup -type=a web");
+            (found.code == 0).then_some(())
+        });
+    };
+    all_works();
+
+    // As after a reboot, the ports are reserved before any network has its resolver.
+    cluster.lose("node1");
+    cluster.lab("start", ["node1"]).ok();
+    all_works();
+
+    for port in [
+        "2377:80",
+        "4789:80/udp",
+        "7946:80",
+        "7947-7950:7947-7950/udp",
+        "published=7948,target=80,protocol=udp,mode=host",
+        "published=7949,target=80,mode=http",
+        "published=10053,target=80,mode=http",
+    ] {
+        let create = format!("service create -d --name own -p {port} {BUSYBOX} sleep 1000");
+        cluster
+            .on("node1", create)
+            .refused(1, &["mini needs it for"]);
+    }
+    cluster
+        .on("node1", format!("run --rm -p 7947:80/udp {BUSYBOX} true"))
+        .refused(125, &["the networks of the cluster"]);
 }

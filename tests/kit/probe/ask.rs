@@ -5,6 +5,8 @@ use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::thread;
 use std::time::Duration;
 
+use nix::sys::socket::{setsockopt, sockopt};
+
 /// How long an answer may take. Of those that come in a datagram most never do.
 const PATIENCE: Duration = Duration::from_secs(2);
 const FOR_A_DATAGRAM: Duration = Duration::from_millis(500);
@@ -19,6 +21,7 @@ const FRAME: &[u8] = b"\xff\xff\xff\xff\xff\xff\x02\0\0\0\0\x42\x08\0\
 
 /// Asks at each of these, `tcp/ADDRESS:PORT` or `udp/ADDRESS:PORT`, at the same time. Prints a line
 /// for each: what was asked, and whether it `answers`, `refuses`, is `silent` or `unreachable`.
+/// Datagrams leave by the interface in `PROBE_LINK`, if that is set.
 pub(crate) fn ask(targets: &[&str]) {
     let asked: Vec<_> = targets
         .iter()
@@ -69,6 +72,9 @@ fn by_tcp(address: SocketAddr) -> std::io::Result<Vec<u8>> {
 fn by_udp(address: SocketAddr) -> std::io::Result<Vec<u8>> {
     let socket = UdpSocket::bind("0.0.0.0:0")?;
     socket.set_broadcast(true)?;
+    if let Some(link) = std::env::var_os("PROBE_LINK") {
+        setsockopt(&socket, sockopt::BindToDevice, &link)?;
+    }
     socket.set_read_timeout(Some(FOR_A_DATAGRAM))?;
     socket.connect(address)?;
     socket.send(&match address.port() {

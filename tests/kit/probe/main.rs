@@ -17,7 +17,7 @@
 //! probe unix PATH         says `hello` to a Unix socket, prints the answer
 //! probe keys PATH         prints the answer of an SSH agent that is asked for its keys
 //! probe notify MESSAGE    sends a message to `NOTIFY_SOCKET`
-//! probe caller PORT       tells each caller its address
+//! probe caller PORT       tells each caller its address, over TCP and UDP
 //! probe serve PORT MANNER [WHO]   answers HTTP with `WHO CALLER PATH`; told to end it does so as MANNER says: graceful or abrupt
 //! probe flood ADDRESS KIND COUNT   makes so many connections at once that say `noise`, `http` (in the clear), `hello` (the start
 //!                         of a TLS handshake) or nothing (`silent`: they stay for two seconds), prints how many it made
@@ -267,13 +267,25 @@ fn ignore() {
 }
 
 fn caller(port: u16) {
-    let listener = std::net::TcpListener::bind(("0.0.0.0", port)).expect("bind the port");
+    // Dual-stack, if available.
+    let addresses =
+        ["[::]", "0.0.0.0"].map(|any| format!("{any}:{port}").parse().expect("an address"));
+    let addresses: &[std::net::SocketAddr] = &addresses;
+    let listener = std::net::TcpListener::bind(addresses).expect("bind the port");
+    let socket = std::net::UdpSocket::bind(addresses).expect("bind the port");
+    std::thread::spawn(move || {
+        while let Ok((_, from)) = socket.recv_from(&mut [0]) {
+            let caller = from.ip().to_canonical().to_string();
+            println!("datagram from {caller}");
+            let _ = socket.send_to(caller.as_bytes(), from);
+        }
+    });
     println!("ready");
     std::io::stdout().flush().expect("standard output");
     for mut stream in listener.incoming().flatten() {
         let from = stream
             .peer_addr()
-            .map(|address| address.ip().to_string())
+            .map(|address| address.ip().to_canonical().to_string())
             .unwrap_or_default();
         let _ = writeln!(stream, "{from}");
     }

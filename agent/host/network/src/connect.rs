@@ -35,8 +35,9 @@ impl Networks {
         let mut route = Route::open()?;
         let mut warnings = Vec::new();
 
-        let (network, bridge, endpoint) = self.admit(spec, &mut route, &mut warnings)?;
+        let (network, bridge, mut endpoint) = self.admit(spec, &mut route, &mut warnings)?;
         let plugged = plug(spec, &network, &bridge, &endpoint, &mut route)
+            .and_then(|()| self.allow_metadata(spec, &mut endpoint))
             .and_then(|()| self.publish(&endpoint))
             .and_then(|()| self.serve_names(&network, &endpoint));
         if let Err(error) = plugged {
@@ -286,6 +287,21 @@ impl Networks {
         Ok(endpoints.iter().any(|e| e.network_id == network.id))
     }
 
+    /// Lets an endpoint reach the metadata service if it may. Until it is plugged in, a neighbour
+    /// could answer for its address.
+    fn allow_metadata(&self, spec: &EndpointSpec<'_>, endpoint: &mut Endpoint) -> Result<()> {
+        if !spec.cloud_metadata || !endpoint.publishes() {
+            return Ok(());
+        }
+        let _lock = self.state.lock()?;
+        self.state.record(&Endpoint {
+            cloud_metadata: true,
+            ..endpoint.clone()
+        })?;
+        endpoint.cloud_metadata = true;
+        self.rewrite()
+    }
+
     /// Puts an endpoint's ports into the maps.
     fn publish(&self, endpoint: &Endpoint) -> Result<()> {
         if endpoint.ports.is_empty() {
@@ -301,6 +317,10 @@ impl Networks {
             }
             other => other?,
         }
+        if endpoint.ipv6.is_some() {
+            let _lock = self.state.lock()?;
+            self.mend_ipv6_table()?;
+        }
         forget_misdirected(std::slice::from_ref(endpoint))
     }
 
@@ -314,7 +334,8 @@ impl Networks {
 
     /// Writes or removes the IPv6 table, and returns whether that was needed. The lock is held.
     pub(crate) fn mend_ipv6_table(&self) -> Result<bool> {
-        let table = Ruleset::of_ipv6(&self.occupied()?.0);
+        let (networks, endpoints) = self.occupied()?;
+        let table = Ruleset::of_ipv6(&networks, &endpoints);
         self.nft(|nft| match table {
             Some(table) if !nft.holds(&table)? => nft.replace(&table).map(|()| true),
             None if nft.has_table(Family::Ip6, NAME)? => {
@@ -468,6 +489,7 @@ fn describe(
         mtu: network.settings.mtu.unwrap_or(bridge.mtu),
         ports,
         port_group: spec.port_group.clone(),
+        cloud_metadata: false,
         connected: jiff::Timestamp::now(),
         links: spec.links.to_vec(),
         definition: (!network.subnets.is_empty()).then(|| network.clone().into()),
@@ -481,7 +503,11 @@ pub(crate) fn forget_misdirected(endpoints: &[Endpoint]) -> Result<()> {
     let published = endpoints.iter().flat_map(|endpoint| {
         let udp = |port: &&PortMapping| port.protocol == Protocol::Udp;
         let ports = endpoint.ports.iter().filter(udp);
-        ports.map(|port| (port.host_port, IpAddr::V4(endpoint.ip)))
+        ports.flat_map(|port| {
+            endpoint
+                .addresses()
+                .map(|address| (port.host_port, address))
+        })
     });
     let published: Vec<(u16, IpAddr)> = published.collect();
     let answers = |port: u16, address: IpAddr| {

@@ -226,12 +226,15 @@ pub enum Holder {
     },
     /// An endpoint of ours, by id.
     Endpoint(String),
+    /// This node, which needs the port for this purpose, now or later.
+    Node(&'static str),
 }
 
 impl fmt::Display for Holder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Holder::Process { pid, command } => write!(f, "process {pid} ({command})"),
+            Holder::Node(purpose) => write!(f, "this node, for {purpose}"),
             Holder::Endpoint(id) => write!(f, "endpoint {}", id.get(..12).unwrap_or(id)),
         }
     }

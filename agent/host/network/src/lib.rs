@@ -72,8 +72,9 @@ pub use model::{
 pub use names::{OUR_LINKS, overlay_bridge};
 pub use netns::Netns;
 pub use networks::{DEFAULT_NETWORK, Networks, Options};
+pub use nft::strangers::STRANGER_IPV6;
 pub use overlay::find_overlap;
-pub use ports::{allow_sharing, forward_target};
+pub use ports::{allow_sharing, check_ephemeral_ports, forward_target};
 pub use protocol::{ParsePortError, Protocol};
 pub use rootless::uplink_problem;
 pub use spec::subnet::Subnet;

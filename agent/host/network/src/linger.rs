@@ -77,6 +77,7 @@ impl State {
         make_dir(&self.lingering_dir())?;
         let mut endpoint = endpoint.clone();
         endpoint.ports.clear();
+        endpoint.cloud_metadata = false;
         let lease = self.lease_file(&network, endpoint.ip);
         let lingering = Lingering { endpoint, network };
         let endpoint = &lingering.endpoint;

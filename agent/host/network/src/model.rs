@@ -15,6 +15,7 @@ use spec::subnet::Subnet;
 
 use crate::error::Error;
 use crate::names;
+use crate::nft::wire::Family;
 use crate::protocol::Protocol;
 
 /// A network that endpoints are connected to.
@@ -127,6 +128,13 @@ impl Network {
     /// The IPv4 ranges among these, each with the gateway of its endpoints.
     pub fn ranges(&self) -> Vec<(Ipv4Net, Ipv4Addr)> {
         self.subnets().iter().filter_map(ipv4_range).collect()
+    }
+
+    /// Its ranges for the table of a family.
+    pub(crate) fn cidrs_of(&self, family: Family) -> Vec<IpNet> {
+        let mut cidrs = self.cidrs();
+        cidrs.retain(|cidr| cidr.addr().is_ipv4() == (family == Family::Ip));
+        cidrs
     }
 
     /// The ranges that no other network can have.
@@ -338,6 +346,8 @@ pub struct EndpointSpec<'a> {
     /// Whether the cluster has asked for it: it may join networks of the cluster that are not
     /// attachable.
     pub of_cluster: bool,
+    /// Whether it may reach the metadata service of a cloud.
+    pub cloud_metadata: bool,
 }
 
 /// What a successful connect gives.
@@ -407,6 +417,9 @@ pub struct Endpoint {
     /// The group whose endpoints share the clients of ports that several of them publish.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port_group: Option<String>,
+    /// Whether it may reach the metadata service of a cloud.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cloud_metadata: bool,
     /// When it was connected.
     pub connected: jiff::Timestamp,
     /// Its own names for other endpoints.

@@ -62,6 +62,8 @@ pub(crate) fn plug(
     // This comes last, because setting the address clears the neighbours.
     if is_shared {
         isolation::pin_gateway(&mut inside, bridge, endpoint)?;
+    } else if spec.cloud_metadata {
+        isolation::pin_alone(route, spec.netns, bridge, endpoint)?;
     }
     Ok(())
 }

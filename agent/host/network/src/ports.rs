@@ -10,13 +10,14 @@ use nix::sys::socket::{
     AddressFamily, Backlog, SockFlag, SockType, SockaddrIn, SockaddrIn6, SockaddrStorage, bind,
     connect, getpeername, getsockname, getsockopt, listen, setsockopt, socket, sockopt,
 };
+use spec::own_ports::{self, RESOLVER_PORT};
 
 use crate::conflict::{self, PortUse};
 use crate::error::{Error, Holder, Result};
 use crate::model::{PortMapping, loopback_for};
 use crate::networks::Networks;
 use crate::protocol::Protocol;
-use crate::rootless;
+use crate::{rootless, sysctl};
 
 impl Networks {
     /// Reserves host ports: binds a socket for each mapping, so that this host's processes and
@@ -94,13 +95,24 @@ impl Networks {
         reuse: Reuse,
         clients: Ipv6Clients,
     ) -> Result<(Vec<OwnedFd>, PortMapping)> {
+        let address = mapping.host_address().ip();
+        let port = mapping.host_port;
+        let protocol = mapping.protocol;
+        if let Err(own) = own_ports::check_on_node(port, protocol.into())
+            && self.state.is_node()?
+        {
+            return Err(Error::PortTaken {
+                address,
+                port,
+                protocol,
+                holder: Some(Holder::Node(own.purpose)),
+            });
+        }
+
         let errno = match bound(mapping, reuse, clients) {
             Ok(reserved) => return Ok(reserved),
             Err(errno) => errno,
         };
-        let address = mapping.host_address().ip();
-        let port = mapping.host_port;
-        let protocol = mapping.protocol;
         match errno {
             Errno::EADDRINUSE => match conflict::find(mapping, &self.endpoints()?) {
                 // The uplink may still have connections to the port's previous owner.
@@ -144,6 +156,26 @@ impl Networks {
             )(errno)),
         }
     }
+}
+
+/// Refuses to publish nearly all ports of the host's outgoing connections. The resolver, the
+/// ingress and every download need these.
+pub fn check_ephemeral_ports(ports: &[PortMapping]) -> Result<()> {
+    let range = sysctl::ephemeral_ports()?;
+    let most = range.len() * 9 / 10;
+    for protocol in [Protocol::Tcp, Protocol::Udp] {
+        let ports = ports.iter().filter(|port| port.protocol == protocol);
+        if ports.filter(|port| range.contains(&port.host_port)).count() > most {
+            return Err(Error::Invalid {
+                what: "published ports in",
+                value: format!("{}-{}/{protocol}", range.start(), range.end()),
+                reason: format!(
+                    "the host needs this range for outgoing connections; publish at most {most} of its ports"
+                ),
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Lets others reserve the same ports as these sockets: see [`Networks::reserve_ports_beside`].
@@ -233,7 +265,13 @@ fn bound(
 
 fn bound_ipv4(mapping: &PortMapping, reuse: Reuse) -> Result<(OwnedFd, u16), Errno> {
     let socket = unbound(AddressFamily::Inet, mapping.protocol, reuse)?;
-    let address = mapping.host().unwrap_or(Ipv4Addr::UNSPECIFIED);
+    let address = match mapping.host() {
+        Some(address) => address,
+        // The resolver binds it on each gateway. One address is enough to keep others from
+        // publishing it, and the kernel translates it on all of them.
+        None if mapping.host_port == RESOLVER_PORT => Ipv4Addr::LOCALHOST,
+        None => Ipv4Addr::UNSPECIFIED,
+    };
     bind(
         socket.as_raw_fd(),
         &SockaddrIn::from(SocketAddrV4::new(address, mapping.host_port)),

@@ -24,6 +24,15 @@ impl fmt::Display for Protocol {
     }
 }
 
+impl From<Protocol> for spec::port::Protocol {
+    fn from(protocol: Protocol) -> Self {
+        match protocol {
+            Protocol::Tcp => Self::Tcp,
+            Protocol::Udp => Self::Udp,
+        }
+    }
+}
+
 /// A protocol that cannot be published.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("unknown protocol {0:?}: tcp or udp")]

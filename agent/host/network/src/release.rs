@@ -71,9 +71,10 @@ impl Networks {
             }
             let ports = Ruleset::ports_of(endpoint);
             let lingers = self.lingers(endpoint)?;
-            if self.others_claim(endpoint, &ports)? {
-                // Another endpoint shares a port, or has taken it over already: its element must
-                // stay, or come.
+            let has_ipv6_ports = endpoint.ipv6.is_some() && !endpoint.ports.is_empty();
+            if has_ipv6_ports || endpoint.cloud_metadata || self.others_claim(endpoint, &ports)? {
+                // It is in more than the IPv4 maps. Or another endpoint shares a port, or has taken
+                // it over already: its element must stay, or come.
                 self.state.forget(endpoint)?;
                 self.rewrite()?;
             } else {
@@ -94,7 +95,7 @@ impl Networks {
             .any(|port| port.protocol == Protocol::Udp)
         {
             conntrack::forget(FlowFilter::Udp, |flow| {
-                flow.answered_by.0 == IpAddr::V4(endpoint.ip)
+                endpoint.addresses().any(|own| own == flow.answered_by.0)
             })?;
         }
         Ok(())

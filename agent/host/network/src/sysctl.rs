@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use crate::error::{Error, Result};
@@ -147,6 +148,17 @@ fn name_of_mark(setting: &str) -> String {
 
 fn setting_of_mark(name: &str) -> String {
     name.replace('.', "/").replace('%', ".")
+}
+
+/// The ports from which the kernel chooses those of outgoing connections.
+pub(crate) fn ephemeral_ports() -> Result<RangeInclusive<u16>> {
+    const SETTING: &str = "net/ipv4/ip_local_port_range";
+    let text = read(SETTING).map_err(Error::system("read sysctl", SETTING))?;
+    let mut ends = text.split_whitespace().map(str::parse);
+    match (ends.next(), ends.next()) {
+        (Some(Ok(first)), Some(Ok(last))) => Ok(first..=last),
+        _ => Err(Error::invalid(SETTING, &text, "it is not a range of ports")),
+    }
 }
 
 fn read(setting: &str) -> io::Result<String> {

@@ -7,6 +7,9 @@
 
 use std::net::Ipv4Addr;
 
+use spec::own_ports::VXLAN_PORT;
+pub use spec::own_ports::{INNER_PORT, TUNNEL_PORT};
+
 use crate::error::Result;
 use crate::names;
 use crate::netlink::{MacAddr, Route};
@@ -17,16 +20,9 @@ pub const VXLAN_LINK: &str = "mini-vx";
 pub const ENCRYPTED_LINK: &str = "mini-vxe";
 /// The tunnel's link (WireGuard).
 pub const TUNNEL_LINK: &str = "mini-wg";
-/// The UDP port of the encrypted link's packets, which are never seen outside of the tunnel.
-pub const INNER_PORT: u16 = 7948;
-/// The UDP port of the tunnel: beside the gossip's, below the ephemeral ports, and not WireGuard's
-/// usual one, on which a host may have a tunnel of its own.
-pub const TUNNEL_PORT: u16 = 7947;
 /// The least that a link with IPv6 has to carry, in bytes (RFC 8200).
 pub const IPV6_MIN_MTU: u32 = 1280;
 
-/// The UDP port of VXLAN (IANA).
-const VXLAN_PORT: u16 = 4789;
 /// Bytes that a frame in a packet takes: outer IPv4 (20), UDP (8), VXLAN (8), inner Ethernet (14).
 const VXLAN_OVERHEAD: u32 = 50;
 /// Bytes that a packet in the tunnel takes: outer IPv4 (20), UDP (8), header (16) and

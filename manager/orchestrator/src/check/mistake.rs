@@ -92,6 +92,8 @@ pub(super) enum Mistake {
     InvalidPublishedPort { port: u32 },
     #[error("port {port} is published twice; choose another one")]
     PublishedTwice { port: String },
+    #[error(transparent)]
+    OwnPort(#[from] spec::own_ports::OwnPort),
     #[error("port {port}/{protocol} of the container is published twice in the same way")]
     TargetPublishedTwice { port: u32, protocol: String },
     #[error("port {port} has mode http, which always uses tcp; remove its protocol")]

@@ -15,6 +15,8 @@ use model::{
     Autoscale, EndpointMode, Node, PortProtocol, PortSpec, PublishMode, RestartCondition, Service,
     ServiceMode, ServiceSpec, UpdateConfig,
 };
+use spec::own_ports;
+use spec::port::Protocol;
 use spec::schedule::Schedule;
 use store::{Change, View};
 
@@ -265,10 +267,16 @@ fn ports(view: &View, spec: &ServiceSpec) -> Result<(), Mistake> {
             port: port.target,
             why,
         })?;
-        if port.published > 65_535 {
+        let Ok(on_node) = u16::try_from(port.published) else {
             return Err(Mistake::InvalidPublishedPort {
                 port: port.published,
             });
+        };
+        match (port.mode(), port.protocol()) {
+            (PublishMode::Http, _) => own_ports::check_for_ingress(on_node)?,
+            (_, PortProtocol::Tcp) => own_ports::check_on_node(on_node, Protocol::Tcp)?,
+            (_, PortProtocol::Udp) => own_ports::check_on_node(on_node, Protocol::Udp)?,
+            (_, PortProtocol::Sctp) => {}
         }
         let number = (port.protocol, port.published);
         let of_number = |(held, on): &((i32, u32), &str)| {

@@ -178,6 +178,7 @@ name=shop_eu_db -> volume=shop_eu_db.1.data-49f653fe
     basic-auth=own tls.certificate=a tls.key=b -> secret=a secret=b secret=own
     forward-auth=http://blog.org/ -> option=forward-auth
     proxy-protocol=true trusted-proxies=0.0.0.0/0 -> option=proxy-protocol
+    label=mini.cloud-metadata -> label=mini.cloud-metadata
     label=mini.task.id -> label=mini.task.id
     label=mini.http.host -> label=mini.http.host
     label=com.docker.compose.project -> label=com.docker.compose.project

@@ -169,6 +169,7 @@ pub(crate) fn join(
         ports: if is_on_standby { Vec::new() } else { ports },
         port_group: record.spec.port_group.clone(),
         of_cluster: record.spec.of_cluster,
+        cloud_metadata: record.spec.container.allows_cloud_metadata(),
     });
     let attachment = attachment.map_err(|error| conflicts::of_network(base, error))?;
     events::record(base, Event::endpoint("connect", &attachment.endpoint));
@@ -220,6 +221,12 @@ fn reserve(
     if wanted.is_empty() {
         return Ok(Vec::new());
     }
+    let fixed = wanted.iter().flat_map(|publish| match publish {
+        Publish::All(mappings) => mappings.as_slice(),
+        Publish::Any(_) => &[],
+    });
+    network::check_ephemeral_ports(&fixed.copied().collect::<Vec<_>>())?;
+
     let group = record.spec.port_group.as_deref();
     // Members of a group take turns, so that each finds the ports that the others hold.
     let turn = group.map(|_| Lock::wait(&base.layout.run_containers()));

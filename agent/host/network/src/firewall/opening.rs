@@ -2,20 +2,17 @@
 
 use std::borrow::Cow;
 
+use spec::own_ports::{GOSSIP_PORT, IMAGE_PORT, RESOLVER_PORT};
+
 use super::{Hook, Needs};
 use crate::names::OUR_LINKS;
 use crate::nft::clause::{Clause, Is};
-use crate::nft::ruleset::RESOLVER_PORT;
 use crate::nft::wire::Family;
 use crate::protocol::Protocol;
 use crate::transport::{INNER_PORT, TUNNEL_PORT, Transport};
 
 /// The prefix of our rules' comments.
 pub(super) const OURS: &str = "mini: ";
-/// The port on which nodes probe each other.
-const GOSSIP_PORT: u16 = 7946;
-/// Where nodes download layers from each other.
-const IMAGE_PORT: u16 = 7949;
 
 /// Packets that a chain accepts.
 #[derive(Debug, Clone, PartialEq, Eq)]

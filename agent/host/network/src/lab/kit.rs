@@ -61,6 +61,7 @@ pub(super) fn spec<'a>(
         mac: None,
         ports: ports.to_vec(),
         port_group: None,
+        cloud_metadata: false,
         of_cluster: false,
     }
 }

@@ -77,13 +77,14 @@ impl Neighbour {
 }
 
 impl MacAddr {
-    /// Makes a bridge send the frames for this address to its port with this index.
+    /// Makes a bridge send the frames for this address to its port with this index, even if
+    /// another port sends frames from it.
     pub(crate) fn put_on_port(self, port: u32) -> Request {
         let mut message = NeighbourMessage::default();
         message.header.family = AddressFamily::Bridge;
         message.header.ifindex = port;
         message.header.state = NeighbourState::Noarp;
-        message.header.flags = NeighbourFlags::Controller;
+        message.header.flags = NeighbourFlags::Controller | NeighbourFlags::Sticky;
         message.attributes = vec![NeighbourAttribute::LinkLayerAddress(self.0.to_vec())];
         Request {
             message: RouteNetlinkMessage::NewNeighbour(message),

@@ -2,10 +2,12 @@
 //! expressions.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use ipnet::IpNet;
 
 use super::expression::*;
+use super::table::octets;
 
 /// One part of a rule, in the order they are tried.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,6 +16,8 @@ pub enum Clause {
     InLink(Is, String),
     /// The output link has (or doesn't have) this name. A final `*` matches any suffix.
     OutLink(Is, String),
+    /// The output link is of this kind, such as `vxlan`.
+    OutLinkKind(&'static str),
     /// The input link is in a set of names.
     InLinkIn(&'static str),
     /// The input link is not in a set of names.
@@ -108,6 +112,12 @@ pub enum Clause {
     MarkOfFlow,
     /// The packet has no mark from here on.
     Unmark,
+    /// The packet's priority is the traffic class with this major number.
+    Class(u16),
+    /// The packet's priority becomes the traffic class with this major number.
+    SetClass(u16),
+    /// The packet comes from a socket of this network namespace whose owner is not root.
+    NotFromRoot,
     /// Packets that begin connections are tracked in the zone that a map has for the frame's
     /// sender.
     ZoneOfSender(&'static str),
@@ -125,6 +135,8 @@ pub enum Clause {
     ToOneOfAddressAndPort(u32, &'static str),
     /// Translate the source to the address of the output link.
     Masquerade,
+    /// Translate the source to this address.
+    FromAddress(IpAddr),
     /// Reject with a TCP reset.
     RejectByReset,
     /// Reject with ICMP "port unreachable".
@@ -153,6 +165,7 @@ impl fmt::Display for Clause {
         match self {
             Clause::InLink(is, name) => write!(f, "iifname {is}{name:?}"),
             Clause::OutLink(is, name) => write!(f, "oifname {is}{name:?}"),
+            Clause::OutLinkKind(kind) => write!(f, "meta oifkind {kind:?}"),
             Clause::InLinkIn(set) => write!(f, "iifname @{set}"),
             Clause::InLinkNotIn(set) => write!(f, "iifname != @{set}"),
             Clause::OutLinkIn(set) => write!(f, "oifname @{set}"),
@@ -204,6 +217,9 @@ impl fmt::Display for Clause {
             Clause::FlowMarkOfSender(map) => write!(f, "ct mark set ether saddr map @{map}"),
             Clause::MarkOfFlow => f.write_str("meta mark set ct mark"),
             Clause::Unmark => f.write_str("meta mark set 0x00000000"),
+            Clause::Class(major) => write!(f, "meta priority {major:x}:0"),
+            Clause::SetClass(major) => write!(f, "meta priority set {major:x}:0"),
+            Clause::NotFromRoot => f.write_str("meta skuid != 0"),
             Clause::ZoneOfSender(map) => {
                 write!(f, "ct original zone set ether saddr map @{map}")
             }
@@ -222,6 +238,7 @@ impl fmt::Display for Clause {
                 f,
                 "dnat to ip daddr . meta l4proto . th dport . numgen random mod {of} map @{map}"
             ),
+            Clause::FromAddress(address) => write!(f, "snat to {address}"),
             Clause::Masquerade => f.write_str("masquerade"),
             Clause::RejectByReset => f.write_str("reject with tcp reset"),
             Clause::RejectPort => f.write_str("reject"),
@@ -263,6 +280,9 @@ impl Clause {
         match self {
             Clause::InLink(is, name) => rule.meta(META_IIFNAME, 0).compare(*is, &beginning(name)),
             Clause::OutLink(is, name) => rule.meta(META_OIFNAME, 0).compare(*is, &beginning(name)),
+            Clause::OutLinkKind(kind) => rule
+                .meta(META_OIFKIND, 0)
+                .compare(Is::Same, &link_name(kind)),
             Clause::InLinkIn(set) => rule.meta(META_IIFNAME, 0).lookup(set, None),
             Clause::InLinkNotIn(set) => rule.meta(META_IIFNAME, 0).lookup_none(set),
             Clause::OutLinkIn(set) => rule.meta(META_OIFNAME, 0).lookup(set, None),
@@ -345,8 +365,13 @@ impl Clause {
                 .mask(&mask.to_ne_bytes())
                 .compare(Is::Same, &value.to_ne_bytes()),
             Clause::FlowMarkOfSender(map) => rule.sender().lookup(map, Some(0)).set_ct_mark(),
-            Clause::MarkOfFlow => rule.ct(CT_MARK).set_mark(),
-            Clause::Unmark => rule.constant(&[0; 4]).set_mark(),
+            Clause::MarkOfFlow => rule.ct(CT_MARK).set_meta(META_MARK),
+            Clause::Unmark => rule.constant(&[0; 4]).set_meta(META_MARK),
+            Clause::Class(major) => rule
+                .meta(META_PRIORITY, 0)
+                .compare(Is::Same, &class(*major)),
+            Clause::SetClass(major) => rule.constant(&class(*major)).set_meta(META_PRIORITY),
+            Clause::NotFromRoot => rule.meta(META_SKUID, 0).compare(Is::Other, &[0; 4]),
             Clause::ZoneOfSender(map) => rule.sender().lookup(map, Some(0)).set_original_zone(),
             Clause::ToAddressAndPortOf(map) => rule
                 .destination(0)
@@ -375,6 +400,7 @@ impl Clause {
                 .random(*of, next + 2)
                 .lookup(map, Some(0))
                 .translate_destination_and_port(),
+            Clause::FromAddress(address) => rule.constant(&octets(*address)).translate_source(),
             Clause::Masquerade => rule.add("masq", |_| {}),
             Clause::RejectByReset => rule.reject_by_reset(),
             Clause::RejectPort => rule.reject_port(),
@@ -384,6 +410,11 @@ impl Clause {
             Clause::Drop => rule.verdict(NF_DROP, None),
         };
     }
+}
+
+/// Encodes the traffic class `major:0`.
+fn class(major: u16) -> [u8; 4] {
+    (u32::from(major) << 16).to_ne_bytes()
 }
 
 /// What the kernel compares of a link's name: all of it, or what is before a `*`.

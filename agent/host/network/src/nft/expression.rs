@@ -8,11 +8,14 @@ use super::table::octets;
 use super::wire::{Attributes, Family};
 
 pub(super) const META_PROTOCOL: u32 = 1;
+pub(super) const META_PRIORITY: u32 = 2;
 pub(super) const META_MARK: u32 = 3;
 pub(super) const META_IIFNAME: u32 = 6;
 pub(super) const META_OIFNAME: u32 = 7;
 const META_IIFTYPE: u32 = 8;
+pub(super) const META_SKUID: u32 = 10;
 pub(super) const META_L4PROTO: u32 = 16;
+pub(super) const META_OIFKIND: u32 = 27;
 const LINK_HEADER: u32 = 0;
 const NETWORK_HEADER: u32 = 1;
 const TRANSPORT_HEADER: u32 = 2;
@@ -23,6 +26,7 @@ const CT_ZONE: u32 = 17;
 const CT_ORIGINAL: u8 = 0;
 const FIB_RESULT_ADDRTYPE: u32 = 3;
 const FIB_F_DADDR: u32 = 2;
+const NAT_SNAT: u32 = 0;
 const NAT_DNAT: u32 = 1;
 const NUMGEN_RANDOM: u32 = 1;
 const LOOKUP_INVERTED: u32 = 1;
@@ -94,10 +98,10 @@ impl Expressions {
         })
     }
 
-    /// The packet's mark becomes what the first register holds.
-    pub(super) fn set_mark(&mut self) -> &mut Self {
+    /// A property of the packet, such as its mark, becomes what the first register holds.
+    pub(super) fn set_meta(&mut self, key: u32) -> &mut Self {
         self.add("meta", |a| {
-            a.put_u32(2, META_MARK).put_u32(3, REGISTERS);
+            a.put_u32(2, key).put_u32(3, REGISTERS);
         })
     }
 
@@ -283,6 +287,15 @@ impl Expressions {
             a.put_u32(1, REGISTERS).nest(2, |data| {
                 data.put(DATA_VALUE, value);
             });
+        })
+    }
+
+    /// Translates the source to the address in the first register.
+    pub(super) fn translate_source(&mut self) -> &mut Self {
+        let family = self.family as u32;
+        self.add("nat", |a| {
+            a.put_u32(1, NAT_SNAT).put_u32(2, family);
+            a.put_u32(3, REGISTERS);
         })
     }
 

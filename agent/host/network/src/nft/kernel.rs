@@ -9,6 +9,7 @@ use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, recv, setsockopt, sockopt};
 
 use super::delta::delta;
+use super::metadata;
 use super::ruleset::Ruleset;
 use super::table::{self, Datum, Element, NAME, Table};
 use super::wire::{self, Attributes, Batch, DUMP, Family, Kind};
@@ -142,7 +143,12 @@ impl Nft {
                 return Ok(false);
             }
         }
-        Ok(true)
+        // The table of an earlier version lacks this set, and the rules that came with it.
+        self.has_key(
+            NAME,
+            metadata::SERVICES,
+            vec![Datum::Address(metadata::USUAL)],
+        )
     }
 
     /// Whether a set or map of our table has this key.

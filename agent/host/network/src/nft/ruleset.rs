@@ -16,23 +16,30 @@
 //! | bridges do not see each other, outsiders reach only published ports, `internal` | `forward` |
 //! | packets that claim 127/8 and come from a wire, which `route_localnet` would let in | `guard` |
 //! | packets of an encrypted network leave by their bridge or encrypted | `leave` |
+//! | clients whose address an endpoint can't see | [`strangers`] |
+//! | the metadata services of clouds | [`metadata`] |
 //! | names: a gateway's port 53 is the resolver's | `ports`, as for every published port of one address |
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use ipnet::{IpNet, Ipv6Net};
+use spec::own_ports::RESOLVER_PORT;
 
 use super::clause::{Clause, Is};
 use super::table::{Chain, Datum, Element, Hook, LOOPBACK, NAME, Point, Set, Table, Type};
 use super::wire::Family;
+use super::{metadata, strangers};
 use crate::model::{Driver, Endpoint, Network, PortMapping};
 use crate::protocol::Protocol;
-use crate::targets::targets;
+use crate::targets::{Target, targets};
 use crate::transport::{ENCRYPTED_LINK, Transport};
 
-/// Where the resolver listens, on the gateway of each user-made network. Packets to port 53 are
-/// brought here, so that neither a name server of the host nor an endpoint that publishes port 53
-/// stands in the way.
-pub(crate) const RESOLVER_PORT: u16 = 10053;
+/// Clients of these IPv6 addresses can't be routed to an endpoint.
+const LINK_LOCAL: IpNet = IpNet::V6(Ipv6Net::new_assert(
+    Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0),
+    10,
+));
 
 pub(crate) const BRIDGES: &str = "bridges";
 pub(crate) const INSIDE: &str = "inside";
@@ -48,16 +55,17 @@ pub(crate) enum Ruleset {}
 impl Ruleset {
     /// The table for these networks (those that are in use) and these endpoints.
     pub(crate) fn of(networks: &[Network], endpoints: &[Endpoint]) -> Table {
-        let named = networks
+        Ruleset::of_family(Family::Ip, networks, endpoints)
+    }
+
+    fn of_family(family: Family, all: &[Network], endpoints: &[Endpoint]) -> Table {
+        let named = all
             .iter()
-            .filter(|n| !n.default && !n.driver.is_direct());
+            .filter(|n| family == Family::Ip && !n.default && !n.driver.is_direct());
         let named: Vec<Element> = named.flat_map(resolver_ports).collect();
-        let encrypted: Vec<Vec<Clause>> = networks
-            .iter()
-            .filter(|n| n.encrypted)
-            .map(encrypted)
-            .collect();
-        let local = networks.iter().filter(|n| n.driver == Driver::Bridge);
+        let encrypted: Vec<Vec<Clause>> =
+            all.iter().filter(|n| n.encrypted).map(encrypted).collect();
+        let local = all.iter().filter(|n| n.driver == Driver::Bridge);
         let networks: Vec<&Network> = local.collect();
         let links = |keep: &dyn Fn(&Network) -> bool| {
             networks
@@ -68,12 +76,12 @@ impl Ruleset {
         };
         let mut of_address = PortMaps::default();
         let mut of_any = PortMaps::default();
-        for (key, targets) in targets(endpoints, port_key) {
+        for (key, targets) in published(family, endpoints) {
             let maps = match key[0] {
                 Datum::Address(_) => &mut of_address,
                 _ => &mut of_any,
             };
-            maps.add(key, targets.iter().map(|target| target.address).collect());
+            maps.add(key, targets);
         }
         let named = named.into_iter().map(|one| (one.key, one.value));
         of_address.newest.extend(named);
@@ -100,12 +108,11 @@ impl Ruleset {
             guard.push(vec![
                 Clause::InLink(Is::Same, name.clone()),
                 Clause::UdpTo(Transport::Plain.port()),
-                Clause::Vxlan(Transport::Plain.vni()),
                 Clause::Drop,
             ]);
         }
         let mut table = Table {
-            family: Family::Ip,
+            family,
             name: NAME,
             sets: vec![
                 Set {
@@ -176,19 +183,7 @@ impl Ruleset {
                         point: Point::Forward,
                         priority: 0,
                     }),
-                    rules: vec![
-                        vec![Clause::LinksIn(INSIDE), Clause::Accept],
-                        vec![Clause::InLinkIn(INTERNAL), Clause::Drop],
-                        vec![Clause::OutLinkIn(INTERNAL), Clause::Drop],
-                        vec![Clause::Established, Clause::Accept],
-                        // An untrackable packet would leave with an unroutable source.
-                        vec![Clause::InLinkIn(BRIDGES), Clause::Untrackable, Clause::Drop],
-                        vec![
-                            Clause::OutLinkIn(BRIDGES),
-                            Clause::Translated(false),
-                            Clause::Drop,
-                        ],
-                    ],
+                    rules: forwarded(&networks, family),
                 },
                 Chain {
                     name: "postrouting".into(),
@@ -197,10 +192,7 @@ impl Ruleset {
                         point: Point::Postrouting,
                         priority: 100,
                     }),
-                    rules: networks
-                        .iter()
-                        .flat_map(|n| outgoing(n, Family::Ip))
-                        .collect(),
+                    rules: networks.iter().flat_map(|n| outgoing(n, family)).collect(),
                 },
             ],
         };
@@ -218,6 +210,8 @@ impl Ruleset {
         ];
         let needed = shared.into_iter().filter(|map| !map.elements.is_empty());
         table.sets.extend(needed);
+        table.chains.push(strangers::chain(family));
+        metadata::add_to(&mut table, all, endpoints);
         if !encrypted.is_empty() {
             table.chains.push(Chain {
                 name: "leave".into(),
@@ -232,22 +226,34 @@ impl Ruleset {
         table
     }
 
-    /// The table `ip6 mini`, if a bridge has IPv6: the same isolation, and the way out.
-    pub(crate) fn of_ipv6(networks: &[Network]) -> Option<Table> {
+    /// The table `ip6 mini`, if a network that this host routes has IPv6. The host's own clients of
+    /// published ports are left to the proxy, because the kernel can't translate `::1`.
+    pub(crate) fn of_ipv6(networks: &[Network], endpoints: &[Endpoint]) -> Option<Table> {
         let mut networks = networks.to_vec();
-        networks.retain(|n| n.driver == Driver::Bridge && n.has_ipv6());
-        let mut table = Ruleset::of(&networks, &[]);
-        table.family = Family::Ip6;
-        table.sets.retain(|set| set.value.is_empty());
+        networks.retain(|network| match network.driver {
+            Driver::Bridge => network.has_ipv6(),
+            // It has none on a host whose kernel has none.
+            Driver::Overlay => endpoints
+                .iter()
+                .any(|endpoint| endpoint.network_id == network.id && endpoint.ipv6.is_some()),
+            Driver::Macvlan | Driver::Ipvlan => false,
+        });
+        if networks.is_empty() {
+            return None;
+        }
+
+        let mut table = Ruleset::of_family(Family::Ip6, &networks, endpoints);
         table.chains.retain_mut(|chain| match &*chain.name {
-            "postrouting" => {
-                let rules = networks.iter().flat_map(|n| outgoing(n, Family::Ip6));
-                chain.rules = rules.collect();
+            "prerouting" => {
+                let unroutable = [Clause::Source(LINK_LOCAL), Clause::Destination(LINK_LOCAL)];
+                chain
+                    .rules
+                    .splice(0..0, unroutable.map(|clause| vec![clause, Clause::Return]));
                 true
             }
-            name => name == "forward",
+            name => !matches!(name, "output" | "guard" | "leave"),
         });
-        (!networks.is_empty()).then_some(table)
+        Some(table)
     }
 
     /// The table for the namespace of an endpoint in which the resolver listens at `address`.
@@ -282,7 +288,7 @@ impl Ruleset {
                 Some(_) => &mut elements.ports,
                 None => &mut elements.ports_any,
             };
-            let target = SocketAddrV4::new(endpoint.ip, port.container_port);
+            let target = SocketAddr::from((endpoint.ip, port.container_port));
             map.push(element(port_key(port), port_value(target)));
         }
         elements
@@ -304,7 +310,7 @@ struct PortMaps {
 }
 
 impl PortMaps {
-    fn add(&mut self, key: Vec<Datum>, targets: Vec<SocketAddrV4>) {
+    fn add(&mut self, key: Vec<Datum>, targets: Vec<SocketAddr>) {
         if targets.len() > 1 {
             self.sizes.insert(targets.len() as u32);
             for (index, target) in (0..).zip(&targets) {
@@ -336,17 +342,51 @@ fn port_map(name: &'static str, key: &'static [Type], entries: Entries) -> Set {
     }
 }
 
-fn port_key(port: &PortMapping) -> Vec<Datum> {
-    let address = port.host().map(|ip| Datum::Address(ip.into()));
-    let rest = [Datum::Protocol(port.protocol), Datum::Port(port.host_port)];
-    address.into_iter().chain(rest).collect()
+/// Returns the keys of the ports that the kernel translates in a family, each with its targets.
+fn published(family: Family, endpoints: &[Endpoint]) -> Vec<(Vec<Datum>, Vec<SocketAddr>)> {
+    let key = |port: &PortMapping| match family {
+        Family::Ip6 => ipv6_port_key(port),
+        _ => Some(port_key(port)),
+    };
+    let address = |target: &Target<'_>| match family {
+        Family::Ip6 => Some(SocketAddr::from((
+            target.endpoint.ipv6?,
+            target.address.port(),
+        ))),
+        _ => Some(target.address.into()),
+    };
+    let ports = targets(endpoints, key).into_iter();
+    ports
+        .filter_map(|(key, targets)| Some((key?, targets.iter().filter_map(address).collect())))
+        .collect()
 }
 
-fn port_value(target: SocketAddrV4) -> Vec<Datum> {
-    vec![
-        Datum::Address((*target.ip()).into()),
-        Datum::Port(target.port()),
-    ]
+fn port_key(port: &PortMapping) -> Vec<Datum> {
+    key_at(port.host().map(IpAddr::V4), port)
+}
+
+/// Returns `None` for a port that takes no IPv6 clients from other hosts.
+fn ipv6_port_key(port: &PortMapping) -> Option<Vec<Datum>> {
+    match port.host_ip {
+        Some(address) if address.is_ipv4() || address.is_loopback() => None,
+        address => Some(key_at(
+            address.filter(|address| !address.is_unspecified()),
+            port,
+        )),
+    }
+}
+
+fn key_at(address: Option<IpAddr>, port: &PortMapping) -> Vec<Datum> {
+    let rest = [Datum::Protocol(port.protocol), Datum::Port(port.host_port)];
+    address
+        .map(Datum::Address)
+        .into_iter()
+        .chain(rest)
+        .collect()
+}
+
+fn port_value(target: SocketAddr) -> Vec<Datum> {
+    vec![Datum::Address(target.ip()), Datum::Port(target.port())]
 }
 
 /// One endpoint's share of the two port maps.
@@ -373,14 +413,42 @@ impl PortElements {
     }
 }
 
+fn forwarded(bridges: &[&Network], family: Family) -> Vec<Vec<Clause>> {
+    let mut rules = vec![
+        vec![Clause::LinksIn(INSIDE), Clause::Accept],
+        vec![Clause::InLinkIn(INTERNAL), Clause::Drop],
+        vec![Clause::OutLinkIn(INTERNAL), Clause::Drop],
+        vec![Clause::Established, Clause::Accept],
+        // An untrackable packet would leave with an unroutable source.
+        vec![Clause::InLinkIn(BRIDGES), Clause::Untrackable, Clause::Drop],
+        vec![
+            Clause::OutLinkIn(BRIDGES),
+            Clause::Translated(false),
+            Clause::Drop,
+        ],
+    ];
+    // A client that claims the address of an endpoint would be masqueraded as a gateway.
+    for network in bridges {
+        for cidr in network.cidrs_of(family) {
+            let from_elsewhere = Clause::InLink(Is::Other, network.bridge.clone());
+            rules.push(vec![
+                Clause::Source(cidr),
+                from_elsewhere,
+                Clause::Translated(true),
+                Clause::Drop,
+            ]);
+        }
+    }
+    rules
+}
+
 fn outgoing(network: &Network, family: Family) -> Vec<Vec<Clause>> {
     let mut rules = Vec::new();
     if network.internal {
         return rules;
     }
     let bridge = |is| Clause::OutLink(is, network.bridge.clone());
-    let cidrs = network.cidrs().into_iter();
-    for cidr in cidrs.filter(|cidr| cidr.addr().is_ipv4() == (family == Family::Ip)) {
+    for cidr in network.cidrs_of(family) {
         if !network.settings.no_masquerade {
             rules.push(vec![Clause::Source(cidr), bridge(Is::Other)]);
         }

@@ -64,6 +64,7 @@ fn endpoint(ip: &str, ports: &[(&str, u16, u16, Protocol)]) -> Endpoint {
             })
             .collect(),
         port_group: None,
+        cloud_metadata: false,
         connected: jiff::Timestamp::UNIX_EPOCH,
     }
 }
@@ -125,6 +126,22 @@ fn the_table_of_three_networks() {
 			     tcp . 8081 : 10.88.0.3 . 80 }
 	}
 
+	set metadata {
+		type ipv4_addr
+		elements = { 100.100.100.200,
+			     168.63.129.16,
+			     169.254.0.23,
+			     169.254.42.42,
+			     169.254.169.254,
+			     169.254.170.2,
+			     169.254.170.23,
+			     192.0.0.192 }
+	}
+
+	set metadata_allowed {
+		type ipv4_addr
+	}
+
 	chain publish {
 		dnat to ip daddr . meta l4proto . th dport map @ports
 		dnat to meta l4proto . th dport map @ports_any
@@ -154,6 +171,9 @@ fn the_table_of_three_networks() {
 		ct state established,related accept
 		iifname @bridges ct state invalid drop
 		oifname @bridges ct status ! dnat drop
+		ip saddr 10.88.0.0/16 iifname != "mini0" ct status dnat drop
+		ip saddr 10.89.0.0/24 iifname != "mini-0123456789" ct status dnat drop
+		ip saddr 10.89.1.0/24 iifname != "mini-abcdef0123" ct status dnat drop
 	}
 
 	chain postrouting {
@@ -164,6 +184,29 @@ fn the_table_of_three_networks() {
 		ip saddr 10.89.0.0/24 oifname != "mini-0123456789" masquerade
 		ip saddr 10.89.0.0/24 oifname "mini-0123456789" ct status dnat masquerade
 		ip saddr 127.0.0.0/8 oifname "mini-0123456789" masquerade
+	}
+
+	chain strangers {
+		type nat hook postrouting priority srcnat - 1; policy accept;
+		ip saddr 127.127.0.1 oifname != "lo" snat to 240.0.0.1
+		iifname . oifname @inside return
+		iifname @bridges oifname @bridges snat to 240.0.0.1
+		iifname @bridges oifname "mini*" snat to 240.0.0.1
+		iifname "mini*" oifname @bridges snat to 240.0.0.1
+	}
+
+	chain to-metadata {
+		udp dport 53 return
+		tcp dport 53 return
+		udp dport 123 return
+		meta l4proto tcp ip saddr @metadata_allowed return
+		meta l4proto tcp reject with tcp reset
+		drop
+	}
+
+	chain metadata {
+		type nat hook prerouting priority dstnat - 1; policy accept;
+		ip daddr @metadata iifname "mini*" jump to-metadata
 	}
 }
 "#;
@@ -180,7 +223,8 @@ fn comparable(text: &str) -> Vec<String> {
                 .split_whitespace()
                 .collect::<Vec<_>>()
                 .join(" ")
-                .replace("dnat ip to", "dnat to");
+                .replace("dnat ip to", "dnat to")
+                .replace("meta l4proto tcp reject", "reject");
             match line.split_once("elements = { ") {
                 Some((_, list)) => {
                     let mut elements: Vec<&str> = list.trim_end_matches(" }").split(", ").collect();

@@ -101,8 +101,10 @@ impl fmt::Display for Hook {
             (_, -300) => "raw".to_owned(),
             (_, -150) => "mangle".to_owned(),
             (_, 0) => "filter".to_owned(),
+            (Point::Prerouting, -101) => "dstnat - 1".to_owned(),
             (Point::Prerouting, -100) => "dstnat".to_owned(),
             (Point::Prerouting, -99) => "dstnat + 1".to_owned(),
+            (Point::Postrouting, 99) => "srcnat - 1".to_owned(),
             (Point::Postrouting, 100) => "srcnat".to_owned(),
             (_, other) => other.to_string(),
         };

@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, InotifyEvent, WatchDescriptor};
+use spec::own_ports::RESOLVER_PORT;
 
 use super::answer::{Resolution, answer, pack, read_question};
 use super::relay::{Progress, Relay};
@@ -19,7 +20,6 @@ use super::upstream;
 use super::zone::Directory;
 use crate::error::{Error, Result};
 use crate::model::Endpoint;
-use crate::nft::ruleset::RESOLVER_PORT;
 use crate::nft::{Nft, Ruleset};
 use crate::state::{SHARED_NAMES, State, make_dir};
 

@@ -246,6 +246,7 @@ pub(crate) mod tests {
             mtu: 1500,
             ports: vec![],
             port_group: None,
+            cloud_metadata: false,
             connected: jiff::Timestamp::UNIX_EPOCH,
         }
     }

@@ -60,7 +60,7 @@ fn the_table_is_that_of_ipv4_in_other_words() {
         "ip6 saddr fd00:14::a14:100/120 return",
         "ip6 daddr fd00:15::a15:0/112 return",
         "ct state untracked accept",
-        "oifname \"mini-vx\" ct status dnat masquerade",
+        "oifname \"mini-vx\" ct status dnat snat to 64:ff9b::f000:1",
     ] {
         assert!(text.contains(line), "{line}:\n{text}");
     }

@@ -36,7 +36,7 @@ pub(super) fn of(fabric: &Fabric, balance: &Balance) -> Vec<Chain> {
         send(),
         refuse(),
     ];
-    chains.extend(balancing());
+    chains.extend(balancing(fabric));
     chains.extend([
         shield(),
         input(),
@@ -73,6 +73,11 @@ const MANGLE: i32 = -150;
 const BALANCE: i32 = -99;
 const FILTER: i32 = 0;
 const SOURCE_NAT: i32 = 100;
+
+/// The traffic class of packets that enter a VXLAN link. The packet that the kernel wraps around
+/// one inherits it, and a socket can't choose it without privileges. A mark would do the same, but
+/// VXLAN doesn't use its cached route for marked packets.
+const ENCAPSULATED: u16 = 0x6d69;
 
 fn base_chain(
     name: &'static str,
@@ -163,6 +168,8 @@ pub(super) fn drop_vxlan_of_strangers(fabric: &Fabric) -> Vec<Vec<Clause>> {
     if fabric.tunnels_plain() {
         // The tunnel has checked the sender.
         rules.push(vec![by_tunnel(), port.clone(), Clause::Accept]);
+        let forged = Clause::SourceIn(TUNNELLED);
+        rules.push(vec![port.clone(), id.clone(), forged, Clause::Drop]);
     }
     rules.extend([
         vec![port.clone(), from_an_endpoint(), Clause::Drop],
@@ -178,20 +185,21 @@ pub(super) fn drop_vxlan_of_strangers(fabric: &Fabric) -> Vec<Vec<Clause>> {
     rules
 }
 
-/// An endpoint's packets would get this host's source, so drop other VXLAN to known hosts, and ours
-/// to any outside address.
+/// Forwarded packets may get this host's source. So no endpoint sends VXLAN to the outside, and
+/// nobody else behind this host, such as a container of Docker, sends it to other hosts. The
+/// identifier doesn't count, because a packet may be split into several datagrams later.
 pub(super) fn drop_forwarded_vxlan() -> [Vec<Clause>; 2] {
-    let [port, id] = our_vxlan();
+    let [port, _] = our_vxlan();
     let to_hosts = vec![
         port.clone(),
-        from_an_endpoint(),
         Clause::DestinationIn(HOSTS),
+        Clause::SourceNotIn(HOSTS),
         Clause::Drop,
     ];
     let outside = Clause::OutLink(Is::Other, OUR_LINKS.to_owned());
     [
         to_hosts,
-        vec![port, id, from_an_endpoint(), outside, Clause::Drop],
+        vec![port, from_an_endpoint(), outside, Clause::Drop],
     ]
 }
 
@@ -199,11 +207,24 @@ fn from_an_endpoint() -> Clause {
     Clause::InLink(Is::Same, OUR_LINKS.to_owned())
 }
 
-/// Tunnel packets from this address were tracked before encapsulation.
-pub(super) fn untrack_outgoing(own: Ipv4Addr) -> Chain {
-    let from_here = Clause::Source(IpAddr::V4(own).into());
+/// Returns the chain that lets only the kernel send VXLAN packets, or anything into the tunnel.
+/// They were tracked before encapsulation. Root may send other datagrams to the port, as the probes
+/// of paths do.
+pub(super) fn carry(fabric: &Fabric) -> Chain {
+    let from_here = Clause::Source(IpAddr::V4(fabric.own.address).into());
     let [port, id] = our_vxlan();
-    let rules = vec![vec![from_here, port, id, Clause::Untrack]];
+    let mut rules = vec![
+        vec![from_here, port.clone(), id.clone(), Clause::Untrack],
+        vec![Clause::Class(ENCAPSULATED), Clause::Accept],
+        vec![port.clone(), id, Clause::Drop],
+        vec![port, Clause::NotFromRoot, Clause::Drop],
+    ];
+    if fabric.encrypts() {
+        rules.push(vec![
+            Clause::OutLink(Is::Same, TUNNEL_LINK.to_owned()),
+            Clause::Drop,
+        ]);
+    }
     base_chain("carry", "filter", Point::Output, RAW, rules)
 }
 
@@ -244,14 +265,6 @@ fn arrive(fabric: &Fabric) -> Chain {
         Clause::DestinationIn(REFUSED_VIPS),
     ];
     rules.push(refused(by_bridge));
-    if private_ports(fabric).next().is_some() {
-        let private = vec![
-            not_by_loopback(),
-            Clause::DestinationLocal,
-            Clause::PortIn(PRIVATE_PORTS),
-        ];
-        rules.push(refused(private));
-    }
     base_chain(ARRIVE, "filter", Point::Prerouting, MANGLE, rules)
 }
 
@@ -278,18 +291,25 @@ fn refuse() -> Chain {
 }
 
 /// A port without backends is refused here, and not earlier, so that a port that Docker publishes
-/// too keeps working.
-fn balancing() -> [Chain; 2] {
+/// too keeps working. So is a private port, since port 53 of a gateway belongs to the resolver.
+fn balancing(fabric: &Fabric) -> [Chain; 2] {
     let unserved = refused(vec![
         Clause::DestinationLocal,
         Clause::PortIn(REFUSED_PORTS),
     ]);
     let published = vec![Clause::DestinationLocal, Clause::FollowPort(PORTS)];
-    let arriving = vec![
+    let mut arriving = vec![
         vec![Clause::InLinkIn(BRIDGES), Clause::FollowDestination(VIPS)],
         unserved.clone(),
-        published.clone(),
     ];
+    if private_ports(fabric).next().is_some() {
+        arriving.push(refused(vec![
+            not_by_loopback(),
+            Clause::DestinationLocal,
+            Clause::PortIn(PRIVATE_PORTS),
+        ]));
+    }
+    arriving.push(published.clone());
     let sent = vec![vec![Clause::FollowDestination(VIPS)], unserved, published];
     [
         base_chain("balance", "nat", Point::Prerouting, BALANCE, arriving),
@@ -349,6 +369,13 @@ fn forward(fabric: &Fabric) -> Chain {
         vec![Clause::Established, Clause::Accept],
         // An untrackable packet would leave with an unroutable source.
         vec![Clause::InLinkIn(LINKS), Clause::Untrackable, Clause::Drop],
+        // A client of a published port can't claim to be an endpoint.
+        vec![
+            Clause::InLinkNotIn(LINKS),
+            Clause::OutLinkIn(LINKS),
+            Clause::SourceIn(SUBNETS),
+            Clause::Drop,
+        ],
     ];
     for (bridge, network) in local_networks(fabric).filter(|(_, network)| network.internal) {
         rules.extend([
@@ -395,7 +422,10 @@ fn forward(fabric: &Fabric) -> Chain {
 }
 
 fn leave(fabric: &Fabric) -> Chain {
-    let mut rules = vec![drop_to_departed()];
+    let mut rules = vec![
+        drop_to_departed(),
+        vec![Clause::OutLinkKind("vxlan"), Clause::SetClass(ENCAPSULATED)],
+    ];
     if fabric.encrypts() {
         rules.extend(drop_unencrypted(fabric.own.address));
     }
@@ -459,14 +489,15 @@ pub(super) fn neighbours() -> Vec<Clause> {
 }
 
 /// IPv6 only: the client may be the backend's own host, using an address that other hosts don't
-/// know. It would deliver the reply locally instead of sending it back.
+/// know. It would deliver the reply locally instead of sending it back. This host's own
+/// address is a private one, which the backend might trust.
 pub(super) fn masquerade_forwarded(fabric: &Fabric) -> Vec<Vec<Clause>> {
     let mut rules = vec![vec![Clause::SourceIn(SUBNETS), Clause::Accept]];
     rules.extend(transports(fabric).map(|transport| {
         vec![
             Clause::OutLink(Is::Same, transport.link().to_owned()),
             Clause::Translated(true),
-            Clause::Masquerade,
+            Clause::FromAddress(network::STRANGER_IPV6.into()),
         ]
     }));
     rules

@@ -6,12 +6,13 @@
 //! | which packets of other hosts are accepted, and their conntrack zone: two hosts may forward the same client port | `guard` -> `from-hosts` |
 //! | tunnel packets are not tracked: that costs memory, and more time than forwarding them | `guard`, `carry` |
 //! | only hosts of the fabric may send them, not outsiders, removed hosts or endpoints | `input`, `forward` |
+//! | only their kernels, and through the tunnel if there is one | `leave`, `carry`, `input` |
 //! | an endpoint sends with an address of its own slice only | `arrive` -> `from-BRIDGE` |
 //! | packets of encrypted networks come and go by their own link, and that link's by the tunnel, or not at all | `guard`, `input`, `leave` |
 //! | replies return through the host that forwarded the request: the flow is marked by the frame's sender, and its replies inherit the mark | `arrive` -> `from-BRIDGE` |
 //! | a network's endpoints reach no other network's, and on an isolated one not each other | `arrive` -> `to-BRIDGE` |
 //! | a service has had no backend for a while ([`outages`](crate::outages)): refused at once | `arrive`, `send`, `balance`, `balance-local` -> `refuse` |
-//! | a port that is published on 127.0.0.1 is refused to everybody but the host itself | `arrive` -> `refuse` |
+//! | a port that is published on 127.0.0.1 is refused to everybody but the host itself | `balance` -> `refuse` |
 //! | a connection gets its backend, by virtual address or by published port | `balance`, `balance-local` -> `vip-N`, `port-N`, N being the number of backends |
 //! | a backend that has just died refuses nothing: the client asks again and gets another | `forward`, `input` -> `shield` |
 //! | its address is not resolved either: hosts that have not heard of its death yet still send there | `arrive`, `leave` |
@@ -75,6 +76,7 @@ const ENCRYPTED: &str = "encrypted";
 const ENCRYPTED_LINKS: &str = "encrypted_links";
 const ITSELF: &str = "itself";
 const HOSTS: &str = "hosts";
+const TUNNELLED: &str = "tunnelled";
 const ZONES: &str = "zones";
 const MARKS: &str = "marks";
 const SOURCES: &str = "sources";
@@ -115,13 +117,18 @@ pub(crate) fn of(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Table {
             _ => {}
         }
     }
-    table.chains.push(chains::untrack_outgoing(own));
+    table.chains.push(chains::carry(fabric));
     let hosts = fabric.peers.values().map(|host| host.address);
     table.sets.push(set(
         HOSTS,
         &[Type::Address],
         hosts.map(|address| vec![Datum::Address(address.into())]),
     ));
+    if fabric.tunnels_plain() {
+        let hosts = fabric.peers.values().filter(|host| host.tunnelled);
+        let addresses = hosts.map(|host| vec![Datum::Address(host.address.into())]);
+        table.sets.push(set(TUNNELLED, &[Type::Address], addresses));
+    }
     table
 }
 

@@ -11,6 +11,10 @@ use network::{Error, Holder, Networks, Protocol};
 /// A port of this node.
 pub(super) type Port = (Protocol, u16);
 
+/// Further ports are only checked, and the kernel answers on them all the same. Holding a large
+/// range would use up the daemon's descriptors, and the ports for the node's own connections.
+const MAX_HELD: usize = 4096;
+
 /// The ports that are held.
 #[derive(Debug, Default)]
 pub(super) struct Reservations {
@@ -46,14 +50,15 @@ impl Reservations {
                 continue;
             }
             match reserve(networks, *port) {
+                Ok(_) if self.held.len() >= MAX_HELD => drop(self.held.insert(*port, Vec::new())),
                 Ok(sockets) => drop(self.held.insert(*port, sockets)),
                 Err(error) => {
                     let holder = match &error {
                         Error::PortTaken { holder, .. } => holder.as_ref(),
                         _ => None,
                     };
-                    let is_published = matches!(holder, Some(Holder::Endpoint(_)));
-                    let is_foreign = is_published || networks.is_listened_on(port.0, port.1);
+                    let is_ours = matches!(holder, Some(Holder::Endpoint(_) | Holder::Node(_)));
+                    let is_foreign = is_ours || networks.is_listened_on(port.0, port.1);
                     let is_taken_over =
                         holder.is_some_and(|holder| takeover::is_allowed(networks, *port, holder));
                     if is_foreign && !is_taken_over {

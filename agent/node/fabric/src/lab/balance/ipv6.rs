@@ -113,10 +113,9 @@ fn ipv6_is_reached_as_ipv4_is() {
     let seen: BTreeSet<_> = (0..ASKED)
         .map(|_| ask(&cluster.client, "[2001:db8::1]:8080"))
         .collect();
-    let host: IpAddr = "fd6d:696e:6900::c000:201".parse().unwrap();
     let expected = [
         ("one".to_owned(), OUTSIDE.parse().unwrap()),
-        ("two".to_owned(), host),
+        ("two".to_owned(), IpAddr::V6(network::STRANGER_IPV6)),
     ];
     assert_eq!(seen, expected.into());
     // Outbound, with the host's address.
@@ -199,7 +198,7 @@ fn what_drains_and_what_dies_has_ipv6_too() {
         network.ipv6 = None;
     }
     cluster.program();
-    let left = "nft list tables | grep ip6 || ip -6 rule | grep -e 90 || ip -6 route show table all | grep 'proto 109.*mini-vx'";
+    let left = "nft list tables | grep 'ip6 mini-cluster' || ip -6 rule | grep -e 90 || ip -6 route show table all | grep 'proto 109.*mini-vx'";
     assert!(!sh(cluster.host(1), left));
     cluster.end(&["one", "two", "three"]);
 }

@@ -342,6 +342,13 @@ fn nobody_but_hosts_speaks_as_one() {
                 .unwrap();
         });
     };
+    // These sockets stand for the kernels of their hosts.
+    for number in [2, 3] {
+        assert!(sh(
+            cluster.host(number),
+            "nft flush chain ip mini-cluster carry"
+        ));
+    }
     send(cluster.host(2), "192.0.2.1", "a host");
     assert_eq!(receive(), "a host");
     // Neither an outsider nor an endpoint (local, or masqueraded by another host) can inject
@@ -361,6 +368,15 @@ fn nobody_but_hosts_speaks_as_one() {
     send(cluster.host(3), "192.0.2.1", "a removed host");
     send(cluster.host(2), "192.0.2.1", "the host again");
     assert_eq!(receive(), "the host again");
+    // Nor a host that has a tunnel, outside of it.
+    cluster.fabric.peers.get_mut(&2).unwrap().tunnelled = true;
+    let table = crate::table::of(&cluster.fabric, &Default::default());
+    inside(cluster.host(1), || {
+        network::nft::Nft::open().unwrap().replace(&table).unwrap()
+    });
+    send(cluster.host(2), "192.0.2.1", "beside the tunnel");
+    socket.set_read_timeout(Some(IMPATIENCE)).unwrap();
+    assert!(socket.recv(&mut [0; 64]).is_err());
     cluster.end(&["one", "near", "far"]);
 }
 

@@ -147,7 +147,10 @@ fn the_table_of_three_hosts() {
     check(
         "chain carry",
         r"type filter hook output priority raw; policy accept;
-        ip saddr 192.0.2.1 udp dport 4789 @th,96,24 0x6d696e notrack",
+        ip saddr 192.0.2.1 udp dport 4789 @th,96,24 0x6d696e notrack
+        meta priority 6d69:0 accept
+        udp dport 4789 @th,96,24 0x6d696e drop
+        udp dport 4789 meta skuid != 0 drop",
     );
     check(
         "chain balance",
@@ -159,11 +162,12 @@ fn the_table_of_three_hosts() {
     check(
         "chain forward",
         r#"type filter hook forward priority filter; policy accept;
-        udp dport 4789 iifname "mini*" ip daddr @hosts drop
-        udp dport 4789 @th,96,24 0x6d696e iifname "mini*" oifname != "mini*" drop
+        udp dport 4789 ip daddr @hosts ip saddr != @hosts drop
+        udp dport 4789 iifname "mini*" oifname != "mini*" drop
         tcp flags rst,ack / fin,syn,rst,ack tcp sequence 0 ip saddr . ip saddr @itself jump shield
         ct state established,related accept
         iifname @links ct state invalid drop
+        iifname != @links oifname @links ip saddr @subnets drop
         iifname "mini-b" ip daddr != 10.21.0.0/16 drop
         oifname "mini-b" ip saddr != 10.21.0.0/16 drop
         iifname "mini-vx" oifname @bridges oifname . ct mark != @members jump visitors
@@ -267,6 +271,7 @@ fn what_is_encrypted_takes_no_other_way() {
         "chain leave",
         r#"type filter hook postrouting priority mangle; policy accept;
         ct state new ip daddr @departed drop
+        meta oifkind "vxlan" meta priority set 6d69:0
         ip daddr @encrypted oifname != @encrypted_links drop
         meta mark & 0xfff00000 == 0x6d100000 oifname != "mini-vxe" drop
         ip saddr 192.0.2.1 udp dport 7948 oifname != "mini-wg" drop
