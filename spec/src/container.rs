@@ -171,6 +171,9 @@ impl ContainerConfig {
         if let Some(user) = &self.user {
             user.parse::<User>()?;
         }
+        for group in &self.group_add {
+            crate::user::numeric_id(group)?;
+        }
         if let Some(hostname) = &self.hostname {
             check_hostname(hostname)?;
         }

@@ -223,7 +223,11 @@ pub(crate) fn owner(
     let Some(text) = text else { return Ok(None) };
     let (user, group) = text.split_once(':').unwrap_or((text, text));
     // Images without /etc/passwd have root too.
-    let number = |name: &str| name.parse().ok().or((name == "root").then_some(0));
+    let number = |name: &str| {
+        spec::user::numeric_id(name)
+            .ok()?
+            .or((name == "root").then_some(0))
+    };
     if let (Some(uid), Some(gid)) = (number(user), number(group)) {
         return Ok(Some((uid, gid)));
     }

@@ -14,7 +14,7 @@ pub enum FileError {
     #[error("{0} {1}: the target {2} is not the path of a file")]
     Target(FileKind, String, String),
     /// The owner or the group is given by name.
-    #[error("{0} {1}: the {2} `{3}` must be a number")]
+    #[error("{0} {1}: the {2} `{3}` must be a number from 0 to 2147483647")]
     NotNumeric(FileKind, String, String, String),
 }
 
@@ -93,7 +93,7 @@ impl FileReference {
         }
         let number = |role: &str, text: &str| match text {
             "" => Ok(0),
-            _ => text.parse::<u32>().map_err(|_| {
+            _ => spec::user::numeric_id(text).ok().flatten().ok_or_else(|| {
                 FileError::NotNumeric(kind, name.clone(), role.to_owned(), text.to_owned())
             }),
         };

@@ -6,6 +6,7 @@ mod commands;
 mod copies;
 mod faults;
 mod sources;
+mod users;
 
 use tests::command::Output;
 use tests::host::Host;

@@ -69,7 +69,7 @@ pub(crate) enum Mistake {
     MountOnRoot,
     #[error("unknown sharing {value}; use shared, locked or private")]
     CacheSharing { value: String },
-    #[error("{name}={text} is not a number; use one such as 1000")]
+    #[error("{name}={text} is not a number from 0 to 2147483647; use one such as 1000")]
     MountOwner { name: String, text: String },
     #[error("mode={text} is not octal; use one such as 0400")]
     MountMode { text: String },

@@ -205,13 +205,16 @@ impl Options<'_> {
     }
 
     fn permissions(&mut self, default_mode: u32) -> Result<Permissions, Mistake> {
-        let mut id = |name: &str| match self.text(&[name])? {
-            Some(text) => text.parse().map_err(|_| Mistake::MountOwner {
-                name: name.to_owned(),
-                text,
-            }),
-            None => Ok(0),
-        };
+        let mut id =
+            |name: &str| match self.text(&[name])? {
+                Some(text) => spec::user::numeric_id(&text).ok().flatten().ok_or_else(|| {
+                    Mistake::MountOwner {
+                        name: name.to_owned(),
+                        text,
+                    }
+                }),
+                None => Ok(0),
+            };
         let uid = id("uid")?;
         let gid = id("gid")?;
         let mode = match self.text(&["mode"])? {

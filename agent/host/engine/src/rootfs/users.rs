@@ -1,7 +1,7 @@
 //! Users and groups by name, as the image's /etc/passwd and /etc/group (passwd(5), group(5)) know
 //! them.
 
-use spec::user::User;
+use spec::user::{MAX_ID, User, numeric_id};
 
 use crate::error::{Error, Result};
 
@@ -16,11 +16,7 @@ pub(crate) struct Identity {
     pub(crate) home: String,
 }
 
-/// The largest id that every kernel interface takes.
-const MAX_ID: u32 = i32::MAX as u32;
-
-/// Resolves `USER[:GROUP]` (empty means root) and additional groups. A name takes precedence over
-/// an equal number.
+/// Resolves `USER[:GROUP]` (empty means root) and additional groups. A number is always that ID.
 pub(crate) fn resolve(
     user: &str,
     further: &[String],
@@ -28,10 +24,11 @@ pub(crate) fn resolve(
     group: &str,
 ) -> Result<Identity> {
     let user: User = user.parse()?;
-    let number = number(&user.name);
-    let entry = entries(passwd)
-        .find(|fields| fields[0] == user.name)
-        .or_else(|| entries(passwd).find(|fields| number.is_some() && id(fields, 2) == number));
+    let number = numeric_id(&user.name)?;
+    let entry = entries(passwd).find(|fields| match number {
+        Some(_) => id(fields, 2) == number,
+        None => fields[0] == user.name,
+    });
     let uid = match (&entry, number) {
         (Some(fields), _) => id(fields, 2),
         (None, number) => number,
@@ -86,10 +83,12 @@ pub(crate) fn resolve(
 }
 
 fn group_id(name: &str, group: &str) -> Result<u32> {
+    if let Some(id) = numeric_id(name)? {
+        return Ok(id);
+    }
     entries(group)
         .find(|fields| fields[0] == name)
         .and_then(|fields| id(&fields, 2))
-        .or_else(|| number(name))
         .ok_or_else(|| {
             Error::Invalid(format!(
                 "no such group in the container: {name}; use a name from its /etc/group or a number from 0 to {MAX_ID}"
@@ -105,12 +104,7 @@ fn entries(text: &str) -> impl Iterator<Item = Vec<&str>> {
 }
 
 fn id(fields: &[&str], index: usize) -> Option<u32> {
-    number(fields.get(index)?)
-}
-
-fn number(text: &str) -> Option<u32> {
-    let digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    text.parse().ok().filter(|id| digits && *id <= MAX_ID)
+    numeric_id(fields.get(index)?).ok()?
 }
 
 #[cfg(test)]
@@ -118,7 +112,7 @@ mod tests {
     use super::*;
 
     const PASSWD: &str = "root:x:0:0:root:/root:/bin/sh\n# no\nweb:x:33:33::/srv:/bin/sh\n1000:x:5:6::/five:\nshort:x\nbig:x:4294967295:0::/:\n";
-    const GROUP: &str = "root:x:0:\nweb:x:33:\nlog:x:4:syslog,web\nkvm:x:7:web\nfive:x:6:\n";
+    const GROUP: &str = "root:x:0:\nweb:x:33:\nlog:x:4:syslog,web\nkvm:x:7:web\nfive:x:6:\n88:x:0:\n9:x:0:\n-9:x:0:\n";
 
     #[test]
     fn users_are_resolved() {
@@ -138,7 +132,10 @@ mod tests {
         check("web:log", &[], Some((33, 4, &[4], "/srv")));
         check("web:99", &[], Some((33, 99, &[99], "/srv")));
         check(":log", &[], Some((0, 4, &[4], "/root")));
-        check("1000", &[], Some((5, 6, &[6], "/five")));
+        check("1000", &[], Some((1000, 0, &[0], "/")));
+        check("5", &[], Some((5, 6, &[6], "/five")));
+        check("01000:088", &[], Some((1000, 88, &[88], "/")));
+        check("web", &["-9"], None);
         check("77", &[], Some((77, 0, &[0], "/")));
         check(
             "77:88",
