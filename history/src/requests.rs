@@ -18,6 +18,9 @@ pub const RETENTION: SignedDuration = SignedDuration::from_hours(7 * 24);
 /// The most requests that a node lists in one answer.
 pub const MAX_LISTED: usize = 10_000;
 
+/// What stands in place of a path that is not logged, or not shown to the reader.
+pub const HIDDEN_PATH: &str = "-";
+
 /// The most groups in an answer. Requests that have failed or were slow may add as many again.
 const MAX_GROUPS: usize = 2000;
 const SLOW: Duration = Duration::from_millis(500);
@@ -33,7 +36,7 @@ pub struct Request {
     pub method: String,
     /// The host that the client has asked for.
     pub host: Option<String>,
-    /// The path, without the query string and without parameters.
+    /// The path, without the query string and without parameters; or [`HIDDEN_PATH`].
     pub path: String,
     /// The status of the response. 499 means that the client left before there was one.
     pub status: u16,

@@ -422,3 +422,38 @@ fn with_a_browser_and_scanners_the_site_is_served_soundly() {
     });
     assert_eq!(serious.collect::<Vec<_>>(), Vec::<&String>::new());
 }
+
+#[test]
+fn the_ingress_gets_half_of_a_small_server() {
+    let Some(sites) = Sites::start() else { return };
+    let host = &sites.host;
+    host.script("sed 's/^MemTotal:.*/MemTotal: 1048576 kB/' /proc/meminfo >meminfo; mount --bind meminfo /proc/meminfo").ok();
+    let started = sites.up("shop", "one", "x-https: {host: shop.localhost, port: 80}");
+    host.script("umount -l /proc/meminfo").ok();
+    started.ok();
+
+    let limit =
+        host.script("awk '/^Max data size/ {print $4}' /proc/$(pgrep -x mini-ingress)/limits");
+    let bytes: u64 = limit.ok().text().parse().expect("a limit");
+    assert!((500..=512).contains(&(bytes >> 20)), "{bytes}");
+}
+
+#[test]
+fn paths_can_be_left_out_of_the_request_log() {
+    let Some(sites) = Sites::start() else { return };
+    let host = &sites.host;
+    sites
+        .up(
+            "shop",
+            "one",
+            "x-https: {host: shop.localhost, port: 80, log-paths: false}",
+        )
+        .ok();
+    host.script("curl -sk --noproxy '*' https://shop.localhost/reset/hunter2 http://shop.localhost/reset/hunter2 http://127.0.0.1/reset/hunter2").ok();
+
+    sites.until("test $(minictl requests --format '{{.Path}}' | grep -cx -e -) -ge 3");
+    host.script(
+        "cat $(find . -name ingress.log) >all.log; test -s all.log; ! grep hunter2 all.log",
+    )
+    .ok();
+}

@@ -1,24 +1,24 @@
 //! A backend task: its requests in flight and its idle connections.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{
     AtomicBool, AtomicU8, AtomicU32, AtomicU64,
     Ordering::{Relaxed, SeqCst},
 };
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use hyper::client::conn::{http1, http2};
+use connections::Client;
 use tokio::sync::Notify;
 
 use crate::clock;
 use crate::config::{self, Protocol};
 use crate::log::FixedFields;
+use crate::sender::{Sender, SharedConnection};
 use crate::site::{Site, pseudonym};
 use crate::stats::{BackendStats, Counters, SiteCounters};
-use crate::upload::Upload;
 
 /// Idle connections are closed after this time, before the five-second timeout that many servers
 /// have.
@@ -63,13 +63,13 @@ pub(crate) struct Backend {
 
 #[derive(Debug, Default)]
 struct Pool {
-    http1: Mutex<VecDeque<Idle>>,
-    http2: Mutex<Option<http2::SendRequest<Upload>>>,
+    idle: Mutex<VecDeque<Idle>>,
+    shared: Mutex<HashMap<Client, Weak<SharedConnection>>>,
 }
 
 #[derive(Debug)]
 struct Idle {
-    sender: http1::SendRequest<Upload>,
+    sender: Sender,
     since: u64,
     until: u64,
 }
@@ -211,12 +211,8 @@ impl Backend {
     }
 
     /// An idle connection, the one used last.
-    pub(crate) fn take_idle(
-        &self,
-        thread: usize,
-        only_fresh: bool,
-    ) -> Option<http1::SendRequest<Upload>> {
-        let mut pool = lock(&self.pools[thread].http1);
+    pub(crate) fn take_idle(&self, thread: usize, only_fresh: bool) -> Option<Sender> {
+        let mut pool = lock(&self.pools[thread].idle);
         if pool.is_empty() {
             return None;
         }
@@ -236,19 +232,14 @@ impl Backend {
 
     /// Takes a connection back whose response has been read. `keep_ms` is the task's keep-alive
     /// timeout.
-    pub(crate) fn put_idle(
-        &self,
-        thread: usize,
-        sender: http1::SendRequest<Upload>,
-        keep_ms: Option<u64>,
-    ) {
+    pub(crate) fn put_idle(&self, thread: usize, sender: Sender, keep_ms: Option<u64>) {
         if !self.is_ready() || sender.is_closed() {
             return;
         }
         let keep = keep_ms.map_or(LONGEST_IDLE_MS, |keep| {
             keep.saturating_sub(FRESH_MS).min(LONGEST_IDLE_MS)
         });
-        let mut pool = lock(&self.pools[thread].http1);
+        let mut pool = lock(&self.pools[thread].idle);
         if keep > 0 && pool.len() < MOST_IDLE {
             let since = clock::now();
             pool.push_back(Idle {
@@ -259,25 +250,25 @@ impl Backend {
         }
     }
 
-    /// The connection that all requests of a thread share.
-    pub(crate) fn shared(&self, thread: usize) -> Option<http2::SendRequest<Upload>> {
-        let mut pool = lock(&self.pools[thread].http2);
-        if pool.as_ref().is_some_and(http2::SendRequest::is_closed) {
-            *pool = None;
-        }
-        pool.clone()
-    }
-
-    pub(crate) fn share(&self, thread: usize, sender: &http2::SendRequest<Upload>) {
-        if self.is_ready() {
-            *lock(&self.pools[thread].http2) = Some(sender.clone());
-        }
+    /// Returns the connection that the requests of a visitor share on this thread. It is closed
+    /// after the last of them.
+    pub(crate) fn shared(&self, thread: usize, visitor: Client) -> Arc<SharedConnection> {
+        let mut shared = lock(&self.pools[thread].shared);
+        shared.retain(|_, connection| connection.strong_count() > 0);
+        shared
+            .get(&visitor)
+            .and_then(Weak::upgrade)
+            .unwrap_or_else(|| {
+                let connection = Arc::default();
+                shared.insert(visitor, Arc::downgrade(&connection));
+                connection
+            })
     }
 
     /// Closes the idle connections of this thread.
     pub(crate) fn close_idle_of(&self, thread: usize) {
-        lock(&self.pools[thread].http1).clear();
-        *lock(&self.pools[thread].http2) = None;
+        lock(&self.pools[thread].idle).clear();
+        lock(&self.pools[thread].shared).clear();
     }
 
     pub(crate) fn close_idle(&self) {
@@ -294,7 +285,7 @@ impl Backend {
         }
         let now = clock::now();
         for pool in &self.pools {
-            lock(&pool.http1).retain(|idle| now < idle.until && !idle.sender.is_closed());
+            lock(&pool.idle).retain(|idle| now < idle.until && !idle.sender.is_closed());
         }
         let mut rate = lock(&self.rate);
         let requests = self.requests.load(Relaxed);

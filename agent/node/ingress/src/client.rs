@@ -315,8 +315,6 @@ async fn start(launcher: &[OsString], binary: &Path, socket: &Path, take_over: b
     if take_over {
         command.arg("--take-over");
     }
-    // By default, the allocator maps 1 GiB at its start, to which no memory limit would apply.
-    command.env("MIMALLOC_ARENA_RESERVE", "32MiB");
     command.stdin(Stdio::null());
     let started = spawn_blocking(move || Starting::spawn(&mut command)?.ready()).await;
     started

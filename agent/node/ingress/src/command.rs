@@ -18,6 +18,7 @@ Options:
       --detached       Leave the session of the caller, and print `ready` when connections are accepted
       --threads N      Serve connections with this many threads (default: one per processor, up to 8)
       --connections N  Accept at most this many connections at the same time (default: 10000)
+      --memory MIB     Use at most this much memory (default: half of the host's, from 256 to 2048)
       --help           Print help
       --version        Print version
 ";
@@ -40,6 +41,9 @@ fn arguments() -> Result<Option<Arguments>, lexopt::Error> {
             Long("detached") => detached = true,
             Long("threads") => options.threads = number(&mut parser, 1..=256)?,
             Long("connections") => options.connections = number(&mut parser, 1..=1_000_000)?,
+            Long("memory") => {
+                options.memory = Some((number(&mut parser, 256..=1 << 20)? as u64) << 20)
+            }
             Short('h') | Long("help") => {
                 print!("{USAGE}");
                 return Ok(None);

@@ -21,6 +21,7 @@ mod control_socket;
 mod log;
 mod protocol;
 mod proxy;
+mod sender;
 mod server;
 mod service;
 mod shares;

@@ -15,6 +15,9 @@ pub(crate) static COMPRESSORS: Shares = Shares::new(64, 512);
 /// buffers are full. The share is a little more than one connection can have.
 pub(crate) static UNREAD_RESPONSES: Shares = Shares::new(256, usize::MAX);
 
+/// The HTTP/2 connections to tasks that serve a single request.
+pub(crate) static HTTP2_CONNECTIONS: Shares = Shares::new(64, usize::MAX);
+
 /// How much of one thing is in use, and by whom.
 #[derive(Debug)]
 pub(crate) struct Shares {

@@ -15,7 +15,7 @@ const KEY: &str = "tls.key";
 const USERS: &str = "basic-auth";
 
 /// The keys of a site, except `headers.NAME`.
-pub const KEYS: [&str; 28] = [
+pub const KEYS: [&str; 29] = [
     "host",
     "path",
     CERTIFICATE,
@@ -44,6 +44,7 @@ pub const KEYS: [&str; 28] = [
     "port",
     "http2",
     "log-addresses",
+    "log-paths",
 ];
 
 /// The most sites that a service can have.

@@ -53,6 +53,8 @@ pub struct RouteOptions {
     pub only_http1: bool,
     /// `log-addresses: false`: the addresses of clients are left out of the access log.
     pub hides_addresses: bool,
+    /// `log-paths: false`: the paths of requests are left out of the access log.
+    pub hides_paths: bool,
 }
 
 /// A URL that the same ingress serves.
@@ -112,6 +114,7 @@ impl RouteOptions {
             "strip-prefix" => self.strip_prefix = flag()?,
             "http2" => self.only_http1 = !flag()?,
             "log-addresses" => self.hides_addresses = !flag()?,
+            "log-paths" => self.hides_paths = !flag()?,
             "sticky" => self.sticky = flag()?,
             "maintenance" => {
                 self.maintenance = match value {

@@ -285,6 +285,7 @@ impl Needs<'_> {
             wait: _,
             only_http1: _,
             hides_addresses: _,
+            hides_paths: _,
         } = options;
         for host in hosts.iter().chain(redirect_from) {
             self.add("host", host);

@@ -45,7 +45,8 @@ fn has_no_rights(pid: u32) {
     let memory = limits
         .lines()
         .find(|line| line.starts_with("Max data size"));
-    assert!(!memory.unwrap().contains("unlimited"), "{limits}");
+    let bytes = memory.unwrap().split_whitespace().nth(3).unwrap();
+    assert!(bytes.parse::<u64>().unwrap() <= 2 << 30, "{limits}");
     // A directory would lead out of its root.
     for descriptor in entries(format!("/proc/{pid}/fd")) {
         assert!(!descriptor.is_dir(), "{:?}", descriptor.read_link());

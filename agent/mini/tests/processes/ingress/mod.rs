@@ -11,5 +11,6 @@ mod protocols;
 mod rig;
 mod servers;
 mod sites;
+mod slow_visitors;
 mod takeover;
 mod updates;

@@ -97,7 +97,7 @@ impl Servers {
     }
 
     /// Makes `site.pem` and `site.key` for the names `a.test` and `b.test`.
-    fn certificate(&self) -> Certificate {
+    pub(crate) fn certificate(&self) -> Certificate {
         let hosts = vec!["a.test".to_owned(), "b.test".to_owned()];
         let made = rcgen::generate_simple_self_signed(hosts.clone()).expect("a certificate");
         self.write("site.pem", &made.cert.pem());

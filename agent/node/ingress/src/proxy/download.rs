@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
-use hyper::client::conn::http1;
 
 use super::compress::Compressor;
 use super::record::Record;
+use crate::sender::Sender;
 use crate::server::streams::{self, WaitsFor};
 use crate::shares::Share;
-use crate::upload::{Progress, Upload};
+use crate::upload::Progress;
 
 /// The body of a response. At its end the connection to the task is free for the next request, and
 /// the request is logged.
@@ -37,7 +37,7 @@ enum Content {
 /// The connection that carries a response.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    pub(crate) sender: http1::SendRequest<Upload>,
+    pub(crate) sender: Sender,
     /// The task's keep-alive timeout, in milliseconds.
     pub(crate) keep_ms: Option<u64>,
     /// The request's body, if it may still be on its way.

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use http::{Request, Response};
 use hyper::body::Incoming;
-use hyper::client::conn::http1;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::headers::{cookie, is_coded, is_idempotent};
 use super::record::Record;
-use super::upstream::{self, Sender};
+use super::upstream::{self, Claim};
 use crate::backend::{Backend, Target, pick};
 use crate::clock;
+use crate::sender::Sender;
 use crate::upload::{BodyError, Progress, Upload};
 
 /// How often a waiting request looks for a task.
@@ -24,7 +24,7 @@ const WAIT_INTERVAL: Duration = Duration::from_millis(50);
 /// A response, and its connection unless other requests share it.
 pub(crate) struct Answer {
     pub(crate) response: Response<Incoming>,
-    pub(crate) sender: Option<http1::SendRequest<Upload>>,
+    pub(crate) sender: Option<Sender>,
     pub(crate) upload: Option<Arc<Progress>>,
 }
 
@@ -127,7 +127,7 @@ async fn attempts(
                 backend,
                 target,
                 request,
-                record.client.thread,
+                record,
                 retries_left > 0,
                 held.take(),
             )
@@ -187,7 +187,7 @@ fn choose<'a>(
     )
 }
 
-type Delivered = (Response<Incoming>, Option<http1::SendRequest<Upload>>);
+type Delivered = (Response<Incoming>, Option<Sender>);
 
 /// Sends a request to one task. After a failure, it returns the request if that may be sent again.
 /// A request that is `held` counts as waiting until it has a connection.
@@ -195,15 +195,21 @@ async fn deliver(
     backend: &Arc<Backend>,
     target: &Target,
     mut request: Request<Upload>,
-    thread: usize,
+    record: &mut Record,
     may_repeat: bool,
     mut held: Option<Arc<()>>,
 ) -> Result<Delivered, (Failure, Option<Box<Request<Upload>>>)> {
     let upload = request.body().progress();
     let is_repeatable = is_idempotent(request.method());
+    let thread = record.client.thread;
     loop {
+        if target.protocol.is_http2() {
+            record.claim = Some(upstream::claim(backend, thread, record.visitor().ip));
+        }
+        let claim = record.claim.as_ref();
         let only_fresh = !is_repeatable || upload.is_some();
-        let Ok((mut sender, used)) = upstream::open(backend, thread, target, only_fresh).await
+        let Ok((mut sender, used)) =
+            upstream::open(backend, thread, target, claim, only_fresh).await
         else {
             backend.close_idle_of(thread);
             return Err((Failure::Unreachable, Some(request.into())));
@@ -219,12 +225,12 @@ async fn deliver(
                 return Err((Failure::Broken, spare.map(Box::new)));
             }
         };
-        let mut failure = match (answer, sender) {
+        let mut failure = match (answer, claim) {
             (Ok(response), _) if is_coded(response.headers()) => {
                 return Err((Failure::Coded, None));
             }
-            (Ok(response), Sender::Http1(sender)) => return Ok((response, Some(sender))),
-            (Ok(response), Sender::Http2(_)) => return Ok((response, None)),
+            (Ok(response), Some(Claim::Shared(_))) => return Ok((response, None)),
+            (Ok(response), _) => return Ok((response, Some(sender))),
             (Err(failure), _) => failure,
         };
         if let Some(error) = upload.as_ref().and_then(|upload| upload.error()) {

@@ -343,7 +343,7 @@ async fn upload(
     let (parts, body) = request.into_parts();
     let client = record.client.clone();
     let mut ticket = None;
-    // gRPC streams may be silent for long, and they share one connection to their task.
+    // gRPC streams may be silent for long, and their connections to tasks have their own share.
     if let Some((progress, held)) = body.incomplete()
         && !target.protocol.is_http2()
     {

@@ -3,14 +3,16 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use history::requests::HIDDEN_PATH;
 use http::{HeaderValue, Method, Request, Uri, Version};
-use hyper::client::conn::http1;
+use model::http::RouteOptions;
 
+use super::upstream::Claim;
 use crate::backend::{Lease, Target};
 use crate::log::{self, Fields};
+use crate::sender::Sender;
 use crate::server::client_connection::{ClientConnection, Visitor};
 use crate::server::permits::Permit;
-use crate::upload::Upload;
 
 /// The most bytes of a client's text in one field of the log.
 const MAX_LOGGED: usize = 512;
@@ -28,6 +30,8 @@ pub(crate) struct Record {
     pub(crate) lease: Option<Lease>,
     /// Its own permit, if it shares its connection with other requests.
     pub(crate) permit: Option<Permit>,
+    /// Its right to a connection, if the task speaks HTTP/2.
+    pub(crate) claim: Option<Claim>,
     /// How often it was given to a task.
     pub(crate) tries: u32,
     status: u16,
@@ -54,6 +58,7 @@ impl Record {
             target: None,
             lease: None,
             permit: None,
+            claim: None,
             tries: 0,
             status: 0,
             head: Duration::ZERO,
@@ -79,11 +84,7 @@ impl Record {
     }
 
     /// Returns the response's connection to the task's pool.
-    pub(crate) fn return_connection(
-        &self,
-        sender: http1::SendRequest<Upload>,
-        keep_ms: Option<u64>,
-    ) {
+    pub(crate) fn return_connection(&self, sender: Sender, keep_ms: Option<u64>) {
         if let Some(lease) = &self.lease {
             lease
                 .backend()
@@ -92,8 +93,8 @@ impl Record {
     }
 
     /// A request that has matched no site may have been meant for any site of its port.
-    fn hides_address(&self) -> bool {
-        let hides = |target: &Arc<Target>| target.site.options.hides_addresses;
+    fn hides(&self, option: impl Fn(&RouteOptions) -> bool) -> bool {
+        let hides = |target: &Arc<Target>| option(&target.site.options);
         self.target
             .as_ref()
             .map_or_else(|| self.client.table().any(hides), hides)
@@ -102,14 +103,18 @@ impl Record {
     fn write(&self, line: &mut Vec<u8>, has_failed: bool) {
         let mut fields = Fields::new(line);
         fields.now("time");
-        if !self.hides_address() {
+        if !self.hides(|options| options.hides_addresses) {
             fields.text("client", self.visitor().address.as_bytes());
         }
         fields.text("method", shortened(self.method.as_str().as_bytes()));
         if let Some(host) = &self.host {
             fields.text("host", logged_host(host.as_bytes()));
         }
-        fields.text("path", logged_path(self.uri.path().as_bytes()));
+        if self.hides(|options| options.hides_paths) {
+            fields.text("path", HIDDEN_PATH.as_bytes());
+        } else {
+            fields.text("path", logged_path(self.uri.path().as_bytes()));
+        }
         fields.text(
             "protocol",
             match self.version {

@@ -1,12 +1,11 @@
 //! Connections to tasks.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use http::{Request, Response};
-use hyper::body::Incoming;
-use hyper::client::conn::{TrySendError, http1, http2};
+use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -18,18 +17,32 @@ use trust::Trusted;
 use super::headers::MOST_HEADERS;
 use super::task_stream::TaskStream;
 use crate::backend::{Backend, Target};
-use crate::upload::Upload;
+use crate::sender::{Sender, SharedConnection};
+use crate::shares::{HTTP2_CONNECTIONS, Share};
 
 /// The connect timeout; it allows for one lost SYN.
 const CONNECT: Duration = Duration::from_millis(1500);
+/// How many bytes of an HTTP/2 response a task may send ahead of the visitor.
+const STREAM_WINDOW: u32 = 1 << 20;
 
 static HTTP1_OVER_TLS: LazyLock<TlsConnector> = LazyLock::new(|| connector(b"http/1.1"));
 static HTTP2_OVER_TLS: LazyLock<TlsConnector> = LazyLock::new(|| connector(b"h2"));
 
-/// A connection that takes a request.
-pub(crate) enum Sender {
-    Http1(http1::SendRequest<Upload>),
-    Http2(http2::SendRequest<Upload>),
+/// The right of a request to an HTTP/2 connection.
+#[derive(Debug)]
+pub(crate) enum Claim {
+    /// It has a connection to itself, as with HTTP/1.
+    Exclusive { _share: Share },
+    /// Its visitor has too many of those, so it shares one with the visitor's further requests.
+    Shared(Arc<SharedConnection>),
+}
+
+/// Decides whether a request of this visitor gets an HTTP/2 connection to itself.
+pub(crate) fn claim(backend: &Backend, thread: usize, visitor: IpAddr) -> Claim {
+    match HTTP2_CONNECTIONS.take(visitor) {
+        Some(share) => Claim::Exclusive { _share: share },
+        None => Claim::Shared(backend.shared(thread, visitor.into())),
+    }
 }
 
 /// A connection to this task, and whether it was used before.
@@ -37,29 +50,40 @@ pub(crate) async fn open(
     backend: &Arc<Backend>,
     thread: usize,
     target: &Target,
+    claim: Option<&Claim>,
     only_fresh: bool,
 ) -> io::Result<(Sender, bool)> {
-    while !target.protocol.is_http2()
-        && let Some(mut sender) = backend.take_idle(thread, only_fresh)
-    {
-        if sender.ready().await.is_ok() {
-            return Ok((Sender::Http1(sender), true));
+    if let Some(Claim::Shared(shared)) = claim {
+        return Box::pin(open_shared(backend, target, shared)).await;
+    }
+    while let Some(mut sender) = backend.take_idle(thread, only_fresh) {
+        if sender.is_http2() == target.protocol.is_http2() && sender.ready().await.is_ok() {
+            return Ok((sender, true));
         }
     }
-    if target.protocol.is_http2()
-        && let Some(mut sender) = backend.shared(thread)
-        && sender.ready().await.is_ok()
-    {
-        return Ok((Sender::Http2(sender), true));
-    }
     // Boxed, because it is large, and few requests need it.
-    Ok((Box::pin(open_new(backend, thread, target)).await?, false))
+    Ok((Box::pin(open_new(backend, target)).await?, false))
 }
 
-async fn open_new(backend: &Backend, thread: usize, target: &Target) -> io::Result<Sender> {
+async fn open_shared(
+    backend: &Backend,
+    target: &Target,
+    shared: &SharedConnection,
+) -> io::Result<(Sender, bool)> {
+    let was_used = shared.initialized();
+    let opening = shared.get_or_try_init(|| async {
+        match open_new(backend, target).await? {
+            Sender::Http2(sender) => Ok(sender),
+            Sender::Http1(_) => Err(io::Error::other("only HTTP/2 connections can be shared")),
+        }
+    });
+    Ok((Sender::Http2(opening.await?.clone()), was_used))
+}
+
+async fn open_new(backend: &Backend, target: &Target) -> io::Result<Sender> {
     let stream = TaskStream::new(connect(backend).await?)?;
     if !target.protocol.has_tls() {
-        return shake_hands(stream, backend, thread, target).await;
+        return shake_hands(stream, target).await;
     }
     let connector = if target.protocol.is_http2() {
         &HTTP2_OVER_TLS
@@ -72,7 +96,7 @@ async fn open_new(backend: &Backend, thread: usize, target: &Target) -> io::Resu
     let name = name.unwrap_or_else(|| backend.address.ip().into());
     let stream = connector.connect(name, stream).await;
     let stream = stream.inspect_err(|_| backend.connect_failed())?;
-    shake_hands(stream, backend, thread, target).await
+    shake_hands(stream, target).await
 }
 
 /// The network decides which task has an address, so its certificate is not checked. Most are
@@ -83,12 +107,7 @@ fn connector(protocol: &[u8]) -> TlsConnector {
     Arc::new(config).into()
 }
 
-async fn shake_hands<S>(
-    stream: S,
-    backend: &Backend,
-    thread: usize,
-    target: &Target,
-) -> io::Result<Sender>
+async fn shake_hands<S>(stream: S, target: &Target) -> io::Result<Sender>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -109,13 +128,13 @@ where
     }
     // No pings are sent: gRPC servers close connections that have too many of them.
     let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
+        .initial_stream_window_size(STREAM_WINDOW)
         .max_header_list_size(256 << 10)
         .handshake(stream)
         .await
         .map_err(io::Error::other)?;
     tokio::spawn(connection);
     sender.ready().await.map_err(io::Error::other)?;
-    backend.share(thread, &sender);
     Ok(Sender::Http2(sender))
 }
 
@@ -136,17 +155,4 @@ pub(crate) async fn connect(backend: &Backend) -> io::Result<TcpStream> {
     };
     backend.connected();
     Ok(stream)
-}
-
-impl Sender {
-    /// Sends a request. If an error returns the request, it was not sent.
-    pub(crate) async fn send(
-        &mut self,
-        request: Request<Upload>,
-    ) -> Result<Response<Incoming>, TrySendError<Request<Upload>>> {
-        match self {
-            Self::Http1(sender) => sender.try_send_request(request).await,
-            Self::Http2(sender) => sender.try_send_request(request).await,
-        }
-    }
 }

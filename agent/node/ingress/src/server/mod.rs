@@ -6,6 +6,7 @@ pub(crate) mod connection;
 mod control;
 pub(crate) mod interim;
 mod listener;
+mod memory;
 mod metered;
 pub(crate) mod permits;
 mod port;
@@ -17,13 +18,13 @@ pub(crate) mod uploads;
 mod worker;
 
 use std::io;
-use std::ops::RangeInclusive;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use runtime::sandbox::{self, Role, Sandbox};
+use runtime::sandbox::{Role, Sandbox};
 use sys::background;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -33,6 +34,7 @@ use crate::protocol::{Applied, Identity, Reply, Request};
 use crate::sources::Source;
 use connection::FINISH;
 use control::{Control, Event};
+use memory::Memory;
 use state::State;
 use worker::Workers;
 
@@ -42,9 +44,6 @@ const LAST_LINES: Duration = Duration::from_millis(300);
 /// The user and the group of the process. No distribution gives this ID to an account, and it is in
 /// the range of a user namespace with 65,536 IDs.
 const USER: u32 = 65529;
-
-/// The memory limit is half of the host's memory, within this range of bytes.
-const MEMORY: RangeInclusive<u64> = (512 << 20)..=(2 << 30);
 
 /// How a process is started.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +56,8 @@ pub(crate) struct Options {
     pub(crate) threads: usize,
     /// The connection limit. At the limit, the client with the most connections loses one.
     pub(crate) connections: usize,
+    /// The memory limit in bytes, if it is not the default.
+    pub(crate) memory: Option<u64>,
     /// Replace the process at the same socket, and keep its configuration.
     pub(crate) take_over: bool,
 }
@@ -70,6 +71,7 @@ impl Options {
             log: None,
             threads: processors.clamp(1, 8),
             connections: 10_000,
+            memory: None,
             take_over: false,
         }
     }
@@ -78,6 +80,7 @@ impl Options {
 /// Serves until it is stopped or replaced, and has finished its open requests. `detached`: as a
 /// process [in the background](sys::background), whose starter waits until it serves.
 pub(crate) fn run(options: &Options, detached: bool) -> io::Result<()> {
+    memory::restart_with_small_arenas()?;
     if detached {
         background::detach()?;
     }
@@ -103,7 +106,9 @@ async fn serve(options: &Options, detached: bool) -> io::Result<()> {
         (None, Control::open(&options.socket)?)
     };
     let log_file = options.log.as_deref().map(LogFile::open).transpose()?;
-    confine(log_file.is_some()).map_err(|error| io::Error::other(sys::error::chain(&error)))?;
+    let memory = Memory::open(options.memory)?;
+    confine(memory.left()?, log_file.is_some())
+        .map_err(|error| io::Error::other(sys::error::chain(&error)))?;
 
     let workers = Arc::new(Workers::start(options.threads, options.connections)?);
     let mut state = State::new(workers.clone());
@@ -125,8 +130,10 @@ async fn serve(options: &Options, detached: bool) -> io::Result<()> {
     }
     let mut tick = interval(Duration::from_secs(1));
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut watching = pin!(memory.watch(workers.permits.clone()));
     let finish = loop {
         tokio::select! {
+            error = &mut watching => return Err(error),
             event = control.next() => if let Some(finish) = answer(event, &mut state, identity).await {
                 break finish;
             },
@@ -160,10 +167,10 @@ async fn serve(options: &Options, detached: bool) -> io::Result<()> {
 }
 
 /// Gives up all rights. No thread has been started yet.
-fn confine(has_log_file: bool) -> runtime::Result<()> {
+fn confine(memory: u64, has_log_file: bool) -> runtime::Result<()> {
     let sandbox = Sandbox {
         role: Role::Proxy { id: USER },
-        memory: (sandbox::host_memory()? / 2).clamp(*MEMORY.start(), *MEMORY.end()),
+        memory,
         file_size: has_log_file.then_some(2 * log::FULL),
     };
     sandbox.enter()

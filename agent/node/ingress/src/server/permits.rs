@@ -6,11 +6,13 @@
 //! spare permits, but not for idle connections: each takes about 25 KB. Every additional request on
 //! an HTTP/2 connection needs a permit too, because it costs as much as a connection.
 
+use std::cmp::Reverse;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use connections::{Client, Connections};
+use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
 use super::uploads::{Ticket, Uploads};
@@ -22,6 +24,8 @@ use crate::upload::Progress;
 const COMPARED: usize = 64;
 /// A client that has more connections than this loses an idle one for each new one.
 const SHARE: usize = 500;
+/// So many connections are allowed however short memory is.
+const FEW: usize = 64;
 
 /// The permits of a process.
 #[derive(Debug)]
@@ -30,6 +34,7 @@ pub(crate) struct Permits {
     share: usize,
     open: Mutex<OpenConnections>,
     uploads: Uploads,
+    many_in_use: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -37,6 +42,8 @@ struct OpenConnections {
     connections: Connections<Client, Arc<Activity>>,
     /// The number at which the next comparison begins.
     hand: u64,
+    /// The lower limit that applies while memory is short.
+    reduced: Option<usize>,
 }
 
 /// What a connection is doing.
@@ -77,12 +84,50 @@ impl Permits {
             share: SHARE,
             open: Mutex::default(),
             uploads: Uploads::default(),
+            many_in_use: Notify::new(),
         }
     }
 
     /// How many permits are in use.
     pub(crate) fn in_use(&self) -> usize {
         lock(&self.open).connections.len()
+    }
+
+    /// Waits until there are enough connections to need much memory.
+    pub(crate) async fn many_in_use(&self) {
+        while self.in_use() < FEW {
+            self.many_in_use.notified().await;
+        }
+    }
+
+    /// Takes back a quarter of the permits from the clients that have the most, and gives out no
+    /// more than the rest until [`Permits::restore`].
+    pub(crate) fn cut(&self) {
+        let mut open = lock(&self.open);
+        let kept = (open.connections.len() * 3 / 4).max(FEW).min(self.most);
+        open.reduced = Some(kept);
+
+        let connections = &mut open.connections;
+        let mut ranked: Vec<_> = connections
+            .starting_at(0)
+            .map(|(number, client, _)| (connections.count(client), Reverse(number)))
+            .collect();
+        ranked.sort_unstable();
+        let ended: Vec<_> = ranked
+            .into_iter()
+            .skip(kept)
+            .filter_map(|(_, Reverse(number))| connections.remove(number))
+            .collect();
+        drop(open);
+
+        for activity in ended {
+            activity.end_connection();
+        }
+    }
+
+    /// Ends the limit that [`Permits::cut`] has set.
+    pub(crate) fn restore(&self) {
+        lock(&self.open).reduced = None;
     }
 
     /// Whether the client with this address has its share or more.
@@ -110,7 +155,7 @@ impl Permits {
         share: usize,
     ) -> Option<Permit> {
         let mut open = lock(&self.open);
-        let evicted = if open.connections.len() >= self.most {
+        let evicted = if open.connections.len() >= open.reduced.unwrap_or(self.most) {
             let number = open.find_evictable(client)?;
             Some(number)
         } else if open.connections.count(&client) >= share {
@@ -120,6 +165,9 @@ impl Permits {
         };
         let ended = evicted.and_then(|number| open.connections.remove(number));
         let number = open.connections.add(client, activity.clone());
+        if open.connections.len() == FEW {
+            self.many_in_use.notify_one();
+        }
         drop(open);
         if let Some(ended) = ended {
             ended.end_connection();
