@@ -234,6 +234,20 @@ fn three_incidents_are_explained_in_a_cluster() {
             .prints(expected);
     }
 
+    // A read-only key sees neither visitors nor paths, and can't guess paths with a filter.
+    manager
+        .run("minictl key create --stack shop --read-only reader >reader.key")
+        .ok();
+    let as_reader = |options: &str| {
+        manager.run(&format!(
+            "export MINI_KEY=$(cat reader.key); unset MINI_HOST; minictl requests {options}"
+        ))
+    };
+    as_reader("--format '{{.Client}} {{.Path}}' | sort -u").prints("- -");
+    for options in ["--path /orders", "--by path"] {
+        as_reader(options).refused(1, &["can't see the paths"]);
+    }
+
     // A node that is away is named, and its history comes back with it.
     let failed = "minictl site ls --since 1h --format '{{.Name}} {{.Failed}}'";
     cluster.lab("kill", "node2").ok();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use api::v1::{HistoryQuery, HistoryReply, errand};
 use futures_util::future::join_all;
+use history::requests::{GroupBy, HIDDEN_PATH};
 use history::{Absence, Answer, NodeAnswer, Query, Reply, SiteInfo};
 use jiff::Timestamp;
 use model::http::Site;
@@ -36,6 +37,40 @@ pub(crate) fn decode(request: &HistoryQuery) -> Result<Query, Status> {
 
 /// Answers `QueryHistory`.
 pub(crate) async fn answer(manager: &Manager, query: &Query) -> Result<HistoryReply, Status> {
+    Ok(encode(&gather(manager, query).await?))
+}
+
+/// Answers `QueryHistory` for a read-only deploy key. It gets neither the addresses of visitors nor
+/// the paths, which may contain tokens that give more rights than the key has.
+pub(crate) async fn answer_reader(
+    manager: &Manager,
+    query: &Query,
+) -> Result<HistoryReply, Status> {
+    if let Some(requests) = &query.requests
+        && (requests.path.is_some() || requests.group_by == Some(GroupBy::Path))
+    {
+        return Err(Status::permission_denied(
+            "a read-only deploy key can't see the paths of requests: leave out --path and --by path",
+        ));
+    }
+
+    let mut reply = gather(manager, query).await?;
+    for node in &mut reply.nodes {
+        for request in &mut node.answer.requests.listed {
+            request.client = None;
+            HIDDEN_PATH.clone_into(&mut request.path);
+        }
+    }
+    Ok(encode(&reply))
+}
+
+fn encode(reply: &Reply) -> HistoryReply {
+    HistoryReply {
+        encoded: history::encode(reply).into(),
+    }
+}
+
+async fn gather(manager: &Manager, query: &Query) -> Result<Reply, Status> {
     let view = manager.read().await?;
     let timeout = if query.requests.is_some() {
         SEARCH_TIMEOUT
@@ -50,9 +85,7 @@ pub(crate) async fn answer(manager: &Manager, query: &Query) -> Result<HistoryRe
             .cluster_sites
             .retain(|site| site.is_in(&query.selection, now));
     }
-    Ok(HistoryReply {
-        encoded: history::encode(&reply).into(),
-    })
+    Ok(reply)
 }
 
 /// Asks all nodes at once. Those that don't answer in time are named in the reply.

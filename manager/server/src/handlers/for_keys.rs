@@ -289,6 +289,9 @@ impl KeyApi {
             .services_of(&stack_id)
             .map(|service| (service.spec.name.clone(), service.meta.created_at.into()));
         query.selection.permitted = Some(permitted.collect());
+        if self.key.read_only {
+            return history::answer_reader(&self.manager, &query).await;
+        }
         history::answer(&self.manager, &query).await
     }
 
