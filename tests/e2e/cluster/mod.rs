@@ -9,6 +9,7 @@ mod identity;
 mod life;
 mod mistakes;
 mod recovery;
+mod witness;
 mod writes;
 
 testkit::module_settings!(tier = release, speed = slow);

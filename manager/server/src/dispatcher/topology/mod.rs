@@ -30,6 +30,8 @@ pub(crate) struct Topology {
     address_owners: AddressOwners,
     /// Nodes whose tasks get traffic.
     up: BTreeSet<String>,
+    /// Witnesses, which publish no ports, and so get no keys of sites either.
+    witnesses: BTreeSet<String>,
     /// Services that are on a network.
     services: BTreeMap<String, Digested<ServiceEndpoints>>,
     networks: BTreeMap<String, Members>,
@@ -139,10 +141,14 @@ impl Topology {
             .collect();
         let on_own = own().filter_map(|id| self.networks.get(id));
         let services = on_own.flat_map(|members| &members.services);
-        let services = services.chain(&self.publishing).filter_map(|id| {
-            let (id, known) = self.services.get_key_value(id)?;
-            Some((id.as_str(), known.digest))
-        });
+        let publishes = !self.witnesses.contains(node);
+        let services = services
+            .chain(&self.publishing)
+            .filter(|id| publishes || !self.publishing.contains(*id))
+            .filter_map(|id| {
+                let (id, known) = self.services.get_key_value(id)?;
+                Some((id.as_str(), known.digest))
+            });
         let known = |id: &String| {
             let (id, known) = self.peers.get_key_value(id)?;
             let is_sent = id == node || !self.address_owners.is_displaced(id);
@@ -160,7 +166,7 @@ impl Topology {
             networks,
             services: services.collect(),
             peers,
-            secrets: Some(&self.secrets),
+            secrets: publishes.then_some(&self.secrets),
         }
     }
 
@@ -171,7 +177,12 @@ impl Topology {
             return self.forget_node(&node.id);
         }
         let mut changed = self.address_owners.put(node);
-        if self.put_peer(view, node) {
+        let has_new_role = if node.spec.is_witness() {
+            self.witnesses.insert(node.id.clone())
+        } else {
+            self.witnesses.remove(&node.id)
+        };
+        if self.put_peer(view, node) || has_new_role {
             changed.insert(node.id.clone());
         }
         changed
@@ -180,6 +191,7 @@ impl Topology {
     /// Removes the peer of a node that is gone. Returns the nodes that have changed for others.
     fn forget_node(&mut self, id: &str) -> BTreeSet<String> {
         self.up.remove(id);
+        self.witnesses.remove(id);
         let mut changed = self.address_owners.remove(id);
         if self.peers.remove(id).is_some() {
             changed.insert(id.to_owned());
