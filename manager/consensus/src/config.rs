@@ -104,6 +104,8 @@ impl Timings {
             // before they are on its own disk: staying leader in the same term would reuse their
             // indexes.
             enable_leader_restore: Some(false),
+            // A member that has lost entries gets them again: see `reversion.rs`.
+            allow_log_reversion: Some(true),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
             // A follower that was unreachable for a moment catches up from the log, not from a
             // snapshot.

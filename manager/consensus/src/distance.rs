@@ -58,6 +58,8 @@ pub(crate) struct Path {
     pub(crate) missing: Vec<u64>,
     /// Whether the last attempt to send entries has failed.
     pub(crate) drops_entries: bool,
+    /// The highest index at which the member has lacked an entry.
+    pub(crate) lacked: Option<u64>,
 }
 
 impl Path {
@@ -127,6 +129,13 @@ impl Distances {
         if let Some(path) = self.known().paths.get_mut(&id) {
             path.drops_entries = !is_answered;
         }
+    }
+
+    /// Notes that a member doesn't have the entry at this index.
+    pub(crate) fn note_lack(&self, id: u64, index: u64) {
+        let mut known = self.known();
+        let path = known.paths.entry(id).or_default();
+        path.lacked = path.lacked.max(Some(index));
     }
 
     /// Forgets all but these members.

@@ -30,6 +30,7 @@ mod network;
 mod node;
 mod quorum;
 pub mod record;
+mod reversion;
 mod runtime;
 mod snapshots;
 mod status;

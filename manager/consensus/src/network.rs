@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,6 +26,7 @@ use crate::record::{
     SnapshotPart, SnapshotRecord, SnapshotTrailer, TransferReply, TransferRequest, VoteRecord,
     entry_record, header, vote,
 };
+use crate::reversion::ReversionGuard;
 use crate::snapshots::StoredSnapshot;
 
 /// Entries may take as long as this many heartbeats, plus the time for their size at a rate that
@@ -89,15 +91,22 @@ pub(crate) struct Network<T, D> {
     transport: T,
     group: String,
     distances: Distances,
+    guard: Arc<ReversionGuard>,
     disk: std::marker::PhantomData<fn() -> D>,
 }
 
 impl<T, D> Network<T, D> {
-    pub(crate) fn new(transport: T, group: &str, distances: Distances) -> Self {
+    pub(crate) fn new(
+        transport: T,
+        group: &str,
+        distances: Distances,
+        guard: Arc<ReversionGuard>,
+    ) -> Self {
         Network {
             transport,
             group: group.to_owned(),
             distances,
+            guard,
             disk: std::marker::PhantomData,
         }
     }
@@ -113,6 +122,7 @@ impl<T: Transport, D: Disk> RaftNetworkFactory<Group> for Network<T, D> {
             id,
             member: member.clone(),
             distances: self.distances.clone(),
+            guard: self.guard.clone(),
             disk: std::marker::PhantomData,
         }
     }
@@ -125,6 +135,7 @@ pub(crate) struct Link<T, D> {
     id: u64,
     member: Member,
     distances: Distances,
+    guard: Arc<ReversionGuard>,
     disk: std::marker::PhantomData<fn() -> D>,
 }
 
@@ -171,6 +182,11 @@ impl<T: Transport, D: Disk> Link<T, D> {
             last: request.last_log_id.map(Into::into),
             transfer_from: request.leadership_transfer_from.map(Into::into),
         };
+        if !self.guard.may_lead(message.last) {
+            return Err(RPCError::Network(NetworkError::from_string(
+                "this member lacks committed entries, and asks for no votes",
+            )));
+        }
         let reply: BallotReply = self.ask(rpc, &message, self.deadline(&option)).await?;
         Ok(VoteResponse {
             vote: vote(reply.vote).map_err(garbled)?,
@@ -198,6 +214,7 @@ impl<T: Transport, D: Disk> RaftNetworkV2<Group> for Link<T, D> {
             entries: request.entries.iter().map(entry_record).collect(),
             commit: request.leader_commit.map(Into::into),
             round_trip_ms: u32::try_from(self.distances.lead().as_millis()).unwrap_or(u32::MAX),
+            to: Some(self.id),
         };
         let reply = if message.entries.is_empty() {
             self.ask(Rpc::Heartbeat, &message, self.deadline(&option))
@@ -209,6 +226,7 @@ impl<T: Transport, D: Disk> RaftNetworkV2<Group> for Link<T, D> {
         match (reply.outcome, request.prev_log_id) {
             (Some(Appended::All(_)), previous) => Ok(Ok(last.or(previous))),
             (Some(Appended::Conflict(_)), Some(log_id)) => {
+                self.distances.note_lack(self.id, log_id.index);
                 Ok(Err(AppendError::Conflict { log_id, hint: None }))
             }
             (Some(Appended::HigherVote(vote)), _) => Ok(Err(AppendError::HigherVote(vote.into()))),

@@ -59,6 +59,9 @@ pub struct MemberStatus {
     /// Whether it acknowledges heartbeats and entries in time; only known to the leader, for which
     /// it is true.
     pub acknowledges: bool,
+    /// Whether it answers, but needs older entries before it can help to commit new ones; only
+    /// known to the leader.
+    pub catches_up: bool,
     /// The round trip from this member to that one, once it is measured.
     pub round_trip: Option<Duration>,
 }
@@ -150,13 +153,15 @@ pub(crate) fn status(metrics: &RaftMetrics<Group>, distances: &Distances) -> Sta
             let is_leader = *id == metrics.id && metrics.state == ServerState::Leader;
             let answers = heard(id).is_some_and(|silent| silent < patience);
             let is_stuck = path.drops_entries && matched(id) < metrics.last_log_index;
+            let catches_up = answers && matched(id) < path.lacked.min(metrics.last_log_index);
             MemberStatus {
                 id: *id,
                 member: member.clone(),
                 voter: voters.contains(id),
                 matched: matched(id),
                 silent_for: heard(id),
-                acknowledges: is_leader || (answers && !is_stuck),
+                acknowledges: is_leader || (answers && !is_stuck && !catches_up),
+                catches_up,
                 round_trip: path.round_trip(),
             }
         })

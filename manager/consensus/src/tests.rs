@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -90,6 +91,8 @@ type Node = Consensus<Ledger, MemDisk>;
 struct Wire {
     nodes: Arc<Mutex<BTreeMap<String, Node>>>,
     cut_off: Arc<Mutex<BTreeSet<String>>>,
+    /// Whether entries are held back, while heartbeats and votes pass.
+    holds_entries: Arc<AtomicBool>,
 }
 
 #[derive(Clone)]
@@ -126,6 +129,9 @@ impl Transport for End {
         message: Bytes,
         _deadline: Duration,
     ) -> Result<Bytes, TransportError> {
+        while rpc == Rpc::Append && self.wire.holds_entries.load(SeqCst) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
         let answer = self
             .reach(to)?
             .serve(rpc, message)
@@ -465,4 +471,58 @@ async fn a_member_stops_before_an_unknown_entry() {
     .await;
     node.shutdown().await;
     assert_eq!(node.stopped().await, None, "it was told to");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_has_lost_entries_is_not_counted_and_elects_nobody_without_them() {
+    let wire = Wire::default();
+    let cut_off = |ids: &[u64]| {
+        *wire.cut_off.lock().expect("a lock") = ids.iter().map(|id| member(*id).address).collect();
+    };
+    let hosts = [(); 3].map(|()| Host {
+        log: MemDisk::new(),
+        snapshots: MemDisk::new(),
+    });
+    let (first, _) = start(&wire, 1, &hosts[0], 1000).await;
+    let (second, _) = start(&wire, 2, &hosts[1], 1000).await;
+    let (third, _) = start(&wire, 3, &hosts[2], 1000).await;
+    first.bootstrap(member(1)).await.expect("founded");
+    until("one alone leads", || first.status().leadership.is_self).await;
+    for id in [2, 3] {
+        first.add_learner(id, member(id)).await.expect("caught up");
+        first.promote(BTreeSet::from([id])).await.expect("a vote");
+    }
+    until("all have the log", || {
+        [&second, &third]
+            .iter()
+            .all(|node| node.status().applied == first.status().last_index)
+    })
+    .await;
+
+    // Only the leader and the third member get an entry, and the third forgets it.
+    let image = Host {
+        log: hosts[2].log.copy(),
+        snapshots: MemDisk::new(),
+    };
+    cut_off(&[2]);
+    first.propose("kept".into()).await.expect("decided by two");
+    wire.holds_entries.store(true, SeqCst);
+    third.shutdown().await;
+    let (third, seen) = start(&wire, 3, &image, 1000).await;
+    until("the leader notices", || {
+        first.status().members[2].catches_up
+    })
+    .await;
+    assert!(!first.status().members[2].acknowledges);
+
+    cut_off(&[1]);
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert!(!second.status().leadership.is_self && !third.status().leadership.is_self);
+
+    cut_off(&[]);
+    wire.holds_entries.store(false, SeqCst);
+    until("it has caught up", || {
+        *seen.lock().expect("a lock") == ["kept"]
+    })
+    .await;
 }

@@ -8,6 +8,7 @@ mod hostile;
 mod identity;
 mod life;
 mod mistakes;
+mod old_disks;
 mod recovery;
 mod witness;
 mod writes;

@@ -99,6 +99,55 @@ fn hosts_behind_one_to_one_nat_form_a_cluster_and_others_are_refused() {
     });
 }
 
+#[testkit::settings(tier = release)]
+#[test]
+fn a_manager_does_not_take_a_workers_word_for_its_own_address() {
+    let Some(cluster) = hosts_and_router() else {
+        return;
+    };
+    hide(&cluster, 1, true);
+    let on = |words: &str| cluster.on("node1", words).ok();
+    let join = |node: &str, address: &str| {
+        let token = on("cluster join-token -q worker").text();
+        cluster.on(node, format!("cluster join --token {token} {address}"))
+    };
+    let advertises = |address: &str| on("cluster status --format {{.Address}}").prints(address);
+    let redirect = |node: &str, from: &str, to: &str| {
+        let script = format!(
+            "nft 'add table ip own; add chain ip own out {{ type nat hook output priority -100; }}; add rule ip own out ip daddr {from} dnat to {to}'"
+        );
+        cluster.sh(node, &script).ok();
+    };
+    on("cluster init --encrypt-public=false");
+
+    // This address leads to the manager only on the joiner's own host.
+    redirect("node2", "203.0.113.77", "203.0.113.101");
+    join("node2", "203.0.113.77").refused(1, &["can't confirm"]);
+    advertises("192.168.1.2:2377");
+
+    // The manager reaches itself at this one, but the joiner is not approved.
+    redirect("node1", "203.0.113.101", "192.168.1.2");
+    on("cluster update --approve-workers");
+    let advice = "cluster init --force-new-cluster --advertise-addr 203.0.113.101:2377";
+    join("node2", "203.0.113.101").refused(1, &[advice]);
+    advertises("192.168.1.2:2377");
+    cluster.sh("node1", "nft delete table ip own").ok();
+    on(advice);
+    join("node2", "203.0.113.101").ok();
+    on("node approve node2");
+    for node in ["node1", "node2"] {
+        cluster.wait_until_ready("node1", node);
+    }
+
+    // An address that the manager can confirm needs no command.
+    cluster.on("node2", "cluster leave --force").ok();
+    on("cluster leave --force");
+    on("cluster init --encrypt-public=false");
+    redirect("node1", "203.0.113.101", "192.168.1.2");
+    join("node3", "203.0.113.101").ok();
+    advertises("203.0.113.101:2377");
+}
+
 /// The steps of "Behind a home router" in `docs/guides/regions.md`. Like Tailscale, it uses
 /// WireGuard outside the kernel.
 #[test]

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use api::refusal::{self, Reason};
 use api::v1::membership_client::MembershipClient;
 use api::v1::{JoinGroupRequest, SessionRequest};
 use model::NodeDescription;
@@ -112,12 +113,13 @@ pub(crate) fn update_address(member: &Member) {
 }
 
 impl HostAddress for Member {
-    fn adopt(&self, public: SocketAddr) -> bool {
+    fn would_adopt(&self, public: SocketAddr) -> bool {
         let state = self.state();
         let is_private = addresses::ip_of(&state.advertise).is_some_and(|own| !is_public(own));
-        if !state.is_default_address || !is_private || addresses::is_own(public.ip()) {
-            return false;
-        }
+        state.is_default_address && is_private && !addresses::is_own(public.ip())
+    }
+
+    fn adopt(&self, public: SocketAddr) -> bool {
         let saved = self.change_state(|state| {
             state.advertise = public.to_string();
             state.managers = vec![public.to_string()];
@@ -175,6 +177,9 @@ pub(crate) async fn keep_manager_address(daemon: Daemon, member: Member) {
         let mut own = MembershipClient::new(member.channel(&address));
         match own.join(request).await {
             Ok(_) => tracing::info!(address, "the other managers know where this one is now"),
+            Err(status) if refusal::reason(&status) == Reason::DuplicateIdentity => {
+                repair::restart_manager(&daemon, &member, status.message()).await;
+            }
             Err(status) if status.message() != logged => {
                 status.message().clone_into(&mut logged);
                 tracing::warn!(

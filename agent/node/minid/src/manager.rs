@@ -23,8 +23,15 @@ impl Daemon {
             .listen
             .parse()
             .map_err(|error| Error::ListenAddress(state.listen.clone(), error))?;
-        if server::runs_elsewhere(member.tls(), &state.advertise, raft_id).await {
-            return Err(Error::Clone(state.advertise));
+        // A clone soon advertises an address of its own, and the original stays at the first one.
+        let port = state.advertise.parse().unwrap_or(listen).port();
+        let first = state
+            .first_address
+            .map(|first| SocketAddr::new(first, port).to_string());
+        for address in first.into_iter().chain([state.advertise.clone()]) {
+            if server::runs_elsewhere(member.tls(), &address, raft_id).await {
+                return Err(Error::Clone(address));
+            }
         }
         let listening = Listening::on(listen).map_err(Error::io("listen on", listen))?;
         let mut spec = model::ClusterSpec::standard();

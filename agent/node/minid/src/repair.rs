@@ -10,13 +10,17 @@ use crate::member::Member;
 pub(crate) const FIRST_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
+/// Why a manager is not restarted.
+const DIVERGED: &str = "this host has returned from a disk image that is older than the other managers, and would run a second cluster: \
+    run `minictl cluster leave --force` here, remove this node with `minictl node demote` and `minictl node rm --force` on another manager, and join again";
+
 /// Restarts the manager whenever it has stopped because of an error.
 pub(crate) async fn watch_manager(daemon: Daemon, member: Member) {
     let mut managers = member.watch_manager();
     loop {
         let now = managers.borrow_and_update().clone();
         let stopped = async {
-            match now {
+            match &now {
                 Some(manager) => manager.stopped().await,
                 None => None,
             }
@@ -25,8 +29,16 @@ pub(crate) async fn watch_manager(daemon: Daemon, member: Member) {
             reason = stopped => reason,
             changed = managers.changed() => if changed.is_ok() { continue } else { return },
         };
+        // A manager's log stays locked for as long as anything refers to that manager.
+        let has_diverged = now.is_some_and(|manager| manager.has_diverged());
         match reason {
             Some(reason) => restart_manager(&daemon, &member, &reason).await,
+            None if has_diverged => {
+                tracing::error!("{DIVERGED}");
+                member.set_manager_error(DIVERGED);
+                let _changing = daemon.lock().await;
+                daemon.stop_manager(&member).await;
+            }
             // There is none, or it was stopped on purpose: wait for the next one.
             None => {
                 if managers.changed().await.is_err() {

@@ -82,9 +82,14 @@ fn row(manager: &ManagerStatus) -> Value {
         (false, true) => "follower",
         (false, false) => "learner",
     };
+    let reachable = match (manager.reachable, manager.catches_up) {
+        (true, _) => "yes",
+        (false, true) => "catching up",
+        (false, false) => "no",
+    };
     // The values of an unreachable manager are unknown.
     let known = |number: u64| {
-        if manager.reachable {
+        if manager.reachable || manager.catches_up {
             json!(number)
         } else {
             Value::Null
@@ -95,7 +100,7 @@ fn row(manager: &ManagerStatus) -> Value {
         "ID": manager.node_id,
         "Address": manager.address,
         "Role": role,
-        "Reachable": if manager.reachable { "yes" } else { "no" },
+        "Reachable": reachable,
         "Term": known(manager.term),
         "Last": known(manager.last_index),
         "Committed": known(manager.committed),

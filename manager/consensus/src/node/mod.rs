@@ -25,6 +25,7 @@ use crate::machine::{Machine, Position, StateMachine};
 use crate::member::Member;
 use crate::network::{Network, Rpc, Transport};
 use crate::record::{Command, Group};
+use crate::reversion::ReversionGuard;
 use crate::snapshots::{SnapshotError, SnapshotStore};
 use crate::status::{Leadership, Status, leadership, status};
 
@@ -145,6 +146,7 @@ pub struct Consensus<S: StateMachine, D: Disk> {
     snapshots: SnapshotStore<D>,
     barrier: Barrier,
     distances: Distances,
+    guard: Arc<ReversionGuard>,
     group: String,
     threads: bool,
     arrivals: Arc<AtomicU64>,
@@ -162,6 +164,7 @@ impl<S: StateMachine, D: Disk> Clone for Consensus<S, D> {
             snapshots: self.snapshots.clone(),
             barrier: self.barrier.clone(),
             distances: self.distances.clone(),
+            guard: self.guard.clone(),
             group: self.group.clone(),
             threads: self.threads,
             arrivals: self.arrivals.clone(),
@@ -185,8 +188,13 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
             .validate()
             .map_err(|error| StartError::Engine(error.to_string()))?;
         let distances = Distances::new(setup.timings);
-        let network =
-            Network::<T, D>::new(setup.transport.clone(), &setup.group, distances.clone());
+        let guard = Arc::<ReversionGuard>::default();
+        let network = Network::<T, D>::new(
+            setup.transport.clone(),
+            &setup.group,
+            distances.clone(),
+            guard.clone(),
+        );
         let log = LogStore::new(setup.log);
         let starting = Raft::new(setup.id, Arc::new(config), network, log, machine);
         let started = distances.clock().scope(starting).await;
@@ -212,6 +220,7 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
             snapshots,
             barrier,
             distances,
+            guard,
             group: setup.group,
             threads: setup.threads,
             arrivals: Arc::default(),
@@ -266,6 +275,12 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
         let mut end = self.end.clone();
         let end = end.wait_for(Option::is_some).await;
         end.ok()?.clone()?.err()
+    }
+
+    /// Returns whether this member has shut itself down because it led a group of one, while the
+    /// real group has gone on with more members. It must not be started again.
+    pub fn has_diverged(&self) -> bool {
+        self.guard.has_diverged()
     }
 
     /// The group as this member sees it.

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::Stream;
+use openraft::ServerState;
+use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest,
 };
@@ -29,6 +31,9 @@ pub enum ServeError {
     /// This member has stopped.
     #[error("{0}")]
     Stopped(String),
+    /// The candidate must not lead.
+    #[error("the candidate lacks committed entries, or is not a member")]
+    UnfitCandidate,
     /// A snapshot could not be stored.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
@@ -77,7 +82,36 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
         Ok(answer.into())
     }
 
+    /// Returns whether this member leads a group that has no others.
+    fn leads_alone(&self) -> bool {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.state == ServerState::Leader
+            && metrics.membership_config.membership().nodes().count() == 1
+    }
+
+    /// Returns whether a message shows that the group has a history that this member has left. A
+    /// late message of a former leader has an earlier term, and commits nothing new.
+    fn proves_divergence(&self, message: &AppendRequest) -> bool {
+        if message.to != Some(*self.raft.node_id()) || !self.leads_alone() {
+            return false;
+        }
+        let own = self.status();
+        message
+            .vote
+            .is_some_and(|vote| vote.term >= own.leadership.term)
+            || message.commit.map(|commit| commit.index) > own.last_index
+    }
+
     async fn serve_append(&self, message: AppendRequest) -> Result<AppendReply, ServeError> {
+        if self.proves_divergence(&message) {
+            self.guard.note_divergence();
+            self.shutdown().await;
+            return Err(stopped(
+                "its state is from before the other managers joined",
+            ));
+        }
+
         let request = AppendEntriesRequest::<Group> {
             vote: vote(message.vote)?,
             prev_log_id: message.previous.map(Into::into),
@@ -94,6 +128,7 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
             Err(AppendError::HigherVote(vote)) => Appended::HigherVote(vote.into()),
         };
         if !matches!(outcome, Appended::HigherVote(_)) {
+            self.guard.note_commit(message.commit);
             let of_leader = Duration::from_millis(message.round_trip_ms.into());
             self.distances.follow(of_leader);
         }
@@ -107,6 +142,10 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
         rpc: Rpc,
         message: BallotRequest,
     ) -> Result<BallotReply, ServeError> {
+        if !self.guard.may_lead(message.last) || self.leads_alone() {
+            return Err(ServeError::UnfitCandidate);
+        }
+
         let mut request =
             VoteRequest::<Group>::new(vote(message.vote)?, message.last.map(Into::into));
         request.leadership_transfer_from = message.transfer_from.map(Into::into);

@@ -87,7 +87,7 @@ fn default(view: &View, resource: Resource) -> u64 {
         Resource::Ports => 20,
         Resource::Files => 32 << 20,
         Resource::Memory | Resource::Cpus => {
-            let nodes = view.nodes().iter();
+            let nodes = view.nodes().iter().filter(|node| !node.pending);
             let sizes = nodes.map(|node| amount(&node.description.resources, resource));
             sizes.fold(0, u64::saturating_add) / 2
         }

@@ -233,7 +233,6 @@ fn check(
             return Err(Refusal::Final(Status::permission_denied(reason)));
         }
     };
-    let removed = || refusal::removed(node_id);
     let wanted = match known_node(node_id, view) {
         // A newer certificate than any known one is accepted. Otherwise, a manager with an old
         // replica would refuse the new leader, and never be updated.
@@ -242,8 +241,10 @@ fn check(
         {
             certified
         }
-        KnownNode::Revoked => return Err(Refusal::Final(removed())),
-        KnownNode::Unknown => return Err(Refusal::ByView(removed(), caller)),
+        KnownNode::Revoked => return Err(Refusal::Final(refusal::removed(node_id))),
+        KnownNode::Unknown => {
+            return Err(Refusal::ByView(unknown(node_id, certified, view), caller));
+        }
         KnownNode::Wanted(role) => role,
         KnownNode::NothingKnown => certified,
     };
@@ -257,6 +258,24 @@ fn check(
             (Role::Worker, _) => Err(Refusal::Final(denied())),
         },
     }
+}
+
+/// Returns the refusal of a node that has a valid certificate, but is neither known nor revoked. It
+/// has joined after this state was saved.
+///
+/// A node that is told that it was removed ends its tasks and its manager. That is only right for
+/// the workers of a cluster that a person has restored. Otherwise this manager may have returned
+/// from an older disk image, and the other managers have to go on.
+fn unknown(node_id: &str, role: Role, view: &View) -> Status {
+    let is_restored = view
+        .cluster()
+        .is_some_and(|cluster| !cluster.incarnation.is_empty());
+    if is_restored && role == Role::Worker {
+        return refusal::removed(node_id);
+    }
+    Status::unauthenticated(format!(
+        "the state of this manager is older than node {node_id}; if no other manager is left, run `minictl cluster leave --force` on that node and join again"
+    ))
 }
 
 /// Checks whether a certificate belongs to this cluster and is still valid.

@@ -7,9 +7,7 @@ use api::v1::authority_server::Authority as Service;
 use api::v1::{GetRootsReply, GetRootsRequest, IssueReply, IssueRequest, RaftTimings};
 use identity::{JoinToken, Role, RootCa, TrustBundle, Validity, peer};
 use jiff::{SignedDuration, Timestamp};
-use model::{
-    Certificate, Cluster, Node, NodeDescription, NodeRole, NodeSpec, NodeState, NodeStatus,
-};
+use model::{Certificate, Cluster, Node, NodeRole, NodeSpec, NodeState, NodeStatus};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use sha2::{Digest, Sha256};
@@ -47,13 +45,13 @@ impl Service for Authority {
         let mut reserved = None;
         let mut address = None;
         if node_id.is_none() {
-            let (description, name) = self.introduce(&request).await?;
-            request.description = Some(description);
+            let (joiner, name) = self.introduce(&request).await?;
+            request.description = Some(joiner.description.clone());
             reserved = name;
             if let Some(path) = &request.path {
                 let seen = caller.address.as_deref().unwrap_or_default();
                 address = join_path::address_of_host(path, seen).await?;
-                join_path::learn_own_address(&self.0, path).await?;
+                join_path::learn_own_address(&self.0, path, &joiner, seen).await?;
             }
             let reached_at = address
                 .or_else(|| request.chosen_address.parse().ok())
@@ -116,20 +114,17 @@ impl Service for Authority {
 
 impl Authority {
     /// Checks a host that joins: its token, and that no other node has its name. Returns the
-    /// cluster's settings and a reservation of the name.
-    async fn introduce(
-        &self,
-        request: &IssueRequest,
-    ) -> Result<(NodeDescription, Reservation), Status> {
+    /// new node and a reservation of the name.
+    async fn introduce(&self, request: &IssueRequest) -> Result<(Node, Reservation), Status> {
         let view = self.0.replica().view();
-        let (node, is_new) = admitted(&view, cluster(&view)?, request)?;
-        let checked = description::check(node.description)?;
+        let (mut node, is_new) = admitted(&view, cluster(&view)?, request)?;
+        node.description = description::check(node.description)?;
         let mut reserved = None;
         if is_new {
-            let name = UniqueValue::Name(&checked.hostname);
+            let name = UniqueValue::Name(&node.description.hostname);
             reserved = description::reserve(&self.0, &node.id, name, !node.pending).await?;
         }
-        Ok((checked, reserved))
+        Ok((node, reserved))
     }
 }
 

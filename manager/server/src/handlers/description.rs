@@ -2,7 +2,7 @@
 //! must be unique. The certificate only proves the node's ID, but name and address decide which
 //! tasks, secrets and packets it gets.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use model::{Node, NodeDescription};
@@ -27,6 +27,7 @@ const MAX_NAME_LENGTH: usize = 255;
 pub(super) enum UniqueValue<'a> {
     Name(&'a str),
     Address(&'a str),
+    TunnelKey(&'a [u8]),
 }
 
 impl UniqueValue<'_> {
@@ -35,6 +36,7 @@ impl UniqueValue<'_> {
             // Constraints ignore case.
             UniqueValue::Name(name) => node.description.hostname.eq_ignore_ascii_case(name),
             UniqueValue::Address(address) => node.status.address.eq_ignore_ascii_case(address),
+            UniqueValue::TunnelKey(key) => node.description.tunnel_key == *key,
         }
     }
 
@@ -42,6 +44,7 @@ impl UniqueValue<'_> {
     fn is_shared(&self) -> bool {
         match self {
             UniqueValue::Name(name) => name.is_empty(),
+            UniqueValue::TunnelKey(key) => key.is_empty(),
             UniqueValue::Address(address) => {
                 let address = address.parse::<IpAddr>();
                 address.is_ok_and(|address| address.is_loopback())
@@ -67,21 +70,46 @@ pub(super) fn check(mut description: NodeDescription) -> Result<NodeDescription,
             description.hostname
         )));
     }
+    check_texts(&description)?;
     ranges.truncate(MAX_RANGES);
     description.used_ranges = ranges;
     Ok(description)
 }
 
+/// Refuses texts that would control the terminal that shows them.
+fn check_texts(description: &NodeDescription) -> Result<(), Status> {
+    let platform = &description.platform;
+    let labels = description
+        .labels
+        .iter()
+        .flat_map(|(name, value)| [name, value]);
+    let mut texts = labels.chain([
+        &description.version,
+        &description.kernel,
+        &platform.os,
+        &platform.architecture,
+    ]);
+    if let Some(text) = texts.find(|text| text.contains(char::is_control)) {
+        return Err(Status::invalid_argument(format!(
+            "the description of this host must have no control characters: {text:?}"
+        )));
+    }
+    Ok(())
+}
+
 /// An address as it is compared with others.
 pub(super) fn address(text: &str) -> Result<String, Status> {
-    if text.len() > MAX_NAME_LENGTH {
+    let address = text.parse::<IpAddr>().map(|address| address.to_canonical());
+    let is_no_host = |address: &IpAddr| {
+        address.is_unspecified() || address.is_multicast() || *address == Ipv4Addr::BROADCAST
+    };
+    if text.len() > MAX_NAME_LENGTH
+        || text.contains(char::is_control)
+        || address.as_ref().is_ok_and(is_no_host)
+    {
         return Err(Status::invalid_argument("this is not a valid host address"));
     }
-    let address = text.parse::<IpAddr>();
-    Ok(address.map_or_else(
-        |_| text.to_owned(),
-        |address| address.to_canonical().to_string(),
-    ))
+    Ok(address.map_or_else(|_| text.to_owned(), |address| address.to_string()))
 }
 
 /// A reservation of a name or address, held while it is given to a node; `None` if several nodes
@@ -114,10 +142,33 @@ pub(super) async fn reserve(
     Ok(Some(reservation))
 }
 
+/// Refuses to approve a node whose address or key another node has got while it waited.
+pub(super) fn check_approval(view: &View, node: &Node) -> Result<(), Status> {
+    if node.status.address.is_empty() {
+        // Its first session is checked.
+        return Ok(());
+    }
+    for own in [
+        UniqueValue::Address(&node.status.address),
+        UniqueValue::TunnelKey(&node.description.tunnel_key),
+    ] {
+        if !own.is_shared()
+            && let Some(holder) = holders(view, &node.id, own, true).first()
+        {
+            return Err(Status::already_exists(refusal(own, holder)));
+        }
+    }
+    Ok(())
+}
+
 /// Other nodes that have this name or address, and keep it.
 fn holders(view: &View, node_id: &str, own: UniqueValue<'_>, takes_over: bool) -> Vec<Arc<Node>> {
+    // A node that nobody has approved can't keep an address from one that is approved.
+    let outranks_pending = !matches!(own, UniqueValue::Name(_))
+        && view.nodes().get(node_id).is_some_and(|node| !node.pending);
     let others = view.nodes().iter().filter(|node| {
-        let may_go = takes_over && node.status.state().is_away();
+        let may_go =
+            (takes_over && node.status.state().is_away()) || (outranks_pending && node.pending);
         node.id != node_id && own.is_of(node) && !may_go
     });
     others.cloned().collect()
@@ -134,6 +185,10 @@ fn refusal(own: UniqueValue<'_>, holder: &Node) -> String {
         UniqueValue::Address(address) => (
             format!("the address {address} belongs to node {name} ({id})"),
             "give this host another address",
+        ),
+        UniqueValue::TunnelKey(_) => (
+            format!("the WireGuard key of this host belongs to node {name} ({id})"),
+            "reboot this host, which gives it a new key",
         ),
     };
     if holder.status.state().is_away() {

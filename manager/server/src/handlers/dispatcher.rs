@@ -11,7 +11,7 @@ use api::v1::{
     NodeExec, NodeLogs, NodeProblems, SendLogsReply, SessionMessage, SessionRequest,
     UpdateTasksReply, UpdateTasksRequest,
 };
-use model::{Node, NodeHost, NodeState};
+use model::{Node, NodeDescription, NodeHost, NodeState};
 use prost::Message;
 use store::{Change, View};
 use tokio::sync::mpsc;
@@ -92,14 +92,17 @@ impl Service for Dispatcher {
         };
         let view = self.0.replica().view();
         let state = self.0.dispatcher();
-        state.usages().put(&view, &node_id, &info.usage, now);
+        let is_approved = is_approved(&view, &node_id);
+        if is_approved {
+            state.usages().put(&view, &node_id, &info.usage, now);
+            state
+                .requests()
+                .put(&view, &node_id, &info.requests, crate::clock::now());
+        }
         state.measurements().put(&node_id, info);
         if let Some(host) = info.host {
             state.usages().put_node(&node_id, host, now);
         }
-        state
-            .requests()
-            .put(&view, &node_id, &info.requests, crate::clock::now());
         state
             .requests()
             .rounds
@@ -107,7 +110,7 @@ impl Service for Dispatcher {
         if let Some(changed) = info.changed.clone() {
             self.note(&node_id, &from, changed, false).await?;
         }
-        if let Some(report) = info.storage.clone() {
+        if is_approved && let Some(report) = info.storage.clone() {
             super::storage::store(&self.0, &node_id, report).await?;
         }
         leader::set_unreachable(&self.0, &node_id, false).await?;
@@ -143,8 +146,7 @@ impl Service for Dispatcher {
         request: Request<HasStackRequest>,
     ) -> Result<Response<HasStackReply>, Status> {
         let view = self.0.read().await?;
-        let node = view.nodes().get(caller(&request)?.node_id()?);
-        if node.is_none_or(|node| node.pending) {
+        if !is_approved(&view, caller(&request)?.node_id()?) {
             return Err(Status::permission_denied(
                 "this node is not an approved member of the cluster",
             ));
@@ -356,9 +358,7 @@ impl Dispatcher {
             address => description::address(address)?,
         };
         let reported = description::check(info.description.unwrap_or_default())?;
-        let reserved = self
-            .reserve(node_id, from, &reported.hostname, &address)
-            .await?;
+        let reserved = self.reserve(node_id, from, &reported, &address).await?;
         let change = |view: &View| {
             let known = view
                 .nodes()
@@ -389,22 +389,23 @@ impl Dispatcher {
         changed.map(drop)
     }
 
-    /// Reserves a node's name and address, unless it already has them.
+    /// Reserves a node's name, address and key, unless it already has them.
     async fn reserve(
         &self,
         node_id: &str,
         from: &str,
-        name: &str,
+        reported: &NodeDescription,
         address: &str,
-    ) -> Result<[Reservation; 2], Status> {
-        let mut reserved = [None, None];
+    ) -> Result<[Reservation; 3], Status> {
+        let mut reserved = [None, None, None];
         let view = self.0.replica().view();
         let known = view.nodes().get(node_id);
         let known = known.ok_or_else(|| refusal::removed(node_id))?;
         // A reinstalled host has just joined with a token.
-        let is_new = known.status.state() == NodeState::Unknown && !known.pending;
-        if known.description.hostname != name {
-            let name = UniqueValue::Name(name);
+        let is_first_session = known.status.address.is_empty();
+        let is_new = is_first_session && !known.pending;
+        if known.description.hostname != reported.hostname {
+            let name = UniqueValue::Name(&reported.hostname);
             reserved[0] = description::reserve(&self.0, node_id, name, is_new).await?;
         }
         if known.status.address != address {
@@ -412,8 +413,18 @@ impl Dispatcher {
             let address = UniqueValue::Address(address);
             reserved[1] = description::reserve(&self.0, node_id, address, takes_over).await?;
         }
+        if is_first_session || known.description.tunnel_key != reported.tunnel_key {
+            let key = UniqueValue::TunnelKey(&reported.tunnel_key);
+            reserved[2] = description::reserve(&self.0, node_id, key, is_new).await?;
+        }
         Ok(reserved)
     }
+}
+
+/// Returns whether the reports of a node count. They scale services, roll updates back, and reserve
+/// the names of projects and sites.
+fn is_approved(view: &View, node_id: &str) -> bool {
+    view.nodes().get(node_id).is_some_and(|node| !node.pending)
 }
 
 /// Returns as many of a node's problems as fit into the size limit for one node.

@@ -52,6 +52,7 @@ pub(crate) async fn status(manager: &Manager) -> StatusReply {
             voter: member.voter,
             leader: reachable && leader == Some(member.id),
             reachable,
+            catches_up: of_leader.is_some_and(|leader| leader.catching_up.contains(&member.id)),
             term: described.term,
             last_index: described.last_index,
             committed: described.committed,

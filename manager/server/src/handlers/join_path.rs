@@ -10,7 +10,7 @@ use api::IMAGE_PORT;
 use api::v1::JoinPath;
 use consensus::Member;
 use model::endpoint::is_public;
-use model::{ManagerMember, Node};
+use model::{ManagerMember, Node, NodeRole};
 use store::{Change, View};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -56,23 +56,49 @@ async fn answers(address: IpAddr, nonce: Vec<u8>) -> bool {
         let mut stream = TcpStream::connect((address, IMAGE_PORT)).await.ok()?;
         let mut answer = vec![0; nonce.len()];
         stream.read_exact(&mut answer).await.ok()?;
-        Some(answer == nonce)
+        Some(!nonce.is_empty() && answer == nonce)
     };
     tokio::time::timeout(CALL_BACK_TIMEOUT, calling).await == Ok(Some(true))
 }
 
 /// Lets the only node of a cluster advertise the public address at which the first other host has
 /// reached it. Later, other nodes depend on the address that it has.
-pub(super) async fn learn_own_address(manager: &Manager, path: &JoinPath) -> Result<(), Status> {
+///
+/// # Errors
+/// FAILED_PRECONDITION if there is only the joiner's word for the address.
+pub(super) async fn learn_own_address(
+    manager: &Manager,
+    path: &JoinPath,
+    joiner: &Node,
+    seen: &str,
+) -> Result<(), Status> {
     let view = manager.replica().view();
-    let Ok(public) = path.destination.parse::<SocketAddr>() else {
+    let (Ok(public), Some(host)) = (
+        path.destination.parse::<SocketAddr>(),
+        manager.host_address(),
+    ) else {
         return Ok(());
     };
-    let is_alone = view.nodes().iter().all(|node| node.id == manager.node_id());
-    let host = manager.host_address();
-    if !is_alone || !is_public(public.ip()) || !host.is_some_and(|host| host.adopt(public)) {
+    let is_alone = view
+        .nodes()
+        .iter()
+        .all(|node| node.id == manager.node_id() || node.pending);
+    if !is_alone || !is_public(public.ip()) || !host.would_adopt(public) {
         return Ok(());
     }
+
+    if !is_own_address(manager, public, joiner, seen).await {
+        return Err(Status::failed_precondition(format!(
+            "the manager advertises a private address, and can't confirm that {public} is its own. If it is, run \
+             `minictl cluster init --force-new-cluster --advertise-addr {public}` on the manager, which keeps all services, and join again"
+        )));
+    }
+    if !host.adopt(public) {
+        return Err(Status::internal(
+            "the manager can't save its public address; see the log of its minid",
+        ));
+    }
+
     let address = public.to_string();
     let moved = |view: &View| {
         let known = view.nodes().get(manager.node_id());
@@ -94,4 +120,17 @@ pub(super) async fn learn_own_address(manager: &Manager, path: &JoinPath) -> Res
     let moving = manager.consensus().move_member(manager.raft_id(), member);
     moving.await.map_err(failure::membership)?;
     manager.change("", moved).await.map(drop)
+}
+
+/// Finds out whether the address that a joiner has dialled belongs to this manager.
+async fn is_own_address(manager: &Manager, public: SocketAddr, joiner: &Node, seen: &str) -> bool {
+    // The token of managers gives every right anyway.
+    if joiner.spec.role() == NodeRole::Manager {
+        return true;
+    }
+    // A joiner can relay connections, so reaching this manager there is not enough.
+    if joiner.pending || seen.parse() == Ok(public.ip()) {
+        return false;
+    }
+    crate::runs_elsewhere(manager.tls(), &public.to_string(), manager.raft_id()).await
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::refusal;
+use api::refusal::{self, Reason};
 use api::v1::membership_server::Membership as Service;
 use api::v1::{
     DescribeRequest, JoinGroupReply, JoinGroupRequest, LeaveGroupReply, LeaveGroupRequest,
@@ -11,7 +11,7 @@ use api::v1::{
 use consensus::Member;
 use model::{ManagerMember, Node, NodeRole};
 use store::Change;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 use super::request::{caller, request_id};
 use crate::failure;
@@ -19,6 +19,8 @@ use crate::manager::Manager;
 
 /// How long a new manager may take to answer a call back.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a manager that moves is looked for at its old address.
+const CLONE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long it may take to catch up before it gets a vote.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long it may take after that to show that it keeps up.
@@ -41,13 +43,16 @@ impl Service for Membership {
         };
         let known = self.0.status().members;
         let known = known.iter().find(|known| known.id == raft_id);
-        if let Err(reason) = self.call_back(&member, raft_id).await {
-            if known.is_some_and(|known| known.voter) {
+        let process_id = match self.call_back(&member, raft_id).await {
+            Ok(process_id) => process_id,
+            Err(reason) if known.is_some_and(|known| known.voter) => {
                 return Err(Status::failed_precondition(reason));
             }
-            return Err(self.turn_away(&node_id, &reason).await);
-        }
+            Err(reason) => return Err(self.turn_away(&node_id, &reason).await),
+        };
         if let Some(known) = known.filter(|known| known.member != member) {
+            self.refuse_clone(&known.member, raft_id, &process_id)
+                .await?;
             // The group may need its vote to agree on anything, including this change.
             self.0.peers().moved(&known.member.address, &member);
         }
@@ -178,9 +183,29 @@ impl Membership {
         }
     }
 
+    /// Refuses to move a member while another process answers as that member at its old address.
+    async fn refuse_clone(
+        &self,
+        old: &Member,
+        raft_id: u64,
+        process_id: &str,
+    ) -> Result<(), Status> {
+        match tokio::time::timeout(CLONE_TIMEOUT, self.call_back(old, raft_id)).await {
+            Ok(Ok(other)) if other != process_id => Err(refusal::refuse(
+                Code::FailedPrecondition,
+                Reason::DuplicateIdentity,
+                format!(
+                    "another host runs this same manager, and answers at {}",
+                    old.address
+                ),
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// Checks that the new manager can be reached at its address. A member that can't be reached
-    /// could cost the group its quorum.
-    async fn call_back(&self, member: &Member, raft_id: u64) -> Result<(), String> {
+    /// could cost the group its quorum. Returns the ID of the process that answers.
+    async fn call_back(&self, member: &Member, raft_id: u64) -> Result<String, String> {
         let unreachable = |reason: String| {
             format!(
                 "the leader ({}) can't reach the joining manager at {}: {reason}; check --advertise-addr, and open the port",
@@ -201,8 +226,9 @@ impl Membership {
         let answer = answer
             .map_err(|_| unreachable("no answer".to_owned()))?
             .map_err(|status| unreachable(status.message().to_owned()))?;
-        if answer.into_inner().raft_id == raft_id {
-            Ok(())
+        let answer = answer.into_inner();
+        if answer.raft_id == raft_id {
+            Ok(answer.process_id)
         } else {
             Err(unreachable("another manager answers there".to_owned()))
         }

@@ -32,6 +32,7 @@ pub(super) fn live(node: &Node, problems: &Problems, manager: &Manager) -> NodeV
         node: Some(node.clone()),
         leader,
         reachable,
+        catches_up: place.is_some_and(|place| place.catches_up),
         suspected: is_suspected(node, manager),
         problems: problems.of_node(&node.id),
         data: Vec::new(),

@@ -236,7 +236,7 @@ fn of_ready_nodes(view: &View, manager: &Manager) -> Vec<OfNode> {
     let mut found = Vec::new();
     let reported = manager.sessions().problems();
     for (node_id, report) in reported {
-        let Some(node) = ready(&node_id) else {
+        let Some(node) = ready(&node_id).filter(|node| !node.pending) else {
             continue;
         };
         let kind = if report.of_ingress {

@@ -1,6 +1,7 @@
 //! Raft messages of other managers.
 
 use std::io;
+use std::sync::LazyLock;
 
 use api::v1::raft_server::Raft as Service;
 use api::v1::{DescribeReply, DescribeRequest, RaftMessage};
@@ -9,6 +10,9 @@ use futures_util::StreamExt;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::manager::Manager;
+
+/// Tells this process from one on a cloned host, which has the same node and Raft IDs.
+static PROCESS_ID: LazyLock<String> = LazyLock::new(identity::new_id);
 
 pub(crate) struct Raft(pub(crate) Manager);
 
@@ -32,7 +36,9 @@ fn failure(error: ServeError) -> Status {
     match error {
         ServeError::Garbled(_) => Status::invalid_argument(error.to_string()),
         ServeError::Stopped(_) => Status::unavailable(error.to_string()),
-        ServeError::Snapshot(_) | ServeError::BrokenOff(_) => Status::aborted(error.to_string()),
+        ServeError::UnfitCandidate | ServeError::Snapshot(_) | ServeError::BrokenOff(_) => {
+            Status::aborted(error.to_string())
+        }
     }
 }
 
@@ -99,6 +105,7 @@ pub(super) async fn describe(manager: &Manager, request: DescribeRequest) -> Des
     };
     let status = manager.status();
     let acknowledging = status.members.iter().filter(|member| member.acknowledges);
+    let catching_up = status.members.iter().filter(|member| member.catches_up);
     DescribeReply {
         node_id: manager.node_id().to_owned(),
         raft_id: status.id,
@@ -110,6 +117,8 @@ pub(super) async fn describe(manager: &Manager, request: DescribeRequest) -> Des
         version: manager.version().to_owned(),
         acknowledging: acknowledging.map(|member| member.id).collect(),
         commits,
+        catching_up: catching_up.map(|member| member.id).collect(),
+        process_id: PROCESS_ID.clone(),
     }
 }
 

@@ -69,8 +69,11 @@ pub struct ManagerSetup {
 
 /// The address that the host of a manager advertises.
 pub trait HostAddress: Send + Sync {
-    /// Advertises the public address at which another host has reached this one, unless a person
-    /// has chosen the address or it is public already. Returns whether it does.
+    /// Returns whether the host would advertise this public address. It doesn't if a person has
+    /// chosen its address, or that is public already.
+    fn would_adopt(&self, public: SocketAddr) -> bool;
+
+    /// Advertises this address from now on. Returns whether that could be saved.
     fn adopt(&self, public: SocketAddr) -> bool;
 
     /// Returns whether the address belongs to a NAT in front of the host.
@@ -265,6 +268,11 @@ impl Manager {
     /// if it was told to stop.
     pub async fn stopped(&self) -> Option<String> {
         self.0.consensus.stopped().await
+    }
+
+    /// Returns whether it has stopped because its state is from before the other managers joined.
+    pub fn has_diverged(&self) -> bool {
+        self.0.consensus.has_diverged()
     }
 
     /// Stops it; what it acknowledged is on its disk.

@@ -1,5 +1,6 @@
 //! Daemons as real processes on loopback, asked over their sockets.
 
+mod claims;
 mod daemons;
 mod life;
 mod metrics;

@@ -85,6 +85,13 @@ fn absence(view: &View, node: &Node, live: &NodeView) -> Option<Problem> {
             "does not answer other nodes",
             Advice::text(advice),
         )
+    } else if live.catches_up {
+        let cause = "is a manager that lacks changes, as after a return from an older disk image, and can't commit until it has caught up";
+        let advice = Advice::run(
+            "wait for that, or demote it with {}",
+            format!("minictl node demote {id}"),
+        );
+        return Some(problem(Kind::Membership, cause, advice));
     } else {
         let address = &node.member.as_ref().filter(|_| !live.reachable)?.address;
         let cause = format!("is a manager that the leader does not reach at {address}");

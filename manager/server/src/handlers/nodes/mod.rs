@@ -76,6 +76,9 @@ pub(crate) async fn update(
                 may_demote(&node, view, &manager.status())?;
             }
             is_approved = node.pending && request.approve;
+            if is_approved {
+                super::description::check_approval(view, &node)?;
+            }
             node.pending &= !request.approve;
             if node.pending && becomes == NodeRole::Manager {
                 return Err(Status::failed_precondition(format!(

@@ -55,6 +55,7 @@ fn group(others: &[(u64, u64, u64)]) -> consensus::Status {
         matched: Some(matched),
         silent_for: Some(Duration::from_secs(silent)),
         acknowledges: silent < 2,
+        catches_up: false,
         round_trip: None,
     };
     let mut members = vec![member(1, 0, 100)];
