@@ -111,16 +111,21 @@ fn a_clone_of_a_manager_does_not_take_its_place() {
     cluster.wait_for_status("node1", TOLERANT);
 
     start_from_image(&cluster, "node4");
-    // It tries again after it has noticed its own address.
-    cluster.eventually("the clone is stopped several times", || {
-        (cluster
-            .log("node4")
-            .matches("runs this same manager")
-            .count()
-            >= 3)
-            .then_some(())
+    cluster.eventually("doctor names the clone", || {
+        cluster
+            .on("node1", "doctor")
+            .stdout
+            .find("has a clone at 10.66.0.14")
     });
-    wait_for_info(&cluster, "node4", "runs this same manager");
+
+    // It stays out when it restarts while the original doesn't answer.
+    cluster.lab("kill", "node3 node4").ok();
+    cluster.lab("start", "node4").ok();
+    wait_for_info(&cluster, "node4", "uses the identity of this node");
+    cluster.sh("node4", "ss -Hltn sport = :2377").prints("");
+
+    cluster.lab("start", "node3").ok();
+    cluster.wait_for_status("node1", TOLERANT);
     cluster.on("node4", "cluster leave --force").ok();
     cluster
         .on("node1", "cluster status")

@@ -7,7 +7,7 @@ use server::Tls;
 use worker::Worker;
 
 use crate::daemon::{Daemon, Phase};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::member::Member;
 use crate::options::Options;
 use crate::repair::{self, FIRST_PAUSE, LONGEST_PAUSE};
@@ -15,6 +15,10 @@ use crate::{gossip_task, host_state, images, paths, session, work};
 
 /// How long to wait for the managers to see a new node as ready.
 const READY: Duration = Duration::from_secs(3);
+
+/// Why the manager of a clone doesn't start after a restart of its daemon.
+const KNOWN_CLONE: &str = "this host is a clone of another manager: run `minictl cluster leave --force` here and join again, \
+    or `minictl cluster init --force-new-cluster` if all other managers are lost";
 
 impl Daemon {
     /// Restores the state from when the daemon last ran.
@@ -72,8 +76,10 @@ impl Daemon {
         host_state::update_address(&member);
         if let Some(raft_id) = state.forcing {
             self.force_new_cluster(&member, raft_id).await?;
+        } else if state.is_clone {
+            self.stand_down(&member, KNOWN_CLONE).await;
         } else if state.raft_id.is_some() {
-            self.start_manager(&member).await?;
+            self.start_manager_unless_cloned(&member).await?;
         }
         member.spawn(paths::keep_ports_open(self.options().clone()));
         member.spawn(session::run(self.clone(), member.clone()));
@@ -86,6 +92,37 @@ impl Daemon {
             member.clone(),
         ));
         Ok(member)
+    }
+
+    /// A clone goes on without its manager, so that the leader hears of it and can report it.
+    async fn start_manager_unless_cloned(&self, member: &Member) -> Result<()> {
+        let started = self.start_manager(member).await;
+        let Err(error @ Error::Clone(original)) = &started else {
+            return started.map(drop);
+        };
+
+        let reason = error.to_string();
+        tracing::error!(reason, "this manager can't start");
+        self.stand_down(member, &reason).await;
+        member.change_state(|state| state.managers.push(original.clone()))
+    }
+
+    /// Ends all that this host does as a node, because another host is that node.
+    pub(crate) async fn stand_down(&self, member: &Member, reason: &str) {
+        if let Err(error) = member.change_state(|state| state.is_clone = true) {
+            tracing::error!(%error, "can't note that this host is a clone");
+        }
+
+        member.worker().removed();
+        if let Some(volumes) = member.worker().volumes() {
+            volumes.disconnect();
+        }
+        member.set_gossip_keys(None);
+
+        if member.state().raft_id.is_some() {
+            member.set_manager_error(reason);
+            self.stop_manager(member).await;
+        }
     }
 
     /// Shuts the daemon down: hands over the leadership and stops the manager. Containers keep

@@ -86,6 +86,9 @@ impl Daemon {
             )),
             Phase::Locked(_) => Err(Status::failed_precondition("this manager is locked: unlock it with `minictl cluster unlock`")),
             Phase::Failed(reason) => Err(Status::failed_precondition(format!("this node can't take part in its cluster: {reason}"))),
+            Phase::Member(member) if member.state().is_clone && !member.manager_error().is_empty() => {
+                Err(Status::failed_precondition(member.manager_error()))
+            }
             Phase::Member(member) if !member.manager_error().is_empty() => Err(Status::failed_precondition(
                 format!("this manager stopped and is being restarted: {}", member.manager_error()),
             )),

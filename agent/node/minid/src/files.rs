@@ -23,6 +23,9 @@ pub(crate) struct NodeState {
     pub(crate) raft_id: Option<u64>,
     /// The new Raft id, while a forced new cluster is unfinished.
     pub(crate) forcing: Option<u64>,
+    /// Whether another host was found to be this node. Until the managers accept this one after
+    /// all, it runs neither tasks nor a manager, also after a reboot.
+    pub(crate) is_clone: bool,
     /// `host:port` where others reach it.
     pub(crate) advertise: String,
     /// Whether the daemon has chosen that address itself. It may then replace it by a public one.

@@ -50,8 +50,6 @@ pub(crate) enum Admission {
     /// It waits for `minictl node approve`.
     Pending,
     Removed,
-    /// Another host is this node.
-    Cloned,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

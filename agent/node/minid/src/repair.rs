@@ -81,5 +81,6 @@ pub(crate) async fn restart_manager(daemon: &Daemon, member: &Member, reason: &s
 /// Whether this node should have a manager and has none.
 fn wants_manager(daemon: &Daemon, member: &Member) -> bool {
     let same = matches!(daemon.phase(), Phase::Member(now) if now.is_same(member));
-    same && member.state().raft_id.is_some() && member.manager().is_none()
+    let state = member.state();
+    same && state.raft_id.is_some() && !state.is_clone && member.manager().is_none()
 }

@@ -102,13 +102,8 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
             }
             Reason::DuplicateIdentity => {
                 tracing::error!(address, reason, "this host is no longer the same node");
-                // The other host runs the tasks, and speaks for the volumes.
-                member.worker().removed();
-                if let Some(volumes) = member.worker().volumes() {
-                    volumes.disconnect();
-                }
-                member.set_admission(Admission::Cloned);
-                member.set_gossip_keys(None);
+                let _changing = daemon.lock().await;
+                daemon.stand_down(&member, reason).await;
                 pause = LONGEST_PAUSE;
             }
             _ if is_refusal(&status) => {
@@ -404,6 +399,7 @@ async fn apply(
         if !message.manager_addresses.is_empty() {
             state.managers.clone_from(&message.manager_addresses);
         }
+        state.is_clone = false;
         state.reach(message.feature_level);
         state.set_timings(message.timings);
     })?;

@@ -134,6 +134,8 @@ pub async fn settle(
                 if node.id == founder.node_id {
                     node.spec.role = NodeRole::Manager.into();
                     node.description = description.clone();
+                    // A person has chosen this host, whichever was the node before.
+                    node.status.hosts = model::NodeHosts::default();
                     node.member = Some(model::ManagerMember {
                         raft_id: founder.raft_id,
                         address: founder.advertise.clone(),

@@ -19,8 +19,8 @@ use super::subject::node_subject;
 use crate::dispatcher::Measurements;
 
 /// The UDP ports of VXLAN and of the tunnel.
-const VXLAN_PORT: u32 = 4789;
-const TUNNEL_PORT: u32 = 7947;
+const VXLAN_PORT: u32 = spec::own_ports::VXLAN_PORT as u32;
+const TUNNEL_PORT: u32 = spec::own_ports::TUNNEL_PORT as u32;
 /// A new node waits for the tests of its paths with at most this many others. Large clusters take
 /// minutes to test them all.
 const MAX_AWAITED: usize = 16;

@@ -251,7 +251,8 @@ impl Host {
             settled |= status.leadership.leader.is_some();
         }
         reply.set_state(match admission {
-            Admission::Removed | Admission::Cloned => State::Error,
+            Admission::Removed => State::Error,
+            _ if state.is_clone => State::Error,
             _ if settled => State::Active,
             _ => State::Pending,
         });
