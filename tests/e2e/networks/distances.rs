@@ -122,6 +122,7 @@ fn join(cluster: &Cluster, role: &str) -> String {
     format!("cluster join --token {} 10.66.0.11", token.ok().text())
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_manager_that_is_too_far_away_leaves_the_cluster_as_it_was() {
     let Some(cluster) = first_of(2, &["node2:delay=260ms"]) else {
@@ -193,6 +194,7 @@ fn two_servers_and_a_distant_witness_survive_the_loss_of_either() {
         .refused(1, &["not a witness"]);
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn an_image_crosses_a_path_with_a_small_mtu_and_shows_its_progress() {
     let Some(mut cluster) = first_of(2, &["node2:delay=150ms,mtu=1300"]) else {

@@ -85,6 +85,7 @@ fn a_broken_path_is_named_and_avoided() {
     heal(&cluster, "node2");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn node_add_reports_success_only_when_the_paths_work() {
     let Some(cluster) = Cluster::unjoined_hosts(3) else {

@@ -154,6 +154,7 @@ fn only_published_ports_answer_strangers() {
     assert_eq!(forged(&cluster), 0);
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn only_the_kernel_of_a_node_sends_on_the_overlay() {
     let cluster = tests::cluster_with_client!(1, 1);

@@ -149,6 +149,7 @@ fn a_move_that_was_killed_is_undone_or_completed() {
     in_shop(&cluster, "node1", &script);
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn global_services_linked_folders_and_profiles_move_and_roll_back() {
     let Some(cluster) = cluster(1, 1) else {

@@ -164,6 +164,7 @@ secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
     }
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn a_worker_with_an_old_disk_overwrites_no_copy_and_starts_no_task() {
     let Some(shop) = Shop::start("node2", "node3", Some(REPLICATED)) else {
@@ -239,6 +240,7 @@ fn an_old_disk_does_not_become_the_latest_backup() {
     shop.wait_until_well();
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn an_excluded_worker_gets_no_volume_by_reporting_it() {
     let Some(shop) = Shop::start("node2", "node3", None) else {

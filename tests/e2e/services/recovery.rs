@@ -366,6 +366,7 @@ fn volumes_get_their_last_backups_whatever_the_backup_of_the_cluster_knew_of_the
     }
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_bind_mount_is_restored_in_place_and_on_a_new_server() {
     let Some(servers) = Servers::start(2) else {

@@ -57,6 +57,7 @@ fn assert_marks(found: Output, expected: &str) {
     assert_eq!(found.ok().lines().join(" "), expected);
 }
 
+#[testkit::settings(tier = ci)]
 #[test]
 fn each_party_finds_only_its_own_marked_secrets() {
     let Some(cluster) = cluster(1, 2) else {
