@@ -189,9 +189,9 @@ pub struct NodeStatus {
     /// and has not registered since. Its disk may still hold the old cluster.
     #[prost(bool, tag = "20")]
     pub former_manager: bool,
-    /// The host that is this node, and its clones.
-    #[prost(message, required, tag = "21")]
-    pub hosts: NodeHosts,
+    /// The host that is this node, and its clones; `None` until one has registered.
+    #[prost(message, optional, boxed, tag = "21")]
+    pub hosts: Option<Box<NodeHosts>>,
 }
 
 impl NodeStatus {

@@ -135,7 +135,7 @@ pub async fn settle(
                     node.spec.role = NodeRole::Manager.into();
                     node.description = description.clone();
                     // A person has chosen this host, whichever was the node before.
-                    node.status.hosts = model::NodeHosts::default();
+                    node.status.hosts = None;
                     node.member = Some(model::ManagerMember {
                         raft_id: founder.raft_id,
                         address: founder.advertise.clone(),

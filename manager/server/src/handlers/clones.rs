@@ -39,7 +39,11 @@ pub(super) async fn admit(manager: &Manager, node_id: &str, host: &NodeHost) -> 
             NodeState::Ready => Presence::Silent,
             _ => Presence::Down,
         };
-        registration = node.status.hosts.register(host, presence);
+        registration = node
+            .status
+            .hosts
+            .get_or_insert_default()
+            .register(host, presence);
     })
     .await?;
 
@@ -84,7 +88,10 @@ pub(super) async fn forget(
     host: &NodeHost,
 ) -> Result<(), Status> {
     manager.sessions().forget_clone(node_id, &host.address);
-    change(manager, node_id, |node| node.status.hosts.forget(host)).await
+    change(manager, node_id, |node| {
+        node.status.hosts.get_or_insert_default().forget(host)
+    })
+    .await
 }
 
 /// Returns the problem of a node whose clone at this address keeps trying to register.
@@ -97,7 +104,7 @@ pub(super) fn problem(node: &Node, address: &str) -> Problem {
 fn hosts(manager: &Manager, node_id: &str) -> NodeHosts {
     let view = manager.replica().view();
     let node = view.nodes().get(node_id);
-    node.map(|node| node.status.hosts.clone())
+    node.and_then(|node| node.status.hosts.as_deref().cloned())
         .unwrap_or_default()
 }
 

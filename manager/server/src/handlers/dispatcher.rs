@@ -372,7 +372,8 @@ impl Dispatcher {
                 node.status.former_manager = false;
                 node.status.unreachable = false;
                 node.status.message.clear();
-                node.status.hosts.current.get_or_insert(NodeHost {
+                let hosts = node.status.hosts.get_or_insert_default();
+                hosts.current.get_or_insert(NodeHost {
                     boot_id: info.boot_id,
                     address: from.to_owned(),
                 });
