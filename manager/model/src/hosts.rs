@@ -68,11 +68,10 @@ impl NodeHosts {
             return Registration::Refused;
         }
 
-        // The previous host has been running all the time, so the node has not moved.
-        if self.previous.as_ref() == Some(host) && (is_other_boot || presence == Presence::Answers)
-        {
+        if self.is_original(host, &current, presence) {
             self.add_clone(current);
-            self.current = self.previous.take();
+            self.previous = None;
+            self.current = Some(host.clone());
             return Registration::Accepted;
         }
 
@@ -89,6 +88,22 @@ impl NodeHosts {
                 self.current = Some(host.clone());
                 Registration::Accepted
             }
+        }
+    }
+
+    /// Whether a host shows that the node has not moved to its `current` address, but was cloned.
+    fn is_original(&self, host: &NodeHost, current: &NodeHost, presence: Presence) -> bool {
+        let Some(previous) = &self.previous else {
+            return false;
+        };
+        let has_kept_running = previous == host;
+        let both_run = presence == Presence::Answers;
+
+        if previous.boot_id == current.boot_id {
+            has_kept_running && both_run
+        } else {
+            // A machine is usually switched off to be cloned, and keeps its address.
+            has_kept_running || (both_run && previous.address == host.address)
         }
     }
 
@@ -201,5 +216,12 @@ mod tests {
             (1, "a", Answers, Accepted),
             (3, "b", Down, Refused),
         ]);
+        check(&[
+            (2, "b", Down, Accepted),
+            (3, "a", Answers, Accepted),
+            (2, "b", Down, Refused),
+        ]);
+        // This node has really moved, because it has not rebooted.
+        check(&[(1, "b", Silent, Accepted), (2, "a", Answers, Refused)]);
     }
 }
