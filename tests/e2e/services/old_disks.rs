@@ -45,7 +45,7 @@ secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
         shop.run(&format!("node update --label-add db=yes {home}"));
         shop.run(&format!("stack up -c {} s", file.display()));
         shop.run(&format!("node update --label-add db=yes {other}"));
-        shop.run("service exec s_db touch /d/1");
+        shop.write("1");
         wait_for_volume(&shop.cluster, "s_data", |_| true);
         Some(shop)
     }
@@ -53,6 +53,15 @@ secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
     #[track_caller]
     fn run(&self, command: &str) -> String {
         self.cluster.on("node1", command).ok().text()
+    }
+
+    /// Lets the task create a file. It can't be entered while it is frozen for a copy.
+    #[track_caller]
+    fn write(&self, name: &str) {
+        let touch = format!("service exec s_db touch /d/{name}");
+        self.cluster.eventually("the task has written", || {
+            (self.cluster.on("node1", &*touch).code == 0).then_some(())
+        });
     }
 
     fn path(&self, name: &str) -> String {
@@ -108,7 +117,7 @@ secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
     fn go_back(&self, home: &str) {
         self.wait_for_files("node3", "_replica-*", "1");
         self.take_image(home);
-        self.run("service exec s_db touch /d/2");
+        self.write("2");
         self.wait_for_files("node3", "_replica-*", "1 2");
         self.boot_image(home);
     }
@@ -148,13 +157,24 @@ secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
             });
     }
 
+    /// Waits until a node has heard that it lacks the newest data.
+    #[track_caller]
+    fn wait_until_held(&self, node: &str) {
+        self.cluster.eventually("the node has its orders", || {
+            let found = self
+                .cluster
+                .sh(node, "test -e $MINI_RUN_ROOT/held-volumes.json");
+            (found.code == 0).then_some(())
+        });
+    }
+
     /// Moves the volume from node2 to node3. After `meanwhile`, node2 puts its old files back, with
     /// a further one and a later generation.
     fn forge(&self, meanwhile: impl FnOnce()) {
         let keep = "cd $MINI_DATA_ROOT; cp -a volumes/s_data kept";
         self.cluster.sh("node2", keep).ok();
         self.run("volume move s_data node3");
-        self.run("service exec s_db touch /d/2");
+        self.write("2");
         self.wait_for_files("node2", "s_data", "");
         meanwhile();
 
@@ -193,6 +213,25 @@ fn a_worker_with_an_old_disk_overwrites_no_copy_and_starts_no_task() {
     shop.wait_until_well();
 }
 
+#[test]
+fn a_look_at_an_old_disk_without_the_volume_creates_no_empty_one() {
+    let Some(shop) = Shop::start("node3", "node2", Some(REPLICATED)) else {
+        return;
+    };
+    shop.take_image("node2");
+    shop.run("volume move s_data node2");
+    shop.write("2");
+    shop.wait_for_files("node3", "_replica-*", "1 2");
+    shop.boot_image("node2");
+
+    shop.wait_until_held("node2");
+    shop.cluster
+        .on("node2", format!("run --rm -v s_data:/d:ro {BUSYBOX} ls /d"))
+        .refused(125, &["newest files are not on this host"]);
+    shop.follow("volume failover s_data`");
+    assert_eq!(shop.served(), "1 2");
+}
+
 /// The cluster's state goes back too, so only the copy knows better.
 #[test]
 fn the_old_disk_of_the_only_manager_can_be_chosen_and_the_newer_copy_is_kept() {
@@ -224,7 +263,7 @@ fn an_old_disk_does_not_become_the_latest_backup() {
         return;
     };
     shop.take_image("node2");
-    shop.run("service exec s_db touch /d/2");
+    shop.write("2");
     shop.run("volume backup s_data");
     shop.boot_image("node2");
 
@@ -233,6 +272,20 @@ fn an_old_disk_does_not_become_the_latest_backup() {
     shop.cluster
         .on("node1", "volume backup s_data")
         .refused(1, &[cause]);
+
+    shop.wait_until_held("node2");
+    let keys = shop
+        .cluster
+        .host()
+        .write_file("keys", "RESTIC_PASSWORD=word");
+    let by_hand = format!(
+        "volume backup --repo {} --secret-file {} s_data",
+        shop.path(""),
+        keys.display()
+    );
+    shop.cluster
+        .on("node2", by_hand)
+        .refused(1, &["newest files are not on this host"]);
 
     shop.follow("volume restore");
     assert_eq!(shop.served(), "1 2");
@@ -279,7 +332,7 @@ fn the_old_disk_of_the_only_manager_loses_no_move() {
     wait_for_copy(&shop.cluster, "s_data");
     shop.take_image("node1");
     shop.run("volume move s_data node3");
-    shop.run("service exec s_db touch /d/2");
+    shop.write("2");
     shop.wait_for_files("node1", "_replica-*", "1 2");
     shop.boot_image("node1");
 
@@ -295,7 +348,7 @@ fn shop_with_spare_host() -> Option<Shop> {
     shop.cluster.on("node3", "cluster leave").ok();
     shop.run("node rm node3");
     shop.take_image("node2");
-    shop.run("service exec s_db touch /d/2");
+    shop.write("2");
     Some(shop)
 }
 

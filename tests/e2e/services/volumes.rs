@@ -152,9 +152,9 @@ fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
 
     lab.cluster.lab("start", [&*lost]).ok();
     lab.wait_for_copies(&[lost.clone(), others[0].clone()]);
-    lab.minictl("doctor").code(1).has(&format!(
-        "{lost} has changes that its successor did not get"
-    ));
+    lab.minictl("doctor")
+        .code(1)
+        .has(&format!("{lost} may have changes that the volume lacks"));
     lab.check(false);
     let newer = lab
         .minictl("volume snapshots --format {{.Name}} s_data")

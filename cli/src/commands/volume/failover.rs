@@ -17,7 +17,7 @@ pub(crate) fn fail_over(args: FailoverArgs, invocation: &Invocation) -> Outcome 
     let names = done.volumes.join(", ");
     if done.operation.keeps_volumes() {
         print(&format!(
-            "Going on with {names} on {}. Newer copies are kept as snapshots.\n",
+            "Going on with {names} on {}. No copy or backup was deleted.\n",
             done.node
         ))?;
         return Ok(0);

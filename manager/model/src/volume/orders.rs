@@ -50,6 +50,9 @@ pub struct VolumeOrders {
     /// Volumes whose replicas it should turn into snapshots, because they don't descend from these.
     #[prost(message, repeated, tag = "11")]
     pub diverged: Vec<Volume>,
+    /// The names of its volumes that are outdated or missing, and wait for a person.
+    #[prost(string, repeated, tag = "12")]
+    pub held: Vec<String>,
 }
 
 impl VolumeOrders {

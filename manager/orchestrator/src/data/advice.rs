@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::volume::Inheritance;
+use model::volume::{Inheritance, StoredMark};
 use model::{TaskSpec, Volume};
 use store::View;
 
@@ -83,30 +83,31 @@ pub(super) fn with_data(view: &View, volume: &Volume) -> Option<String> {
     })
 }
 
-/// Describes the choice between an [outdated](Volume::is_outdated) volume and what is newer.
+/// Describes the choice between an [outdated](Volume::is_outdated) volume and the newest data.
 pub(crate) fn outdated(view: &View, volume: &Volume) -> DataWait {
     let name = &volume.name;
-    let home = &volume.node_name;
-    let is_up = |node_id: &&str| {
-        !matches!(
-            node_condition(view, node_id),
-            NodeCondition::Down | NodeCondition::Gone
+    let home = node_name(view, &volume.node_id);
+    let order = |mark: Option<StoredMark>| mark.map(|mark| (mark.generation, mark.number));
+    let of_copy = |node_id: &str| order(volume.mark_of_copy(volume.on(node_id)?));
+    let of_backup = order(volume.backup_mark.filter(|_| volume.has_newer_backup()));
+    let is_down = |node_id: &str| node_condition(view, node_id) == NodeCondition::Down;
+    let best_copy = volume.newer_copies().max_by_key(|node_id| {
+        (
+            of_copy(node_id),
+            !is_down(node_id),
+            volume.is_live_on(node_id),
         )
-    };
-    let best = volume
-        .newer_copies()
-        .max_by_key(|node_id| (is_up(node_id), volume.replica_time(node_id)));
+    });
 
-    let (newer, way) = match best {
+    let (newest, way) = match best_copy.filter(|node_id| of_copy(node_id) >= of_backup) {
         Some(node_id) => {
-            let holder = node_name(view, node_id);
-            let first = if is_up(&node_id) {
-                ""
-            } else {
+            let first = if is_down(node_id) {
                 "bring that node back and "
+            } else {
+                ""
             };
             (
-                format!("the copy on {holder}"),
+                format!("the copy on {}", node_name(view, node_id)),
                 format!("{first}use that copy with `minictl volume failover {name}`"),
             )
         }
@@ -116,9 +117,9 @@ pub(crate) fn outdated(view: &View, volume: &Volume) -> DataWait {
         ),
     };
     DataWait {
-        reason: format!("{home} has gone back in time, and has older data than {newer}"),
+        reason: format!("{home} has gone back in time, and has older data than {newest}"),
         advice: format!(
-            "{way}, or go on with the older data with `minictl volume failover {name} {home}`; neither deletes anything"
+            "{way}, or go on with the older data with `minictl volume failover {name} {home}` (neither deletes anything)"
         ),
     }
 }
@@ -126,7 +127,7 @@ pub(crate) fn outdated(view: &View, volume: &Volume) -> DataWait {
 /// Describes the choice between a volume and files of a later generation that a node reports.
 pub(crate) fn unknown_copy(view: &View, volume: &Volume, node_id: &str) -> DataWait {
     let name = &volume.name;
-    let home = &volume.node_name;
+    let home = node_name(view, &volume.node_id);
     let holder = node_name(view, node_id);
     DataWait {
         reason: format!(

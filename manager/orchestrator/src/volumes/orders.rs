@@ -8,13 +8,13 @@ use model::volume::{
     BackupAccess, ExpectedMarks, Holding, IncomingVolumes, NestedMount, ReplicationOrder,
     ReplicationPolicy, Retirement, StandbyImage, StepOrder, StoredLineage, VolumePeer,
 };
-use model::{ContainerSpec, Service, Volume, VolumeOperation, VolumeOrders};
+use model::{ClaimState, ContainerSpec, Service, Volume, VolumeOperation, VolumeOrders};
 use spec::lineage::Relation;
 use store::View;
 
 use super::coverage::nested;
 use super::descent::{expected_marks, relation};
-use super::group::{Group, has_broken_disk, is_claimed, relocation_of};
+use super::group::{Group, has_broken_disk, is_claimed, on_node, relocation_of};
 use super::newest::{Newest, earlier_volume, former, freshness, is_ahead, is_lost, newest};
 use super::policy::{Policies, drill_tasks};
 use super::target::holders;
@@ -46,6 +46,9 @@ pub fn orders(view: &View) -> BTreeMap<String, VolumeOrders> {
         if has_user {
             orders.of(&volume.node_id).needed.push(volume.id.clone());
         }
+        if volume.is_outdated() || (has_user && can_be_brought_back(view, volume)) {
+            orders.of(&volume.node_id).held.push(volume.name.clone());
+        }
         let marks = expected_marks(view, volume);
         if !marks.is_empty() {
             orders.of(&volume.node_id).expected.push(ExpectedMarks {
@@ -68,6 +71,18 @@ pub fn orders(view: &View) -> BTreeMap<String, VolumeOrders> {
         }
     }
     orders.by_node
+}
+
+/// Whether a node has lost a volume that slots have used, and a copy or a backup of it is left.
+fn can_be_brought_back(view: &View, volume: &Volume) -> bool {
+    let home = &volume.node_id;
+    let mut claims = view.claims_to(&volume.name);
+    let mut holdings = volume.holdings.iter();
+
+    !volume.is_live_on(home)
+        && on_node(view, &volume.name, home).is_some_and(|current| current.id == volume.id)
+        && claims.any(|claim| claim.node_id == *home && claim.state() == ClaimState::Used)
+        && (volume.backups.last_good.is_some() || holdings.any(|holding| holding.replica.is_some()))
 }
 
 /// The images that a node needs for the tasks that come with volumes, or would at a failover.

@@ -193,7 +193,7 @@ fn of_holding(
         .filter(|snapshot| snapshot.diverged)
         .map(|snapshot| &snapshot.name);
     let mut problems: Vec<_> = diverged.map(|snapshot| format!(
-        "volume {name}: {node} has changes that its successor did not get, and keeps them as a snapshot; take what you need from it, then run `minictl volume rm-snapshot {name} {snapshot}`"
+        "volume {name}: {node} may have changes that the volume lacks, and keeps its files as a snapshot; `minictl volume snapshots --local` there shows where; take what you need, then run `minictl volume rm-snapshot {name} {snapshot}`"
     )).collect();
     if node_id != volume.node_id && !holding.error.is_empty() {
         problems.push(format!(

@@ -282,6 +282,11 @@ impl Layout {
         needed_volumes(&self.data)
     }
 
+    /// The names of the volumes whose newest files are elsewhere; missing if there are none.
+    pub(crate) fn held_volumes(&self) -> PathBuf {
+        self.run.join("held-volumes.json")
+    }
+
     /// The IDs of the volumes that fail over; missing if there are none.
     pub(crate) fn leased_volumes(&self) -> PathBuf {
         self.data.join("leased-volumes.json")

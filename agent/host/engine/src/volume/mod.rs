@@ -4,6 +4,7 @@ pub(crate) mod changes;
 pub(crate) mod copy_up;
 pub(crate) mod directory;
 pub(crate) mod draft;
+mod held;
 pub(crate) mod mounted;
 pub(crate) mod operations;
 pub(crate) mod writers;

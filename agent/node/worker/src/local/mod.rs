@@ -579,6 +579,7 @@ impl Executor for EngineExecutor {
         let forget = move |programmer: &NetworkProgrammer| {
             programmer.unprogram()?;
             inner.engine.volumes().set_leased(&BTreeSet::new())?;
+            inner.engine.volumes().set_held(&BTreeSet::new())?;
             // Only a node of a cluster can show and trim these logs.
             inner.engine.logs().trim_archive(Duration::ZERO, 0)?;
             inner.networks.offer(&inner.engine, &[], &inner.node.0().id);

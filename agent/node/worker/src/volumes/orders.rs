@@ -85,6 +85,13 @@ impl Volumes {
             {
                 tracing::warn!(%failure, "can't note which volumes need a lease");
             }
+            let held = orders.held.iter().cloned().collect();
+            if let Err(failure) = self
+                .blocking(move |engine| engine.volumes().set_held(&held))
+                .await
+            {
+                tracing::warn!(%failure, "can't note which volumes wait for a person");
+            }
             self.orders.send_replace(Some(Arc::new(orders)));
             // A volume only fails over once the managers have heard that it needs leases here.
             self.changed.notify_one();

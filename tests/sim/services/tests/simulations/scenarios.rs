@@ -133,6 +133,24 @@ fn an_old_disk_that_brings_back_a_removed_volume_is_a_problem_with_a_way_out() {
     assert_eq!(lines_after(&format!("{script}; {advice}")), [4, 10]);
 }
 
+#[test]
+fn the_advice_after_an_old_disk_names_the_newest_data() {
+    for (meanwhile, newest) in [
+        ("backup; wait", "the copy"),
+        (
+            "wait; cut-off spare; cut-off copy; backup",
+            "the last backup",
+        ),
+    ] {
+        let script = format!("up shop copies=1 backup=true; save-disk home; {meanwhile}; old-disk");
+        let problems = observation_after(&script).problems.join("\n");
+        assert!(
+            problems.contains(&format!("older data than {newest}")),
+            "{problems}"
+        );
+    }
+}
+
 /// Runs a script, and returns the lines whose rows the task has at its end.
 fn lines_after(script: &str) -> Vec<usize> {
     let rows = rows_after(script);

@@ -332,6 +332,11 @@ fn mount(base: &Base, requested: &MountSpec, id: &str, reserved: &mut Vec<Lock>)
             }
         }
         MountSource::Volume { name, made, .. } => {
+            if let Some(name) = name
+                && !base.layout.volumes().join(name).exists()
+            {
+                Volumes::new(base).refuse_held("mount", name)?;
+            }
             let owner = name.is_none().then_some(id);
             let volume = Volumes::new(base).ensure(name.as_deref(), made, owner)?;
             let Some(lock) = volume::reserve(&base.layout.volumes(), &volume.name)? else {

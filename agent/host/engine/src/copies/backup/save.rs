@@ -12,7 +12,7 @@ use crate::copies::handle::{Backups, Copies};
 use crate::copies::store::{Place, now, refusal};
 use crate::error::{Error, ErrorKind, Result};
 use crate::state::lock::Lock;
-use crate::volume::Volume;
+use crate::volume::{Volume, Volumes};
 
 /// The result of backing up some volumes.
 pub struct BackedUp {
@@ -93,6 +93,10 @@ impl Backups<'_> {
     fn hold_still(&self, protected: &[Protected], lent: &mut Option<Capture>) -> Result<Still> {
         let parts = protected.iter().flat_map(Protected::parts);
         let volumes: Vec<Volume> = parts.map(|(_, volume)| volume.clone()).collect();
+        for volume in &volumes {
+            Volumes::new(self.base).refuse_held("back up", &volume.name)?;
+        }
+
         let take = |capture: &mut Capture| -> Result<Still> {
             Ok(Still {
                 taken: capture.take(Copies::new(self.base), None)?,
