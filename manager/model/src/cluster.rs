@@ -67,6 +67,13 @@ pub struct Cluster {
     /// The keys that stacks or workers may know, until all of them have been replaced.
     #[prost(message, optional, boxed, tag = "30")]
     pub exposure: Option<Box<Exposure>>,
+    /// The passwords of its earlier backups, oldest first. Those backups may still exist.
+    #[prost(string, repeated, tag = "31")]
+    pub former_passwords: Vec<String>,
+    /// The [digests](spec::backup::Keys::digest) of the passwords and S3 keys that the backups of
+    /// volumes have had, oldest first. Stacks and workers may still know them.
+    #[prost(string, repeated, tag = "32")]
+    pub volume_key_digests: Vec<String>,
 }
 
 /// The keys of a cluster that stacks or workers may know.

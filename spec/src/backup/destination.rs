@@ -79,6 +79,11 @@ pub struct Keys {
 }
 
 impl Keys {
+    /// Returns a digest by which a password or an S3 key can be recognised without being stored.
+    pub fn digest(key: &str) -> String {
+        blake3::hash(key.as_bytes()).to_hex()[..32].to_owned()
+    }
+
     /// Reads the variables that restic takes from its environment, one on each line. Quotes are
     /// refused, because it would be unclear whether they belong to the password.
     pub fn parse(text: &str, location: &Location) -> Result<Keys, BackupError> {

@@ -8,12 +8,18 @@ mod search;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use model::{Cluster, ClusterBackups, Exposure, Service};
+use spec::backup::Keys;
 use store::change::Action;
 use store::{Change, Kind, View};
 
 pub use search::KeyKind;
 use search::{File, Key};
+
+/// The number of former passwords, and of keys of volumes, that a cluster remembers.
+const MAX_REMEMBERED: usize = 256;
 
 /// A request that would let a stack or a worker know a key of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,7 +62,14 @@ pub fn check_changes(view: &View, changes: &[Change]) -> Result<(), ExposureErro
         return Ok(());
     };
 
-    for key in Key::all(cluster).iter().filter(|key| key.kind.is_guarded()) {
+    let mut keys = Key::all(cluster);
+    keys.retain(|key| key.kind.is_guarded());
+    keys.extend(cluster.former_passwords.iter().map(|password| Key {
+        kind: KeyKind::BackupPassword,
+        value: password.clone(),
+    }));
+
+    for key in &keys {
         if let Some(file) = files.iter().find(|file| key.is_in_file(file)) {
             return Err(ExposureError::HandedOut(file.to_string(), key.kind));
         }
@@ -104,7 +117,11 @@ pub fn check_backups(
         if let Some(holder) = key.holder(view) {
             return Err(ExposureError::Shared(holder, key.kind));
         }
-        if is_known(cluster, &key) {
+        if is_known(cluster, &key)
+            || cluster
+                .volume_key_digests
+                .contains(&Keys::digest(&key.value))
+        {
             return Err(ExposureError::Known(key.kind));
         }
     }
@@ -114,20 +131,42 @@ pub fn check_backups(
 /// Returns whether these backups must begin in an empty repository. A repository keeps its master
 /// key when its password is changed, and whoever knew the old password may have that key.
 pub fn needs_new_repository(cluster: &Cluster, wanted: &ClusterBackups) -> bool {
-    let password = |backups: &ClusterBackups| {
-        let mut keys = Key::of_backups(backups).into_iter();
-        keys.find(|key| key.kind == KeyKind::BackupPassword)
-    };
     cluster.exposure.is_some() && cluster.backups.as_deref().and_then(password) != password(wanted)
+}
+
+/// Goes on guarding the password of the cluster's backups, which are about to be replaced or
+/// switched off. One that is exposed stays with the volumes that have it.
+pub fn remember_password(cluster: &mut Cluster) {
+    if let Some(key) = cluster.backups.as_deref().and_then(password)
+        && !is_known(cluster, &key)
+    {
+        remember(&mut cluster.former_passwords, key.value);
+    }
+}
+
+/// Returns the digests of the passwords and S3 keys that the backups of volumes have now.
+pub fn volume_key_digests(view: &View) -> BTreeSet<String> {
+    let services = view.services().iter();
+    let policies = services.flat_map(|service| &service.spec.volumes);
+    let keys = policies
+        .flat_map(|policy| &policy.backup)
+        .filter_map(|backup| {
+            let secret = view.secrets().named(&backup.secret)?;
+            Some(Key::in_secret(&secret.spec, &backup.to))
+        });
+    keys.flatten().map(|key| Keys::digest(&key.value)).collect()
 }
 
 /// Searches the state for the keys of the cluster, and brings [`Cluster::exposure`] up to date.
 /// Removing the object that has a key doesn't end its exposure.
 pub fn update(view: &View, cluster: &mut Cluster) {
+    for digest in volume_key_digests(view).into_iter().take(MAX_REMEMBERED) {
+        remember(&mut cluster.volume_key_digests, digest);
+    }
+
     let keys = Key::all(cluster);
     let mut exposure: Box<Exposure> = cluster.exposure.take().unwrap_or_default();
 
-    // The password comes first, and opens backups that have all the other keys.
     let mut is_state_open = false;
     for key in &keys {
         if !exposure.keys.contains(&key.value) {
@@ -140,7 +179,7 @@ pub fn update(view: &View, cluster: &mut Cluster) {
                 exposure.keys.push(key.value.clone());
             }
         }
-        is_state_open |= key.kind == KeyKind::BackupPassword && exposure.keys.contains(&key.value);
+        is_state_open |= key.kind.opens_state() && exposure.keys.contains(&key.value);
     }
 
     let is_left = keys.iter().any(|key| exposure.keys.contains(&key.value));
@@ -157,4 +196,16 @@ pub fn to_replace(cluster: &Cluster) -> Vec<KeyKind> {
 fn is_known(cluster: &Cluster, key: &Key) -> bool {
     let exposure = cluster.exposure.as_ref();
     exposure.is_some_and(|exposure| exposure.keys.contains(&key.value))
+}
+
+fn password(backups: &ClusterBackups) -> Option<Key> {
+    let mut keys = Key::of_backups(backups).into_iter();
+    keys.find(|key| key.kind == KeyKind::BackupPassword)
+}
+
+fn remember(list: &mut Vec<String>, value: String) {
+    if !list.contains(&value) {
+        list.push(value);
+        list.drain(..list.len().saturating_sub(MAX_REMEMBERED));
+    }
 }

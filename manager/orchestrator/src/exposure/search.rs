@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use model::{Cluster, ClusterBackups, Config, Secret, ServiceSpec, TaskSpec, http};
+use model::{Cluster, ClusterBackups, Config, Secret, SecretSpec, ServiceSpec, TaskSpec, http};
 use prost::Message;
 use spec::backup::{Keys, Location};
 use store::View;
@@ -29,10 +29,14 @@ pub enum KeyKind {
 }
 
 impl KeyKind {
-    /// Returns whether objects are searched for it. People never handle the root key, and workers
-    /// know their token.
+    /// Returns whether objects are searched for it. Workers know their token.
     pub(super) fn is_guarded(self) -> bool {
-        !matches!(self, KeyKind::Root | KeyKind::WorkerToken)
+        self != KeyKind::WorkerToken
+    }
+
+    /// Returns whether its holder can read all keys of the later kinds.
+    pub(super) fn opens_state(self) -> bool {
+        matches!(self, KeyKind::BackupPassword | KeyKind::Root)
     }
 }
 
@@ -71,8 +75,13 @@ impl Key {
 
     /// Returns the keys of backups whose settings have been checked.
     pub(super) fn of_backups(backups: &ClusterBackups) -> Vec<Key> {
-        let text = String::from_utf8_lossy(&backups.secret.data);
-        let keys = Location::parse(&backups.policy.to)
+        Key::in_secret(&backups.secret, &backups.policy.to)
+    }
+
+    /// Returns the keys in the secret of backups that go `to` a repository.
+    pub(super) fn in_secret(secret: &SecretSpec, to: &str) -> Vec<Key> {
+        let text = String::from_utf8_lossy(&secret.data);
+        let keys = Location::parse(to)
             .and_then(|location| Keys::parse(&text, &location))
             .unwrap_or_default();
         Key::list(&[

@@ -66,8 +66,12 @@ fn keys_that_are_replaced_before_the_password_stay_exposed() {
     assert_eq!(to_replace(&cluster), [BackupPassword, Root, ManagerToken]);
 
     cluster.backups = Some(Box::new(backups("new")));
+    cluster.tokens.manager = "digest-early".to_owned();
+    update(&empty, &mut cluster);
+    assert_eq!(to_replace(&cluster), [Root, ManagerToken]);
+
     cluster.root.key_pem = "third".to_owned();
-    cluster.tokens.manager = "other-manager".to_owned();
+    cluster.tokens.manager = "other-early".to_owned();
     update(&empty, &mut cluster);
     assert_eq!(to_replace(&cluster), [ManagerToken]);
     let back = check_backups(&empty, &cluster, &backups(LONG));

@@ -101,6 +101,7 @@ pub(crate) async fn schedule(
         } else {
             settings(&cluster)?;
         }
+        exposure::remember_password(&mut cluster);
         cluster.backups = wanted.map(|wanted| Box::new(with_history(&cluster, wanted)));
         Ok(vec![Change::update(cluster)])
     };

@@ -77,6 +77,19 @@ fn the_keys_of_the_cluster_are_refused_for_stacks_in_either_order() {
     };
     assert_eq!(plan("cluster.env").stdout, plan("mixed.env").stdout);
     root("minictl doctor").ok();
+
+    // The backups outlast their schedule, and what a key knows outlasts its stack.
+    root("minictl cluster backup --off; minictl stack down shop").ok();
+    root("minictl secret create other cluster.env").refused(1, &["only managers may know"]);
+    root("minictl cluster backup --repo $PWD/new --secret-file backup.env")
+        .refused(1, &["know", "password"]);
+    root("minictl cluster backup -o file; grep -a -m1 -A4 'BEGIN PRIVATE KEY' file | minictl config create other -")
+        .refused(1, &["the root key"]);
+
+    // The managers can't look into the files of a project.
+    write_stack(&cluster, "shop", "volumes: ['./app:/app:ro']", "");
+    root(&format!("mkdir app; cp cluster.env app; {UP}"))
+        .refused(0, &["cluster.env has a password of backups"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! and stays as long as a rollback may need it. A tree whose checksum the stack has already is not
 //! sent again.
 
+mod passwords;
 mod trees;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -186,7 +187,10 @@ impl Sender<'_> {
         file_name: Option<&str>,
         stack: &str,
     ) -> Result<String, Failure> {
-        let pack = |root: &Path| archive::write_image(root, listing, file_name);
+        let pack = |root: &Path| {
+            passwords::warn_of_any(root, listing, &tree.path);
+            archive::write_image(root, listing, file_name)
+        };
         let (image, id) = match self.fetch(tree, listing, stack)? {
             Some((copy, _lock)) if tree.is_data => {
                 let packed = pack(&copy);
