@@ -26,6 +26,9 @@ pub enum ConfigError {
     /// The name of the image, with its control characters escaped.
     #[error("image `{0}` is not a valid image name; use one such as `nginx:1.27`")]
     Image(String),
+    /// The label for the metadata service has this value.
+    #[error("the label mini.cloud-metadata is {0:?}; it must be true or false")]
+    CloudMetadata(String),
     /// This path is mounted twice.
     #[error("two mounts have the target `{0}`; give one of them another")]
     SameTarget(String),
@@ -136,10 +139,13 @@ pub struct ContainerConfig {
 }
 
 impl ContainerConfig {
+    /// The label that lets a container reach the metadata service of a cloud, if it is `true`.
+    pub const CLOUD_METADATA_LABEL: &str = "mini.cloud-metadata";
+
     /// Whether the container may reach the metadata service of a cloud. The labels of its image
     /// don't count.
     pub fn allows_cloud_metadata(&self) -> bool {
-        let value = self.labels.get("mini.cloud-metadata");
+        let value = self.labels.get(Self::CLOUD_METADATA_LABEL);
         value.is_some_and(|value| value == "true")
     }
 
@@ -170,6 +176,11 @@ impl ContainerConfig {
         }
         if let Some(user) = &self.user {
             user.parse::<User>()?;
+        }
+        if let Some(value) = self.labels.get(Self::CLOUD_METADATA_LABEL)
+            && value.parse::<bool>().is_err()
+        {
+            return Err(ConfigError::CloudMetadata(value.clone()));
         }
         for group in &self.group_add {
             crate::user::numeric_id(group)?;

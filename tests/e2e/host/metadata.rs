@@ -53,6 +53,7 @@ fn only_allowed_containers_reach_the_metadata_service() {
         .ok();
 
     run("", ASK).code(1);
+    run("--label mini.cloud-metadata=yes", ASK).refused(125, &["true or false"]);
     run(ALLOW, ASK).ok().prints("credentials");
     for address in ADDRESSES {
         let ask = format!("nc {address} 80");

@@ -164,7 +164,7 @@ fn without_wireguard_public_nodes_are_refused_until_clear_text_is_accepted() {
     // Nodes that are members already don't fall back to clear text.
     cluster
         .on("node1", "cluster update --encrypt-public=true")
-        .ok();
+        .refused(0, &["node2 has no WireGuard"]);
     wait_for_problem(
         &cluster,
         "can't cross public addresses, such as those to node2",

@@ -92,6 +92,10 @@ pub(super) enum Mistake {
     InvalidPublishedPort { port: u32 },
     #[error("port {port} is published twice; choose another one")]
     PublishedTwice { port: String },
+    #[error(
+        "mini.cloud-metadata is a label of containers; move it from `deploy.labels` to `labels`, or use --container-label"
+    )]
+    CloudMetadataOfService,
     #[error(transparent)]
     OwnPort(#[from] spec::own_ports::OwnPort),
     #[error("port {port}/{protocol} of the container is published twice in the same way")]

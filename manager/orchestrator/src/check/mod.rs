@@ -15,9 +15,9 @@ use model::{
     Autoscale, EndpointMode, Node, PortProtocol, PortSpec, PublishMode, RestartCondition, Service,
     ServiceMode, ServiceSpec, UpdateConfig,
 };
-use spec::own_ports;
 use spec::port::Protocol;
 use spec::schedule::Schedule;
+use spec::{ContainerConfig, own_ports};
 use store::{Change, View};
 
 use crate::constraint::{Constraint, Key};
@@ -85,6 +85,12 @@ fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
     mode(spec)?;
     if spec.is_one_off() {
         return Err(Mistake::OneOff);
+    }
+    if spec
+        .labels
+        .contains_key(ContainerConfig::CLOUD_METADATA_LABEL)
+    {
+        return Err(Mistake::CloudMetadataOfService);
     }
     container::project_files(&spec.task.container)?;
     container::resources(&spec.task.resources)?;
