@@ -147,6 +147,7 @@ async fn strangers_and_expired_nodes_are_turned_away() {
         };
         let asked = SessionRequest {
             description: Some(description),
+            boot_id: all.boot_id("w1"),
             ..SessionRequest::default()
         };
         let refused = dispatcher.session(asked).await.map(drop);

@@ -107,6 +107,12 @@ impl Daemons {
         serde_json::from_slice(&kept.expect("a state")).expect("JSON")
     }
 
+    /// The boot ID of a daemon's host. With another one, a test would be turned away as its clone.
+    pub(crate) fn boot_id(&self, name: &str) -> u64 {
+        let text = std::fs::read_to_string(self.home(name).join("run/boot-id"));
+        text.expect("a boot ID").parse().expect("a number")
+    }
+
     pub(crate) fn log(&self, name: &str) -> String {
         std::fs::read_to_string(self.home(name).join("log")).unwrap_or_default()
     }
