@@ -1,0 +1,4 @@
+export async function POST(request) {
+  const file = await request.arrayBuffer();
+  return new Response(String(file.byteLength));
+}

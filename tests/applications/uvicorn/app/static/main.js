@@ -1,0 +1,1 @@
+document.body.id = 'loaded'; // release @RELEASE@

@@ -1,0 +1,13 @@
+services:
+  app:
+    image: cluster.local/shop:${RELEASE}
+    command: uvicorn --host 0.0.0.0 main:app
+    environment: [FAULT]
+    restart: always
+    deploy: {replicas: 2}
+  web:
+    image: cluster.local/nginx
+    restart: always
+    depends_on: [app]
+    volumes: ["./nginx.conf:/etc/nginx/conf.d/default.conf:ro"]
+    x-https: {host: "${SITE}", port: 80}

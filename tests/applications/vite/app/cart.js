@@ -1,0 +1,3 @@
+export function show() {
+  document.body.insertAdjacentHTML('beforeend', '<p id="loaded">release @RELEASE@</p>');
+}

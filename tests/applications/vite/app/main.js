@@ -1,0 +1,3 @@
+import './style.css';
+
+import('./cart.js').then((cart) => cart.show());
