@@ -19,6 +19,7 @@
 //! [`exit_meaning`]. This crate reads no clock and no files.
 
 mod exit;
+pub mod hints;
 mod kind;
 pub mod ports;
 mod problem;

@@ -139,7 +139,7 @@ class Visitors {
   async repeat(kind, visit) {
     while (!this.isLeaving) {
       await this.count(kind, visit);
-      await sleep(1000);
+      await sleep(500);
     }
   }
 

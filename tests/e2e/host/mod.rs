@@ -18,6 +18,7 @@ mod faults;
 mod files;
 mod filters;
 mod health;
+mod hints;
 mod https;
 mod image_archives;
 mod image_store;

@@ -16,6 +16,8 @@ pub(crate) struct SiteRequests {
     began: Instant,
     /// The history of each site, by service.
     histories: BTreeMap<String, History>,
+    /// The hints of the last reading.
+    notices: Vec<Problem>,
 }
 
 impl SiteRequests {
@@ -23,20 +25,24 @@ impl SiteRequests {
         SiteRequests {
             began: Instant::now(),
             histories: BTreeMap::new(),
+            notices: Vec::new(),
         }
     }
 
     /// Records a reading of the ingress, and forgets the sites that it no longer serves.
     pub(crate) fn record(&mut self, stats: &Stats) {
         let mut earlier = std::mem::take(&mut self.histories);
+        self.notices.clear();
         for site in &stats.services {
+            self.notices
+                .extend(site.hints.notices(&site_subject(&site.service)));
             let mut history = earlier.remove(&site.service).unwrap_or_default();
             history.record(PROXY, counters(site), self.began.elapsed());
             self.histories.insert(site.service.clone(), history);
         }
     }
 
-    /// Returns a problem for each site whose requests mostly fail.
+    /// Returns a problem for each site whose requests mostly fail, and the hints of all.
     pub(crate) fn problems(&self, containers: &[Container]) -> Vec<Problem> {
         let check = |(service, history): (&String, &History)| {
             let serves = |container: &&Container| {
@@ -47,7 +53,8 @@ impl SiteRequests {
             let logs = format!("minictl logs {}", container.name());
             history.check(site_subject(service), &logs, self.began.elapsed())
         };
-        self.histories.iter().filter_map(check).collect()
+        let failing = self.histories.iter().filter_map(check);
+        failing.chain(self.notices.iter().cloned()).collect()
     }
 }
 

@@ -1,6 +1,7 @@
 //! A backend task: its requests in flight and its idle connections.
 
 use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{
@@ -40,6 +41,8 @@ const MOST_IDLE: usize = 256;
 pub(crate) struct Backend {
     pub(crate) id: String,
     pub(crate) address: SocketAddr,
+    /// The hash of the name of its version. Tasks of one version have the same files.
+    pub(crate) version: u64,
     pub(crate) log_fields: FixedFields,
 
     /// Its value in sticky cookies.
@@ -105,6 +108,7 @@ impl Backend {
         Self {
             id: config.id.clone(),
             address: config.address,
+            version: BuildHasherDefault::<DefaultHasher>::new().hash_one(&config.names.version),
             log_fields: FixedFields::of([
                 ("task", Some(&config.id)),
                 ("task_name", config.names.name.as_ref()),
@@ -165,6 +169,20 @@ impl Backend {
         self.is_removed.store(true, SeqCst);
         self.set_ready(false);
         self.removal.notify_waiters();
+    }
+
+    /// Whether it may be asked for a file that another version lacks, even if it is not ready.
+    pub(crate) fn serves_files(&self) -> bool {
+        !self.is_removed.load(Relaxed) && self.suspect_until.load(Relaxed) <= clock::now()
+    }
+
+    /// Of the tasks of one version, that with the lowest rank is asked for a file.
+    pub(crate) fn rank_for_files(&self) -> impl Ord + use<> {
+        (
+            !self.is_ready(),
+            self.tier.load(Relaxed),
+            self.in_flight.load(Relaxed),
+        )
     }
 
     /// Waits until it is removed.
@@ -314,6 +332,8 @@ impl Backend {
 pub(crate) struct Target {
     pub(crate) service: String,
     pub(crate) backends: Vec<Arc<Backend>>,
+    /// See [`is_changing`](crate::proxy::files::is_changing).
+    pub(crate) is_changing: bool,
     pub(crate) retries: u32,
     pub(crate) timeout: Duration,
     pub(crate) protocol: Protocol,

@@ -148,7 +148,8 @@ pub struct Backend {
 pub struct TaskNames {
     /// The name of the task or the container.
     pub name: Option<String>,
-    /// The version that it runs, such as `deployment 12`.
+    /// The version that it runs, such as `deployment 12`. A file that one version lacks is asked of
+    /// the others.
     pub version: Option<String>,
 }
 

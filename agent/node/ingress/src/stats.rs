@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use diagnosis::hints::Hints;
 use history::prometheus::escaped;
 use history::{Histogram, Traffic};
 use jiff::Timestamp;
@@ -49,6 +50,9 @@ pub struct ServiceStats {
     pub retries: u64,
     /// The statistics of the service's tasks.
     pub backends: Vec<BackendStats>,
+    /// The patterns in its recent requests.
+    #[serde(default)]
+    pub hints: Hints,
 }
 
 /// The statistics of a task.
@@ -119,6 +123,7 @@ impl Counters {
             retries: self.retries.load(Relaxed),
             waiting: Arc::strong_count(&self.waiting) as u64 - 1,
             backends,
+            hints: Hints::default(),
         }
     }
 }

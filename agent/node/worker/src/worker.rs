@@ -113,6 +113,8 @@ impl Worker {
             services
                 .map(|service| ServiceRequests {
                     service: service.service,
+                    lost_files: service.hints.lost_files,
+                    lost_sessions: service.hints.lost_sessions,
                     waiting: service.waiting,
                     total: service.requests,
                     failed: service.errors,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use api::v1::{RequestCount, ServiceRequests};
+use diagnosis::hints::Hints;
 use model::Service;
 use spec::Timestamp;
 use store::View;
@@ -38,6 +39,8 @@ pub(crate) struct RequestCounts {
     pub(crate) sites: SiteHistories,
     /// The requests that wait for a task, by node and service name.
     pub(crate) waiting: BTreeMap<String, BTreeMap<String, u64>>,
+    /// The patterns in recent requests, by node and service name.
+    hints: BTreeMap<String, BTreeMap<String, Hints>>,
 }
 
 impl RequestCounts {
@@ -55,6 +58,14 @@ impl RequestCounts {
         if counters.is_empty() {
             return;
         }
+        let hints = counters.iter().map(|counter| {
+            let hints = Hints {
+                lost_files: counter.lost_files,
+                lost_sessions: counter.lost_sessions,
+            };
+            (counter.service.clone(), hints)
+        });
+        self.hints.insert(node_id.to_owned(), hints.collect());
         let waiting = counters.iter().filter(|counter| counter.waiting > 0);
         self.waiting.insert(
             node_id.to_owned(),
@@ -128,12 +139,22 @@ impl RequestCounts {
                 .get(id)
                 .is_some_and(|node| node.status.gets_traffic())
         });
+        self.hints.retain(|id, _| self.waiting.contains_key(id));
         self.revisions.prune(view, now);
         self.sites.prune(view);
         self.reported.retain(|id, services| {
             services.retain(|name, _| view.services().named(name).is_some());
             view.nodes().get(id).is_some()
         });
+    }
+
+    /// The patterns that any node has seen in the requests of a service.
+    pub(crate) fn hints(&self, service: &Service) -> Hints {
+        let reported = self
+            .hints
+            .values()
+            .filter_map(|of_node| of_node.get(&service.spec.name));
+        reported.copied().fold(Hints::default(), Hints::or)
     }
 
     /// The requests of the last five minutes; `None` if no proxy has reported in that time.

@@ -1,4 +1,5 @@
 const http = require('node:http');
+const socketIo = require('socket.io');
 const { WebSocketServer } = require('ws');
 
 const routes = {
@@ -39,5 +40,7 @@ new WebSocketServer({ server }).on('connection', (socket) => {
   socket.on('close', () => clearInterval(timer));
   socket.on('error', console.error);
 });
+
+socketIo(server, { transports: ['polling'], serveClient: false });
 
 server.listen(8000);

@@ -75,7 +75,7 @@ impl Servers {
         self.listen(listener(self.port, routes.collect())).await;
     }
 
-    async fn listen(&mut self, listener: Listener) {
+    pub(crate) async fn listen(&mut self, listener: Listener) {
         let config = Config {
             version: 1,
             listeners: vec![listener],

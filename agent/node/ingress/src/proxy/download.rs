@@ -123,7 +123,7 @@ impl Body for Download {
                 None => {}
             }
         }
-        Poll::Ready(frame)
+        Poll::Ready(frame).map_ok(super::framing::repair_trailers)
     }
 
     fn is_end_stream(&self) -> bool {

@@ -191,7 +191,7 @@ type Delivered = (Response<Incoming>, Option<Sender>);
 
 /// Sends a request to one task. After a failure, it returns the request if that may be sent again.
 /// A request that is `held` counts as waiting until it has a connection.
-async fn deliver(
+pub(super) async fn deliver(
     backend: &Arc<Backend>,
     target: &Target,
     mut request: Request<Upload>,
@@ -250,7 +250,7 @@ async fn deliver(
 }
 
 /// Copies the request if its body is buffered.
-fn copy(request: &Request<Upload>) -> Option<Request<Upload>> {
+pub(super) fn copy(request: &Request<Upload>) -> Option<Request<Upload>> {
     let mut copy = Request::new(request.body().again()?);
     copy.method_mut().clone_from(request.method());
     copy.uri_mut().clone_from(request.uri());

@@ -4,6 +4,8 @@ mod access;
 mod compress;
 mod download;
 mod exchange;
+pub(crate) mod files;
+mod framing;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod headers;
@@ -25,6 +27,7 @@ use hyper::upgrade::OnUpgrade;
 use model::http::path;
 
 use crate::backend::Target;
+use crate::clock;
 use crate::server::client_connection::ClientConnection;
 use crate::shares::COMPRESSORS;
 use crate::site::Site;
@@ -33,6 +36,7 @@ use crate::upload::Upload;
 use access::Asked;
 pub(crate) use download::Download;
 use exchange::{Answer, Failure, exchange};
+use files::Need;
 pub(crate) use headers::MOST_HEADERS;
 use headers::{Origin, is_idempotent, to_backend, to_client};
 use record::Record;
@@ -86,6 +90,12 @@ async fn respond(
         target
             .site
             .decorate(response.headers_mut(), record.visitor().secure);
+    }
+    if record.is_miss {
+        // A browser would keep a page that came in place of a script, even through a reload.
+        response
+            .headers_mut()
+            .insert("cache-control", HeaderValue::from_static("no-store"));
     }
     if version == Version::HTTP_2 {
         response.headers_mut().remove(CONNECTION);
@@ -153,6 +163,8 @@ async fn forward(
             .filter(|found| found.continues(&target))?;
         Some(record.target.insert(found.clone()).clone())
     };
+    let need = Need::of(&parts, target.is_changing);
+    let search = need.filter(|_| target.is_changing);
     let waits_for_task = expects_continue && !target.protocol.is_http2();
     let body = Upload::new(body, site.options.max_body, waits_for_task).await;
     let request = body.map(|body| {
@@ -163,13 +175,20 @@ async fn forward(
         request
     });
     let answer = match request {
-        Ok(request) if matches!(request.body(), Upload::Empty) => {
+        Ok(request) if matches!(request.body(), Upload::Empty) && search.is_none() => {
             exchange(&target, next_target, request, record).await
         }
-        Ok(request) => Box::pin(upload(&target, next_target, request, record)).await,
+        Ok(request) => Box::pin(upload(&target, next_target, request, search, record)).await,
         Err(error) => Err(Failure::BadBody(error)),
     };
     let mut answer = answer.map_err(|failure| failed(&target, &failure))?;
+    if let Some(need) = need {
+        files::note(need, &target, path.path(), &answer.response, record);
+    }
+    if answer.response.status() == StatusCode::BAD_REQUEST && needs_sticky(&target, &path) {
+        site.patterns.session_refused(clock::now());
+    }
+    let stuck_to = stuck_to.filter(|_| !record.is_diverted);
     for cookie in cookies
         .into_iter()
         .chain(stuck_to.and_then(|old| sticky_cookie(site, &old, record)))
@@ -218,6 +237,7 @@ fn prepare_http1(request: &mut Request<Upload>, version: Version, record: &Recor
             }
         } else if let Some(client) = client.upgrade() {
             let mut headers = response.headers().clone();
+            framing::repair_length(response.status(), &mut headers);
             to_client(&mut headers);
             client.interim.add(number, response.status(), &headers);
         }
@@ -316,6 +336,16 @@ fn strip(key: &str, whole: &PathAndQuery, parts: &mut Parts) -> Result<PathAndQu
     with_path(whole, &rest)
 }
 
+/// Whether a request continues a session of Socket.IO, and could go to any of several tasks.
+fn needs_sticky(target: &Target, path: &PathAndQuery) -> bool {
+    let ready = target.backends.iter().filter(|backend| backend.is_ready());
+    !target.site.options.sticky
+        && path.path().contains("/socket.io/")
+        && path.query().is_some_and(|query| query.contains("sid="))
+        && !target.is_changing
+        && ready.count() > 1
+}
+
 /// The cookie for the task that has answered, unless the client has it.
 fn sticky_cookie(site: &Site, old: &[u8], record: &Record) -> Option<HeaderValue> {
     let value =
@@ -333,11 +363,13 @@ fn sticky_cookie(site: &Site, old: &[u8], record: &Record) -> Option<HeaderValue
     .ok()
 }
 
-/// An [`exchange`] of a request with a body, within its visitor's share of uploads.
+/// An [`exchange`] of a request with a body, within its visitor's share of uploads, or of one
+/// that may lead to a `search` in other versions.
 async fn upload(
     target: &Arc<Target>,
     next_target: impl Fn(&mut Record) -> Option<Arc<Target>>,
     request: Request<Upload>,
+    search: Option<Need>,
     record: &mut Record,
 ) -> Result<Answer, Failure> {
     let (parts, body) = request.into_parts();
@@ -359,18 +391,16 @@ async fn upload(
             .map_err(|_| Failure::TooManyUploads)?;
     }
     let answer = async {
-        let body = body.buffered(is_idempotent(&parts.method));
+        let body = body.buffered(is_idempotent(&parts.method) || search.is_some());
         let body = tokio::time::timeout(target.timeout, body)
             .await
             .map_err(|_| Failure::Stalled)?
             .map_err(Failure::BadBody)?;
-        exchange(
-            target,
-            next_target,
-            Request::from_parts(parts, body),
-            record,
-        )
-        .await
+        let request = Request::from_parts(parts, body);
+        match search {
+            Some(need) => Box::pin(files::fetch(need, target, next_target, request, record)).await,
+            None => exchange(target, next_target, request, record).await,
+        }
     };
     let evicted = async move {
         match ticket {
@@ -394,6 +424,7 @@ fn switch(answer: Answer, client: Option<OnUpgrade>, target: &Target) -> Result<
     let task = hyper::upgrade::on(&mut response);
     let (mut parts, _) = response.into_parts();
     let upgrade = parts.headers.get(UPGRADE).cloned();
+    framing::repair_length(parts.status, &mut parts.headers);
     to_client(&mut parts.headers);
     parts.extensions.clear();
     let connection = HeaderValue::from_static("upgrade");

@@ -41,6 +41,10 @@ pub(crate) struct Record {
     pub(crate) broken: bool,
     /// Whether it would be the service's fault if the request ended now, whatever its status.
     pub(crate) at_fault: bool,
+    /// No task has the [file](super::files) that it asks for, which says nothing about any of them.
+    pub(crate) is_miss: bool,
+    /// Its task was chosen for having such a file, so the client must not stick to it.
+    pub(crate) is_diverted: bool,
     /// The client, if a trusted proxy has named it.
     pub(crate) forwarded: Option<Visitor>,
 }
@@ -65,6 +69,8 @@ impl Record {
             bytes: 0,
             broken: false,
             at_fault: false,
+            is_miss: false,
+            is_diverted: false,
             forwarded: None,
         }
     }
@@ -143,6 +149,9 @@ impl Record {
         if has_failed {
             fields.flag("failed");
         }
+        if self.is_miss {
+            fields.flag("missed");
+        }
         fields.end();
     }
 }
@@ -161,7 +170,9 @@ impl Drop for Record {
                 .is_some_and(|target| !target.site.options.maintenance.is_empty())
         };
         let has_failed = (self.status >= 500 && !is_planned()) || self.at_fault;
-        if let Some(lease) = &self.lease {
+        if let Some(lease) = &self.lease
+            && !self.is_miss
+        {
             lease.backend().count(has_failed);
         }
         if let Some(target) = &self.target {

@@ -5,6 +5,7 @@ use http::{HeaderName, HeaderValue, Response, StatusCode, Version};
 
 use super::download::{Connection, Download};
 use super::exchange::{Answer, Failure};
+use super::framing::repair_length;
 use super::headers::to_client;
 use crate::backend::Target;
 use crate::upload::BodyError;
@@ -39,6 +40,7 @@ pub(super) fn error(status: StatusCode, text: impl Into<String>) -> Reply {
 
 pub(super) fn pass_on(answer: Answer) -> Response<Download> {
     let (mut parts, body) = answer.response.into_parts();
+    repair_length(parts.status, &mut parts.headers);
     let keep_ms = to_client(&mut parts.headers);
     parts.version = Version::HTTP_11;
     parts.extensions.clear();

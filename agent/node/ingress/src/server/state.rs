@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use diagnosis::hints::Hints;
 use model::http::{check_host, check_path};
 
 use super::connection::FINISH;
@@ -17,10 +18,10 @@ use crate::backend::{Backend, Target};
 use crate::clock;
 use crate::config::{Certificate, Config, Listener, Problem, Protocol, Route};
 use crate::log::{self, FixedFields};
-use crate::proxy::upstream;
+use crate::proxy::{files, upstream};
 use crate::site::Site;
 use crate::sources::{Merged, Source, Sources};
-use crate::stats::{BackendStats, Counters, SiteCounters, SiteTraffic, Stats};
+use crate::stats::{BackendStats, Counters, ServiceStats, SiteCounters, SiteTraffic, Stats};
 use crate::table::{CHALLENGES, Table};
 use crate::tls;
 
@@ -265,7 +266,7 @@ impl State {
             if route.is_standby {
                 continue;
             }
-            let backends = route
+            let backends: Vec<_> = route
                 .backends
                 .iter()
                 .filter_map(|wanted| self.backends.get(&key(route, wanted)).cloned())
@@ -276,6 +277,7 @@ impl State {
                 .or_insert_with(|| Arc::new(SiteCounters::new()));
             let target = Arc::new(Target {
                 service: route.service.clone(),
+                is_changing: files::is_changing(&backends),
                 backends,
                 retries: route.retries,
                 timeout: Duration::from_millis(route.timeout_ms.max(1)),
@@ -380,7 +382,10 @@ impl State {
             {
                 tasks.entry(id).or_default().add(backend.stats());
             }
-            counters.stats(service, tasks.into_values().collect())
+            ServiceStats {
+                hints: self.hints(service),
+                ..counters.stats(service, tasks.into_values().collect())
+            }
         });
         let all = Stats {
             version: self.config.version,
@@ -391,6 +396,16 @@ impl State {
             services: services.collect(),
         };
         self.sources.select(source, all)
+    }
+
+    fn hints(&self, service: &str) -> Hints {
+        let sites = self
+            .sites
+            .iter()
+            .filter(|((owner, ..), _)| owner == service);
+        sites
+            .map(|(_, site)| site.patterns.hints(clock::now()))
+            .fold(Hints::default(), Hints::or)
     }
 
     /// Stops accepting connections, and gives the open ones the time `finish`.

@@ -2,6 +2,7 @@
 //! next, so that a new task resets no rate limit.
 
 mod passwords;
+mod patterns;
 mod rate;
 
 use std::net::IpAddr;
@@ -13,6 +14,7 @@ use model::http::{RouteOptions, path};
 use crate::config::Route;
 use passwords::Passwords;
 pub(crate) use passwords::Refusal;
+use patterns::Patterns;
 use rate::RateLimiter;
 
 #[derive(Debug)]
@@ -23,6 +25,7 @@ pub(crate) struct Site {
     pub(crate) hosts: Vec<String>,
     pub(crate) passwords: Passwords,
     pub(crate) limiter: Option<RateLimiter>,
+    pub(crate) patterns: Patterns,
     /// The name of its sticky cookie.
     pub(crate) cookie: String,
     hsts: Option<HeaderValue>,
@@ -39,6 +42,7 @@ impl Site {
             hosts: route.hosts.clone(),
             passwords: Passwords::new(route.users.clone()),
             limiter: options.rate_limit.map(RateLimiter::new),
+            patterns: Patterns::default(),
             cookie: format!("mini_{:.8}", pseudonym(&route.service)),
             hsts: options
                 .hsts

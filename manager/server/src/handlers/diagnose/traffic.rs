@@ -39,6 +39,8 @@ pub(crate) fn check(
     if published.is_empty() {
         return problems;
     }
+    let hints = manager.dispatcher().requests().hints(service);
+    problems.extend(hints.notices(&service_subject(service)));
     problems.extend(unreached_ports(manager, view, service, &published));
     if let Some(history) = manager.dispatcher().requests().sites.of(&service.id) {
         let logs = format!("minictl service logs {}", service.spec.name);

@@ -1,0 +1,257 @@
+//! A page gets its files, whichever version has sent it.
+//!
+//! Bundlers name scripts and styles after their content, so one version lacks those of another.
+//! Such an answer is a *miss*, and one task of each other version is asked then. Documents and API
+//! calls are never asked again: what a release has removed stays removed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::header::{ACCEPT, CONTENT_TYPE, UPGRADE};
+use http::request::Parts;
+use http::{HeaderValue, Method, Request, Response, StatusCode};
+use tokio::time::timeout;
+
+use super::exchange::{Answer, Failure, copy, deliver, exchange};
+use super::record::Record;
+use crate::backend::{Backend, Target};
+use crate::clock;
+use crate::upload::Upload;
+
+/// The values of `Sec-Fetch-Dest` with which a browser asks for a file of a page.
+const DESTINATIONS: [&str; 8] = [
+    "script",
+    "style",
+    "font",
+    "image",
+    "worker",
+    "sharedworker",
+    "audioworklet",
+    "paintworklet",
+];
+/// The extensions of such files.
+const EXTENSIONS: [&str; 16] = [
+    "js", "mjs", "css", "wasm", "woff", "woff2", "ttf", "otf", "png", "jpg", "jpeg", "gif", "svg",
+    "webp", "avif", "ico",
+];
+/// How long another version has to answer for a file. It may be a release that hangs.
+const FILE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Something that a page needs from its own version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    File,
+    /// A server action of Next.js. Each build gives them new names.
+    Action,
+}
+
+impl Need {
+    /// Classifies a request. Unless the site [is changing](is_changing), only its path is looked
+    /// at first, so that other requests cost no search of their headers.
+    pub(super) fn of(request: &Parts, is_changing: bool) -> Option<Need> {
+        let has_extension = has_file_extension(request.uri.path());
+        if !has_extension && !is_changing {
+            return None;
+        }
+
+        let headers = &request.headers;
+        if request.method == Method::POST && headers.contains_key("next-action") {
+            return Some(Need::Action);
+        }
+        if request.method != Method::GET || headers.contains_key(UPGRADE) {
+            return None;
+        }
+        let is_file = match headers.get("sec-fetch-dest") {
+            Some(named) if named != "empty" => DESTINATIONS.iter().any(|known| named == known),
+            // Plain HTTP has no destination, and `fetch()` names none.
+            _ => has_extension && !is_html(headers.get(ACCEPT)),
+        };
+        is_file.then_some(Need::File)
+    }
+
+    /// Whether the task lacks it. Single-page sites answer every unknown path with their page.
+    fn is_missed_by<B>(self, response: &Response<B>) -> bool {
+        match (self, response.status()) {
+            (Need::Action, _) => response.headers().contains_key("x-nextjs-action-not-found"),
+            (Need::File, StatusCode::OK) => is_html(response.headers().get(CONTENT_TYPE)),
+            (Need::File, status) => status == StatusCode::NOT_FOUND,
+        }
+    }
+
+    /// Whether the task has sent the file, or has run the action with any result.
+    fn is_met_by<B>(self, response: &Response<B>) -> bool {
+        let status = response.status();
+        let is_good = status.is_success() || status == StatusCode::NOT_MODIFIED;
+        (is_good || self == Need::Action) && !self.is_missed_by(response)
+    }
+}
+
+fn has_file_extension(path: &str) -> bool {
+    path.rsplit_once('.').is_some_and(|(_, extension)| {
+        EXTENSIONS
+            .iter()
+            .any(|known| extension.eq_ignore_ascii_case(known))
+    })
+}
+
+fn is_html(media_type: Option<&HeaderValue>) -> bool {
+    const HTML: &[u8] = b"text/html";
+    let beginning = media_type.and_then(|value| value.as_bytes().get(..HTML.len()));
+    beginning.is_some_and(|beginning| beginning.eq_ignore_ascii_case(HTML))
+}
+
+/// Whether a request could go to another version than its page came from: there are several, or
+/// the request would wait for a successor.
+pub(crate) fn is_changing(backends: &[Arc<Backend>]) -> bool {
+    backends
+        .windows(2)
+        .any(|pair| pair[0].version != pair[1].version)
+        || none_is_ready(backends)
+}
+
+fn none_is_ready(backends: &[Arc<Backend>]) -> bool {
+    !backends.iter().any(|backend| backend.is_ready())
+}
+
+/// An [`exchange`] that asks the other versions after a miss. If all miss, the first answer stands.
+pub(super) async fn fetch(
+    need: Need,
+    target: &Arc<Target>,
+    next_target: impl Fn(&mut Record) -> Option<Arc<Target>>,
+    request: Request<Upload>,
+    record: &mut Record,
+) -> Result<Answer, Failure> {
+    // `retries: 0` says that no request of this site may be sent twice.
+    let Some(spare) = copy(&request).filter(|_| target.retries > 0) else {
+        return exchange(target, next_target, request, record).await;
+    };
+
+    // The task that is leaving has sent the page, and will be gone when its successor misses.
+    if none_is_ready(&target.backends)
+        && let Some(answer) = ask_other_versions(need, target, &spare, record).await?
+    {
+        return Ok(answer);
+    }
+
+    let first = exchange(target, &next_target, request, record).await?;
+    if need.is_missed_by(&first.response)
+        && let Some(current) = next_target(record)
+    {
+        // If the client leaves meanwhile, the first task is not to blame.
+        record.is_miss = true;
+        let other = ask_other_versions(need, &current, &spare, record).await;
+        record.is_miss = false;
+        return Ok(other?.unwrap_or(first));
+    }
+    Ok(first)
+}
+
+/// Asks one task of each version that has not answered the request yet, until one has what is
+/// needed. Fails if an action may have run without an answer, because nobody else may get it then.
+async fn ask_other_versions(
+    need: Need,
+    target: &Target,
+    request: &Request<Upload>,
+    record: &mut Record,
+) -> Result<Option<Answer>, Failure> {
+    let patience = match need {
+        Need::File => FILE_TIMEOUT.min(target.timeout),
+        Need::Action => target.timeout,
+    };
+    let mut asked: Vec<u64> = record
+        .lease
+        .iter()
+        .map(|lease| lease.backend().version)
+        .collect();
+    let mut backends = target.backends.clone();
+    backends.sort_by_cached_key(|backend| backend.rank_for_files());
+    let first_claim = record.claim.take();
+
+    for backend in &backends {
+        if asked.contains(&backend.version) || !backend.serves_files() {
+            continue;
+        }
+        let Some(request) = copy(request) else { break };
+        let lease = backend.lease();
+        record.tries += 1;
+
+        let delivery = timeout(
+            patience,
+            deliver(backend, target, request, record, false, None),
+        );
+        let outcome = match delivery.await.unwrap_or(Err((Failure::Late, None))) {
+            Ok((response, sender)) if need.is_met_by(&response) => Ok(Some(Answer {
+                response,
+                sender,
+                upload: None,
+            })),
+            Err((Failure::Unreachable, _)) => continue,
+            Err((failure, _)) if need == Need::Action => Err(failure),
+            Err((Failure::Broken, _)) => continue,
+            _ => {
+                asked.push(backend.version);
+                continue;
+            }
+        };
+        record.lease = Some(lease);
+        record.is_diverted = true;
+        return outcome;
+    }
+
+    record.claim = first_claim;
+    Ok(None)
+}
+
+/// Notes the final answer, for the log and for the site's hints.
+pub(super) fn note<B>(
+    need: Need,
+    target: &Target,
+    path: &str,
+    response: &Response<B>,
+    record: &mut Record,
+) {
+    record.is_miss = need.is_missed_by(response);
+    let Some(lease) = record.lease.as_ref().filter(|_| need == Need::File) else {
+        return;
+    };
+
+    let version = lease.backend().version;
+    if record.is_miss {
+        target
+            .site
+            .patterns
+            .file_missed(path, version, clock::now());
+    } else if response.status() == StatusCode::OK {
+        target.site.patterns.file_served(path, version);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_files_and_actions_belong_to_a_version() {
+        let file = Some(Need::File);
+        for (method, path, name, value, expected) in [
+            ("GET", "/chunk", "sec-fetch-dest", "script", file),
+            ("GET", "/a.wasm?v=1", "sec-fetch-dest", "empty", file),
+            ("GET", "/a.CSS", "accept", "text/css,*/*", file),
+            ("GET", "/blob/a.js", "sec-fetch-dest", "document", None),
+            ("GET", "/blob/a.js", "accept", "text/html,*/*", None),
+            ("GET", "/sw.js", "sec-fetch-dest", "serviceworker", None),
+            ("GET", "/users.json", "sec-fetch-dest", "empty", None),
+            ("GET", "/a.js/users?as=.js", "accept", "*/*", None),
+            ("GET", "/a.js", "upgrade", "websocket", None),
+            ("POST", "/a.js", "sec-fetch-dest", "script", None),
+            ("POST", "/", "next-action", "7f", Some(Need::Action)),
+        ] {
+            let request = Request::builder()
+                .method(method)
+                .uri(path)
+                .header(name, value);
+            let (parts, ()) = request.body(()).unwrap().into_parts();
+            assert_eq!(Need::of(&parts, true), expected, "{parts:?}");
+        }
+    }
+}
