@@ -110,8 +110,8 @@ pub(crate) fn beside_earlier_build() -> Vec<Row> {
     };
     let mut host = Host::start().expect("root");
     host.allow_leaks();
-    let _running = start(&host);
-    let _earlier = host.spawn_script(&format!(
+    let running = start(&host);
+    let earlier = host.spawn_script(&format!(
         "exec taskset -c 0 {before}/mini-ingress --socket 5.sock --log 5.log"
     ));
     configure(&host, 5, 1);
@@ -148,7 +148,31 @@ pub(crate) fn beside_earlier_build() -> Vec<Row> {
             bar: Bar::limit(AtLeast(0.7)).goal(AtLeast(0.9)),
         }
     };
-    works.map(row).into()
+    let mut rows = Vec::from(works.map(row));
+    rows.push(processor_time(&host, &running[0], &earlier));
+    rows
+}
+
+/// Compares the time that all threads of each build spend on a plain request, also in the kernel.
+fn processor_time(host: &Host, ours: &Running, earlier: &Running) -> Row {
+    let script = format!(
+        r#"ticks() {{ awk '{{print $14 + $15}}' /proc/$(($1 ? {} : {}))/stat; }}
+        before=$(ticks $1)
+        requests=$(wrk -t1 -c64 -d{SECONDS} http://localhost:808$(($1 * 5)) | awk '/Non-2xx/ {{exit 1}} /requests in/ {{print $1}}')
+        awk "BEGIN {{print ($(ticks $1) - $before) * 1e6 / $(getconf CLK_TCK) / $requests}}""#,
+        earlier.pid(),
+        ours.pid()
+    );
+    host.write_file("processor-time", script);
+    let times = medians(host, 2, "sh -e processor-time $N");
+    Row {
+        work: "CPU time of a plain request".to_owned(),
+        rounds: format!("median of {ROUNDS}"),
+        ours: times[0],
+        peer: Some(("earlier build", times[1])),
+        unit: "µs",
+        bar: Bar::limit(AtMost(1.1)).goal(AtMost(0.8)),
+    }
 }
 
 /// Returns for each of the first `count` proxies the median of what a client prints. `$N` is the
