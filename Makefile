@@ -167,7 +167,7 @@ stress: basics test-programs
 	@$(RUNNER) run --busy --times $(or $(TIMES),20) $(or $(TESTS),$(error name the tests: make stress TESTS=NAME))
 
 # With one of these, a step would do less than its kept result says.
-NARROWING := ROWS TARGET INPUT SEED OPTIONS API PROXIES VM_EXTENT MINI_VM_ONLY MINI_DEB MINI_BENCH_PHASE PROPTEST_CASES
+NARROWING := ROWS CELLS ENGINE TARGET INPUT SEED OPTIONS API PROXIES VM_EXTENT MINI_VM_ONLY MINI_DEB MINI_BENCH_PHASE PROPTEST_CASES
 
 # $(call parts,SUITE,VARIANT) runs a suite of tests/runner/parts.toml. Each variant has its own results.
 define parts
@@ -219,6 +219,15 @@ lab-files: deb
 	@install -m 644 tests/images/registry.yml vagrant/files/images/
 	@install -m 644 tests/demo/blog.yaml vagrant/files/
 	@du -sh vagrant/files
+
+# CELLS='node stack update' chooses cells, JOBS=4 runs four rows at once, and ENGINE=swarm judges Docker Swarm. MINI_BIN_DIR names other
+# programs than those of this tree.
+.PHONY: applications
+applications: $(if $(MINI_BIN_DIR),,test-programs)
+	@tests/setup/needs micromamba
+	@tests/setup/packages 'the applications' $(TEST_PACKAGES)
+	@$(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(abspath $(or $(MINI_BIN_DIR),$(DEV_BIN))) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' JOBS='$(JOBS)' \
+	    RESULTS=$(RESULTS)/applications$(ENGINE:%=-%) tests/applications/run $(CELLS)
 
 clients: test-programs
 	@command -v npm >/dev/null || tests/setup/packages 'the clients' nodejs npm
