@@ -12,6 +12,7 @@ mod convert;
 mod discover;
 mod document;
 mod dotenv;
+mod empty;
 mod encoded;
 mod environment;
 mod error;

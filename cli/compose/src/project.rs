@@ -4,6 +4,7 @@
 use std::path::{Path as FilePath, PathBuf};
 
 use crate::canonical::canonical;
+use crate::empty::remove_empty;
 use crate::environment::{Environment, NamedFile, unreadable_file};
 use crate::error::{Fault, Result};
 use crate::extends::Extender;
@@ -91,6 +92,7 @@ pub(crate) fn load_all(request: &Request, notes: &Notes) -> Result<Merged> {
     }
     let mut total = total.expect("at least one file was read");
     remove_reset(&mut total);
+    remove_empty(&mut total);
     let at = total.at;
     match total.value {
         Value::Map(root) => Ok(Merged {

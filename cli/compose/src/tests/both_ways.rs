@@ -260,3 +260,35 @@ fn each_key_means_the_same_or_warns_or_is_in_the_table_of_differences() {
     }
     assert!(unlisted.is_empty(), "{unlisted:?}");
 }
+
+#[test]
+fn an_empty_text_is_unset() {
+    for (around, keys) in [
+        (
+            "KEY",
+            "platform container_name network_mode pid ipc runtime mac_address cpuset stop_signal dns",
+        ),
+        ("build: {context: /app, KEY}", "dockerfile target network"),
+        ("deploy: {KEY}", "mode endpoint_mode"),
+        ("deploy: {update_config: {KEY}}", "failure_action"),
+        ("logging: {KEY}", "driver"),
+        ("networks: {default: {KEY}}", "ipv4_address ipv6_address"),
+        ("ports: [{target: 80, KEY}]", "protocol mode host_ip"),
+        ("secrets: [{source: key, KEY}]", "target uid"),
+        ("volumes: [{type: volume, target: /a, KEY}]", "source"),
+    ] {
+        for key in keys.split(' ') {
+            let empty = around.replace("KEY", &format!("{key}: '${{UNSET:-}}'"));
+            assert_eq!(
+                both_ways(&empty),
+                both_ways(&around.replace("KEY", "")),
+                "{empty}"
+            );
+        }
+    }
+    for kept in ["entrypoint: ''", "environment: {user: ''}", "mem_limit: ''"] {
+        assert_ne!(both_ways(kept), both_ways(""), "{kept}");
+    }
+    let bind = both_ways("volumes: [{type: bind, source: '', target: /a}]");
+    assert!(matches!(bind, [Loaded::Refused(_), Loaded::Refused(_)]));
+}
