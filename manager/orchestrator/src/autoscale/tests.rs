@@ -8,7 +8,7 @@ use model::{
 use spec::Timestamp;
 use store::{Change, State, Transaction};
 
-use super::{Usage, decide};
+use super::{Autoscaler, Usage, WINDOW};
 
 const NOW: Timestamp = Timestamp::from_millis(10_000_000);
 
@@ -57,10 +57,17 @@ fn decided(service: &Service, running: usize, usage: &[Usage]) -> Option<Autosca
             ..Task::default()
         };
         task.status.state = TaskState::Running.into();
+        task.status.routable = true;
+        task.node_id = "n1".into();
         Change::create(task)
     });
+    let mut node = model::Node {
+        id: "n1".into(),
+        ..model::Node::default()
+    };
+    node.status.state = model::NodeState::Ready.into();
     let applied = state.apply(Transaction {
-        changes: tasks.collect(),
+        changes: tasks.chain([Change::create(node)]).collect(),
         ..Transaction::default()
     });
     assert_eq!(applied.reply.refusal, None);
@@ -69,7 +76,9 @@ fn decided(service: &Service, running: usize, usage: &[Usage]) -> Option<Autosca
         .enumerate()
         .map(|(at, usage)| (format!("t{at}"), *usage))
         .collect();
-    decide(&state, service, &usage, NOW)
+    let mut autoscaler = Autoscaler::default();
+    autoscaler.decide(&state, service, &usage, NOW - WINDOW);
+    autoscaler.decide(&state, service, &usage, NOW)
 }
 
 fn check(replicas: u64, scale: Autoscale, usage: &[Usage], expected: Option<(u64, &str)>) {
@@ -167,7 +176,7 @@ fn nothing_is_decided_while_something_moves() {
     let busy = [cpus(1.0); 3];
     let at_work = service(3, by_cpu());
     assert!(decided(&at_work, 3, &busy).is_some());
-    assert_eq!(decided(&at_work, 2, &busy), None, "a task is missing");
+    assert!(decided(&at_work, 2, &busy).is_some(), "a task is missing");
 
     let mut rolling = at_work.clone();
     rolling.rollout = Some(Rollout {
@@ -209,5 +218,17 @@ fn two_changes_keep_apart() {
         });
         let found = decided(&service, 3, &[cpus(1.0); 3]);
         assert_eq!(found.is_some(), decides, "{cooldown_ms} {ago_ms}");
+    }
+}
+
+proptest::proptest! {
+    #[test]
+    fn missing_replicas_block_neither_direction(running in 1..10usize, missing in 0..10u64, load in 0.0..2.0f64) {
+        let from = running as u64 + missing;
+        let found = decided(&service(from, by_cpu()), running, &vec![cpus(load); running]);
+        let to = found.map_or(from, |found| found.to);
+        let demand = running as f64 * load / 0.3;
+        assert!(to == 20 || to as f64 * 1.11 >= demand, "too few: {to}");
+        assert!(load > 0.3 || to <= running as u64, "too many: {to}");
     }
 }

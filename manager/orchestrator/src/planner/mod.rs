@@ -69,7 +69,7 @@ pub enum Outcome {
     Failed,
 }
 
-/// What a leader remembers between rounds. All of it is derived from the view.
+/// What a leader remembers between rounds. A new leader can do without it.
 #[derive(Default)]
 pub struct Planner {
     scheduler: Scheduler,
@@ -81,6 +81,7 @@ pub struct Planner {
     /// How many plans in a row were not committed.
     refused: BTreeMap<Key, u32>,
     last_round: Timestamp,
+    autoscalers: BTreeMap<String, autoscale::Autoscaler>,
 }
 
 impl Planner {
@@ -324,12 +325,14 @@ impl Planner {
         of_services: &mut BTreeMap<String, Vec<Change>>,
         now: Timestamp,
     ) {
-        let ids: Vec<String> = self.dirty.scaled().cloned().collect();
+        let ids: BTreeSet<String> = self.dirty.scaled().cloned().collect();
+        self.autoscalers.retain(|id, _| ids.contains(id));
         for id in ids {
             let Some((known, usage)) = work.services().get(&id).zip(leader.usage(work, &id)) else {
                 continue;
             };
-            let Some(decided) = autoscale::decide(work, known, &usage, now) else {
+            let autoscaler = self.autoscalers.entry(id.clone()).or_default();
+            let Some(decided) = autoscaler.decide(work, known, &usage, now) else {
                 continue;
             };
             self.dirty.services.remove(&id);

@@ -71,7 +71,7 @@ pub fn apply_spec(
 
 /// Whether the tasks of a service already match a specification.
 pub(crate) fn matches_spec(view: &View, known: &Service, spec: &ServiceSpec) -> bool {
-    let spec = carry_over(known, allocator::attach_ingress(view, spec.clone()));
+    let spec = carry_over(view, known, allocator::attach_ingress(view, spec.clone()));
     revision::is_same(&known.spec, &spec)
 }
 
@@ -114,7 +114,7 @@ fn update(
     stack_id: &str,
     now: Timestamp,
 ) -> AppliedSpec {
-    let spec = carry_over(known, spec);
+    let spec = carry_over(view, known, spec);
     let differs = revision::compared(&known.spec) != revision::compared(&spec);
     let mut details = details::of_change(&known.spec, &spec);
     let mut service = known.clone();
@@ -207,7 +207,7 @@ fn renew_credentials(view: &View, service: &mut Service, new: &ContainerSpec) ->
 }
 
 /// Adds to the specification what only the managers know.
-fn carry_over(known: &Service, mut spec: ServiceSpec) -> ServiceSpec {
+fn carry_over(view: &View, known: &Service, mut spec: ServiceSpec) -> ServiceSpec {
     spec.task.force = spec.task.force.max(known.spec.task.force);
     let auth = &mut spec.task.container.registry_auth;
     if auth.is_none() {
@@ -218,7 +218,11 @@ fn carry_over(known: &Service, mut spec: ServiceSpec) -> ServiceSpec {
         && let (Some(limits), Some(_)) = (&spec.autoscale, &known.autoscaled)
         && limits.min <= limits.max
     {
-        asked.replicas = now.replicas.clamp(limits.min, limits.max);
+        // A request must not fail for replicas that only the autoscaler has asked for.
+        let placed = now
+            .replicas
+            .saturating_sub(crate::autoscale::without_room(view, known));
+        asked.replicas = placed.max(1).clamp(limits.min, limits.max);
     }
     spec
 }

@@ -58,6 +58,8 @@ pub struct World {
     looked: (u64, Timestamp),
     /// The number of removed tasks, by the reason why they were stopped.
     ended: BTreeMap<String, u64>,
+    /// By the term of the leader and the ID of the service.
+    autoscalers: BTreeMap<(u64, String), autoscale::Autoscaler>,
 }
 
 impl World {
@@ -80,6 +82,7 @@ impl World {
             commits: 0,
             looked: (0, START),
             ended: BTreeMap::new(),
+            autoscalers: BTreeMap::new(),
         };
         world.commit(vec![Change::create(Cluster {
             id: "world".to_owned(),
@@ -222,7 +225,11 @@ impl World {
         usage: &BTreeMap<String, autoscale::Usage>,
     ) -> Option<Autoscaled> {
         let known = self.service(name);
-        let decided = autoscale::decide(&self.state, &known, usage, self.now)?;
+        let autoscaler = self
+            .autoscalers
+            .entry((self.term, known.id.clone()))
+            .or_default();
+        let decided = autoscaler.decide(&self.state, &known, usage, self.now)?;
         let scaled = autoscale::apply(&known, decided.clone());
         self.commit(vec![scaled]);
         Some(decided)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use model::{Autoscale, ServiceSpec, TaskState};
 use orchestrator::autoscale::Usage;
-use world::specs::{job, rebalanced, replicated};
+use world::specs::{job, rebalanced, replicated, reserving, stack};
 use world::{Behaviour, World};
 
 const MINUTE: Duration = Duration::from_mins(1);
@@ -120,6 +120,54 @@ fn a_service_grows_and_shrinks_with_its_use() {
     let last = world.service("web").autoscaled.clone().expect("it is told");
     assert_eq!((last.from, last.to), (4, 2));
     assert!(last.reason.starts_with("cpu "), "{}", last.reason);
+}
+
+#[test]
+fn one_sample_scales_nothing() {
+    let mut world = world_of(&["n1"], 2);
+    world.create(scaled("web")).expect("it is valid");
+    assert_eq!(under_load(&mut world, "web", 2.0, 3), [4]);
+    for cpus in [9.0, 0.0] {
+        world.run_for(Duration::from_secs(5));
+        let usage = Usage {
+            cpus,
+            ..Usage::default()
+        };
+        let tasks = world.running("web").into_iter();
+        let usage = tasks.map(|task| (task.id.clone(), usage)).collect();
+        assert_eq!(world.autoscale("web", &usage), None);
+        assert_eq!(under_load(&mut world, "web", 2.0, 1), [0; 0]);
+    }
+}
+
+#[test]
+fn replicas_without_room_block_neither_scaling_nor_a_deployment() {
+    let mut world = world_of(&["n1", "n2", "n3"], 2);
+    let shop = stack("shop", vec![reserving(scaled("web"), 5 << 30)]);
+    let web = &shop.services[0].name;
+    world.deploy(&shop).expect("it is valid");
+    assert_eq!(under_load(&mut world, web, 3.0, 5), [6]);
+    assert_eq!(world.running(web).len(), 3);
+
+    world.deploy(&shop).expect("it is valid");
+    assert_eq!(under_load(&mut world, web, 3.0, 3), [6]);
+    assert!(world.deployment("shop", 2).expect("a record").has_worked());
+
+    world.kill_leader();
+    world.crash_node("n3");
+    assert_eq!(under_load(&mut world, web, 0.1, 5), [2]);
+    assert!(world.status(web).converged);
+}
+
+#[test]
+fn an_update_that_never_ends_does_not_end_scaling() {
+    let mut world = world_of(&["n1"], 3);
+    world.create(scaled("web")).expect("it is valid");
+    assert!(world.settle(MINUTE));
+    world.update("web", |spec| {
+        spec.task.resources.reservations.memory_bytes = 5 << 30
+    });
+    assert_eq!(under_load(&mut world, "web", 9.0, 8), [8]);
 }
 
 #[test]
