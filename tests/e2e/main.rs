@@ -4,6 +4,7 @@
 
 mod cluster;
 mod dashboard;
+mod front;
 mod host;
 #[path = "../kit/tests/mod.rs"]
 mod kit;

@@ -119,6 +119,14 @@ pub struct ServiceEndpoints {
     /// Whether all tasks get the same share, however far away they are.
     #[prost(bool, tag = "12")]
     pub balance_evenly: bool,
+    /// The tasks that run but are not ready yet, sorted by task ID; their `state` means nothing.
+    /// The service's names lead to them while it has no others. Published ports never do.
+    #[prost(message, repeated, tag = "70")]
+    pub starting: Vec<Endpoint>,
+    /// Whether no task is ready because one was stopped for its successor. New connections to the
+    /// virtual addresses wait meanwhile.
+    #[prost(bool, tag = "71")]
+    pub awaits_successor: bool,
 }
 
 /// A service on a network.

@@ -4,11 +4,13 @@
 //! Tests named `gate_point_NN` check the rule of that number in "Gates" of
 //! `docs/guides/services.md`.
 
+mod autoscaling;
 mod conditions;
 mod faults;
 mod gates;
 mod guides;
 mod life;
+mod names;
 mod results;
 mod secrets;
 mod size;

@@ -85,7 +85,7 @@
 //!   restarts/<id>                     a pending restart: a named pipe that the waiting process keeps open
 //!   runtime/<id>/                     the runtime's state
 //!   apparmor-profile                  the AppArmor profile of containers, as it was loaded last
-//!   network/                          endpoints, leases; lingering: endpoints of ended containers whose connections still deliver data
+//!   network/                          endpoints, leases, the addresses of services; lingering: endpoints of ended containers whose connections still deliver data
 //!   projects/<name>.lock              held by the command that changes a project
 //!   secrets/<task>/                   secrets and configs of the node's tasks, in a tmpfs that exists while one needs it
 //!   sites/                            the socket of the controller of this host's sites
@@ -191,6 +191,7 @@ pub use network::resolver::TTL as NAME_TTL_SECONDS;
 pub use network::{
     Driver, Endpoint, Listeners, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol,
 };
+pub use networking::services::DNSRR_LABEL;
 pub use networking::{Networks, predefined};
 pub use prune::{PruneReport, PruneSpec};
 pub use prune_condition::PruneCondition;

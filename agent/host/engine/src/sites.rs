@@ -87,7 +87,7 @@ impl Sites<'_> {
     /// While this file is locked, a container on standby gets the requests of its site, in place of
     /// its predecessor. The file is removed with the container.
     pub fn trial_lock(&self, id: &str) -> PathBuf {
-        self.base.layout.file(id, "trial.lock")
+        self.base.layout.trial_lock(id)
     }
 
     /// Opens the ports of this host's ingress in other firewalls.

@@ -46,6 +46,8 @@ pub enum FlowFilter<'a> {
     Udp,
     /// Flows without a reply yet.
     Unanswered,
+    /// All flows of the namespace.
+    All,
 }
 
 /// Deletes flows that `unwanted` picks.
@@ -134,6 +136,7 @@ fn list(socket: &Socket, filter: FlowFilter, wanted: impl Fn(&Flow) -> bool) -> 
         FlowFilter::AnsweredBy(addresses) => addresses.contains(&flow.answered_by.0),
         FlowFilter::Udp => flow.protocol == Protocol::Udp,
         FlowFilter::Unanswered => !flow.answered,
+        FlowFilter::All => true,
     };
     let wanted = |flow: &Flow| is_meant(flow) && wanted(flow);
     let mut found = Found::new();
@@ -171,6 +174,7 @@ fn questions(filter: FlowFilter) -> Vec<(u8, Vec<u8>)> {
             questions.extend(all.then(|| (AF_INET6, Vec::new())));
             questions
         }
+        FlowFilter::All => vec![(AF_UNSPEC, Vec::new())],
         // A tuple filter needs an address family.
         FlowFilter::Udp => [AF_INET, AF_INET6]
             .map(|family| (family, answers(PROTOCOL, &[UDP], FILTER_PROTOCOL)))

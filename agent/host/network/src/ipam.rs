@@ -133,7 +133,8 @@ pub(crate) fn released_last(
     released: &[Ipv4Addr],
 ) -> Vec<(Ipv4Addr, Ipv4Addr)> {
     let mut candidates: Vec<_> = candidates.collect();
-    candidates.sort_by_key(|(address, _)| released.iter().position(|other| other == address));
+    candidates
+        .sort_by_cached_key(|(address, _)| released.iter().position(|other| other == address));
     candidates
 }
 

@@ -17,6 +17,7 @@
 //! - The crate owns the tables `ip mini` and `ip6 mini` (a [`Switch`] has `bridge mini` in its own
 //!   namespace). Other programs' chains that would drop our packets get rules with a comment that
 //!   marks them as ours; nothing else in their tables is changed.
+//! - In the namespace of an endpoint, it owns the tables `mini` (DNS) and `mini-services`.
 //! - Everything is a netlink message. No program is started except the resolver's command, which
 //!   the caller gives, and `iptables-legacy` on hosts that have tables of it. An ordinary user's
 //!   networks also need an uplink ([`Networks::rootless`]).
@@ -51,6 +52,7 @@ mod release;
 pub mod resolver;
 mod reuse;
 mod rootless;
+mod services;
 mod state;
 mod switch;
 pub mod sysctl;
@@ -66,8 +68,8 @@ pub use handover::{Handover, Listeners};
 pub use heal::HealReport;
 pub use ipnet::Ipv4Net;
 pub use model::{
-    Attachment, Driver, Endpoint, EndpointSpec, Ingress, Network, NetworkSpec, OverlaySpec,
-    PortMapping, Problem, embed_ipv4,
+    Attachment, Driver, Endpoint, EndpointSpec, Ingress, LOCAL_NAME_SERVER, Network, NetworkSpec,
+    OverlaySpec, PortMapping, Problem, embed_ipv4,
 };
 pub use names::{OUR_LINKS, overlay_bridge};
 pub use netns::Netns;
@@ -77,5 +79,6 @@ pub use overlay::find_overlap;
 pub use ports::{allow_sharing, check_ephemeral_ports, forward_target};
 pub use protocol::{ParsePortError, Protocol};
 pub use rootless::uplink_problem;
+pub use services::{Replica, Role, ServiceUpdate};
 pub use spec::subnet::Subnet;
 pub use switch::{CableEnds, Plug, Switch};

@@ -18,6 +18,9 @@ use crate::names;
 use crate::nft::wire::Family;
 use crate::protocol::Protocol;
 
+/// Where the resolver answers in the namespace of each endpoint, as that of Docker does.
+pub const LOCAL_NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
+
 /// A network that endpoints are connected to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Network {
@@ -454,7 +457,7 @@ impl Endpoint {
     /// Where it reaches the resolver.
     pub(crate) fn name_server(&self) -> Ipv4Addr {
         if self.is_direct() {
-            Ipv4Addr::new(127, 0, 0, 11)
+            LOCAL_NAME_SERVER
         } else {
             self.gateway
         }

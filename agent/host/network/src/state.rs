@@ -18,7 +18,10 @@ use crate::model::Ingress;
 use crate::model::{Driver, Endpoint, Network};
 use crate::resolver::SharedNames;
 use crate::reuse;
+use crate::services::service::{Service, Services};
 
+/// The file of the addresses of services.
+pub(crate) const SERVICES: &str = "services.json";
 /// The file of the names of shared networks.
 pub(crate) const SHARED_NAMES: &str = "names.json";
 
@@ -66,6 +69,28 @@ impl State {
     /// Removes the names of the networks that are shared with other hosts.
     pub(crate) fn remove_shared_names(&self) -> Result<()> {
         remove(&self.run.join(SHARED_NAMES))
+    }
+
+    /// The addresses that are reserved for services.
+    pub(crate) fn services(&self) -> Result<Services> {
+        Ok(read(&self.services_file())?.unwrap_or_default())
+    }
+
+    pub(crate) fn services_on(&self, network_id: &str) -> Result<Vec<Service>> {
+        let mut services = self.services()?.services;
+        services.retain(|service| service.network_id == network_id);
+        Ok(services)
+    }
+
+    pub(crate) fn put_services(&self, services: &Services) -> Result<()> {
+        if *services == Services::default() {
+            return remove(&self.services_file());
+        }
+        write_over(&self.services_file(), services)
+    }
+
+    pub(crate) fn services_file(&self) -> PathBuf {
+        self.run_dir().join(SERVICES)
     }
 
     /// Published TCP ports that a process of this host answers on.
@@ -303,7 +328,13 @@ impl State {
             .ok()
             .and_then(|text| text.parse().ok());
         let released = match network.driver {
-            Driver::Bridge | Driver::Macvlan | Driver::Ipvlan => Vec::new(),
+            Driver::Bridge => {
+                let services = self.services_on(&network.id)?.into_iter();
+                services
+                    .flat_map(|service| service.addresses.into_keys())
+                    .collect()
+            }
+            Driver::Macvlan | Driver::Ipvlan => Vec::new(),
             Driver::Overlay => reuse::recently_released(&self.released_dir())?,
         };
         let ranges = network.ranges();

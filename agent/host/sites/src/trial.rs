@@ -9,8 +9,9 @@ use sys::lock::Lock;
 use crate::error::Error;
 use crate::proxy;
 
-/// Sends the requests of a site to a container on standby, before that takes over. The trial lasts
-/// no longer than this value and its process, so a killed update leaves the old container serving.
+/// Sends the requests of a site, and the connections of other services, to a container on standby
+/// before that takes over. The trial lasts no longer than this value and its process, so a killed
+/// update leaves the old container serving.
 #[derive(Debug)]
 pub struct Trial {
     _lock: Lock,
@@ -23,7 +24,10 @@ impl Trial {
     /// The container is gone, or the ingress can't be configured.
     pub fn begin(engine: &Engine, id: &str) -> Result<Trial, Error> {
         let lock = Lock::wait(sys::lock::open(&engine.sites().trial_lock(id))?)?;
-        engine.sites().sync()?;
+        engine.networks().update_service_of(id)?;
+        if engine.containers().get(id)?.record.spec.http.is_some() {
+            engine.sites().sync()?;
+        }
         Ok(Trial { _lock: lock })
     }
 }

@@ -99,6 +99,13 @@ pub struct Service {
     pub published_by: String,
     /// Its backends, by a unique name (a task's ID).
     pub backends: BTreeMap<String, Backend>,
+    /// The backends that are still starting. The virtual addresses lead to them if there are no
+    /// others, or if they are awaited.
+    #[serde(default)]
+    pub starting: BTreeMap<String, Backend>,
+    /// Whether new connections to the virtual addresses wait until a starting backend takes them.
+    #[serde(default)]
+    pub awaits_successor: bool,
 }
 
 /// A port of every host.

@@ -65,8 +65,9 @@ pub(super) fn endpoint<'a>(
         view.choice(&modes)
     })?;
     let mode = mode.unwrap_or(EndpointMode::Vip);
+    let lacks_virtual_address = mode == EndpointMode::Dnsrr && !fields.view.on_host();
     let ingress = |port: &PortSpec| port.mode() != PublishMode::Host;
-    if mode == EndpointMode::Dnsrr
+    if lacks_virtual_address
         && ports.iter().any(ingress)
         && let Some(view) = fields.get("ports")
     {
@@ -74,7 +75,7 @@ pub(super) fn endpoint<'a>(
             "a service with `endpoint_mode: dnsrr` can publish ports only with `mode: host`",
         ));
     }
-    if mode == EndpointMode::Dnsrr
+    if lacks_virtual_address
         && !addresses.is_empty()
         && let Some(view) = deploy.get("endpoint_mode")
     {

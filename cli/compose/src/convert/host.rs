@@ -140,11 +140,7 @@ fn warn_of_cluster_keys(fields: &Fields<'_>, deploy: &Fields<'_>) {
     ];
     fields.unsupported(&extensions);
     deploy.unsupported(&extensions);
-    deploy.unsupported(&[
-        ("placement", IGNORED),
-        ("endpoint_mode", IGNORED),
-        ("rollback_config", IGNORED),
-    ]);
+    deploy.unsupported(&[("placement", IGNORED), ("rollback_config", IGNORED)]);
 }
 
 /// Parses an item of `volumes_from`: `SERVICE[:ro|:rw]` or `container:NAME[:ro|:rw]`.

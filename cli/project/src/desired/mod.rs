@@ -285,6 +285,11 @@ impl Template<'_> {
             .map_err(|why| Error::Invalid(why.to_string()))?;
         container.resources = requested.resources(limits, resources.clone());
         container.labels.extend(hooks::labels(&self.service.host));
+        if self.service.spec.endpoint.mode() == model::EndpointMode::Dnsrr {
+            container
+                .labels
+                .insert(engine::DNSRR_LABEL.to_owned(), "true".to_owned());
+        }
         for mount in &mut container.mounts {
             mount.subpath = subpaths.get(&mount.target).cloned();
         }

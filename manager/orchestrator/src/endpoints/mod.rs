@@ -26,7 +26,8 @@ pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
         .filter_map(|task| endpoint(view, service, task, state(view, task)?))
         .collect();
     let is_ready = |endpoint: &Endpoint| endpoint.state() == EndpointState::Ready;
-    if !endpoints.iter().any(is_ready) {
+    let has_ready = endpoints.iter().any(is_ready);
+    if !has_ready {
         // Tasks of unreachable nodes may still work, so they are used if there are no others.
         let lost = view
             .tasks_of(&service.id)
@@ -59,12 +60,46 @@ pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
         ports,
         published_by: published_by.unwrap_or_default(),
         endpoints,
+        starting: starting(view, service),
+        awaits_successor: !has_ready && awaits_successor(view, service),
         balance_evenly: service.spec.endpoint.balance_evenly,
         prefer_local: service.spec.endpoint.prefer_local,
         drain_ms: service.spec.endpoint.drain_ms,
         options: options.collect(),
         site_keys: site_keys(view, service),
     })
+}
+
+fn starting(view: &View, service: &Service) -> Vec<Endpoint> {
+    let mut endpoints: Vec<Endpoint> = view
+        .tasks_of(&service.id)
+        .filter(|task| is_coming(view, task) && task.status.state() == TaskState::Starting)
+        .filter_map(|task| endpoint(view, service, task, EndpointState::default()))
+        .collect();
+    endpoints.sort_by(|one, other| one.task_id.cmp(&other.task_id));
+    endpoints
+}
+
+/// Whether a task that has served was stopped on purpose, and its successor is on its way. A
+/// service that keeps failing, or has no room, refuses connections instead.
+fn awaits_successor(view: &View, service: &Service) -> bool {
+    let tasks = || view.tasks_of(&service.id);
+    let gives_way = |old: &Task, new: &Task| {
+        old.slot == new.slot
+            && old.status.running_since.is_some()
+            && (old.draining_since.is_some() || old.status.state() == TaskState::Shutdown)
+    };
+    let mut successors = tasks().filter(|task| is_coming(view, task) && !task.is_restart);
+    !tasks().any(|task| is_lost(view, task))
+        && successors.any(|new| tasks().any(|old| gives_way(old, new)))
+}
+
+/// Whether a node is preparing or starting a task.
+fn is_coming(view: &View, task: &Task) -> bool {
+    let node = view.nodes().get(&task.node_id);
+    node.is_some_and(|node| node.status.gets_traffic())
+        && task.is_wanted()
+        && task.status.state() < TaskState::Running
 }
 
 fn site_keys(view: &View, service: &Service) -> Option<SiteKeys> {

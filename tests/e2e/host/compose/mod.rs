@@ -1,6 +1,7 @@
 //! `minictl up` and `minictl compose`: the services of compose files on one host.
 
 mod faults;
+mod names;
 mod options;
 mod restarts;
 mod results;

@@ -16,8 +16,8 @@ use crate::base::Base;
 use crate::conflicts;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
-use crate::networking::addresses;
 use crate::networking::plan::{NetworkPlan, Publish, endpoints_of, plan, published};
+use crate::networking::{addresses, services};
 use crate::record::{Record, records, running, short};
 use crate::state::json;
 use crate::state::lock::Lock;
@@ -143,6 +143,11 @@ pub(crate) fn join(
 ) -> Result<Attachment> {
     let is_on_standby = record.spec.replaces.is_some();
     let interface = InterfaceOptions::new(&endpoint.options)?;
+    let former_ip = base.networks.preferred_address(
+        &endpoint.network,
+        services::service_of(record).map(|service| (service, record.final_name())),
+        addresses::former(&base.layout, record).remove(&endpoint.network),
+    )?;
     let attachment = base.networks.connect(&EndpointSpec {
         id: &record.id,
         netns: namespace,
@@ -164,14 +169,14 @@ pub(crate) fn join(
         link_local_ips: &endpoint.link_local_ips,
         links: &endpoint.links,
         sysctls: &interface.sysctls,
-        former_ip: addresses::former(&base.layout, record).remove(&endpoint.network),
+        former_ip,
         mac: endpoint.mac.map(|mac| mac.0),
         ports: if is_on_standby { Vec::new() } else { ports },
         port_group: record.spec.port_group.clone(),
         of_cluster: record.spec.of_cluster,
         cloud_metadata: record.spec.container.allows_cloud_metadata(),
     });
-    let attachment = attachment.map_err(|error| conflicts::of_network(base, error))?;
+    let mut attachment = attachment.map_err(|error| conflicts::of_network(base, error))?;
     events::record(base, Event::endpoint("connect", &attachment.endpoint));
     if attachment.network.driver != network::Driver::Overlay || record.spec.of_cluster {
         addresses::remember(
@@ -180,6 +185,9 @@ pub(crate) fn join(
             &endpoint.network,
             attachment.endpoint.ip,
         )?;
+    }
+    if let Err(error) = services::update_for(base, record) {
+        attachment.warnings.push(sys::error::chain(&error));
     }
     Ok(attachment)
 }

@@ -7,6 +7,7 @@ pub(crate) mod links;
 mod operations;
 pub(crate) mod plan;
 pub mod predefined;
+pub(crate) mod services;
 
 use crate::base::Base;
 

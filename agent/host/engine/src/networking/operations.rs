@@ -8,7 +8,7 @@ use crate::conflicts;
 use crate::error::{Error, Result};
 use crate::events;
 use crate::events::Event;
-use crate::networking::Networks;
+use crate::networking::{Networks, services};
 
 /// How long the managers and the daemon may take to bring a new network to this node, and how often
 /// that is checked.
@@ -102,8 +102,19 @@ impl<'a> Networks<'a> {
 
     /// Runs the resolver for user-defined networks until the last endpoint is removed.
     pub fn serve_names(&self) -> Result<()> {
-        let served =
-            network::resolver::serve(&self.base.config.run_root, crate::rootless::is_rootless());
+        let base = self.base;
+        let served = std::thread::scope(|scope| {
+            let (sender, changes) = std::sync::mpsc::sync_channel(1);
+            scope.spawn(move || services::follow(base, &changes));
+            network::resolver::serve(
+                &base.config.run_root,
+                crate::rootless::is_rootless(),
+                &|| {
+                    // One waiting message is enough.
+                    let _ = sender.try_send(());
+                },
+            )
+        });
         // This process is in the control group of the monitors.
         runtime::detach::end(&self.base.config.cgroup_parent);
         Ok(served?)

@@ -1,6 +1,6 @@
 //! What the engine knows of compose projects: enough to recognize an update that was interrupted.
 
-use super::Container;
+use super::{Container, Record, short};
 
 /// The label with which Compose names the container that a new one replaces.
 pub const REPLACES_LABEL: &str = "com.docker.compose.replace";
@@ -16,14 +16,17 @@ impl Container {
     /// Returns the name that it has when its update is finished. Until then, the short ID of its
     /// predecessor comes before that name.
     pub fn final_name(&self) -> &str {
-        let predecessor = self.own_label(REPLACES_LABEL).unwrap_or_default();
-        match self.name().split_once('_') {
-            Some((id, name))
-                if id.len() == self.short_id().len() && predecessor.starts_with(id) =>
-            {
-                name
-            }
-            _ => self.name(),
+        self.record.final_name()
+    }
+}
+
+impl Record {
+    /// See [`Container::final_name`].
+    pub(crate) fn final_name(&self) -> &str {
+        let predecessor = self.spec.container.labels.get(REPLACES_LABEL);
+        match self.name.split_once('_') {
+            Some((id, name)) if predecessor.is_some_and(|whole| short(whole) == id) => name,
+            _ => &self.name,
         }
     }
 }

@@ -25,6 +25,8 @@ impl Container {
                 found.extend(parse(&table, transport));
             }
         }
+        // These belong to the resolver.
+        found.retain(|listener| listener.address != network::LOCAL_NAME_SERVER);
         found.sort();
         found.dedup();
         Some(found)

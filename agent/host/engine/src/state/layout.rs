@@ -126,6 +126,10 @@ impl Layout {
         self.container(id).join("restart.json")
     }
 
+    pub(crate) fn trial_lock(&self, id: &str) -> PathBuf {
+        self.file(id, "trial.lock")
+    }
+
     pub(crate) fn addresses(&self, id: &str) -> PathBuf {
         self.container(id).join("addresses.json")
     }

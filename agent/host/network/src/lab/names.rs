@@ -21,7 +21,7 @@ const RUN_ROOT: &str = "MINI_TEST_RUN_ROOT";
 #[ignore = "not a test: it is the resolver's process of the tests below"]
 fn resolver_process() {
     if let Some(root) = std::env::var_os(RUN_ROOT) {
-        crate::resolver::serve(Path::new(&root), false).unwrap();
+        crate::resolver::serve(Path::new(&root), false, &|| {}).unwrap();
     }
 }
 
@@ -325,6 +325,7 @@ fn shared_names_are_heard_of_while_it_runs() {
         });
         let network = NetworkNames {
             network: "wide".to_owned(),
+            starting: Default::default(),
             subnet: wide.subnet,
             names: names.collect(),
             addresses: BTreeMap::from([(elsewhere, "api.1.wide".to_owned())]),

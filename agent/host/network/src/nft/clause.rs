@@ -2,7 +2,7 @@
 //! expressions.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 
@@ -80,6 +80,10 @@ pub enum Clause {
     Vxlan(u32),
     /// A TCP reset (RST, ACK) that refuses a new connection.
     TcpRefusal,
+    /// A TCP packet that doesn't open a connection.
+    TcpWithoutSyn,
+    /// One of so many packets, at random.
+    OneIn(u32),
     /// The first packet of a connection.
     New,
     /// The connection is known, or belongs to one that is.
@@ -121,6 +125,10 @@ pub enum Clause {
     /// Packets that begin connections are tracked in the zone that a map has for the frame's
     /// sender.
     ZoneOfSender(&'static str),
+    /// Translate the destination to this address; the port stays.
+    ToAddress(IpAddr),
+    /// Translate the destination to this address and port.
+    ToAddressAndPort(SocketAddr),
     /// Translate the destination to a map's value for `address . protocol . port`.
     ToAddressAndPortOf(&'static str),
     /// Translate the destination to a map's value for `protocol . port`.
@@ -201,6 +209,10 @@ impl fmt::Display for Clause {
             Clause::UdpTo(port) => write!(f, "udp dport {port}"),
             Clause::Vxlan(id) => write!(f, "@th,96,24 {id:#x}"),
             Clause::TcpRefusal => f.write_str("tcp flags rst,ack / fin,syn,rst,ack tcp sequence 0"),
+            Clause::TcpWithoutSyn => f.write_str("tcp flags ! syn"),
+            Clause::OneIn(of) => write!(f, "numgen random mod {of} 0"),
+            Clause::ToAddress(address) => write!(f, "dnat to {address}"),
+            Clause::ToAddressAndPort(target) => write!(f, "dnat to {target}"),
             Clause::New => f.write_str("ct state new"),
             Clause::Established => f.write_str("ct state established,related"),
             Clause::Untrackable => f.write_str("ct state invalid"),
@@ -348,6 +360,17 @@ impl Clause {
                 .compare(Is::Same, &[TCP_RST | TCP_ACK])
                 .tcp_sequence()
                 .compare(Is::Same, &[0; 4]),
+            Clause::TcpWithoutSyn => rule
+                .is_tcp()
+                .tcp_flags()
+                .mask(&[TCP_SYN])
+                .compare(Is::Same, &[0]),
+            Clause::OneIn(of) => rule.random(*of, 0).compare(Is::Same, &[0; 4]),
+            Clause::ToAddress(address) => rule.constant(&octets(*address)).translate_destination(),
+            Clause::ToAddressAndPort(target) => rule
+                .constant(&octets(target.ip()))
+                .constant_into(&target.port().to_be_bytes(), next)
+                .translate_destination_and_port(),
             Clause::New => rule.ct(CT_STATE).has_bit(STATE_NEW, true),
             Clause::Established => rule
                 .ct(CT_STATE)

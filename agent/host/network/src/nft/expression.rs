@@ -283,8 +283,12 @@ impl Expressions {
     }
 
     pub(super) fn constant(&mut self, value: &[u8]) -> &mut Self {
+        self.constant_into(value, 0)
+    }
+
+    pub(super) fn constant_into(&mut self, value: &[u8], register: u32) -> &mut Self {
         self.add("immediate", |a| {
-            a.put_u32(1, REGISTERS).nest(2, |data| {
+            a.put_u32(1, REGISTERS + register).nest(2, |data| {
                 data.put(DATA_VALUE, value);
             });
         })

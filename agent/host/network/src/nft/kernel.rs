@@ -43,6 +43,12 @@ impl Nft {
         self.commit("write", table.replace())
     }
 
+    /// Writes a table without sets. Unlike `replace`, it keeps the hooks of an existing table, and
+    /// leaves the kernel nothing to clean up for a new one.
+    pub(crate) fn refill(&mut self, table: &Table) -> Result<()> {
+        self.commit("write", table.refill())
+    }
+
     /// Replaces our table by as much of this one as the kernel takes: elements that it refuses are
     /// taken out of `table`. Returns a sentence on each of them.
     pub fn replace_most(&mut self, table: &mut Table) -> Result<Vec<String>> {

@@ -257,15 +257,35 @@ impl Ruleset {
     }
 
     /// The table for the namespace of an endpoint in which the resolver listens at `address`.
-    pub(crate) fn of_resolver(address: Ipv4Addr) -> Table {
-        let mut table = Ruleset::of(&[], &[]);
-        table
-            .chains
-            .retain(|chain| matches!(&*chain.name, "publish" | "output"));
-        for set in table.sets.iter_mut().filter(|set| set.name == PORTS) {
-            set.elements.extend(resolver_ports_at(address));
+    pub(crate) fn of_resolver(address: SocketAddr) -> Table {
+        let rules = [Clause::UdpTo(53), Clause::TcpTo(53)].map(|port| {
+            vec![
+                Clause::Destination(address.ip().into()),
+                port,
+                Clause::ToAddressAndPort(address),
+            ]
+        });
+        Ruleset::of_output(Family::Ip, NAME, rules.into())
+    }
+
+    /// A table that translates the connections that a namespace opens.
+    pub(crate) fn of_output(family: Family, name: &'static str, rules: Vec<Vec<Clause>>) -> Table {
+        let hook = Hook {
+            kind: "nat",
+            point: Point::Output,
+            priority: -100,
+        };
+        let chain = Chain {
+            name: "output".into(),
+            hook: Some(hook),
+            rules,
+        };
+        Table {
+            family,
+            name,
+            sets: Vec::new(),
+            chains: vec![chain],
         }
-        table
     }
 
     /// The set and the elements whose presence shows that the table includes a network.

@@ -176,6 +176,18 @@ impl Table {
         (batch, singles)
     }
 
+    /// The messages that create a table without sets, or else replace the rules of its chains.
+    pub(super) fn refill(&self) -> Batch<'static> {
+        let mut batch = Batch::about(self.family, self.name);
+        new_table(&mut batch);
+        for chain in &self.chains {
+            chain.create(&mut batch);
+            chain.clear(&mut batch);
+            chain.fill(&mut batch);
+        }
+        batch.finish()
+    }
+
     fn replace_with<'a>(&'a self, mut fill: impl FnMut(&mut Batch<'_>, &'a Set)) -> Batch<'static> {
         let mut batch = Batch::about(self.family, self.name);
         // Create the table first, so that deleting it can't fail. The batch is atomic.

@@ -93,6 +93,12 @@ fn known(
         found.rotate_left(first);
         data.extend(found);
     }
+    data.sort_by_key(|one| {
+        !zone.own_addresses.iter().any(|own| match one {
+            RData::AAAA(AAAA(address)) => zone.ipv6_of(*own) == Some(*address),
+            other => *other == RData::A(A(*own)),
+        })
+    });
     for one in data {
         response.add_answer(Record::from_rdata(query.name().clone(), TTL, one));
     }

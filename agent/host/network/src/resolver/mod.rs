@@ -5,8 +5,8 @@
 //! shared names, which it watches; so it holds no state, and after a `kill -9` the monitors of
 //! containers have it started again, or the next connect or heal does.
 //!
-//! Endpoints of macvlan and ipvlan networks can't reach the host, so for them it listens on
-//! 127.0.0.11 in their own namespaces.
+//! It also listens on 127.0.0.11 in the namespace of each endpoint. Configurations that were
+//! written for Docker name that address, and macvlan and ipvlan networks can't reach the host.
 //!
 //! - `zone`: which names and addresses an asking endpoint sees. Pure.
 //! - `shared`: the names on networks that hosts share, as the caller has written them.
@@ -33,4 +33,7 @@ pub use answer::TTL;
 pub use shared::{NetworkNames, SharedNames};
 pub use start::serve;
 pub(crate) use start::{ensure, is_running};
+pub(crate) use upstream::inside;
 pub(crate) use zone::is_name;
+#[cfg(test)]
+pub(crate) use zone::tests::endpoint as sample_endpoint;

@@ -19,12 +19,15 @@ use super::tcp::{self, Shared};
 use super::upstream;
 use super::zone::Directory;
 use crate::error::{Error, Result};
-use crate::model::Endpoint;
+use crate::model::{Endpoint, LOCAL_NAME_SERVER};
 use crate::nft::{Nft, Ruleset};
-use crate::state::{SHARED_NAMES, State, make_dir};
+use crate::state::{SERVICES, SHARED_NAMES, State, make_dir};
 
 /// The maximum number of pending queries; a further one displaces the oldest.
 const RELAYS: usize = 512;
+/// The port that stands for 53 in the namespace of an endpoint. It is above those that the kernel
+/// chooses, and no known program listens on it.
+const LOCAL_PORT: u16 = 64953;
 
 /// The server of one host.
 pub(crate) struct Server {
@@ -87,11 +90,11 @@ impl Server {
     }
 
     /// Serves until no user-made network has an endpoint.
-    pub(crate) fn run(&mut self) -> Result<()> {
+    pub(crate) fn run(&mut self, on_services: &dyn Fn()) -> Result<()> {
         while !self.shared.directory().namespaces().is_empty() {
             for ready in self.wait()? {
                 match ready {
-                    Ready::Watch => self.follow(),
+                    Ready::Watch => self.follow(on_services),
                     Ready::Udp(gateway) => self.receive(gateway),
                     Ready::Tcp(gateway) => {
                         if let Some(listener) = self.listeners.get(&gateway)
@@ -115,7 +118,8 @@ impl Server {
     }
 
     /// Reloads the files that have changed.
-    fn follow(&mut self) {
+    fn follow(&mut self, on_services: &dyn Fn()) {
+        let mut services = false;
         let mut records = false;
         let mut names = false;
         while let Ok(events) = self.watch.read_events()
@@ -123,12 +127,16 @@ impl Server {
         {
             for InotifyEvent { wd, name, .. } in &events {
                 names |= name.as_deref() == Some(SHARED_NAMES.as_ref());
+                services |= name.as_deref().is_none_or(|name| name == SERVICES);
                 // An event without a name means that the inotify queue has overflowed.
                 records |= *wd == self.records || name.is_none();
             }
         }
+        if services {
+            on_services();
+        }
         // What cannot be read, and a gateway that is not there (yet), leave the others as they are.
-        if records {
+        if records || services {
             let _ = self.reload();
         } else if names && let Ok(shared) = self.state.shared_names() {
             let directory = self.shared.directory();
@@ -144,7 +152,8 @@ impl Server {
     /// Reads the records, and binds and closes sockets as networks come and go.
     fn reload(&mut self) -> Result<()> {
         let shared = self.state.shared_names().ok().flatten().unwrap_or_default();
-        let directory = Directory::of(self.state.endpoints()?, shared);
+        let mut directory = Directory::of(self.state.endpoints()?, shared);
+        directory.services = self.state.services().unwrap_or_default().services;
         let places = directory.places();
         // A socket in the namespace of a client that is gone would keep that namespace alive.
         let namespaces = directory.namespaces();
@@ -166,13 +175,12 @@ impl Server {
             };
             let opened = match &inside {
                 Some(endpoint) => upstream::inside(endpoint, || Listener::open_inside(endpoint)),
-                None => Listener::open(gateway, None).map(Some),
+                None => Listener::open((gateway, RESOLVER_PORT).into(), None).map(Some),
             };
             match opened {
                 Ok(None) => {}
-                // A container that has taken the port in its own namespace must not stop the
-                // others.
-                Err(error) if inside.is_some() && error.kind() == io::ErrorKind::AddrInUse => {}
+                // What a container does to its own namespace must not stop the others.
+                Err(_) if inside.is_some() => {}
                 Ok(Some(listener)) => {
                     place.insert(listener);
                 }
@@ -278,16 +286,16 @@ impl Server {
 impl Listener {
     /// Port 53 is translated here too, so that the endpoint can run a name server itself.
     fn open_inside(endpoint: &Endpoint) -> io::Result<Listener> {
-        let table = Ruleset::of_resolver(endpoint.name_server());
-        let written = Nft::open().and_then(|mut nft| nft.replace(&table));
-        written.map_err(io::Error::other)?;
-        Listener::open(endpoint.name_server(), Some(endpoint.netns))
+        let address = SocketAddr::from((LOCAL_NAME_SERVER, LOCAL_PORT));
+        let listener = Listener::open(address, Some(endpoint.netns))?;
+        let written = Nft::open().and_then(|mut nft| nft.refill(&Ruleset::of_resolver(address)));
+        written.map(|()| listener).map_err(io::Error::other)
     }
 
-    fn open(gateway: Ipv4Addr, netns: Option<u64>) -> io::Result<Listener> {
-        let udp = UdpSocket::bind((gateway, RESOLVER_PORT))?;
+    fn open(address: SocketAddr, netns: Option<u64>) -> io::Result<Listener> {
+        let udp = UdpSocket::bind(address)?;
         udp.set_nonblocking(true)?;
-        let tcp = TcpListener::bind((gateway, RESOLVER_PORT))?;
+        let tcp = TcpListener::bind(address)?;
         tcp.set_nonblocking(true)?;
         Ok(Listener { udp, tcp, netns })
     }

@@ -24,7 +24,10 @@ pub struct NetworkNames {
     /// The addresses of each name, in lower case. One that has none is known, and nothing serves it
     /// now.
     pub names: BTreeMap<String, BTreeSet<Ipv4Addr>>,
-    /// The name of each address.
+    /// For each name that lists the endpoints of a service, those that are still starting.
+    #[serde(default)]
+    pub starting: BTreeMap<String, BTreeSet<Ipv4Addr>>,
+    /// The name of each address, except those that are starting.
     pub addresses: BTreeMap<Ipv4Addr, String>,
     /// The IPv6 address for each IPv4 address that has one.
     #[serde(default)]
@@ -40,6 +43,18 @@ impl NetworkNames {
         };
         self.names.get(name).or_else(short)
     }
+
+    /// The endpoints that a name lists, with those that are starting. A name with a virtual address
+    /// lists none.
+    pub(crate) fn peers(&self, name: &str) -> Option<BTreeSet<Ipv4Addr>> {
+        let listed = self.names.get(name)?;
+        let starting = self.starting.get(name);
+        Some(
+            starting
+                .map(|starting| listed | starting)
+                .unwrap_or_default(),
+        )
+    }
 }
 
 #[cfg(test)]
@@ -51,6 +66,7 @@ mod tests {
         let address = BTreeSet::from([Ipv4Addr::new(10, 9, 0, 5)]);
         let names = NetworkNames {
             network: "Front".to_owned(),
+            starting: Default::default(),
             subnet: "10.9.0.0/16".parse().unwrap(),
             names: [("web", address.clone()), ("tasks.web", BTreeSet::new())]
                 .map(|(name, addresses)| (name.to_owned(), addresses))

@@ -9,6 +9,9 @@ use std::time::{Duration, Instant};
 
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RecordType};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use sys::background::{self, Starting};
 use sys::lock::{self, Lock};
 
@@ -17,19 +20,29 @@ use super::server::Server;
 use super::upstream;
 use crate::error::{Error, Result};
 use crate::model::Endpoint;
-use crate::state::{State, make_dir};
+use crate::state::{State, make_dir, read, write_over};
+
+/// A server outlives the upgrade of its program. Raise this number if it must be replaced then.
+const GENERATION: u32 = 1;
+const GENERATION_FILE: &str = "resolver-generation.json";
 
 /// Serves names for the user-made networks of `run_root` until the last endpoint is gone, or
 /// returns at once if another process does. It is to be started [in the
 /// background](sys::background).
 ///
 /// `rootless` says that this process is in the private network namespace of an ordinary user.
-pub fn serve(run_root: &Path, rootless: bool) -> Result<()> {
+/// `on_services` is called at the start, and whenever the addresses of services have changed.
+pub fn serve(run_root: &Path, rootless: bool, on_services: &dyn Fn()) -> Result<()> {
     // The definitions are not needed: a record says enough about its network.
     let state = State::new(Path::new(""), run_root);
     let Some(mut lock) = only_one(&state)? else {
         return ready();
     };
+    write_over(&state.run_dir().join(GENERATION_FILE), &GENERATION)?;
+    // It has two sockets for each endpoint.
+    getrlimit(Resource::RLIMIT_NOFILE)
+        .and_then(|(_, most)| setrlimit(Resource::RLIMIT_NOFILE, most, most))
+        .map_err(Error::system("raise", "the limit of open files"))?;
     // For the monitors, and for people who look for the process.
     lock.set_len(0)
         .and_then(|()| writeln!(lock, "{}", std::process::id()))
@@ -39,7 +52,8 @@ pub fn serve(run_root: &Path, rootless: bool) -> Result<()> {
     let resolv_conf = ResolvConf::new(RESOLV_CONF).with_loopback_proxy(proxy);
     let mut server = Server::open(state, resolv_conf)?;
     ready()?;
-    server.run()
+    on_services();
+    server.run(on_services)
 }
 
 fn ready() -> Result<()> {
@@ -77,7 +91,7 @@ pub(crate) fn ensure(command: &[OsString], state: &State, endpoint: &Endpoint) -
         reason,
     };
     let mut wait = Duration::from_millis(10);
-    while !knows(endpoint, wait) && state.is_recorded(endpoint) {
+    while (!knows(endpoint, wait) || end_if_outdated(state)?) && state.is_recorded(endpoint) {
         if Instant::now() >= deadline {
             return Err(failed(format!(
                 "no answer from {}:53 within {PATIENCE:?}",
@@ -95,6 +109,21 @@ pub(crate) fn ensure(command: &[OsString], state: &State, endpoint: &Endpoint) -
         }
     }
     Ok(())
+}
+
+/// Ends the server, which has just answered, if it is of an earlier generation. Returns whether it
+/// was.
+fn end_if_outdated(state: &State) -> Result<bool> {
+    // The PID is read first, because a new server writes it last.
+    let pid = read::<i32>(&state.resolver_lock());
+    if read(&state.run_dir().join(GENERATION_FILE))? >= Some(GENERATION) || !is_running(state)? {
+        return Ok(false);
+    }
+    if let Some(pid) = pid?.filter(|pid| *pid > 1) {
+        // Another command may have ended it already.
+        let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+    }
+    Ok(true)
 }
 
 fn start(command: &[OsString]) -> std::result::Result<(), String> {

@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpStream, UdpSocket};
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -103,10 +104,9 @@ fn has_no_route(error: &io::Error) -> bool {
 /// Caches a process of each namespace. The namespace itself is not kept open, because that would
 /// keep its links alive.
 static SEEN: Mutex<BTreeMap<u64, u32>> = Mutex::new(BTreeMap::new());
-const MOST_SEEN: usize = 4096;
 
 /// Runs `work` in the namespace of an endpoint; `None` if its owner has ended.
-pub(super) fn inside<T: Send>(
+pub(crate) fn inside<T: Send>(
     endpoint: &Endpoint,
     work: impl FnOnce() -> io::Result<T> + Send,
 ) -> io::Result<Option<T>> {
@@ -135,16 +135,17 @@ fn namespace(inode: u64) -> io::Result<OwnedFd> {
     if let Some(namespace) = seen.get(&inode).and_then(|pid| open(*pid)) {
         return Ok(namespace);
     }
+    // All namespaces are noted, because a caller often needs many of them in a row.
+    seen.clear();
     for entry in fs::read_dir("/proc")?.flatten() {
         if let Ok(pid) = entry.file_name().to_string_lossy().parse()
-            && let Some(namespace) = open(pid)
+            && let Ok(namespace) = fs::metadata(path(pid))
         {
-            if seen.len() >= MOST_SEEN {
-                seen.clear();
-            }
-            seen.insert(inode, pid);
-            return Ok(namespace);
+            seen.entry(namespace.ino()).or_insert(pid);
         }
+    }
+    if let Some(namespace) = seen.get(&inode).and_then(|pid| open(*pid)) {
+        return Ok(namespace);
     }
     Err(io::Error::new(
         io::ErrorKind::NotFound,

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use ipnet::Ipv4Net;
 
-use crate::model::Endpoint;
+use crate::model::{Endpoint, LOCAL_NAME_SERVER};
 use crate::networks::DEFAULT_NETWORK;
+use crate::services::service::{Service, Stage};
 
 use super::shared::{NetworkNames, SharedNames};
 
@@ -18,6 +19,7 @@ pub(crate) struct Directory {
     endpoints: Vec<Endpoint>,
     /// The names of shared networks, by network ID.
     shared: BTreeMap<String, Arc<NetworkNames>>,
+    pub(crate) services: Vec<Service>,
 }
 
 /// What one client is told.
@@ -26,6 +28,10 @@ pub(crate) struct Zone {
     /// Lower-case names of endpoints of this host, with and without the network's name behind them;
     /// without those that are known of all hosts.
     pub(crate) names: BTreeMap<String, BTreeSet<Ipv4Addr>>,
+    /// The client's own names while it is starting. They take precedence over all others.
+    pub(crate) own_names: BTreeMap<String, BTreeSet<Ipv4Addr>>,
+    /// Its addresses meanwhile, which come first in an answer.
+    pub(crate) own_addresses: BTreeSet<Ipv4Addr>,
     /// The name of each address of this host's endpoints.
     pub(crate) addresses: BTreeMap<Ipv4Addr, String>,
     /// The IPv6 address for each IPv4 address that has one.
@@ -50,13 +56,17 @@ impl Directory {
         let shared = shared.networks.into_iter();
         Directory {
             endpoints,
+            services: Vec::new(),
             shared: shared.map(|(id, names)| (id, Arc::new(names))).collect(),
         }
     }
 
     /// Returns a directory with the same endpoints and other shared names.
     pub(crate) fn sharing(&self, shared: SharedNames) -> Directory {
-        Directory::of(self.endpoints.clone(), shared)
+        Directory {
+            services: self.services.clone(),
+            ..Directory::of(self.endpoints.clone(), shared)
+        }
     }
 
     /// The gateways to listen on.
@@ -68,11 +78,12 @@ impl Directory {
             .collect()
     }
 
-    /// Returns all places to listen: the gateways, and each namespace with macvlan or ipvlan. The
-    /// address of an endpoint in such a namespace stands for a gateway.
+    /// Returns all places to listen: the gateways, and each namespace. The address of the first
+    /// endpoint in a namespace stands for a gateway.
     pub(crate) fn places(&self) -> BTreeMap<Ipv4Addr, Option<Endpoint>> {
-        let direct = self.endpoints.iter().filter(|e| e.is_direct());
-        let by_namespace: BTreeMap<_, _> = direct.map(|e| (e.netns, e)).collect();
+        let mut by_age: Vec<&Endpoint> = self.endpoints.iter().collect();
+        by_age.sort_by_key(|endpoint| endpoint.connected);
+        let by_namespace: BTreeMap<_, _> = by_age.into_iter().rev().map(|e| (e.netns, e)).collect();
         let inside = by_namespace.into_values().map(|e| (e.ip, Some(e.clone())));
         let gateways = self.gateways().into_iter().map(|gateway| (gateway, None));
         gateways.chain(inside).collect()
@@ -113,7 +124,8 @@ impl Directory {
         let mut zone = Zone::default();
         if let Some(asking) = asking {
             zone.dns.clone_from(&asking.dns);
-            zone.dns.retain(|server| *server != asking.name_server());
+            zone.dns
+                .retain(|server| *server != asking.name_server() && *server != LOCAL_NAME_SERVER);
             zone.netns = asking.netns;
         }
         for names in networks.iter().filter_map(|id| self.shared.get(*id)) {
@@ -128,8 +140,16 @@ impl Directory {
             let shared = self.shared.get(&endpoint.network_id);
             zone.add(endpoint, shared.map(Arc::as_ref));
         }
+        for service in self
+            .services
+            .iter()
+            .filter(|service| networks.contains(&*service.network_id))
+        {
+            zone.add_service(service);
+        }
         let is_asking = |e: &&Endpoint| asking.is_some_and(|asking| asking.id == e.id);
         for own in self.endpoints.iter().filter(is_asking) {
+            self.add_own_names(&mut zone, own);
             for link in &own.links {
                 let is_meant = |e: &&Endpoint| {
                     let mut names = [&e.id, &e.hostname].into_iter().chain(&e.aliases);
@@ -143,11 +163,52 @@ impl Directory {
         }
         zone
     }
+
+    /// Lets a replica that is starting find itself by the names of its service, so that it can bind
+    /// to them, and its health check tests no other. Names that list replicas keep its peers.
+    fn add_own_names(&self, zone: &mut Zone, own: &Endpoint) {
+        let mut add = |name: String, mut addresses: BTreeSet<Ipv4Addr>| {
+            addresses.insert(own.ip);
+            let long = format!("{name}.{}", own.network.to_ascii_lowercase());
+            for name in [name, long] {
+                zone.own_names.entry(name).or_default().extend(&addresses);
+            }
+        };
+
+        if let Some(shared) = self.shared.get(&own.network_id) {
+            if shared.addresses.contains_key(&own.ip) {
+                return;
+            }
+            for name in own.aliases.iter().map(|name| name.to_ascii_lowercase()) {
+                if let Some(peers) = shared.peers(&name) {
+                    add(name, peers);
+                }
+            }
+        } else {
+            let mut services = self.services.iter();
+            let Some(address) = services.find_map(|service| service.addresses.get(&own.ip)) else {
+                return;
+            };
+            match address.stage {
+                Stage::Standby => {
+                    for name in &address.aliases {
+                        add(name.to_ascii_lowercase(), BTreeSet::new());
+                    }
+                }
+                Stage::Starting { .. } => {}
+                _ => return,
+            }
+        }
+        zone.own_addresses.insert(own.ip);
+    }
 }
 
 impl Zone {
     /// The addresses of a lower-case name; `None` if it is unknown.
     pub(crate) fn find(&self, name: &str) -> Option<Vec<Ipv4Addr>> {
+        if let Some(own) = self.own_names.get(name) {
+            return Some(own.iter().copied().collect());
+        }
         let shared = self.shared.iter().filter_map(|names| names.find(name));
         let known: Vec<&BTreeSet<Ipv4Addr>> = shared.chain(self.names.get(name)).collect();
         if known.is_empty() {
@@ -170,6 +231,30 @@ impl Zone {
         let mut shared = self.shared.iter();
         let known = shared.find_map(|names| names.ipv6.get(&address));
         known.or_else(|| self.ipv6.get(&address)).copied()
+    }
+
+    /// Adds `tasks.NAME`. A replica that is stopped loses the names that another one has. It keeps
+    /// the rest a little beyond its end, so that clients wait for its successor.
+    fn add_service(&mut self, service: &Service) {
+        for (ip, address) in &service.addresses {
+            for name in address.aliases.iter().map(|name| name.to_ascii_lowercase()) {
+                if address.is_departing() {
+                    let addresses = self.names.entry(name).or_default();
+                    addresses.remove(ip);
+                    if addresses.is_empty() {
+                        addresses.insert(*ip);
+                        self.ipv6.extend(address.ipv6.map(|ipv6| (*ip, ipv6)));
+                    }
+                } else if matches!(address.stage, Stage::Starting { .. } | Stage::Ready)
+                    && !name.contains('.')
+                {
+                    self.names
+                        .entry(format!("tasks.{name}"))
+                        .or_default()
+                        .insert(*ip);
+                }
+            }
+        }
     }
 
     fn add(&mut self, endpoint: &Endpoint, shared: Option<&NetworkNames>) {
@@ -268,6 +353,7 @@ pub(crate) mod tests {
     fn shared() -> SharedNames {
         let wide = NetworkNames {
             network: "wide".to_owned(),
+            starting: Default::default(),
             subnet: "10.9.0.0/16".parse().unwrap(),
             names: [
                 ("api", &["10.9.0.9"] as &[&str]),

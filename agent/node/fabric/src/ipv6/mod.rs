@@ -42,7 +42,11 @@ pub(crate) fn part(fabric: &Fabric) -> Option<Fabric> {
         if !networks.contains_key(&service.published_by) {
             service.ports.clear();
         }
-        for backend in service.backends.values_mut() {
+        for backend in service
+            .backends
+            .values_mut()
+            .chain(service.starting.values_mut())
+        {
             let ipv6 = &backend.ipv6;
             let has_ipv6 = |id: &String| networks.contains_key(id) && ipv6.contains(id);
             backend.addresses.retain(|id, _| has_ipv6(id));

@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use network::Protocol;
 
 use super::*;
-use crate::model::Service;
+use crate::model::Backend;
 
 /// The backends that new connections get.
 #[derive(Debug, Default)]
@@ -20,15 +20,20 @@ impl Balance {
     pub(super) fn of(fabric: &Fabric) -> Balance {
         let mut balance = Balance::default();
         for service in fabric.services.values() {
+            let by_name = if service.backends.is_empty() || service.awaits_successor {
+                &service.starting
+            } else {
+                &service.backends
+            };
             for (network, vip) in &service.vips {
-                let backends = || addresses(service, network, fabric);
+                let backends = || addresses(by_name, network, fabric);
                 // In a conflict, the first service wins.
                 balance.vips.entry(*vip).or_insert_with(backends);
             }
             if service.ports.is_empty() {
                 continue;
             }
-            let addresses = addresses(service, &service.published_by, fabric);
+            let addresses = addresses(&service.backends, &service.published_by, fabric);
             for port in &service.ports {
                 let targets = || addresses.iter().map(|a| (*a, port.target)).collect();
                 let key = (port.protocol, port.published);
@@ -80,8 +85,15 @@ impl Balance {
                 .map(|address| Datum::Address(address.into()))
                 .collect()
         });
+        // Connections to these are dropped, like those to a backend that has just died.
+        let waiting = fabric
+            .services
+            .values()
+            .filter(|service| service.awaits_successor && service.starting.is_empty())
+            .flat_map(|service| service.vips.values());
         let departed = departed
             .iter()
+            .chain(waiting)
             .map(|address| vec![Datum::Address((*address).into())]);
         vec![
             set(ITSELF, &[Type::Address, Type::Address], itself),
@@ -121,8 +133,12 @@ impl Balance {
 }
 
 /// Addresses on a network of the backends that are given new connections: the best that there are.
-fn addresses(service: &Service, network: &str, fabric: &Fabric) -> Vec<Ipv4Addr> {
-    let reached = service.backends.values().filter_map(|backend| {
+fn addresses(
+    backends: &BTreeMap<String, Backend>,
+    network: &str,
+    fabric: &Fabric,
+) -> Vec<Ipv4Addr> {
+    let reached = backends.values().filter_map(|backend| {
         let is_heard = !fabric.silent.contains(&backend.host);
         // Among backends that are not ready, any one may be the one that still answers.
         let rank = if backend.ready {

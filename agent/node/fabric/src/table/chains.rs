@@ -335,6 +335,24 @@ fn shield_reset() -> Vec<Clause> {
     ]
 }
 
+/// Drops the refusals of awaited backends of this host, so that clients retry until they listen.
+fn shield_successors(fabric: &Fabric) -> impl Iterator<Item = Vec<Clause>> {
+    fabric
+        .services
+        .values()
+        .filter(|service| service.awaits_successor)
+        .flat_map(|service| service.starting.values())
+        .filter(|backend| backend.host == fabric.own.number)
+        .flat_map(|backend| backend.addresses.values())
+        .map(|address| {
+            vec![
+                Clause::TcpRefusal,
+                Clause::Source(IpAddr::V4(*address).into()),
+                Clause::Drop,
+            ]
+        })
+}
+
 /// Drop, without a reject or ARP: the client's retry gets another backend.
 fn drop_to_departed() -> Vec<Clause> {
     vec![Clause::New, Clause::DestinationIn(DEPARTED), Clause::Drop]
@@ -377,6 +395,7 @@ fn forward(fabric: &Fabric) -> Chain {
             Clause::Drop,
         ],
     ];
+    rules.splice(0..0, shield_successors(fabric));
     for (bridge, network) in local_networks(fabric).filter(|(_, network)| network.internal) {
         rules.extend([
             vec![

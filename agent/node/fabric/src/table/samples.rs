@@ -63,6 +63,8 @@ pub(crate) fn service(
     let backends = backends.iter();
     Service {
         proxied_ports: Default::default(),
+        starting: Default::default(),
+        awaits_successor: false,
         vips: vips
             .map(|(network, vip)| ((*network).to_owned(), vip.parse().unwrap()))
             .collect(),
@@ -158,6 +160,8 @@ pub(crate) fn large(services: u16, backends: u8) -> Fabric {
             .collect();
         let service = Service {
             proxied_ports: Default::default(),
+            starting: Default::default(),
+            awaits_successor: false,
             vips: BTreeMap::from([("front".to_owned(), vip.parse().unwrap())]),
             ports: BTreeSet::from([tcp(10_000 + number, 80)]),
             published_by: "front".to_owned(),

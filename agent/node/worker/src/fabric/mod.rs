@@ -295,7 +295,7 @@ fn balanced(
             .contains_key(&on.network_id)
             .then(|| (on.network_id.clone(), vip))
     });
-    let backends = service.endpoints.iter().filter_map(|endpoint| {
+    let backend = |endpoint: &Endpoint| {
         let addresses = endpoint.addresses.iter().filter_map(|on| {
             let address = on.address.parse::<Ipv4Addr>().ok()?;
             networks
@@ -312,7 +312,7 @@ fn balanced(
             tier: tiers.of(&endpoint.node_id),
         };
         Some((endpoint.task_id.clone(), backend))
-    });
+    };
     let proxied = service
         .ports
         .iter()
@@ -329,7 +329,9 @@ fn balanced(
             .filter_map(|port| port.target.try_into().ok())
             .collect(),
         published_by: service.published_by.clone(),
-        backends: backends.collect(),
+        backends: service.endpoints.iter().filter_map(backend).collect(),
+        starting: service.starting.iter().filter_map(backend).collect(),
+        awaits_successor: service.awaits_successor,
     }
 }
 

@@ -22,8 +22,20 @@ impl AssignedState {
             .values()
             .filter(move |service| service.networks.iter().any(is_named));
         services
-            .flat_map(|service| &service.endpoints)
-            .filter(|task| !task.hostname.is_empty() && task.state() == EndpointState::Ready)
+            .flat_map(|service| {
+                let ready = service
+                    .endpoints
+                    .iter()
+                    .filter(|task| task.state() == EndpointState::Ready);
+                let taken: BTreeSet<_> = ready.clone().map(|task| &task.hostname).collect();
+                ready.chain(
+                    service
+                        .starting
+                        .iter()
+                        .filter(move |task| !taken.contains(&task.hostname)),
+                )
+            })
+            .filter(|task| !task.hostname.is_empty())
             .filter_map(move |task| {
                 let on = task
                     .addresses
@@ -39,6 +51,7 @@ impl AssignedState {
             let network = self.networks.get(id)?;
             let mut names = NetworkNames {
                 network: network.spec.name.clone(),
+                starting: Default::default(),
                 subnet: overlay.subnet,
                 names: BTreeMap::new(),
                 addresses: BTreeMap::new(),
@@ -102,16 +115,36 @@ fn add(all: &mut NetworkNames, network: &Network, service: &ServiceEndpoints, on
     {
         add_ipv6(all, network, vip);
     }
-    let own = match (service.mode(), vip) {
-        (EndpointMode::Vip, Some(vip)) => BTreeSet::from([vip]),
+
+    let starting: BTreeSet<Ipv4Addr> = service
+        .starting
+        .iter()
+        .flat_map(|task| &task.addresses)
+        .filter(|address| address.network_id == on.network_id)
+        .filter_map(|address| address.address.parse().ok())
+        .collect();
+    let listed = if ready.is_empty() { &starting } else { &ready };
+    let vip = vip.filter(|_| service.mode() == EndpointMode::Vip);
+    let own = match vip {
+        Some(vip) => BTreeSet::from([vip]),
         // Draining tasks are better than none.
-        _ if ready.is_empty() => draining,
-        _ => ready.clone(),
+        None if listed.is_empty() => draining,
+        None => listed.clone(),
     };
     for name in &on.names {
         let name = name.to_ascii_lowercase();
         let tasks = format!("{TASKS}{name}");
-        all.names.entry(tasks).or_default().extend(&ready);
+        all.starting
+            .entry(tasks.clone())
+            .or_default()
+            .extend(&starting);
+        if vip.is_none() {
+            all.starting
+                .entry(name.clone())
+                .or_default()
+                .extend(&starting);
+        }
+        all.names.entry(tasks).or_default().extend(listed);
         all.names.entry(name).or_default().extend(&own);
     }
 }

@@ -88,6 +88,8 @@ fn network_state() -> Arc<DesiredNetworkState> {
     };
     let service = Service {
         proxied_ports: Default::default(),
+        starting: Default::default(),
+        awaits_successor: false,
         vips: [(NETWORK.to_owned(), vip)].into(),
         ports: [PublishedPort {
             protocol: Protocol::Tcp,
@@ -105,6 +107,7 @@ fn network_state() -> Arc<DesiredNetworkState> {
     };
     let names = NetworkNames {
         network: "front".to_owned(),
+        starting: Default::default(),
         subnet: overlay.subnet,
         names: [("web".to_owned(), [vip].into())].into(),
         addresses: BTreeMap::new(),

@@ -13,9 +13,9 @@ use crate::container::lifecycle::change;
 use crate::container::lifecycle::change::Change;
 use crate::error::Result;
 use crate::events::{self, Event};
-use crate::networking::attachment;
 use crate::networking::plan::{NetworkPlan, plan};
-use crate::record::{Container, Record, running, short};
+use crate::networking::{attachment, services};
+use crate::record::{Container, Record, records, running, short};
 use crate::sites::Sites;
 use crate::state::json;
 
@@ -36,6 +36,13 @@ impl Containers<'_> {
             )?;
         }
         complete(self.base, record, &predecessor)
+    }
+
+    /// Gives a project's container no new connections from other services. They go to the other
+    /// replicas, or wait for the next one; open connections last. This ends with the container's
+    /// run, or with the calling process.
+    pub fn withdraw(&self, name: &str) -> Result<()> {
+        services::withdraw(self.base, &records::find(&self.base.layout, name)?)
     }
 }
 
@@ -76,5 +83,6 @@ pub(crate) fn complete(base: &Base, mut record: Record, predecessor: &str) -> Re
         events::record(base, Event::container(Event::TAKE_OVER, &record));
     }
     change::end(base, id)?;
-    Sites::new(base).update(&record)
+    Sites::new(base).update(&record)?;
+    services::update_for(base, &record)
 }

@@ -11,6 +11,7 @@ use crate::container::lifecycle::stop;
 use crate::container::log_forwarding;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
+use crate::networking::services;
 use crate::record::restart::StoppedBy;
 use crate::record::{
     ExitStatus, MountKind, Record, Status, id, orphan, records, restart, running, short,
@@ -229,6 +230,7 @@ fn release(base: &Base, id: &str) -> Result<()> {
     run::delete(&base.runtime, id)?;
     let endpoints = base.networks.endpoints_of(id)?;
     base.networks.release(id)?;
+    services::update_after_removal(base, &endpoints);
     for endpoint in &endpoints {
         events::record(base, Event::endpoint("disconnect", endpoint));
     }

@@ -22,6 +22,7 @@ use crate::base::Base;
 use crate::container::lifecycle::remove;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
+use crate::networking::services;
 use crate::record::restart::StoppedBy;
 use crate::record::{ExitStatus, Record, Status, orphan, records, restart, running};
 use crate::run;
@@ -96,6 +97,8 @@ fn terminate(base: &Base, record: &Record, process: &Process, timeout: Option<i6
         .unwrap_or(TIMEOUT);
     let timeout = u64::try_from(timeout).ok().map(Duration::from_secs);
     let signal = spec::signal::parse(&record.process.stop_signal)?;
+    // It must stop even if its clients can't be diverted.
+    let _ = services::withdraw(base, record);
     Sites::new(base).leave(record);
     send(base, record, signal)?;
     if process.paused && signal != libc::SIGKILL {

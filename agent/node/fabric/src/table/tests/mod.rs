@@ -385,6 +385,8 @@ fn fabrics() -> impl Strategy<Value = Fabric> {
     );
     let service = service.prop_map(|(vip, ports, backends)| Service {
         proxied_ports: Default::default(),
+        starting: Default::default(),
+        awaits_successor: false,
         vips: vip
             .into_iter()
             .map(|last| ("front".to_owned(), [10, 20, 0, last].into()))
