@@ -39,6 +39,7 @@ pub mod share;
 pub mod shell_words;
 pub mod signal;
 pub mod size;
+pub mod stop;
 pub mod subnet;
 pub mod suggest;
 pub mod timestamp;

@@ -15,5 +15,6 @@ mod rules;
 mod runtime;
 mod services;
 mod stacks;
+mod stops;
 
 testkit::module_settings!(tier = ci, isolation = processes);

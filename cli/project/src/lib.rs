@@ -31,6 +31,7 @@ mod runner;
 mod scope;
 mod site;
 mod step;
+mod stopping;
 mod up;
 mod writers;
 
@@ -41,4 +42,5 @@ pub use inherit::own_volumes;
 pub use lifecycle::{DownOptions, is_on};
 pub use runner::{Event, Runner, is_active};
 pub use scope::{RemoveImages, Selection, Verb};
+pub use stopping::finish_retirement;
 pub use up::{Recreate, UpOptions};

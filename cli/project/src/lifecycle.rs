@@ -13,6 +13,7 @@ use crate::inherit::own_volumes;
 use crate::pre_start::PreStart;
 use crate::runner::{Runner, has_files, is_active, try_in_parallel};
 use crate::scope::{self, Graph, Member, RemoveImages, Scope, Selection, Verb};
+use crate::stopping::RestartTurns;
 use crate::up::of_service;
 use crate::{desired, labels};
 
@@ -117,7 +118,8 @@ impl Runner<'_> {
         timeout: Option<Duration>,
     ) -> Result<()> {
         let lock = self.lock()?;
-        let (scope, containers) = self.scope(Verb::Start, selection)?;
+        let (scope, mut containers) = self.scope(Verb::Start, selection)?;
+        containers.retain(|container| !container.is_retired());
         if containers.is_empty() && !(scope.services.is_empty() && selection.files.is_some()) {
             return Err(Error::NothingToStart);
         }
@@ -164,7 +166,12 @@ impl Runner<'_> {
         } else {
             Verb::Stop
         };
-        let (scope, containers) = self.scope(verb, selection)?;
+        let (scope, mut containers) = self.scope(verb, selection)?;
+        containers.retain(|container| !container.is_retired());
+        let turns: BTreeMap<&str, RestartTurns> = containers
+            .iter()
+            .map(|container| (labels::service(container), RestartTurns::default()))
+            .collect();
         self.in_order(
             selection,
             &scope.services,
@@ -172,8 +179,7 @@ impl Runner<'_> {
             |on| on.restart,
             None,
             |container| {
-                self.stop_container(container, timeout)?;
-                self.start_container(container.id())?;
+                self.restart_container(container, &turns[labels::service(container)], timeout)?;
                 self.tell("Container", container.name(), "Restarted");
                 Ok(())
             },

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use engine::{Container, MountKind, NAME_TTL_SECONDS, Release, RunSpec};
+use engine::{Container, MountKind, Release, RunSpec};
 use spec::mount::{MountSource, MountSpec};
 use spec::port::Protocol;
 
@@ -13,20 +13,15 @@ use crate::error::{Error, Result};
 use crate::inherit::{Inherited, same_volume};
 use crate::labels;
 use crate::pre_start::PreStart;
-use crate::readiness::{self, Expectation, Verdict};
+use crate::readiness::{self, Expectation};
 use crate::requests::RequestWatch;
 use crate::runner::{Runner, has_files, is_active};
 use crate::step::{self, Goal, Observed, Step};
+use crate::stopping::RestartTurns;
 
 /// How long a new container without a health check has to begin to listen, unless `x-gate-timeout`
 /// is set.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(60);
-/// The time in which a connection that was begun just before the switch reaches the old container.
-const IN_FLIGHT: Duration = Duration::from_millis(50);
-
-/// The time that a proxy which reads labels gets to notice the switch. Traefik applies changes at
-/// most every two seconds (`providersThrottleDuration`).
-const PROXY_RELOAD: Duration = Duration::from_secs(3);
 
 /// What `up` asks of the replicas of one service.
 pub(crate) struct Rules<'a> {
@@ -49,6 +44,9 @@ pub(crate) struct Rules<'a> {
     pub(crate) earlier_volumes: Option<&'a BTreeMap<u64, Vec<Inherited>>>,
     /// Seconds between the stop signal and SIGKILL; `None` for those of the container.
     pub(crate) stop_timeout: Option<i64>,
+    pub(crate) restarts: RestartTurns,
+    /// The ID of the container that stays in reserve if it is replaced, and for how long.
+    pub(crate) reserve: Option<(&'a str, Duration)>,
 }
 
 /// One replica on its way to the wanted state.
@@ -141,6 +139,8 @@ impl<'a> Replica<'a> {
     fn next_step(&mut self) -> Result<Step> {
         for container in &mut self.containers {
             *container = self.runner.engine.containers().get(container.id())?;
+            // As in a stack, a new drain timeout applies to the old container too.
+            container.record.spec.drain_timeout = self.spec.drain_timeout;
         }
         let observe = |container: &Container| Observed {
             is_current: self.is_current(container),
@@ -224,11 +224,11 @@ impl<'a> Replica<'a> {
                 self.tell("Started");
             }
             Step::Restart => {
-                self.runner.before_stop(&self.containers[0]);
-                engine
-                    .containers()
-                    .restart(id, None, self.rules.stop_timeout)?;
-                self.runner.after_start(&self.containers[0])?;
+                self.runner.restart_container(
+                    &self.containers[0],
+                    &self.rules.restarts,
+                    self.rules.stop_timeout,
+                )?;
                 self.tell("Restarted");
             }
             Step::Done => {}
@@ -463,7 +463,7 @@ impl<'a> Replica<'a> {
             let reason = self.why_stop_first().map(|why| format!(", because {why}"));
             let reason = reason.unwrap_or_default();
             self.tell(&format!("Replacing: the old container stops first{reason}"));
-            self.runner.stop_container(&old, self.rules.stop_timeout)?;
+            self.runner.make_way(&old, self.rules.stop_timeout)?;
         }
         let tried = self.start(&new).and_then(|()| {
             let Some(watch) = watch else {
@@ -509,6 +509,7 @@ impl<'a> Replica<'a> {
         if labels::get(&new, labels::REPLACES_ACTIVE) != "true" {
             return Err(error);
         }
+        self.runner.await_job(&old)?;
         match self.runner.start_container(old.id()) {
             Ok(()) => Err(self.not_replaced(error)),
             Err(restart) => Err(Error::Down {
@@ -531,56 +532,16 @@ impl<'a> Replica<'a> {
 
     fn retire(&mut self) -> Result<()> {
         let old = self.containers.remove(0);
-        if is_active(&self.containers[0]) && !old.listeners().ports.is_empty() {
-            self.drain(&old)?;
+        if let Some((id, time)) = self.rules.reserve
+            && id == old.id()
+            && self.runner.keep_in_reserve(&old, time)?
+        {
+            return Ok(());
         }
-        self.runner
-            .remove_container(&old, self.rules.stop_timeout, false)
-    }
-
-    /// Waits until the old container has no connections, or the drain timeout has passed.
-    fn drain(&self, old: &Container) -> Result<()> {
-        let timeout = self.rules.template.service.spec.endpoint.drain_timeout();
-        let begun = Instant::now();
-        // Other containers may have looked up its address just before the switch.
-        let at_least = if self.has_neighbours(old)? {
-            Duration::from_secs(NAME_TTL_SECONDS.into())
-        } else {
-            IN_FLIGHT
-        };
-        let mut names = old.record.labels.keys();
-        let is_routed = names.any(|name| {
-            ["traefik.", "caddy"]
-                .iter()
-                .any(|proxy| name.starts_with(proxy))
-        });
-        let at_least = if is_routed {
-            at_least.max(PROXY_RELOAD)
-        } else {
-            at_least
-        };
-        self.runner.wait("Container", &self.name, None, |_| {
-            let open = old.listeners().connections;
-            let waited = begun.elapsed();
-            Ok(if waited >= timeout || (open == 0 && waited >= at_least) {
-                Verdict::Ready
-            } else {
-                Verdict::Waiting("the old container is draining".to_owned())
-            })
-        })
-    }
-
-    /// Whether containers of other services are on its networks.
-    fn has_neighbours(&self, old: &Container) -> Result<bool> {
-        let networks: BTreeSet<&str> = old.endpoints.iter().map(|on| &*on.network_id).collect();
-        let is_sibling = |other: &Container| {
-            self.runner.owns(&other.record.spec.container.labels)
-                && labels::service(other) == labels::service(old)
-        };
-        let running = self.runner.engine.containers().list(false)?;
-        let others = running.iter().filter(|other| !is_sibling(other));
-        let mut endpoints = others.flat_map(|other| &other.endpoints);
-        Ok(endpoints.any(|on| networks.contains(&*on.network_id)))
+        if self.runner.retire(&old, self.rules.stop_timeout)? {
+            self.runner.remove_stopped(&old, false)?;
+        }
+        Ok(())
     }
 
     /// Removes the newest container, with the anonymous volumes that were created for it.

@@ -77,7 +77,7 @@ impl<'a> Runner<'a> {
     }
 
     /// The containers of the project, also stopped ones and those of `compose run`; sorted by
-    /// service, number and age.
+    /// service, number and age, with retired ones last in their service.
     pub fn containers(&self) -> Result<Vec<Container>> {
         let mut all = self.engine.containers().list(true)?;
         all.retain(|one| {
@@ -88,17 +88,22 @@ impl<'a> Runner<'a> {
         });
         all.sort_by_cached_key(|one| {
             let service = labels::service(one).to_owned();
-            (service, labels::number(one), one.record.created)
+            (
+                service,
+                one.is_retired(),
+                labels::number(one),
+                one.record.created,
+            )
         });
         Ok(all)
     }
 
-    /// The containers of these services, or of all, without those of `compose run`.
+    /// The containers of these services or of all, without retired ones and those of `compose run`.
     pub fn replicas(&self, services: &[String]) -> Result<Vec<Container>> {
         let mut all = self.containers()?;
         all.retain(|one| {
             let is_named = services.iter().any(|name| name == labels::service(one));
-            !labels::is_one_off(one) && (services.is_empty() || is_named)
+            !labels::is_one_off(one) && !one.is_retired() && (services.is_empty() || is_named)
         });
         Ok(all)
     }
@@ -322,12 +327,6 @@ impl<'a> Runner<'a> {
         self.after_start(&started.container)
     }
 
-    /// Stops a container. One that is gone counts as stopped.
-    pub(crate) fn stop_container(&self, container: &Container, timeout: Option<i64>) -> Result<()> {
-        self.before_stop(container);
-        ignore_missing(self.engine.containers().stop(container.id(), timeout))
-    }
-
     /// Stops and removes a container. One that is gone counts as removed.
     pub(crate) fn remove_container(
         &self,
@@ -336,6 +335,11 @@ impl<'a> Runner<'a> {
         volumes: bool,
     ) -> Result<()> {
         self.stop_container(container, timeout)?;
+        self.remove_stopped(container, volumes)
+    }
+
+    /// Removes a container that has been stopped. One that is gone counts as removed.
+    pub(crate) fn remove_stopped(&self, container: &Container, volumes: bool) -> Result<()> {
         ignore_missing(
             self.engine
                 .containers()

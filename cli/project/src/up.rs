@@ -22,6 +22,7 @@ use crate::pre_start::PreStart;
 use crate::readiness;
 use crate::replica::{Replica, Rules};
 use crate::runner::{Runner, try_in_parallel};
+use crate::stopping::RestartTurns;
 use crate::{labels, scope, site};
 
 /// Options of [`Runner::up`].
@@ -80,12 +81,19 @@ impl Runner<'_> {
         options: &UpOptions,
     ) -> Result<Vec<Container>, Vec<Error>> {
         let lock = self.lock().map_err(|error| vec![error])?;
-        let existing = self.begin(project, services, options);
+        let containers = self
+            .begin(project, services, options)
+            .map_err(|error| vec![error])?;
+        let (retired, existing) = containers
+            .into_iter()
+            .filter(|container| !labels::is_one_off(container))
+            .partition(Container::is_retired);
         let run = Run {
             runner: self,
             project,
             options,
-            existing: existing.map_err(|error| vec![error])?,
+            existing,
+            retired,
             history: self.history().ok(),
             directory: self.directory(),
             results: services
@@ -164,7 +172,7 @@ impl Runner<'_> {
         })?;
         let changed = self.changed_networks(project, services, options)?;
         self.recreate_networks(project, &changed, options.stop_timeout)?;
-        self.replicas(&[])
+        self.containers()
     }
 
     pub(crate) fn check(
@@ -203,6 +211,7 @@ impl Runner<'_> {
         let existing = self.replicas(&[])?;
         let run = Run {
             history: None,
+            retired: Vec::new(),
             runner: self,
             project,
             options: &UpOptions::default(),
@@ -343,6 +352,8 @@ struct Run<'a> {
     options: &'a UpOptions,
     /// The containers at its beginning.
     existing: Vec<Container>,
+    /// The containers that earlier runs have left in the background.
+    retired: Vec<Container>,
     /// The deployments before it, unless they can't be read. Recording this one then says why.
     history: Option<Vec<Deployment>>,
     directory: PathBuf,
@@ -407,7 +418,18 @@ impl Run<'_> {
                     &first_replica,
                 ))
             });
+        // The version that a rollback leaves has failed. The last replica is replaced last.
+        let keep_old = Site::served(&service.spec)
+            .first()
+            .and_then(|site| site.rules.keep_old);
+        let keep_old = keep_old.filter(|_| earlier.is_none() && !options.no_start);
+        let last = existing
+            .iter()
+            .take(options.replicas(service) as usize)
+            .next_back();
         let rules = Rules {
+            reserve: last.map(Container::id).zip(keep_old),
+            restarts: RestartTurns::default(),
             release,
             template,
             image_volumes,
@@ -442,10 +464,15 @@ impl Run<'_> {
             .filter(|one| !numbers.contains(&labels::number(one)))
             .collect();
         let stops_containers = !surplus.is_empty() || replicas.iter().any(Replica::needs_update);
+        let ends_reserve = count == 0 || replicas.iter().any(Replica::needs_update);
+        runner.remove_retired(&of_service(&self.retired, &service.name), ends_reserve)?;
         let update = || -> Result<Vec<Container>> {
             let containers = runner.roll_out(service.spec.update_config(), replicas)?;
             try_in_parallel(surplus, |one| {
-                runner.remove(one, options.stop_timeout, false)
+                if runner.retire(one, options.stop_timeout)? {
+                    runner.remove(one, options.stop_timeout, false)?;
+                }
+                Ok(())
             })?;
             Ok(containers)
         };

@@ -7,6 +7,7 @@ mod changes;
 mod plain;
 mod progress;
 mod standing;
+mod stops;
 mod target;
 mod tree;
 
@@ -28,6 +29,7 @@ use plain::PlainOutput;
 use progress::Progress;
 pub use standing::OwnDeployment;
 use standing::Standing;
+use stops::Stops;
 use target::Snapshot;
 pub use target::Target;
 
@@ -130,7 +132,12 @@ pub fn wait_for(
                     view.end();
                     return Err(Error::Removed(target.to_string()));
                 }
-                Ok(Some(Snapshot { progress, standing })) => {
+                Ok(Some(Snapshot {
+                    progress,
+                    standing,
+                    tasks,
+                })) => {
+                    view.stops.note(tasks);
                     silent_since = None;
                     if !matches!(standing, Standing::Ended(WaitOutcome::Replaced(_))) {
                         view.show(&progress, begun.elapsed());
@@ -287,6 +294,7 @@ struct ProgressView {
     live: bool,
     screen: Screen,
     plain: PlainOutput,
+    stops: Stops,
     /// The last connection error that was printed.
     last_note: String,
 }
@@ -298,6 +306,7 @@ impl ProgressView {
             live: stderr().is_terminal(),
             screen: Screen::default(),
             plain: PlainOutput::default(),
+            stops: Stops::default(),
             last_note: String::new(),
         }
     }
@@ -336,9 +345,15 @@ impl ProgressView {
         self.last_note = what.to_owned();
     }
 
-    /// The last picture stays.
+    /// The last picture stays, and what has become of the old tasks follows it.
     fn end(&mut self) {
         self.screen = Screen::default();
+        for warning in self.stops.warnings() {
+            console::warn(&warning);
+        }
+        if !self.quiet {
+            print_stderr(&self.stops.notes().collect::<String>());
+        }
     }
 }
 

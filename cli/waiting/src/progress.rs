@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::v1::{ServiceView, StackView, TaskView};
-use model::{Reason, ReasonKind, Rollout, RolloutState, ServiceMode, Task, TaskState, Timestamp};
+use model::{
+    Cause, Reason, ReasonKind, Rollout, RolloutState, ServiceMode, Task, TaskState, Timestamp,
+};
 
 /// Everything that is shown at one moment.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -168,6 +170,10 @@ fn slots<'a>(
     let mut best: BTreeMap<(u64, &str), (&TaskView, &Task)> = BTreeMap::new();
     for view in tasks {
         let Some(task) = of(view) else { continue };
+        // A task that was scaled down is only kept to report what its stop has cut short.
+        if task.desired_state() == TaskState::Remove && task.status.cause() == Cause::CutShort {
+            continue;
+        }
         let place = (
             task.slot,
             if task.slot == 0 {

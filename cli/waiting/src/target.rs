@@ -51,6 +51,7 @@ pub enum Target {
 pub(crate) struct Snapshot {
     pub(crate) progress: Progress,
     pub(crate) standing: Standing,
+    pub(crate) tasks: Vec<TaskView>,
 }
 
 impl Target {
@@ -71,7 +72,7 @@ impl Target {
     }
 
     async fn snapshot(&self, client: &Client) -> Result<Option<Snapshot>, Status> {
-        let (progress, standing) = match self {
+        let (progress, standing, tasks) = match self {
             Target::Stack {
                 name,
                 deployment,
@@ -83,7 +84,7 @@ impl Target {
                 }
                 keep_own_services(&mut view, deployment);
                 let standing = standing::of_deployment(&view, deployment);
-                (of_stack(&view, &tasks, Some(changed)), standing)
+                (of_stack(&view, &tasks, Some(changed)), standing, tasks)
             }
             Target::StackRemoval(name) => {
                 let (view, tasks) = stack(client, name).await?;
@@ -91,11 +92,11 @@ impl Target {
                 if !view.stack.as_ref().is_some_and(|stack| stack.removing) {
                     return Ok(None);
                 }
-                (of_stack(&view, &tasks, None), Standing::Live)
+                (of_stack(&view, &tasks, None), Standing::Live, tasks)
             }
             Target::ServiceRemoval { id, .. } => {
                 let (view, tasks) = service(client, id).await?;
-                (of_service(&view, &tasks, None), Standing::Live)
+                (of_service(&view, &tasks, None), Standing::Live, tasks)
             }
             Target::Service {
                 id,
@@ -108,10 +109,14 @@ impl Target {
                     return Ok(None);
                 };
                 let standing = standing::of_service(service, *generation);
-                (of_service(&view, &tasks, *before), standing)
+                (of_service(&view, &tasks, *before), standing, tasks)
             }
         };
-        Ok(Some(Snapshot { progress, standing }))
+        Ok(Some(Snapshot {
+            progress,
+            standing,
+            tasks,
+        }))
     }
 }
 

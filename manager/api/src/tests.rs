@@ -110,6 +110,7 @@ fn proto_files_and_model_say_the_same() {
         "RestartCondition" => model::RestartCondition::is_valid(number),
         "FailureAction" => model::FailureAction::is_valid(number),
         "UpdateOrder" => model::UpdateOrder::is_valid(number),
+        "Duty" => model::Duty::is_valid(number),
         "EndpointState" => model::EndpointState::is_valid(number),
         "EndpointMode" => model::EndpointMode::is_valid(number),
         "PortProtocol" => model::PortProtocol::is_valid(number),

@@ -167,6 +167,24 @@ pub struct Endpoint {
     /// The [version](crate::Revision::version) that the task runs, if the ingress serves it.
     #[prost(string, optional, tag = "7")]
     pub version: Option<String>,
+    /// Whether it is about to stop. A task also counts as draining if its node doesn't answer.
+    #[prost(enumeration = "Duty", tag = "60")]
+    pub duty: i32,
+}
+
+/// Which requests the HTTP ingress may send to a task.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration, serde::Serialize, serde::Deserialize,
+)]
+#[serde(rename_all = "lowercase")]
+#[repr(i32)]
+pub enum Duty {
+    /// Any request, if it is ready or no other task is.
+    Active = 0,
+    /// No new request, because it is about to stop.
+    Withdrawn = 1,
+    /// Only requests for files that the other tasks lack.
+    Reserve = 2,
 }
 
 /// The address of a task on a network.

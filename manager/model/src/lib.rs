@@ -48,7 +48,7 @@ pub use container::{
     HealthCheck, MountKind, MountSpec, MountedFile, ProjectFiles, RegistryAuth,
 };
 pub use endpoint::{
-    Endpoint, EndpointAddress, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
+    Duty, Endpoint, EndpointAddress, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
 };
 pub use gate::{GateWait, Latch};
 pub use hosts::{NodeHost, NodeHosts, Presence, Registration};
@@ -75,10 +75,10 @@ pub use service::{
     UpdateOrder, VirtualAddress,
 };
 pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
-pub use spec::Timestamp;
+pub use spec::{Timestamp, stop};
 pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec};
 pub use storage::{NodeStorage, ProjectSite};
-pub use task::{Cause, Health, Task, TaskAddress, TaskState, TaskStatus};
+pub use task::{Cause, Health, StopTerms, Task, TaskAddress, TaskState, TaskStatus};
 pub use volume::{
     BackupAccess, BackupConsent, BackupResult, OperationKind, OperationPhase, StepReport,
     StoredAttempt, StoredBackup, Volume, VolumeOperation, VolumeOrders, VolumePolicy,

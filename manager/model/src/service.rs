@@ -467,13 +467,10 @@ pub struct EndpointSpec {
 }
 
 impl EndpointSpec {
-    /// How long a task may keep its open connections while it drains.
-    pub fn drain_timeout(&self) -> std::time::Duration {
-        std::time::Duration::from_millis(self.drain_ms.unwrap_or(Self::DEFAULT_DRAIN_MS))
+    /// The limit for the drain of a task; `None` for the defaults of [`spec::stop`].
+    pub fn drain_timeout(&self) -> Option<std::time::Duration> {
+        self.drain_ms.map(std::time::Duration::from_millis)
     }
-
-    /// The default of `drain_ms`.
-    pub const DEFAULT_DRAIN_MS: u64 = 10_000;
 }
 
 /// Whether a service is reached by one address, or by those of its tasks.

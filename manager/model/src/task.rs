@@ -73,6 +73,24 @@ pub struct Task {
     /// Whether the restart policy has made it, in place of a task that had ended.
     #[prost(bool, tag = "21")]
     pub is_restart: bool,
+    /// How it is to stop; `None` until it is replaced or scaled down.
+    #[prost(message, optional, tag = "60")]
+    pub stop_terms: Option<StopTerms>,
+}
+
+/// What a node needs from the managers to apply [`spec::stop`] to a task.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
+pub struct StopTerms {
+    /// Whether another version replaces it, which may lack the files of its pages.
+    #[prost(bool, tag = "1")]
+    pub is_outdated: bool,
+    /// Whether it may take minutes for a transfer or a job.
+    #[prost(bool, tag = "2")]
+    pub allows_overtime: bool,
+    /// Until when it runs on as the reserve of its site.
+    #[prost(message, optional, tag = "3")]
+    pub reserved_until: Option<Timestamp>,
 }
 
 /// A task's observed state.
@@ -116,6 +134,9 @@ pub struct TaskStatus {
     /// The kind of problem that `error` or `message` describes.
     #[prost(enumeration = "Cause", tag = "12")]
     pub cause: i32,
+    /// Whether it is stopping, and has got more than the usual time for a transfer or a job.
+    #[prost(bool, tag = "60")]
+    pub in_overtime: bool,
 }
 
 impl TaskStatus {
@@ -157,6 +178,8 @@ pub enum Cause {
     Interrupted = 4,
     /// The disk of its node is full or read-only.
     Disk = 5,
+    /// A planned stop has killed it, or has not waited for all its requests.
+    CutShort = 60,
 }
 
 /// The address of a task on a network.
@@ -248,6 +271,11 @@ impl Task {
             self.status.state(),
             TaskState::Starting | TaskState::Running
         )
+    }
+
+    /// Returns until when it is the reserve of its site; `None` if it is not.
+    pub fn reserved_until(&self) -> Option<Timestamp> {
+        self.stop_terms?.reserved_until
     }
 
     /// Whether it should run, and has not ended.

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{Service, Task, TaskState};
+use model::{Cause, Service, Task, TaskState};
 use spec::Timestamp;
 use store::{Change, View};
 
@@ -85,8 +85,10 @@ fn is_past(task: &Task) -> bool {
 
 /// Whether an ended task is removed regardless of the history limit.
 fn is_forgotten(service: &Service, task: &Task) -> bool {
+    // People have to learn what a stop has cut short.
+    let was_cut_short = task.status.cause() == Cause::CutShort;
     is_past(task)
-        && (task.desired_state() == TaskState::Remove
+        && ((task.desired_state() == TaskState::Remove && !was_cut_short)
             || task.status.state() == TaskState::Orphaned
             || task.job_iteration < service.job_iteration)
 }

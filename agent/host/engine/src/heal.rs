@@ -8,7 +8,7 @@ use sys::files::Durable;
 
 use crate::base::Base;
 use crate::container::lifecycle::{change, remove};
-use crate::container::{Logs, commit};
+use crate::container::{Containers, Logs, commit};
 use crate::error::{Error, Result};
 use crate::host;
 use crate::record::records::UNKNOWN_EXIT_CODE;
@@ -147,6 +147,8 @@ fn dead(base: &Base, report: &mut HealReport) -> Result<()> {
                 } else if layout.pause_mark(&id).exists() {
                     let result = commit::resume(base, &id);
                     note(report, id, result);
+                } else if let Err(error) = Containers::new(base).heal_stop(&id) {
+                    note(report, id, Err(error));
                 }
             }
             Some(_) => {}

@@ -156,7 +156,9 @@ pub use container::files::writable_layer::ContainerSize;
 pub use container::files::{
     ContainerFiles, CopyOptions, FileInfo, archive_directory, extract_directory,
 };
+pub use container::lifecycle::drain::Withdrawal;
 pub use container::lifecycle::start::Started;
+pub use container::lifecycle::stop::Stopped;
 pub use container::logs::{LogCursor, LogEntry, LogProgress, LogStream};
 pub use container::stats::{
     InterfaceStats, Meter, ProcessTable, Reading, Stats, interfaces as parse_interfaces,
@@ -197,7 +199,9 @@ pub use prune::{PruneReport, PruneSpec};
 pub use prune_condition::PruneCondition;
 pub use record::health::{Health, HealthLog, HealthStatus};
 pub use record::id::random_id;
-pub use record::request::{DockerOptions, ExecSpec, HttpSite, LogOptions, Release, RunSpec, Stdio};
+pub use record::request::{
+    DockerOptions, ExecSpec, HttpSite, LogOptions, Release, Retirement, RunSpec, Stdio,
+};
 pub use record::{
     Backoff, Container, ExitStatus, IdRange, Mount, MountKind, ProcessConfig, Record, State, Status,
 };

@@ -138,7 +138,7 @@ impl Sites<'_> {
             .map_or(Ok(()), |_| self.sync().map(drop))
     }
 
-    /// Lets the requests to a container end before it stops. It must stop even if that fails;
+    /// Tells the ingress that a container is about to stop. It must stop even if that fails;
     /// [`Sites::problems`] reports an ingress that doesn't answer.
     pub(crate) fn leave(&self, record: &Record) {
         if record.spec.http.is_some() {

@@ -489,6 +489,7 @@ fn describe(
         mtu: network.settings.mtu.unwrap_or(bridge.mtu),
         ports,
         port_group: spec.port_group.clone(),
+        is_withdrawn: false,
         cloud_metadata: false,
         connected: jiff::Timestamp::now(),
         links: spec.links.to_vec(),

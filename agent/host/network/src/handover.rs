@@ -6,8 +6,9 @@ use std::fs;
 use crate::conflict::{self, Socket};
 use crate::connect::forget_misdirected;
 use crate::error::Result;
-use crate::model::PortMapping;
+use crate::model::{Endpoint, PortMapping};
 use crate::networks::Networks;
+use crate::nft::table::Table;
 
 /// What [`Networks::hand_over`] is asked for.
 #[derive(Debug)]
@@ -51,15 +52,43 @@ impl Networks {
             endpoint.ports.clear();
             self.state.record(&endpoint)?;
         }
-        let (after, _) = self.table()?;
-        if before != after && self.nft(|nft| nft.change(&before, &after)).is_err() {
-            // The kernel's table was not what the records say.
-            self.rewrite()?;
-        }
+        self.change_table_from(&before)?;
         drop(lock);
         // An interrupted attempt may have changed only the records.
         self.mend_table()?;
         forget_misdirected(&successors)
+    }
+
+    /// Sets [`Endpoint::is_withdrawn`] for an ID. Open TCP
+    /// connections stay where they are.
+    pub fn withdraw_ports(&self, id: &str, is_withdrawn: bool) -> Result<()> {
+        let changes = |endpoint: &Endpoint| {
+            !endpoint.ports.is_empty() && endpoint.is_withdrawn != is_withdrawn
+        };
+        if !self.state.endpoints_of(id)?.iter().any(changes) {
+            return Ok(());
+        }
+        if let Some(rootless) = &self.rootless {
+            return rootless.inside(|networks| networks.withdraw_ports(id, is_withdrawn));
+        }
+
+        let _lock = self.state.lock()?;
+        let (before, _) = self.table()?;
+        for mut endpoint in self.state.endpoints_of(id)?.into_iter().filter(changes) {
+            endpoint.is_withdrawn = is_withdrawn;
+            self.state.record(&endpoint)?;
+        }
+        self.change_table_from(&before)
+    }
+
+    /// Makes the kernel follow a change of the records. The caller holds their lock.
+    fn change_table_from(&self, before: &Table) -> Result<()> {
+        let (after, _) = self.table()?;
+        if *before != after && self.nft(|nft| nft.change(before, &after)).is_err() {
+            // The kernel's table was not what the records say.
+            self.rewrite()?;
+        }
+        Ok(())
     }
 }
 

@@ -24,6 +24,7 @@
 //! - An address is a lease file, a network a definition file: each is created by one system call
 //!   that only one process can win. A lock is held only while a bridge comes or goes.
 
+mod accepted;
 mod change;
 mod conflict;
 mod connect;
@@ -62,6 +63,7 @@ pub mod transport;
 #[cfg(test)]
 mod lab;
 
+pub use accepted::accepted_connections;
 pub use error::{Error, ErrorKind, Holder, Result};
 pub use firewall::FirewallProblems;
 pub use handover::{Handover, Listeners};

@@ -420,6 +420,9 @@ pub struct Endpoint {
     /// The group whose endpoints share the clients of ports that several of them publish.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port_group: Option<String>,
+    /// Whether it leaves the clients of those ports to the rest of its group, if there is any.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_withdrawn: bool,
     /// Whether it may reach the metadata service of a cloud.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cloud_metadata: bool,

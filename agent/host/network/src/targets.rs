@@ -32,5 +32,10 @@ pub(crate) fn targets<K: Ord>(
             targets.push(Target { endpoint, address });
         }
     }
+    for targets in all.values_mut() {
+        if targets.iter().any(|target| !target.endpoint.is_withdrawn) {
+            targets.retain(|target| !target.endpoint.is_withdrawn);
+        }
+    }
     all
 }

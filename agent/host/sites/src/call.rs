@@ -9,33 +9,40 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
 
-/// How long a container that is about to stop gets for its requests. After that, it is up to the
-/// container to finish them.
-const DRAIN: Duration = Duration::from_secs(2);
+/// How long a caller may take to send its line.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A process that waits until the ingress is up to date.
 pub(crate) struct Call {
     stream: UnixStream,
     /// The ID of the container that the caller is about to stop.
-    pub(crate) leaving: Option<String>,
+    leaving: Option<String>,
 }
 
 impl Call {
     /// Reads the line that a caller sends.
     pub(crate) async fn read(mut stream: UnixStream) -> Call {
         let mut line = String::new();
-        // A caller that is gone needs no drain.
-        let _ = timeout(DRAIN, BufReader::new(&mut stream).read_line(&mut line)).await;
+        // A caller that is gone needs no reply.
+        let _ = timeout(
+            READ_TIMEOUT,
+            BufReader::new(&mut stream).read_line(&mut line),
+        )
+        .await;
         let leaving = Some(line.trim().to_owned()).filter(|id| !id.is_empty());
         Call { stream, leaving }
     }
 
-    /// Replies when the leaving container has no more requests from the proxy at `proxy_socket`.
-    pub(crate) async fn drain_and_reply(self, proxy_socket: PathBuf, problems: Vec<Problem>) {
+    /// Replies when the leaving container has served the files of its last page.
+    pub(crate) async fn wait_and_reply(self, proxy_socket: PathBuf, problems: Vec<Problem>) {
         if let Some(id) = &self.leaving {
-            // A proxy that doesn't answer has no requests to wait for.
-            let _ = timeout(DRAIN, drain(&proxy_socket, id)).await;
+            // A proxy that doesn't answer has no pages to wait for.
+            let _ = timeout(
+                model::stop::page_time(true),
+                wait_for_pages(&proxy_socket, id),
+            )
+            .await;
         }
         self.reply(&problems).await;
     }
@@ -49,13 +56,13 @@ impl Call {
     }
 }
 
-/// Waits until a container has no requests.
-async fn drain(proxy_socket: &Path, id: &str) -> ingress::Result<()> {
+/// Waits until the proxy no longer asks a withdrawn container for files.
+async fn wait_for_pages(proxy_socket: &Path, id: &str) -> ingress::Result<()> {
     let mut client = Client::connect(proxy_socket, Source::Projects).await?;
     loop {
         let stats = client.stats().await?;
         let mut backends = stats.services.iter().flat_map(|service| &service.backends);
-        if !backends.any(|backend| id.starts_with(&backend.id) && backend.in_flight > 0) {
+        if !backends.any(|backend| id.starts_with(&backend.id) && backend.serves_files) {
             return Ok(());
         }
         sleep(POLL_INTERVAL).await;

@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 use crate::call::Call;
 use crate::error::Error;
 use crate::requests::SiteRequests;
-use crate::services::{self, Run};
+use crate::services;
 use crate::store::Certificates;
 use crate::trial;
 
@@ -119,8 +119,8 @@ struct Controller<'a> {
     shared: &'a Shared<'a>,
     /// The proxy, and the configuration that it has.
     served: Option<(Client, Config)>,
-    /// The runs that are about to stop, and get no new requests.
-    leaving: BTreeSet<Run>,
+    /// The IDs of the containers that are about to stop, and get no new requests.
+    leaving: BTreeSet<String>,
     /// The certificates as they were last read. Routes must follow the containers even if their
     /// file is damaged.
     certificates: acme::State,
@@ -156,8 +156,7 @@ impl Controller<'_> {
             if call.is_some() || events.read::<Event>()?.iter().any(affects_sites) {
                 self.is_stale = true;
             }
-            let leaving = call.as_ref().and_then(|call| call.leaving.as_deref());
-            let outcome = match self.read_containers(leaving) {
+            let outcome = match self.read_containers() {
                 Ok(()) if self.is_idle() => return self.finish(call).await,
                 Ok(()) => self.reconcile().await,
                 Err(error) => Err(error),
@@ -165,7 +164,7 @@ impl Controller<'_> {
             let problems = outcome.unwrap_or_else(|error| self.of_all(&sys::error::chain(&error)));
             self.shared.applied.send_replace(());
             if let Some(call) = call {
-                tokio::spawn(call.drain_and_reply(engine.sites().ingress_socket(), problems));
+                tokio::spawn(call.wait_and_reply(engine.sites().ingress_socket(), problems));
             }
         }
     }
@@ -175,12 +174,21 @@ impl Controller<'_> {
         self.last_active.is_none_or(|at| at.elapsed() > IDLE)
     }
 
-    /// Reads the containers again if they may have changed, and notes that one is `leaving`.
-    fn read_containers(&mut self, leaving: Option<&str>) -> Result<(), Error> {
+    /// Reads the containers again if they may have changed.
+    fn read_containers(&mut self) -> Result<(), Error> {
         let mut has_trial = false;
         if self.is_stale || self.last_read.elapsed() >= RESYNC_INTERVAL {
             let mut containers = services::containers(self.shared.engine)?;
+            self.leaving.clear();
             for container in &mut containers {
+                if self
+                    .shared
+                    .engine
+                    .containers()
+                    .is_stopping(container.id())?
+                {
+                    self.leaving.insert(container.id().to_owned());
+                }
                 if trial::is_on_trial(self.shared.engine, container)? {
                     // For the ingress, it is as if the container had taken over.
                     container.record.spec.replaces = None;
@@ -191,14 +199,9 @@ impl Controller<'_> {
             self.last_read = Instant::now();
         }
         let containers = self.shared.containers.borrow();
-        // A trial, and the pause for a snapshot, end without an event.
+        // A trial, an interrupted stop and the pause for a snapshot end without an event.
         let is_paused = |container: &Container| container.state.status == Status::Paused;
-        self.is_stale = has_trial || containers.iter().any(is_paused);
-        self.leaving = containers
-            .iter()
-            .map(services::run_of)
-            .filter(|run| leaving == Some(&run.container_id) || self.leaving.contains(run))
-            .collect();
+        self.is_stale = has_trial || !self.leaving.is_empty() || containers.iter().any(is_paused);
         if containers.is_empty() {
             self.last_active = None;
         } else if containers.iter().any(Container::is_active) {

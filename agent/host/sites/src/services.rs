@@ -4,29 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 
 use engine::docker::REPLACES_LABEL;
-use engine::{COMPOSE_PROJECT_LABEL, Container, Engine, HealthStatus, HttpSite, RunSpec, Status};
+use engine::{
+    COMPOSE_PROJECT_LABEL, Container, Engine, HealthStatus, HttpSite, Retirement, RunSpec, Status,
+};
 use ingress::{Config, Service, Task, TaskNames};
-use jiff::Timestamp;
+use model::Duty;
 use model::http::{self, Site};
 use model::site::SiteKeys;
 use sys::lock::Lock;
 
 use crate::error::Error;
 use crate::proxy;
-
-/// One run of a container. A container that is started again has a new one.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Run {
-    pub(crate) container_id: String,
-    started_at: Option<Timestamp>,
-}
-
-pub(crate) fn run_of(container: &Container) -> Run {
-    Run {
-        container_id: container.id().to_owned(),
-        started_at: container.state.started_at,
-    }
-}
 
 /// The containers that have a site.
 pub(crate) fn containers(engine: &Engine) -> engine::Result<Vec<Container>> {
@@ -55,11 +43,11 @@ pub(crate) fn sites(containers: &[Container]) -> impl Iterator<Item = &HttpSite>
         .into_values()
 }
 
-/// The containers of a service that may get requests. One that is `leaving` is not ready.
+/// The containers of a service that may get requests. One that is `leaving` is withdrawn.
 pub(crate) fn tasks(
     containers: &[Container],
     site: &HttpSite,
-    leaving: &BTreeSet<Run>,
+    leaving: &BTreeSet<String>,
 ) -> Vec<Task> {
     let serving = containers.iter().filter(|container| {
         container.is_alive()
@@ -77,7 +65,14 @@ pub(crate) fn tasks(
         .collect();
     let task = |container: &Container| {
         let release = container.record.spec.release.as_ref();
+        let duty = match container.record.spec.retirement {
+            _ if leaving.contains(container.id()) => Duty::Withdrawn,
+            Some(Retirement::Finishing) => Duty::Withdrawn,
+            Some(Retirement::Reserve { .. }) => Duty::Reserve,
+            None => Duty::Active,
+        };
         Some(Task {
+            duty,
             names: TaskNames {
                 name: Some(container.final_name().to_owned()),
                 version: release.map(|release| release.version.clone()),
@@ -92,7 +87,7 @@ pub(crate) fn tasks(
                 .into(),
             ready: container.state.status == Status::Running
                 && !replaced.contains(&container.record.id)
-                && !leaving.contains(&run_of(container))
+                && duty == Duty::Active
                 && container
                     .state
                     .health

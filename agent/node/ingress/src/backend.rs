@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 
 use crate::clock;
 use crate::config::{self, Protocol};
+use crate::departure::Departure;
 use crate::log::FixedFields;
 use crate::sender::{Sender, SharedConnection};
 use crate::site::{Site, pseudonym};
@@ -31,8 +32,6 @@ const FRESH_MS: u64 = 1_000;
 const SUSPECT_MS: u64 = 1_000;
 /// The least and the most time for which a task that refuses connections counts as starting.
 const STARTING_MS: RangeInclusive<u64> = 5_000..=60_000;
-/// How long after a task has begun to drain requests wait rather than keep it from stopping.
-const LEAVING_MS: u64 = 3_000;
 /// The maximum of idle connections per task and thread.
 const MOST_IDLE: usize = 256;
 
@@ -50,7 +49,7 @@ pub(crate) struct Backend {
     ready: AtomicBool,
     tier: AtomicU8,
     suspect_until: AtomicU64,
-    leaving_until: AtomicU64,
+    pub(crate) departure: Departure,
     /// Since when it has refused every connection; `u64::MAX` if it has not.
     refusing_since: AtomicU64,
     /// The requests that have succeeded here, and those that have failed.
@@ -117,7 +116,7 @@ impl Backend {
             ready: AtomicBool::new(config.ready),
             tier: AtomicU8::new(config.tier),
             suspect_until: AtomicU64::new(0),
-            leaving_until: AtomicU64::new(0),
+            departure: Departure::default(),
             refusing_since: AtomicU64::new(u64::MAX),
             outcomes: Default::default(),
             cookie: pseudonym(&config.id),
@@ -137,9 +136,6 @@ impl Backend {
     /// Sets whether the task is ready. If it isn't, idle connections are closed now, and busy ones
     /// after their request.
     pub(crate) fn set_ready(&self, ready: bool) {
-        if self.is_ready() && !ready {
-            self.leaving_until.store(clock::now() + LEAVING_MS, Relaxed);
-        }
         self.ready.store(ready, Relaxed);
         if !ready {
             self.close_idle();
@@ -148,11 +144,6 @@ impl Backend {
 
     pub(crate) fn set_tier(&self, tier: u8) {
         self.tier.store(tier, Relaxed);
-    }
-
-    /// Whether it is probably about to stop.
-    pub(crate) fn is_leaving(&self) -> bool {
-        !self.is_ready() && self.leaving_until.load(Relaxed) > clock::now()
     }
 
     /// Whether its sticky clients stay with it.
@@ -173,7 +164,9 @@ impl Backend {
 
     /// Whether it may be asked for a file that another version lacks, even if it is not ready.
     pub(crate) fn serves_files(&self) -> bool {
-        !self.is_removed.load(Relaxed) && self.suspect_until.load(Relaxed) <= clock::now()
+        self.departure.serves_files()
+            && !self.is_removed.load(Relaxed)
+            && self.suspect_until.load(Relaxed) <= clock::now()
     }
 
     /// Of the tasks of one version, that with the lowest rank is asked for a file.
@@ -318,6 +311,7 @@ impl Backend {
         BackendStats {
             id: self.id.clone(),
             ready: self.is_ready(),
+            serves_files: self.departure.serves_files(),
             requests: self.requests.load(Relaxed),
             in_flight: self.in_flight.load(Relaxed),
             successes: self.outcomes[0].load(Relaxed),
@@ -355,6 +349,7 @@ impl Target {
 
 /// Picks the task for the next attempt. Prefers, in this order: untried, ready, no recent failed
 /// connect, lowest tier, fewest requests. Ties go to the first from `start` on.
+/// A withdrawn task is never picked.
 pub(crate) fn pick<'a>(
     backends: &'a [Arc<Backend>],
     tried: &[Arc<Backend>],
@@ -362,11 +357,14 @@ pub(crate) fn pick<'a>(
 ) -> Option<&'a Arc<Backend>> {
     match backends.len() {
         0 => None,
-        1 => backends.first(),
+        1 => backends
+            .first()
+            .filter(|only| !only.departure.is_withdrawn()),
         count => {
             let now = clock::now();
             (0..count)
                 .map(|at| &backends[(at + start) % count])
+                .filter(|backend| !backend.departure.is_withdrawn())
                 .min_by_key(|backend| {
                     (
                         tried
@@ -403,6 +401,7 @@ mod tests {
                     let backend = Arc::new(Backend::new(
                         &config::Backend {
                             names: Default::default(),
+                            duty: Default::default(),
                             id: String::new(),
                             address: ([127, 0, 0, 1], 1).into(),
                             ready: *ready,
@@ -454,6 +453,7 @@ mod tests {
         let [near, far] = [0, 1].map(|tier| {
             let config = config::Backend {
                 names: Default::default(),
+                duty: Default::default(),
                 id: tier.to_string(),
                 address: ([127, 0, 0, 1], 1).into(),
                 ready: true,
@@ -475,6 +475,7 @@ mod tests {
         let backend = Arc::new(Backend::new(
             &config::Backend {
                 names: Default::default(),
+                duty: Default::default(),
                 id: "t".to_owned(),
                 address: ([127, 0, 0, 1], 1).into(),
                 ready: true,

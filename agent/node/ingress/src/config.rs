@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 
-use model::HttpRules;
 use model::http::{HttpProtocol, RouteOptions};
+use model::{Duty, HttpRules};
 use serde::{Deserialize, Serialize};
 
 /// All that one [`Source`](crate::Source) asks of an ingress. It replaces the previous one.
@@ -135,6 +135,9 @@ pub struct Backend {
     pub address: SocketAddr,
     /// Whether it gets new requests. If not, it is used only when no other task is reachable.
     pub ready: bool,
+    /// Whether it is withdrawn. Then it is not even used as a last resort.
+    #[serde(default)]
+    pub duty: Duty,
     /// Tasks of a higher tier get requests only when those of lower tiers are not ready, or fail.
     #[serde(default)]
     pub tier: u8,

@@ -18,6 +18,7 @@ mod clock;
 pub mod command;
 mod config;
 mod control_socket;
+mod departure;
 mod log;
 mod protocol;
 mod proxy;

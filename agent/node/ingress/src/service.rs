@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use model::HttpRules;
 use model::http::{PLAIN_PORT, Site, users};
 use model::site::SiteKeys;
+use model::{Duty, HttpRules};
 
 use crate::config::{Backend, Certificate, Config, Listener, Route, TaskNames};
 
@@ -34,6 +34,8 @@ pub struct Task {
     pub address: IpAddr,
     /// See [`Backend::ready`].
     pub ready: bool,
+    /// See [`Backend::duty`].
+    pub duty: Duty,
     /// See [`Backend::tier`].
     pub tier: u8,
     /// See [`Backend::names`].
@@ -113,6 +115,7 @@ impl Config {
                 id: task.id.clone(),
                 address: SocketAddr::new(task.address, site.rules.port.unwrap_or(target)),
                 ready: task.ready,
+                duty: task.duty,
                 tier: task.tier,
                 names: task.names.clone(),
             };

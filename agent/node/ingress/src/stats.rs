@@ -62,6 +62,9 @@ pub struct BackendStats {
     pub id: String,
     /// Whether it is given new requests.
     pub ready: bool,
+    /// Whether pages may still load their files from it.
+    #[serde(default)]
+    pub serves_files: bool,
     /// Requests that it was given.
     pub requests: u64,
     /// Requests that it has answered well.
@@ -84,6 +87,7 @@ impl BackendStats {
         self.requests += other.requests;
         self.successes += other.successes;
         self.errors += other.errors;
+        self.serves_files |= other.serves_files;
         self.in_flight += other.in_flight;
         self.requests_per_second += other.requests_per_second;
     }

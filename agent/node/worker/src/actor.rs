@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::assigned_task::AssignedTask;
 use crate::assignments::Assignments;
-use crate::drain;
+use crate::drain::{StopPlan, StopProgress};
 use crate::entry::Entry;
 use crate::event::Event;
 use crate::executor::{Container, Executor};
@@ -77,6 +77,8 @@ impl Actor {
         loop {
             let has_crashes = self.unreported_crashes().next().is_some();
             let event = tokio::select! {
+                // What a job has reported comes before its end.
+                biased;
                 event = events.recv() => event,
                 Some(done) = self.jobs.join_next() => done.ok(),
                 () = sleep_until(restart_at), if has_crashes => {
@@ -138,7 +140,7 @@ impl Actor {
                 // The errand may have been cancelled.
                 let _ = answer.send(container);
             }
-            Event::Draining(task, flows) => self.draining(&task, flows),
+            Event::Stopping(task, progress) => self.stopping(&task, progress),
             Event::Done(task, action, result) => self.done(&task, action, result),
             Event::Observed(task, container) => {
                 if let Some(entry) = self.entries.get_mut(&task) {
@@ -199,10 +201,7 @@ impl Actor {
             .or_insert_with(|| Entry::new(wanted, task.status.clone(), found));
         entry.wanted = wanted;
         entry.grace = self.assignments.grace(task).or(entry.grace);
-        entry.drain = wanted.draining.then(|| self.assignments.drain(task));
-        if wanted.desired > TaskState::Shutdown {
-            entry.skip_drain();
-        }
+        entry.plan_stop(self.assignments.stop_plan(task));
         let known = task.status.state();
         let now = entry.status.state();
         if known.is_final() && !now.is_final() {
@@ -216,7 +215,7 @@ impl Actor {
     fn unassign(&mut self, task: &str) {
         if let Some(entry) = self.entries.get_mut(task) {
             entry.wanted.assigned = false;
-            entry.skip_drain();
+            entry.plan_stop(StopPlan::default());
             self.state.forget(task);
         }
     }
@@ -306,14 +305,17 @@ impl Actor {
         });
     }
 
-    /// Records the number of open connections of a draining task.
-    fn draining(&mut self, task: &str, flows: usize) {
+    /// Reports the progress of a task that is stopping.
+    fn stopping(&mut self, task: &str, progress: StopProgress) {
         let Some(entry) = self.entries.get_mut(task) else {
             return;
         };
         if entry.wanted.assigned && !entry.status.state().is_final() {
-            entry.status.message = drain::message(flows);
-            self.state.report(task, &entry.status);
+            let before = entry.status.clone();
+            entry.note(progress);
+            if entry.status != before {
+                self.state.report(task, &entry.status);
+            }
         }
     }
 
@@ -439,18 +441,15 @@ impl Actor {
                 });
             }
             Action::Stop => {
-                let Some(container) = container else {
+                let Some(stop) = entry.stop(&id, self.events.clone()) else {
                     return;
                 };
-                let grace = entry.grace;
                 let state = self.state.clone();
-                let drain = entry.drain(&id, self.events.clone());
                 self.jobs.spawn(async move {
                     state.wait_acknowledged(&id, DEROUTE).await;
-                    if let Some(drain) = drain {
-                        drain.wait(&*executor).await;
-                    }
-                    let stop = || executor.stop(&container, grace);
+                    stop.drain(&*executor).await;
+                    let may_go_on = |waited, program| stop.may_go_on(waited, program);
+                    let stop = || executor.stop(&stop.container, stop.grace, &may_go_on);
                     let stopped = persist("stop a container", stop).await;
                     Event::Done(id, action, Ok(Some(stopped)))
                 });

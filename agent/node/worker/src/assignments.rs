@@ -8,13 +8,11 @@ use std::time::Duration;
 use api::v1::assignment::Object;
 use api::v1::assignment_key::Kind;
 use api::v1::{Assignment, AssignmentKey};
-use model::{Config, Network, Revision, Slice, Task};
+use model::{Config, EndpointState, Network, PublishMode, Revision, Slice, Task};
 
 use crate::assigned_task::{AssignedTask, is_named, is_of_every_node};
+use crate::drain::StopPlan;
 use crate::fabric::AssignedState;
-
-/// The default time for which a draining task keeps its connections.
-const USUAL_DRAIN: Duration = Duration::from_millis(model::EndpointSpec::DEFAULT_DRAIN_MS);
 
 /// What the managers have assigned to this node.
 #[derive(Debug, Default)]
@@ -114,11 +112,27 @@ impl Assignments {
         std::mem::take(&mut self.has_changed).then(|| self.assigned_state.clone())
     }
 
-    /// How long a draining task may keep its open connections.
-    pub(crate) fn drain(&self, task: &Task) -> Duration {
-        let service = self.assigned_state.endpoints.get(&task.service_id);
-        let wanted = service.and_then(|service| service.drain_ms);
-        wanted.map_or(USUAL_DRAIN, Duration::from_millis)
+    /// How a task would stop now.
+    pub(crate) fn stop_plan(&self, task: &Task) -> StopPlan {
+        let mut plan = StopPlan {
+            drains: task.draining_since.is_some(),
+            terms: task.stop_terms.unwrap_or_default(),
+            ..StopPlan::default()
+        };
+        if let Some(service) = self.assigned_state.endpoints.get(&task.service_id)
+            && plan.drains
+        {
+            plan.drain_timeout = service.drain_ms.map(Duration::from_millis);
+            plan.is_site = service
+                .ports
+                .iter()
+                .any(|port| port.mode() == PublishMode::Http);
+            plan.successor_serves = service
+                .endpoints
+                .iter()
+                .any(|other| other.task_id != task.id && other.state() == EndpointState::Ready);
+        }
+        plan
     }
 
     pub(crate) fn tasks(&self) -> &BTreeMap<String, Task> {

@@ -116,13 +116,13 @@ async fn a_life(executor: &dyn Executor, assigned: &AssignedTask) {
 
     let (end, stopped) = tokio::join!(
         next(executor, id, &live.observed),
-        executor.stop(id, Some(Duration::from_secs(10)))
+        executor.stop(id, Some(Duration::from_secs(10)), &|_, _| false)
     );
     assert_eq!(
         (end.observed, stopped.unwrap().observed),
         (ended(143), ended(143))
     );
-    let again = executor.stop(id, None).await.unwrap();
+    let again = executor.stop(id, None, &|_, _| false).await.unwrap();
     assert_eq!(again.observed, ended(143));
     assert_eq!(
         executor.find().await.unwrap()[&assigned.task.id].observed,
@@ -133,7 +133,11 @@ async fn a_life(executor: &dyn Executor, assigned: &AssignedTask) {
     executor.remove(&assigned.task.id, Some(id)).await.unwrap();
     assert!(executor.find().await.unwrap().is_empty());
     assert_eq!(
-        executor.stop(id, None).await.unwrap().observed,
+        executor
+            .stop(id, None, &|_, _| false)
+            .await
+            .unwrap()
+            .observed,
         Observed::Missing
     );
 }

@@ -1,15 +1,17 @@
-//! A draining task keeps its connections until they close or the drain times out.
+//! Carries out [`spec::stop`] for a task: waits for its connections, and says when it is killed.
 
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use model::StopTerms;
+use spec::Timestamp;
+use spec::stop::{Drain, DrainStep, Loss, OVERTIME, Program, Traffic, page_time};
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 
 use crate::event::Event;
 use crate::executor::Executor;
+use crate::failure::Failure;
 
 /// The minimum interval between connection counts. It grows if counting is slow.
 const LOOK: Duration = Duration::from_millis(200);
@@ -27,60 +29,144 @@ pub(crate) fn message(flows: usize) -> String {
     }
 }
 
-/// A wait for connections to be closed.
-pub(crate) struct Drain {
-    /// The task.
+/// How a task is to stop. It may change while the task does.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StopPlan {
+    /// Whether its connections are waited for.
+    pub(crate) drains: bool,
+    pub(crate) drain_timeout: Option<Duration>,
+    pub(crate) successor_serves: bool,
+    /// Whether the HTTP ingress serves it.
+    pub(crate) is_site: bool,
+    pub(crate) terms: StopTerms,
+}
+
+/// What happens while a task stops.
+#[derive(Debug)]
+pub(crate) enum StopProgress {
+    /// It has this number of open connections.
+    Draining(usize),
+    /// It gets more than the usual time.
+    Overtime,
+    /// Its work is cut short.
+    Lost(Loss),
+}
+
+/// The stop of one task.
+pub(crate) struct Stop {
     pub(crate) task: String,
-    /// The addresses of the task.
+    pub(crate) container: String,
     pub(crate) addresses: Vec<IpAddr>,
-    /// The drain timeout.
-    pub(crate) patience: Duration,
-    /// Set to cancel the wait.
-    pub(crate) is_cancelled: Arc<AtomicBool>,
-    /// The worker, which reports the number of connections; not kept alive by this.
+    /// The stop grace period; `None` uses the container's.
+    pub(crate) grace: Option<Duration>,
+    pub(crate) plan: watch::Receiver<StopPlan>,
+    /// The worker, which reports the progress; not kept alive by this.
     pub(crate) events: mpsc::WeakUnboundedSender<Event>,
 }
 
-impl Drain {
-    /// Waits until no connection is left, or the drain times out or is cancelled.
-    pub(crate) async fn wait(&self, executor: &dyn Executor) {
-        if self.watch(executor).await {
-            self.report(0);
+impl Stop {
+    /// Waits until it is time for the stop signal.
+    pub(crate) async fn drain(&self, executor: &dyn Executor) {
+        let mut at_least = self.time_for_pages();
+        while self.is_reserve() {
+            at_least = Duration::ZERO;
+            sleep(LOOK).await;
         }
-    }
 
-    fn report(&self, flows: usize) {
-        if let Some(events) = self.events.upgrade() {
-            // The worker may be ending.
-            let _ = events.send(Event::Draining(self.task.clone(), flows));
-        }
-    }
-
-    /// Returns whether connections were reported.
-    async fn watch(&self, executor: &dyn Executor) -> bool {
-        let end = Instant::now() + self.patience;
+        let begun = Instant::now();
         let mut reported: Option<(usize, Instant)> = None;
-        while !self.is_cancelled.load(Ordering::Relaxed) {
-            let begun = Instant::now();
-            let flows = match executor.open_flows(&self.addresses).await {
-                Ok(flows) => flows,
+        while self.plan().drains {
+            let waited = begun.elapsed();
+            let traffic = match self.traffic(executor, waited).await {
+                Ok(traffic) => traffic,
                 Err(failure) => {
                     let task = &self.task;
                     tracing::warn!(task, %failure, "open connections of a task can't be counted: it ends now");
                     break;
                 }
             };
-            let now = Instant::now();
-            if flows == 0 || now >= end {
-                break;
+            let plan = self.plan();
+            let drain = Drain {
+                timeout: plan.drain_timeout,
+                at_least,
+                successor_serves: plan.successor_serves,
+            };
+            match drain.next(waited, traffic) {
+                DrainStep::Wait => {}
+                DrainStep::Overtime if plan.terms.allows_overtime => {
+                    self.report(StopProgress::Overtime)
+                }
+                DrainStep::Overtime | DrainStep::Signal => {
+                    if let Some(loss) = Loss::of_drain(&drain, waited, traffic) {
+                        self.report(StopProgress::Lost(loss));
+                    }
+                    break;
+                }
             }
-            if reported.is_none_or(|(last, at)| last != flows && now >= at + REPORT) {
-                reported = Some((flows, now));
-                self.report(flows);
+
+            if reported.is_none_or(|(last, at)| last != traffic.open && at.elapsed() >= REPORT) {
+                reported = Some((traffic.open, Instant::now()));
+                self.report(StopProgress::Draining(traffic.open));
             }
-            let pause = LOOK.max((now - begun) * PART);
-            sleep(pause.min(end - now)).await;
+            let counting = begun.elapsed() - waited;
+            sleep((counting * PART).clamp(LOOK, REPORT)).await;
         }
-        reported.is_some()
+        if reported.is_some() {
+            self.report(StopProgress::Draining(0));
+        }
+    }
+
+    /// Decides whether the task may still run the time `waited` after its signal, although its
+    /// grace period is over, and reports that.
+    pub(crate) fn may_go_on(&self, waited: Duration, program: Program) -> bool {
+        let may_go_on = self.plan().terms.allows_overtime
+            && program.gets_overtime(self.grace.is_some())
+            && waited < OVERTIME;
+        if may_go_on {
+            self.report(StopProgress::Overtime);
+        } else if let Some(loss) = Loss::of_kill(waited, program) {
+            self.report(StopProgress::Lost(loss));
+        }
+        may_go_on
+    }
+
+    /// Any node's ingress may just have passed on a page of the task, and this node can't tell.
+    fn time_for_pages(&self) -> Duration {
+        let plan = self.plan();
+        if plan.is_site && plan.terms.is_outdated {
+            page_time(plan.successor_serves)
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    /// The managers end a reserve, but it must also end without them.
+    fn is_reserve(&self) -> bool {
+        let plan = self.plan();
+        let now = Timestamp::from(jiff::Timestamp::now());
+        plan.drains && plan.terms.reserved_until.is_some_and(|until| now < until)
+    }
+
+    /// The node's flows include UDP. Only the task's sockets show what a connection is doing.
+    async fn traffic(&self, executor: &dyn Executor, waited: Duration) -> Result<Traffic, Failure> {
+        let open = executor.open_flows(&self.addresses).await?;
+        let sockets = executor
+            .traffic(&self.container, waited, self.plan().is_site)
+            .await?;
+        Ok(sockets.map_or(Traffic::opaque(open), |sockets| Traffic {
+            open: open.max(sockets.busy),
+            ..sockets
+        }))
+    }
+
+    fn plan(&self) -> StopPlan {
+        *self.plan.borrow()
+    }
+
+    fn report(&self, progress: StopProgress) {
+        if let Some(events) = self.events.upgrade() {
+            // The worker may be ending.
+            let _ = events.send(Event::Stopping(self.task.clone(), progress));
+        }
     }
 }

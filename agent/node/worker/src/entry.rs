@@ -1,14 +1,11 @@
 //! A task of this node: its desired and observed state.
 
-use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use model::{Health, Task, TaskState, TaskStatus};
-use tokio::sync::{mpsc, oneshot};
+use model::{Cause, Health, Task, TaskState, TaskStatus};
+use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::drain::Drain;
+use crate::drain::{self, Stop, StopPlan, StopProgress};
 use crate::event::Event;
 use crate::executor::Container;
 use crate::step::{Action, Desired, Observed};
@@ -19,10 +16,7 @@ pub(crate) struct Entry {
     pub(crate) status: TaskStatus,
     /// The stop grace period; `None` uses the container's.
     pub(crate) grace: Option<Duration>,
-    /// The drain timeout before that; `None` if it isn't drained.
-    pub(crate) drain: Option<Duration>,
-    /// Whether it stops without draining.
-    skips_drain: Arc<AtomicBool>,
+    stop_plan: watch::Sender<StopPlan>,
     /// Whether this node has stopped routing to it.
     withdrawn: bool,
     pub(crate) container: Option<String>,
@@ -48,8 +42,7 @@ impl Entry {
             wanted,
             status,
             grace: None,
-            drain: None,
-            skips_drain: Arc::default(),
+            stop_plan: watch::Sender::default(),
             withdrawn: false,
             container: None,
             observed: Observed::Missing,
@@ -96,9 +89,28 @@ impl Entry {
             .map(String::as_str)
     }
 
-    /// Makes it stop without draining.
-    pub(crate) fn skip_drain(&self) {
-        self.skips_drain.store(true, Ordering::Relaxed);
+    /// Says how it is to stop, even if it is stopping already. It only drains while it works.
+    pub(crate) fn plan_stop(&self, mut plan: StopPlan) {
+        plan.drains &= !self.withdrawn;
+        self.stop_plan.send_replace(plan);
+    }
+
+    /// Notes the progress of its stop in its status.
+    pub(crate) fn note(&mut self, progress: StopProgress) {
+        let status = &mut self.status;
+        match progress {
+            StopProgress::Draining(flows) => status.message = drain::message(flows),
+            StopProgress::Overtime => status.in_overtime = true,
+            StopProgress::Lost(loss) if status.error.is_empty() => {
+                status.set_cause(Cause::CutShort);
+                status.error = loss.to_string();
+            }
+            StopProgress::Lost(loss) if status.cause() == Cause::CutShort => {
+                status.error += &format!("; it {loss}");
+            }
+            // It was stopped because it has failed, and that says more.
+            StopProgress::Lost(_) => {}
+        }
     }
 
     /// Returns true once, when it has stopped serving but may still get traffic.
@@ -110,7 +122,7 @@ impl Entry {
             return false;
         }
         self.withdrawn = true;
-        self.skip_drain();
+        self.stop_plan.send_modify(|plan| plan.drains = false);
         true
     }
 
@@ -119,7 +131,6 @@ impl Entry {
         let serves = self.withdrawn && self.restarted.is_some() && self.status.routable;
         if serves {
             self.withdrawn = false;
-            self.skips_drain.store(false, Ordering::Relaxed);
         }
         serves
     }
@@ -153,21 +164,19 @@ impl Entry {
         self.wanted.draining && self.wanted.desired > TaskState::Running
     }
 
-    /// The drain to wait for before stopping it; `None` if it no longer works or isn't being
-    /// drained.
-    pub(crate) fn drain(
+    /// Prepares its stop; `None` if it has no container.
+    pub(crate) fn stop(
         &self,
         task: &str,
         events: mpsc::WeakUnboundedSender<Event>,
-    ) -> Option<Drain> {
-        let patience = self.drain.filter(|_| !self.withdrawn)?;
+    ) -> Option<Stop> {
         let addresses = self.status.addresses.iter();
-        let addresses: Vec<IpAddr> = addresses.filter_map(|on| on.address.parse().ok()).collect();
-        Some(Drain {
+        Some(Stop {
             task: task.to_owned(),
-            addresses,
-            patience,
-            is_cancelled: self.skips_drain.clone(),
+            container: self.container.clone()?,
+            addresses: addresses.filter_map(|on| on.address.parse().ok()).collect(),
+            grace: self.grace,
+            plan: self.stop_plan.subscribe(),
             events,
         })
     }

@@ -6,6 +6,7 @@ use api::v1::AssignmentsMessage;
 use model::TaskState;
 use tokio::sync::oneshot;
 
+use crate::drain::StopProgress;
 use crate::executor::Container;
 use crate::fabric::NodeHints;
 use crate::failure::Failure;
@@ -30,8 +31,8 @@ pub(crate) enum Event {
     ContainerOf(String, oneshot::Sender<Option<String>>),
     /// An action for a task finished.
     Done(String, Action, Result<Option<Container>, Failure>),
-    /// The number of open connections of a draining task.
-    Draining(String, usize),
+    /// A task is stopping.
+    Stopping(String, StopProgress),
     /// A container's state has changed.
     Observed(String, Container),
 }

@@ -11,6 +11,7 @@ use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec, Problem, TaskSocket
 use bytes::Bytes;
 use model::TaskAddress;
 use spec::Timestamp;
+use spec::stop::{Program, Traffic};
 use tokio::sync::mpsc;
 use tokio::sync::oneshot;
 
@@ -50,6 +51,9 @@ impl Container {
     }
 }
 
+/// Decides whether a program whose grace period is over may still run, so long after its signal.
+pub type MayGoOn<'a> = &'a (dyn Fn(Duration, Program) -> bool + Sync);
+
 /// Runs the containers of tasks. Every method may be called again after it failed, or after the
 /// daemon was killed in the middle of it. A container goes on when the executor is dropped.
 #[tonic::async_trait]
@@ -74,9 +78,14 @@ pub trait Executor: Send + Sync + 'static {
     /// is [`Observed::Missing`].
     async fn next(&self, container: &str, observed: &Observed) -> Result<Container, Failure>;
 
-    /// Sends the stop signal, then SIGKILL after `grace` (`None`: the container's default). Returns
-    /// when the container has exited.
-    async fn stop(&self, container: &str, grace: Option<Duration>) -> Result<Container, Failure>;
+    /// Sends the stop signal, then SIGKILL after `grace` (`None`: the container's default), as soon
+    /// as `may_go_on` says no. Returns when the container has exited.
+    async fn stop(
+        &self,
+        container: &str,
+        grace: Option<Duration>,
+        may_go_on: MayGoOn<'_>,
+    ) -> Result<Container, Failure>;
 
     /// Removes a task's container (in any state), its files, and networks that are now unused.
     async fn remove(&self, task: &str, container: Option<&str>) -> Result<(), Failure>;
@@ -181,6 +190,17 @@ pub trait Executor: Send + Sync + 'static {
 
     /// How many connections there are to addresses.
     async fn open_flows(&self, addresses: &[IpAddr]) -> Result<usize, Failure>;
+
+    /// What the TCP connections of a container are doing after it has drained for `waited`; `None`
+    /// if that is unknown. Any client of a site may be an ingress.
+    async fn traffic(
+        &self,
+        _container: &str,
+        _waited: Duration,
+        _is_site: bool,
+    ) -> Result<Option<Traffic>, Failure> {
+        Ok(None)
+    }
 
     /// Removes all programmed state after the node has left its cluster.
     async fn unprogram(&self) -> Result<(), Failure>;

@@ -10,7 +10,9 @@ use model::{Health, TaskAddress};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::assigned_task::AssignedTask;
-use crate::executor::{Container, Executor, LogLine, LogOptions, Logs, NetworkReport, Reading};
+use crate::executor::{
+    Container, Executor, LogLine, LogOptions, Logs, MayGoOn, NetworkReport, Reading,
+};
 use crate::fabric::DesiredNetworkState;
 use crate::failure::Failure;
 use crate::step::Observed;
@@ -197,7 +199,12 @@ impl Executor for FakeExecutor {
         }
     }
 
-    async fn stop(&self, container: &str, _: Option<Duration>) -> Result<Container, Failure> {
+    async fn stop(
+        &self,
+        container: &str,
+        _: Option<Duration>,
+        _: MayGoOn<'_>,
+    ) -> Result<Container, Failure> {
         let task = container.trim_start_matches("c-");
         self.note("stop", task);
         if self

@@ -62,7 +62,7 @@ pub use crate::fabric::{DesiredNetworkState, NodeHints, OverlayPath};
 pub use assigned_task::AssignedTask;
 pub use distribution::{Dial, Distribution};
 pub use executor::{
-    Container, Executor, LogLine, LogOptions, Logs, NetworkReport, Pulled, Reading,
+    Container, Executor, LogLine, LogOptions, Logs, MayGoOn, NetworkReport, Pulled, Reading,
 };
 pub use failure::Failure;
 pub use history_reader::HistoryReader;

@@ -10,7 +10,7 @@ use api::v1::{ExecInput, ExecOutput, ExecSpec};
 use tokio::sync::mpsc;
 
 use crate::assigned_task::AssignedTask;
-use crate::executor::{Container, Executor, LogOptions, Logs, NetworkReport, Reading};
+use crate::executor::{Container, Executor, LogOptions, Logs, MayGoOn, NetworkReport, Reading};
 use crate::fabric::DesiredNetworkState;
 use crate::failure::Failure;
 use crate::step::Observed;
@@ -43,7 +43,12 @@ impl Executor for UnavailableExecutor {
         self.refuse()
     }
 
-    async fn stop(&self, _: &str, _: Option<Duration>) -> Result<Container, Failure> {
+    async fn stop(
+        &self,
+        _: &str,
+        _: Option<Duration>,
+        _: MayGoOn<'_>,
+    ) -> Result<Container, Failure> {
         self.refuse()
     }
 

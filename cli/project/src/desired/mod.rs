@@ -337,6 +337,7 @@ impl Template<'_> {
             ports: ports.clone(),
             http: site::of(self.project, self.service, self.directory, &self.salt),
             port_group: Some(format!("{}/{}", self.project.name, self.service.name)),
+            drain_timeout: self.service.spec.endpoint.drain_timeout(),
             expose: match network_of {
                 Some(_) => Vec::new(),
                 None => expose.clone(),

@@ -1,5 +1,6 @@
 //! `minictl restart`: stop, then start.
 
+use super::stop::warn_of_losses;
 use super::suggest::explain;
 use crate::arguments::container::lifecycle::RestartArgs;
 use crate::failure::{Outcome, for_each, print};
@@ -8,10 +9,11 @@ use crate::invocation::Invocation;
 pub(crate) fn restart(args: RestartArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     for_each(&args.containers, |name| {
-        engine
+        let losses = engine
             .containers()
             .restart(name, None, args.time)
             .map_err(explain(invocation, "restart", name))?;
+        warn_of_losses(&engine, name, &losses);
         print(&format!("{name}\n"))
     })
 }

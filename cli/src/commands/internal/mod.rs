@@ -12,6 +12,7 @@ mod health;
 pub(crate) mod inherit;
 mod manual;
 mod resolver;
+mod retire;
 mod sites;
 mod tidy_networks;
 mod uplink;
@@ -29,6 +30,7 @@ pub(crate) enum InternalCommand {
     Backup(backup::Args),
     GuardPause(guard_pause::Args),
     Resolver(resolver::Args),
+    Retire(retire::Args),
     Sites(sites::Args),
     Firewall(firewall::Args),
     ForwardLog(forward_log::Args),
@@ -51,6 +53,7 @@ pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outc
         InternalCommand::GuardPause(args) => guard_pause::guard(&args, invocation),
         InternalCommand::Heal(args) => heal::heal(args, invocation),
         InternalCommand::Resolver(args) => resolver::resolver(args, invocation),
+        InternalCommand::Retire(args) => retire::retire(&args, invocation),
         InternalCommand::Sites(_) => sites::serve(invocation),
         InternalCommand::Firewall(args) => firewall::mend(args, invocation),
         InternalCommand::ForwardLog(args) => forward_log::forward(&args, invocation),

@@ -171,7 +171,8 @@ fn row(view: &TaskView, newest: bool, args: &ListingArgs, now: Timestamp) -> Val
         Some((name, _)) if !args.no_trunc => name,
         _ => &view.image,
     };
-    let error = if args.no_trunc {
+    // The remedy is at the end of such an error.
+    let error = if args.no_trunc || task.status.cause() == model::Cause::CutShort {
         error(&task)
     } else {
         ellipsis(&error(&task), ERROR_WIDTH)
@@ -212,7 +213,11 @@ pub(crate) fn current(task: &Task, waiting: &str, node_is_down: bool, now: Times
         let state = if node_is_down { "Unknown" } else { &state };
         return format!("{state} (waiting: {waiting})");
     }
-    let (state, since) = if let Some(since) = task.draining_since.filter(|_| task.is_live()) {
+    let (state, since) = if task.is_live() && task.reserved_until().is_some() {
+        ("Reserve".to_owned(), task.status.at)
+    } else if task.is_live() && task.status.in_overtime {
+        ("Finishing".to_owned(), task.status.at)
+    } else if let Some(since) = task.draining_since.filter(|_| task.is_live()) {
         ("Draining".to_owned(), since)
     } else {
         (state, task.status.at)

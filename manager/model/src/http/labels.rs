@@ -15,7 +15,7 @@ const KEY: &str = "tls.key";
 const USERS: &str = "basic-auth";
 
 /// The keys of a site, except `headers.NAME`.
-pub const KEYS: [&str; 29] = [
+pub const KEYS: [&str; 30] = [
     "host",
     "path",
     CERTIFICATE,
@@ -41,6 +41,7 @@ pub const KEYS: [&str; 29] = [
     "proxy-protocol",
     "wait",
     "error-margin",
+    "keep-old",
     "port",
     "http2",
     "log-addresses",
@@ -99,9 +100,10 @@ pub fn rules(labels: &BTreeMap<String, String>) -> Result<Vec<HttpRules>, RulesE
             let why = format!("no site has the number {}", sites.len() + 1);
             return Err(invalid("host", why));
         }
-        if index > 0 && values.contains_key("error-margin") {
+        let mut of_service = ["error-margin", "keep-old"].into_iter();
+        if let Some(key) = of_service.find(|key| index > 0 && values.contains_key(key)) {
             let why = "applies to the whole service; set it on the first site";
-            return Err(invalid("error-margin", why.to_owned()));
+            return Err(invalid(key, why.to_owned()));
         }
         let site = site(index, &values)?;
         if let Some(other) = sites.iter().position(|other| other.has_route_of(&site)) {

@@ -8,6 +8,7 @@ pub mod path;
 mod users;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 pub use conflict::{Conflict, Site};
 pub use labels::{KEYS, PREFIX, keep_secrets, label, names_secret, rules, secrets, split_label};
@@ -81,6 +82,8 @@ pub struct HttpRules {
     pub basic_auth: Option<String>,
     /// `mini.http.error-margin`: by how many percentage points an update may raise the error rate.
     pub error_margin: u32,
+    /// `mini.http.keep-old`: how long one old task stays in reserve after an update.
+    pub keep_old: Option<Duration>,
     /// The options that the site's other labels set.
     pub options: RouteOptions,
 }
@@ -128,6 +131,7 @@ impl Default for HttpRules {
             automatic: BTreeMap::new(),
             basic_auth: None,
             error_margin: 1,
+            keep_old: None,
             options: RouteOptions::default(),
         }
     }
@@ -184,6 +188,10 @@ impl HttpRules {
             }
             ("basic-auth", _) => self.basic_auth = Some(value.to_owned()),
             ("error-margin", _) => self.error_margin = up_to(100, value.trim_end_matches('%'))?,
+            ("keep-old", _) => {
+                let time = Duration::from_millis(time_limit(0, value)?);
+                self.keep_old = (!time.is_zero()).then_some(time);
+            }
             _ => return self.options.set(key, value),
         }
         Ok(true)

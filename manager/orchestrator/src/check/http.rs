@@ -2,7 +2,7 @@
 
 use super::mistake::Mistake;
 use model::http::{self, Conflict, PREFIX, Site};
-use model::{STACK_LABEL, ServiceSpec};
+use model::{PublishMode, STACK_LABEL, ServiceSpec, UpdateOrder};
 use store::View;
 
 /// Refuses invalid labels and conflicts, and warns about labels without effect.
@@ -16,6 +16,17 @@ pub(super) fn check(
         warnings.push(format!(
             "labels that begin with {PREFIX} have no effect without a port of mode http"
         ));
+    }
+    let stops_first = spec.update_config().order() == UpdateOrder::StopFirst
+        || spec.task.placement.at_most_one
+        || spec.task.container.written_data().is_some()
+        || spec
+            .endpoint
+            .ports
+            .iter()
+            .any(|port| port.mode() == PublishMode::Host);
+    if stops_first && sites[0].rules.keep_old.is_some() {
+        warnings.push("`keep-old` has no effect, because the service stops first or writes to a volume; remove it".to_owned());
     }
     let stack = spec.labels.get(STACK_LABEL);
     let is_there = |name: &str| {

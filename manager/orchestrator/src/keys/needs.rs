@@ -262,6 +262,7 @@ impl Needs<'_> {
             protocol: _,
             automatic: _,
             error_margin: _,
+            keep_old: _,
             // These are `rules.secrets()`.
             tls: _,
             basic_auth: _,

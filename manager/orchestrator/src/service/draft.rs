@@ -8,11 +8,11 @@ use model::{Revision, Service, Task, TaskState};
 use spec::Timestamp;
 use store::{Change, View};
 
-use super::revision;
 use super::slots::{
     NodeCondition, condition_and_node, has_ended, has_lease, is_runnable, may_live, node_condition,
     node_name,
 };
+use super::{overtime, revision};
 use crate::Acks;
 use crate::drain::{self, Step, Wait};
 use crate::plan::{Ids, Plan};
@@ -136,10 +136,24 @@ impl<'a, 'i> Draft<'a, 'i> {
             Step::End
         };
         match step {
-            Step::End => self.end(task, desired, reason),
+            Step::End => {
+                if is_runnable(task) && task.is_live() {
+                    let terms = overtime::terms(self, task, successor.is_some());
+                    self.change(task).stop_terms = Some(terms);
+                }
+                self.end(task, desired, reason);
+            }
             Step::Drain => self.change(task).draining_since = Some(self.now),
             Step::Wait(wait) => drop(self.waits.insert(&task.id, wait)),
         }
+    }
+
+    /// Whether a task should still run after this plan.
+    pub(super) fn still_wants(&self, task: &Task) -> bool {
+        self.changed
+            .get(task.id.as_str())
+            .unwrap_or(task)
+            .is_wanted()
     }
 
     /// Cancels the draining of a task.

@@ -10,6 +10,7 @@
 //!   for all of them.
 //! - Before a task that receives requests is stopped, it drains (`drain`). The reason is not stored
 //!   but computed each time. If it no longer applies, the task stays.
+//! - `overtime` says which tasks may run on after they were told to stop.
 //! - [`one_off`] has the jobs of `compose run`.
 //! - `rebalance` moves tasks to new nodes, if that is requested.
 //! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier
@@ -27,6 +28,7 @@ mod draft;
 mod global;
 mod job;
 pub mod one_off;
+pub(crate) mod overtime;
 mod rebalance;
 mod removal;
 mod replicated;
@@ -97,6 +99,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
     for task in slots.tasks() {
         if !slots::is_runnable(task) {
             draft.wait_for_end(task);
+            overtime::review(&mut draft, task);
         }
     }
     match draft.service.spec.mode {

@@ -260,6 +260,6 @@ fn was_started(task: &Task) -> bool {
 }
 
 /// Whether a task has something exclusive: a host port, or data that it writes.
-fn has_exclusive_resource(revision: &Revision) -> bool {
+pub(super) fn has_exclusive_resource(revision: &Revision) -> bool {
     !revision.ports.is_empty() || revision.task.container.written_data().is_some()
 }

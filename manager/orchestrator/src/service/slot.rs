@@ -2,16 +2,17 @@
 //! at a time.
 //!
 //! Invariants: a task only starts when no other task of the slot may be running, except the one
-//! that it replaces start-first. Of two tasks that serve, one is stopped only after every node
-//! knows the other one, and a task of the new revision is proven. If a task's node is no longer
-//! suitable, the task stays until there is another node. If its node is leaving the cluster, it is
-//! stopped first, and its successor starts afterwards. If its node is down and has its data, the
-//! task is left alone until the node returns.
+//! that it replaces start-first, and those that finish in the background. Of two tasks that serve,
+//! one is stopped only after every node knows the other one, and a task of the new revision is
+//! proven. If a task's node is no longer suitable, the task stays until there is another node. If
+//! its node is leaving the cluster, it is stopped first, and its successor starts afterwards. If
+//! its node is down and has its data, the task is left alone until the node returns.
 
 use model::{Node, Task, TaskState};
 use spec::Timestamp;
 
 use super::draft::Draft;
+use super::overtime::is_in_background;
 use super::rules::Rules;
 use super::slots::{
     NodeCondition, SlotTasks, condition_and_node, has_ended, is_runnable, may_live, node_condition,
@@ -93,8 +94,11 @@ fn stop_at_once<'a>(draft: &mut Draft<'a, '_>, current: &SlotTasks<'a>) -> bool 
                 true,
             )
         } else if let Some(reason) = data::reason_to_stop(draft.view, &draft.service, task) {
-            // If no other task can take the requests, draining only adds to the downtime.
-            (reason.to_owned(), data::slot_count(&draft.service) > 1)
+            // The only task still gets connections while it drains. On an outdated volume, what
+            // they write would be lost.
+            let drains =
+                data::is_relocated(draft.view, task) || data::slot_count(&draft.service) > 1;
+            (reason.to_owned(), drains)
         } else {
             continue;
         };
@@ -199,6 +203,7 @@ pub(super) fn initial_state<'a>(
         task.id != next.id
             && beside.is_none_or(|beside| beside.id != task.id)
             && (may_live(view, task) || shares_volumes(task))
+            && !is_in_background(view, task)
     };
     if rules.may_start(next.revision) && !slot.iter().any(in_the_way) {
         TaskState::Running

@@ -10,6 +10,7 @@ use store::View;
 
 use crate::gate::condition;
 use crate::gate::{self, clock};
+use crate::service::overtime::is_in_background;
 use crate::service::remaining_slots;
 use crate::service::slots::{self, SlotTasks, Slots, failure};
 use crate::{data, restart, rollout, stability};
@@ -163,12 +164,13 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
 }
 
 /// Counts the tasks that are on their way out. Once a service has converged, that includes every
-/// task of another revision. Tasks on a node that is down are not waited for.
+/// task of another revision. Tasks in the background, or on a node that is down, don't count.
 fn stopping(view: &View, service: &Service, is_converged: bool) -> u64 {
     let is_outdated =
         |task: &Task| is_converged && !service.spec.is_job() && task.revision != service.revision;
     view.tasks_of(&service.id)
         .filter(|task| task.is_live() && slots::may_live(view, task))
+        .filter(|task| !is_in_background(view, task))
         .filter(|task| task.draining_since.is_some() || !task.is_wanted() || is_outdated(task))
         .count() as u64
 }

@@ -77,7 +77,7 @@ pub(super) async fn stop(call: Call) -> Result<Response> {
                 .containers()
                 .stop_with(container.id(), signal, timeout)?,
             None => engine.containers().stop(container.id(), timeout)?,
-        }
+        };
         // A start may have been under way. With `--rm`, the container is gone then.
         let has_not_run = || {
             engine
@@ -100,6 +100,7 @@ pub(super) async fn restart(call: Call) -> Result<Response> {
         engine
             .containers()
             .restart(name, signal.as_deref(), timeout)
+            .map(drop)
     })
     .await
 }

@@ -67,7 +67,7 @@ fn keep_serving(listed: &mut Vec<Arc<Listed>>) {
         .iter()
         .filter_map(|one| one.container.record.labels.get(REPLACES_LABEL).cloned())
         .collect();
-    listed.retain(|one| !replaced.contains(one.container.id()));
+    listed.retain(|one| !replaced.contains(one.container.id()) && !one.container.is_retired());
 }
 
 pub(super) async fn inspect(call: Call) -> Result<Response> {

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use spec::network::NetworkEndpoint;
 use spec::resources::Resources;
 use spec::restart::RestartPolicy;
+use spec::stop::Loss;
 
 use crate::container::attach::AttachClient;
 use crate::container::exec::TrackedExec;
@@ -97,12 +98,13 @@ impl Containers<'_> {
 
     /// Sends the stop signal, waits and sends SIGKILL. `timeout` in seconds; negative waits for
     /// ever, `None` is the container's own. Nothing to do for one that doesn't run.
-    pub fn stop(&self, name: &str, timeout: Option<i64>) -> Result<()> {
+    /// A replica of a project is drained first. Returns what the stop has cut short.
+    pub fn stop(&self, name: &str, timeout: Option<i64>) -> Result<Vec<Loss>> {
         stop::stop(self.base, name, timeout)
     }
 
     /// Stops a container like [`stop`](Self::stop), but with `signal` in place of its stop signal.
-    pub fn stop_with(&self, name: &str, signal: &str, timeout: Option<i64>) -> Result<()> {
+    pub fn stop_with(&self, name: &str, signal: &str, timeout: Option<i64>) -> Result<Vec<Loss>> {
         spec::signal::parse(signal)?;
         let mut record = records::find(&self.base.layout, name)?;
         signal.clone_into(&mut record.process.stop_signal);
@@ -111,18 +113,23 @@ impl Containers<'_> {
 
     /// Stops and starts again, even a container with `--rm`. `signal` replaces its stop signal. On
     /// a disk that has no room for the start, the container is left as it is.
-    pub fn restart(&self, name: &str, signal: Option<&str>, timeout: Option<i64>) -> Result<()> {
+    pub fn restart(
+        &self,
+        name: &str,
+        signal: Option<&str>,
+        timeout: Option<i64>,
+    ) -> Result<Vec<Loss>> {
         let record = records::find(&self.base.layout, name)?;
         let room = start::reserve_space(self.base, &record)?;
         let kept = remove::keep_after_exit(self.base, &record)?;
-        match signal {
+        let losses = match signal {
             Some(signal) => self.stop_with(&record.id, signal, timeout)?,
             None => self.stop(&record.id, timeout)?,
-        }
+        };
         drop((room, kept));
         start::start(self.base, &record.id, Stdio::Detached)?;
         events::record(self.base, Event::container("restart", &record));
-        Ok(())
+        Ok(losses)
     }
 
     /// Sends a signal, e.g. `SIGHUP`, `HUP` or `1`; `None` is SIGKILL.

@@ -4,14 +4,10 @@
 //! command reports: a container begins to listen or becomes healthy, or a command is killed.
 
 use std::collections::BTreeSet;
-use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use network::{Endpoint, Replica, Role, ServiceUpdate};
-use sys::files::if_there;
 use sys::lock::Lock;
 
 use crate::base::Base;
@@ -21,7 +17,7 @@ use crate::networking::plan::endpoints_of;
 use crate::record::compose::REPLACES_LABEL;
 use crate::record::health::{self, HealthStatus};
 use crate::record::{Record, records, running};
-use crate::state::lock::is_held;
+use crate::state::lock::{is_held, is_shared};
 
 /// Marks a container whose address never leads to another one (`endpoint_mode: dnsrr`).
 pub const DNSRR_LABEL: &str = "mini.compose.dnsrr";
@@ -29,10 +25,6 @@ pub const DNSRR_LABEL: &str = "mini.compose.dnsrr";
 /// The shortest and the longest pause between two looks at containers that are changing.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_INTERVAL: Duration = Duration::from_millis(500);
-
-/// The locks of the containers that this process has withdrawn. If it is killed before it has
-/// stopped them, they serve again.
-static WITHDRAWN: Mutex<Vec<Lock>> = Mutex::new(Vec::new());
 
 impl Networks<'_> {
     /// Applies the [trial](crate::Sites::trial_lock) of a container to its service's addresses.
@@ -45,23 +37,6 @@ impl Networks<'_> {
 pub(crate) fn service_of(record: &Record) -> Option<&str> {
     let is_exempt = record.spec.container.labels.contains_key(DNSRR_LABEL);
     record.spec.port_group.as_deref().filter(|_| !is_exempt)
-}
-
-/// See [`Containers::withdraw`](crate::Containers::withdraw).
-pub(crate) fn withdraw(base: &Base, record: &Record) -> Result<()> {
-    if service_of(record).is_none() || base.networks.endpoints_of(&record.id)?.is_empty() {
-        return Ok(());
-    }
-    {
-        // Nobody else tests the lock meanwhile.
-        let _turn = take_turn(base)?;
-        let path = withdrawal_lock(base, &record.id);
-        let lock = if_there(sys::lock::open(&path).and_then(Lock::attempt));
-        let mut held = WITHDRAWN.lock().unwrap_or_else(PoisonError::into_inner);
-        held.retain(|lock| lock.metadata().is_ok_and(|file| file.nlink() > 0));
-        held.extend(lock.map_err(Error::io("lock", &path))?.flatten());
-    }
-    update_for(base, record)
 }
 
 /// Updates the services after a change of a container. Fails if one of its neighbours can't follow.
@@ -124,10 +99,10 @@ fn update(base: &Base) -> Result<ServiceUpdate> {
             continue;
         };
 
-        let is_withdrawn = is_held(&withdrawal_lock(base, &record.id))?;
+        let is_withdrawn = is_shared(&base.layout.stop_lock(&record.id))?;
         let is_on_trial = is_held(&base.layout.trial_lock(&record.id))?;
         depends_on_command |= is_withdrawn || is_on_trial;
-        let role = if is_withdrawn {
+        let role = if is_withdrawn || record.spec.retirement.is_some() {
             Role::Leaving
         } else if record.spec.replaces.is_some() && !is_on_trial {
             Role::Standby
@@ -174,8 +149,4 @@ fn take_turn(base: &Base) -> Result<Lock> {
     sys::lock::open(&path)
         .and_then(Lock::wait)
         .map_err(Error::io("lock", &path))
-}
-
-fn withdrawal_lock(base: &Base, id: &str) -> PathBuf {
-    base.layout.run_container(id).join("withdrawn.lock")
 }

@@ -1,5 +1,6 @@
 //! What the engine knows of compose projects: enough to recognize an update that was interrupted.
 
+use super::request::Retirement;
 use super::{Container, Record, short};
 
 /// The label with which Compose names the container that a new one replaces.
@@ -11,6 +12,19 @@ impl Container {
     pub fn own_label(&self, label: &str) -> Option<&str> {
         let labels = &self.record.spec.container.labels;
         labels.get(label).map(String::as_str)
+    }
+
+    /// Whether it has [retired](crate::Containers::retire).
+    pub fn is_retired(&self) -> bool {
+        self.record.spec.retirement.is_some()
+    }
+
+    /// Whether it has retired as the reserve of its site.
+    pub fn is_reserve(&self) -> bool {
+        matches!(
+            self.record.spec.retirement,
+            Some(Retirement::Reserve { .. })
+        )
     }
 
     /// Returns the name that it has when its update is finished. Until then, the short ID of its

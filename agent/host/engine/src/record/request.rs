@@ -87,6 +87,13 @@ pub struct RunSpec {
     /// [`take_over`](crate::Containers::take_over) it is on standby: its aliases and
     /// published ports don't lead to it.
     pub replaces: Option<String>,
+    /// The `x-drain-timeout` of its service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drain_timeout: Option<Duration>,
+    /// Why it still runs although it is no replica any more: see
+    /// [`retire`](crate::Containers::retire).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retirement: Option<Retirement>,
     /// Exposed ports beside the image's.
     pub expose: Vec<ExposedPort>,
     /// Rules of the device cgroup, such as `c 42:* rmw`.
@@ -108,6 +115,19 @@ pub struct RunSpec {
     /// Set if a client of the Docker Engine API has created it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub docker: Option<DockerOptions>,
+}
+
+/// Why a container that was replaced or scaled down still runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Retirement {
+    /// It is finishing a transfer or a job.
+    Finishing,
+    /// It serves the files that the new version of its site lacks.
+    Reserve {
+        /// When it is stopped.
+        until: jiff::Timestamp,
+    },
 }
 
 /// A version of a service.

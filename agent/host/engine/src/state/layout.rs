@@ -237,6 +237,21 @@ impl Layout {
         self.run_container(id).join("monitor.lock")
     }
 
+    /// Shared by the processes that are stopping a container.
+    pub(crate) fn stop_lock(&self, id: &str) -> PathBuf {
+        self.run_container(id).join("stop.lock")
+    }
+
+    /// When a worker that is still finishing a job got its stop signal.
+    pub(crate) fn overtime(&self, id: &str) -> PathBuf {
+        self.run_container(id).join("overtime.json")
+    }
+
+    /// Held by the process that will stop a retired container.
+    pub(crate) fn retirement_lock(&self, id: &str) -> PathBuf {
+        self.run_container(id).join("retirement.lock")
+    }
+
     /// Exists if the container was last started under the lease of a volume.
     pub(crate) fn leased_mark(&self, id: &str) -> PathBuf {
         self.run_container(id).join("leased")

@@ -64,6 +64,7 @@ fn endpoint(ip: &str, ports: &[(&str, u16, u16, Protocol)]) -> Endpoint {
             })
             .collect(),
         port_group: None,
+        is_withdrawn: false,
         cloud_metadata: false,
         connected: jiff::Timestamp::UNIX_EPOCH,
     }

@@ -331,6 +331,7 @@ pub(crate) mod tests {
             mtu: 1500,
             ports: vec![],
             port_group: None,
+            is_withdrawn: false,
             cloud_metadata: false,
             connected: jiff::Timestamp::UNIX_EPOCH,
         }

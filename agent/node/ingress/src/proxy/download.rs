@@ -9,6 +9,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 
 use super::compress::Compressor;
+use super::event_stream::EventStream;
 use super::record::Record;
 use crate::sender::Sender;
 use crate::server::streams::{self, WaitsFor};
@@ -31,6 +32,7 @@ enum Content {
         body: Incoming,
         connection: Option<Connection>,
         ended: bool,
+        events: Option<Box<EventStream>>,
     },
 }
 
@@ -61,6 +63,7 @@ impl Download {
                 body,
                 connection,
                 ended: false,
+                events: None,
             },
             record: None,
             compressor: None,
@@ -78,6 +81,13 @@ impl Download {
 
     pub(crate) fn compress(&mut self, share: Share) {
         self.compressor = Some(Box::new(Compressor::new(share)));
+    }
+
+    /// Lets the body end early, between two of its events.
+    pub(super) fn follow_events(&mut self, stream: EventStream) {
+        if let Content::Backend { events, .. } = &mut self.content {
+            *events = Some(Box::new(stream));
+        }
     }
 
     pub(crate) fn record(&mut self, record: Box<Record>) {
@@ -98,11 +108,30 @@ impl Body for Download {
         streams::note(WaitsFor::Task);
         let frame = match &mut this.content {
             Content::Text(text) => text.take().map(|text| Ok(Frame::data(text))),
-            Content::Backend { body, ended, .. } => {
-                let frame = ready!(match &mut this.compressor {
+            Content::Backend {
+                body,
+                connection,
+                ended,
+                events,
+            } => {
+                if events
+                    .as_mut()
+                    .is_some_and(|events| events.is_over(context))
+                {
+                    // The task is still answering on this connection.
+                    *connection = None;
+                    *ended = true;
+                    return Poll::Ready(None);
+                }
+                let mut frame = ready!(match &mut this.compressor {
                     Some(compressor) => compressor.poll(body, context),
                     None => Pin::new(&mut *body).poll_frame(context),
                 });
+                if let (Some(events), Some(Ok(frame))) = (events, &mut frame)
+                    && let Some(data) = frame.data_mut()
+                {
+                    events.pass(data);
+                }
                 *ended |= frame.is_none();
                 frame
             }
@@ -150,6 +179,7 @@ impl Drop for Download {
                 body,
                 connection,
                 ended,
+                ..
             } => {
                 let ended = *ended || body.is_end_stream();
                 if ended

@@ -110,6 +110,13 @@ async fn attempts(
     loop {
         let target = current.as_ref().unwrap_or(target);
         let mut may_wait = || {
+            // The default wait is for the start of a task, so it begins when the old one is gone.
+            let mut backends = target.backends.iter();
+            if target.site.options.wait.is_none()
+                && backends.any(|backend| backend.departure.delays_successor())
+            {
+                deadline = None;
+            }
             clock::now()
                 < *deadline.get_or_insert_with(|| {
                     clock::now()
@@ -117,8 +124,7 @@ async fn attempts(
                         .saturating_sub(1)
                 })
         };
-        let chosen =
-            choose(target, &request, &tried).filter(|lease| !(lease.is_leaving() && may_wait()));
+        let chosen = choose(target, &request, &tried);
         let mut reason = Failure::NoTask;
         if let Some(backend) = chosen {
             (record.tries, record.lease, record.at_fault) =
@@ -142,6 +148,7 @@ async fn attempts(
         let has_tried_all = target
             .backends
             .iter()
+            .filter(|backend| !backend.departure.is_withdrawn())
             .all(|backend| tried.iter().any(|other| Arc::ptr_eq(backend, other)));
         // A request that no task has seen waits without using up its retries.
         let is_waiting = !matches!(reason, Failure::Broken) && may_wait();

@@ -3,6 +3,7 @@
 mod access;
 mod compress;
 mod download;
+mod event_stream;
 mod exchange;
 pub(crate) mod files;
 mod framing;
@@ -15,10 +16,14 @@ mod request;
 mod task_stream;
 mod tunnel;
 pub(crate) mod upstream;
+mod websocket;
 
 use std::sync::Arc;
 
-use http::header::{CONNECTION, EXPECT, HOST, SET_COOKIE, TRANSFER_ENCODING, UPGRADE};
+use http::header::{
+    ACCEPT, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HOST, SET_COOKIE,
+    TRANSFER_ENCODING, UPGRADE,
+};
 use http::request::Parts;
 use http::uri::PathAndQuery;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
@@ -35,6 +40,7 @@ use crate::table::Table;
 use crate::upload::Upload;
 use access::Asked;
 pub(crate) use download::Download;
+use event_stream::EventStream;
 use exchange::{Answer, Failure, exchange};
 use files::Need;
 pub(crate) use headers::MOST_HEADERS;
@@ -80,7 +86,8 @@ async fn respond(
         Ok(Outcome::Switched(response, client, task)) => {
             record.answered(response.status().as_u16());
             let connection = record.client.clone();
-            let tunnel = tokio::spawn(tunnel::run(client, task, record));
+            let is_websocket = begins_with(response.headers().get(UPGRADE), "websocket");
+            let tunnel = tokio::spawn(tunnel::run(client, task, is_websocket, record));
             connection.activity().served_by(tunnel.abort_handle());
             return response;
         }
@@ -150,6 +157,8 @@ async fn forward(
     let takes_gzip = site.options.compress
         && parts.method != Method::HEAD
         && compress::is_accepted(&parts.headers);
+    let is_get = parts.method == Method::GET;
+    let wants_page = begins_with(parts.headers.get(ACCEPT), "text/html");
     let stuck_to = site.options.sticky.then(|| {
         headers::cookie(&parts.headers, &site.cookie)
             .unwrap_or_default()
@@ -199,6 +208,7 @@ async fn forward(
         return switch(answer, client_upgrade, &target);
     }
     let mut response = pass_on(answer);
+    prepare_departure(&mut response, record, is_get, wants_page);
     if site.options.compress {
         // Beyond the visitor's share, a response is sent as it is.
         let share = takes_gzip.then(|| COMPRESSORS.take(record.visitor().ip));
@@ -210,6 +220,36 @@ async fn forward(
         }
     }
     Ok(Outcome::Answered(response))
+}
+
+/// Notes the responses that matter when their task is withdrawn: pages, and endless streams. Events
+/// that answer another method than GET come to an end, and their client would not resume them.
+fn prepare_departure(
+    response: &mut Response<Download>,
+    record: &Record,
+    is_get: bool,
+    wants_page: bool,
+) {
+    let Some(lease) = &record.lease else { return };
+    let headers = response.headers();
+    let kind = headers.get(CONTENT_TYPE);
+    if wants_page && begins_with(kind, "text/html") {
+        lease.backend().departure.note_page();
+    } else if is_get
+        && begins_with(kind, "text/event-stream")
+        && !headers.contains_key(CONTENT_LENGTH)
+    {
+        let stream = EventStream::new(
+            lease.backend().clone(),
+            headers.contains_key(CONTENT_ENCODING),
+        );
+        response.body_mut().follow_events(stream);
+    }
+}
+
+fn begins_with(value: Option<&HeaderValue>, prefix: &str) -> bool {
+    let beginning = value.and_then(|value| value.as_bytes().get(..prefix.len()));
+    beginning.is_some_and(|beginning| beginning.eq_ignore_ascii_case(prefix.as_bytes()))
 }
 
 /// Says how the body of a request to a task is framed, and passes its interim responses on.

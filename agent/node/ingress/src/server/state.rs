@@ -139,6 +139,7 @@ impl State {
             .iter()
             .flat_map(|listener| &listener.routes)
         {
+            let has_ready = route.backends.iter().any(|backend| backend.ready);
             for wanted in &route.backends {
                 let key = key(route, wanted);
                 let known = self.backends.get(&key).cloned();
@@ -146,6 +147,7 @@ impl State {
                     known.unwrap_or_else(|| Arc::new(Backend::new(wanted, self.workers.count())));
                 backend.set_ready(wanted.ready);
                 backend.set_tier(wanted.tier);
+                backend.departure.set(wanted.duty, has_ready);
                 backends.insert(key, backend);
             }
         }

@@ -285,7 +285,9 @@ async fn another_executor_finds_what_one_has_left() {
     let second = bench.open();
     assert_eq!(second.find().await.unwrap()["t1"].observed, live.observed);
     let (end, killed) = tokio::join!(second.next(&id, &live.observed), async {
-        second.stop(&id, Some(std::time::Duration::ZERO)).await
+        second
+            .stop(&id, Some(std::time::Duration::ZERO), &|_, _| false)
+            .await
     });
     assert_eq!(end.unwrap().observed, killed.unwrap().observed);
     second.remove("t1", Some(&id)).await.unwrap();

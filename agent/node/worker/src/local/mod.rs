@@ -25,6 +25,7 @@ mod reservations;
 mod run_spec;
 #[cfg(test)]
 mod run_spec_tests;
+mod stop;
 mod streams;
 mod tunnel;
 mod watch;
@@ -37,16 +38,18 @@ use std::time::Duration;
 
 use api::v1::task_access::What;
 use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec};
-use engine::{Config, Engine, Status, Stdio, TASK_LABEL};
+use engine::{Config, Engine, Stdio, TASK_LABEL};
 use spec::mode::PullPolicy;
+use spec::stop::Traffic;
 use tokio::sync::{Semaphore, mpsc};
-use tokio::time::timeout;
 
 use crate::assigned_task::AssignedTask;
 use crate::distribution::Distribution;
-use crate::executor::{Container, Executor, LogOptions, Logs, NetworkReport, Pulled, Reading};
+use crate::executor::{
+    Container, Executor, LogOptions, Logs, MayGoOn, NetworkReport, Pulled, Reading,
+};
 use crate::fabric::DesiredNetworkState;
-use crate::failure::{Failure, absent, ended_is_fine};
+use crate::failure::{Failure, absent};
 use crate::history_reader::HistoryReader;
 use crate::step::Observed;
 use crate::volumes::Volumes;
@@ -69,8 +72,6 @@ pub use tunnel::Tunnel;
 
 /// How many containers are made, started or removed at once.
 const AT_ONCE: usize = 8;
-/// The default stop grace period in seconds, as in Docker.
-const GRACE: u64 = 10;
 
 /// The executor that runs containers with the engine.
 #[derive(Debug)]
@@ -380,38 +381,32 @@ impl Executor for EngineExecutor {
         }
     }
 
-    async fn stop(&self, container: &str, grace: Option<Duration>) -> Result<Container, Failure> {
+    async fn stop(
+        &self,
+        container: &str,
+        grace: Option<Duration>,
+        may_go_on: MayGoOn<'_>,
+    ) -> Result<Container, Failure> {
         self.0.stopping().insert(container.to_owned());
-        let Some((process, _)) = self.process(container).await? else {
-            return self.end_of(container).await;
-        };
-        let id = container.to_owned();
-        let signal = move |inner: &Inner| {
-            let Some(found) = absent(inner.engine.containers().get(&id))? else {
-                return Ok(Duration::ZERO);
-            };
-            let signal = &found.record.process.stop_signal;
-            ended_is_fine(inner.engine.containers().kill(&id, Some(signal)))?;
-            if found.state.status == Status::Paused {
-                // A frozen process can't heed the signal.
-                ended_is_fine(inner.engine.containers().unpause(&id))?;
-            }
-            let own = found.record.spec.container.stop_timeout;
-            Ok(Duration::from_secs(
-                own.map_or(GRACE, |own| u64::try_from(own).unwrap_or(GRACE)),
-            ))
-        };
-        let own = self.blocking("stopping a container", signal).await?;
-        match timeout(grace.unwrap_or(own), process.ended()).await {
-            Ok(ended) => ended?,
-            Err(_) => {
-                let id = container.to_owned();
-                let kill =
-                    move |inner: &Inner| ended_is_fine(inner.engine.containers().kill(&id, None));
-                self.blocking("killing a container", kill).await?;
-            }
+        if let Some((process, _)) = self.process(container).await? {
+            self.terminate(container, &process, grace, may_go_on)
+                .await?;
         }
         self.end_of(container).await
+    }
+
+    async fn traffic(
+        &self,
+        container: &str,
+        waited: Duration,
+        is_site: bool,
+    ) -> Result<Option<Traffic>, Failure> {
+        let id = container.to_owned();
+        let count = move |inner: &Inner| {
+            let found = absent(inner.engine.containers().get(&id))?;
+            Ok(found.map(|found| found.traffic_with(waited, |_| is_site)))
+        };
+        self.blocking("counting connections", count).await
     }
 
     async fn remove(&self, task: &str, container: Option<&str>) -> Result<(), Failure> {

@@ -110,7 +110,7 @@ fn ends(wanted: Desired) -> bool {
 /// Whether it may get traffic while it serves. Once it may not, all nodes forget its remaining
 /// connections.
 fn is_sent_to(wanted: Desired) -> bool {
-    let is_taken_out = wanted.draining && wanted.desired == TaskState::Shutdown;
+    let is_taken_out = wanted.draining && wanted.desired > TaskState::Running;
     wanted.assigned && (wanted.desired == TaskState::Running || is_taken_out)
 }
 
@@ -143,7 +143,11 @@ fn towards_the_end(next: &mut TaskStatus, observed: &Observed) {
         }
         Observed::Exited { exit_code, .. } => {
             next.exit_code = Some(*exit_code);
+            let was_cut_short = next.cause() == Cause::CutShort;
             become_state(next, TaskState::Shutdown, "shut down");
+            if was_cut_short {
+                next.set_cause(Cause::CutShort);
+            }
         }
         Observed::Missing | Observed::Created | Observed::Failed(..) => {
             become_state(next, TaskState::Shutdown, "shut down before it ran");

@@ -162,6 +162,12 @@ impl Move<'_> {
         let name = &self.name;
         let (one_offs, replicas): (Vec<_>, Vec<_>) =
             (self.runner().containers()?.into_iter()).partition(labels::is_one_off);
+        if let Some(old) = replicas.iter().find(|container| container.is_retired()) {
+            return Err(Failure::new(format!(
+                "{0} is left from an update; wait for its end, or remove it with `minictl rm -f {0}`",
+                old.name()
+            )));
+        }
         if let Some(command) = one_offs.first() {
             return Err(Failure::new(format!(
                 "{0} was created by `compose run`; when you no longer need it, remove it with `minictl rm {0}`",

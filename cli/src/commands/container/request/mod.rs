@@ -125,6 +125,8 @@ fn spec(mut options: Options, caller: &Caller) -> Result<RunSpec, Failure> {
         build_step: false,
         secret_env: None,
         port_group: None,
+        drain_timeout: None,
+        retirement: None,
         http: None,
         release: None,
         replaces: None,

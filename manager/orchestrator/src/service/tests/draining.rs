@@ -380,3 +380,40 @@ fn one_per_node_is_drained_where_it_is_not_asked_for_any_more() {
     world.run();
     assert_eq!(world.running(&id, 1), 2);
 }
+
+#[test]
+fn a_reserve_lasts_until_its_reason_is_gone() {
+    fn site(image: &str) -> ServiceSpec {
+        let mut spec = balanced(image, 1, UpdateOrder::StartFirst);
+        spec.endpoint.ports[0].set_mode(PublishMode::Http);
+        spec.labels
+            .insert("mini.http.keep-old".into(), "15m".into());
+        spec
+    }
+    let stays_after = |change: fn(&mut World, &Task)| {
+        let mut world = World::new(3);
+        let id = world.up(site("v1"));
+        world.run();
+        world.up(site("v2"));
+        let reserve = |world: &World| {
+            let mut tasks = world.tasks(&id).into_iter();
+            tasks.find(|task| task.reserved_until().is_some())
+        };
+        until(&mut world, &id, |world| reserve(world).is_some());
+
+        let task = reserve(&world).unwrap();
+        change(&mut world, &task);
+        world.settle();
+        reserve(&world).is_some()
+    };
+    assert!(stays_after(|_, _| {}));
+    assert!(!stays_after(|world, _| drop(world.up(site("v3")))));
+    assert!(!stays_after(|world, task| scale(
+        world,
+        &task.service_id,
+        0
+    )));
+    assert!(!stays_after(
+        |world, task| world.available(&task.node_id, Availability::Drain)
+    ));
+}

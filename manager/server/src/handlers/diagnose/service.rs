@@ -1,6 +1,7 @@
 //! Decides whether the tasks of a service do what they should. Pure.
 
 use std::cmp::Reverse;
+use std::time::Duration;
 
 use diagnosis::{Advice, Kind, Problem, exit_meaning};
 use model::reason::{ReasonKind, sentences};
@@ -24,7 +25,7 @@ pub(super) fn check(
 ) -> Vec<Problem> {
     let entry = |kind, cause: &str| Problem::new(service_subject(service), kind, cause);
     let name = &service.spec.name;
-    let mut problems = Vec::new();
+    let mut problems: Vec<Problem> = cut_short(view, service, now).into_iter().collect();
 
     // A deployment has failed if it was rolled back, or if a node can't publish it. The tasks may
     // be well all the same, so they are judged without either.
@@ -42,7 +43,8 @@ pub(super) fn check(
         let cause = format!(
             "it should have no tasks now; see its mode and constraints with `minictl service inspect --pretty {name}`"
         );
-        return vec![entry(Kind::Detail, &cause)];
+        problems.push(entry(Kind::Detail, &cause));
+        return problems;
     }
     if let Some(problem) = failure(view, service, status, of_slot, now) {
         problems.push(problem);
@@ -59,6 +61,24 @@ pub(super) fn check(
         problems.push(entry(Kind::RolledBack, &cause).with_advice(advice));
     }
     problems
+}
+
+/// Returns a notice if a task was cut short in the last day, unless a task of a later revision has
+/// stopped well since.
+fn cut_short(view: &View, service: &Service, now: Timestamp) -> Option<Problem> {
+    let was_cut_short = |task: &Task| task.status.cause() == Cause::CutShort;
+    let task = view
+        .tasks_of(&service.id)
+        .filter(|task| task.status.state() == TaskState::Shutdown)
+        .filter(|task| now - task.meta.updated_at < Duration::from_hours(24))
+        .max_by_key(|task| (task.revision, was_cut_short(task), task.meta.updated_at))
+        .filter(|task| was_cut_short(task))?;
+    let cause = format!("{} {}", task.name(&service.spec.name), task.status.error);
+    Some(Problem::new(
+        service_subject(service),
+        Kind::Incident,
+        cause,
+    ))
 }
 
 /// Returns the last rollout if it has failed, and was rolled back without a person.

@@ -49,7 +49,7 @@ impl Containers<'_> {
         );
         let stop = |record: &Record| {
             let stopped = stop::stop_by(self.base, record, None, StoppedBy::Shutdown);
-            (record.name.clone(), stopped)
+            (record.name.clone(), stopped.map(drop))
         };
         Ok(waves
             .iter()

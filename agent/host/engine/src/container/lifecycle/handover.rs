@@ -15,7 +15,7 @@ use crate::error::Result;
 use crate::events::{self, Event};
 use crate::networking::plan::{NetworkPlan, plan};
 use crate::networking::{attachment, services};
-use crate::record::{Container, Record, records, running, short};
+use crate::record::{Container, Record, running, short};
 use crate::sites::Sites;
 use crate::state::json;
 
@@ -36,13 +36,6 @@ impl Containers<'_> {
             )?;
         }
         complete(self.base, record, &predecessor)
-    }
-
-    /// Gives a project's container no new connections from other services. They go to the other
-    /// replicas, or wait for the next one; open connections last. This ends with the container's
-    /// run, or with the calling process.
-    pub fn withdraw(&self, name: &str) -> Result<()> {
-        services::withdraw(self.base, &records::find(&self.base.layout, name)?)
     }
 }
 

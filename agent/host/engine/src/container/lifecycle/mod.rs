@@ -4,9 +4,11 @@ pub(crate) mod boot;
 pub(crate) mod change;
 pub(crate) mod connect;
 pub(crate) mod create;
+pub(crate) mod drain;
 pub(crate) mod handover;
 pub(crate) mod launch;
 pub(crate) mod remove;
+pub(crate) mod retire;
 pub(crate) mod start;
 pub(crate) mod stop;
 #[cfg(test)]

@@ -11,42 +11,95 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use spec::stop::{GRACE_PERIOD, Loss, Program};
+use sys::files::Durable;
 use sys::lock::wait_until_free;
 use sys::process::pidfd;
 
 use crate::base::Base;
+use crate::container::Containers;
 use crate::container::lifecycle::remove;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
-use crate::networking::services;
 use crate::record::restart::StoppedBy;
 use crate::record::{ExitStatus, Record, Status, orphan, records, restart, running};
 use crate::run;
-use crate::sites::Sites;
-use crate::state::lock;
 use crate::state::lock::Lock;
+use crate::state::{json, lock};
 
-/// Seconds between the stop signal and SIGKILL, as in Docker.
-const TIMEOUT: i64 = 10;
 /// How long after SIGKILL a process may stay; only one that hangs in the kernel does.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) fn stop(base: &Base, name: &str, timeout: Option<i64>) -> Result<()> {
+/// The result of a stop signal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stopped {
+    /// The container has ended. The loss is set if it had to be killed.
+    Ended(Option<Loss>),
+    /// It is a worker that is finishing a job: see [`Containers::overtime`].
+    InOvertime,
+}
+
+impl Containers<'_> {
+    /// Works like [`stop`](Self::stop) for a container that the caller has drained. With
+    /// `allows_overtime`, a worker that is finishing a job is left for the caller to kill.
+    pub fn stop_drained(
+        &self,
+        id: &str,
+        timeout: Option<i64>,
+        allows_overtime: bool,
+    ) -> Result<Stopped> {
+        let record = records::find(&self.base.layout, id)?;
+        stop_now(
+            self.base,
+            &record,
+            timeout,
+            StoppedBy::Person,
+            allows_overtime,
+        )
+    }
+
+    /// Returns the time since a worker in overtime got its signal; `None` for any other container.
+    pub fn overtime(&self, id: &str) -> Result<Option<Duration>> {
+        let signalled: Option<Timestamp> = json::read(&self.base.layout.overtime(id))?;
+        Ok(signalled
+            .filter(|_| running::status(&self.base.runtime, id).is_some())
+            .map(|at| Timestamp::now().duration_since(at).unsigned_abs()))
+    }
+}
+
+pub(crate) fn stop(base: &Base, name: &str, timeout: Option<i64>) -> Result<Vec<Loss>> {
     let record = records::find(&base.layout, name)?;
     stop_by(base, &record, timeout, StoppedBy::Person)
 }
 
-/// Stops a container, and keeps its restart policy from starting it again.
+/// Drains and stops a container. Returns what that has cut short.
 pub(crate) fn stop_by(
     base: &Base,
     record: &Record,
     timeout: Option<i64>,
     by: StoppedBy,
-) -> Result<()> {
+) -> Result<Vec<Loss>> {
+    let (_withdrawal, of_drain) = Containers::new(base).drain(record, timeout).unzip();
+    let mut losses: Vec<Loss> = of_drain.into_iter().flatten().collect();
+    if let Stopped::Ended(of_kill) = stop_now(base, record, timeout, by, false)? {
+        losses.extend(of_kill);
+    }
+    Ok(losses)
+}
+
+/// Stops a container, and keeps its restart policy from starting it again.
+fn stop_now(
+    base: &Base,
+    record: &Record,
+    timeout: Option<i64>,
+    by: StoppedBy,
+    allows_overtime: bool,
+) -> Result<Stopped> {
     let was_restarting = restart::prevent(&base.layout, record, by)?;
     if running::status(&base.runtime, &record.id).is_none()
         && let Some(_lock) = Lock::wait(&base.layout.container(&record.id))?
@@ -54,17 +107,20 @@ pub(crate) fn stop_by(
         wait_while_starting(base, record)?;
     }
     let process = process(base, record)?;
-    match &process {
-        Some(process) => terminate(base, record, process, timeout)?,
-        None => wait_for_cleanup(base, record)?,
-    }
+    let stopped = match &process {
+        Some(process) => terminate(base, record, process, timeout, allows_overtime)?,
+        None => {
+            wait_for_cleanup(base, record)?;
+            Stopped::Ended(None)
+        }
+    };
     if was_restarting || process.is_some() {
         events::record(base, Event::container("stop", record));
     }
-    match by {
-        StoppedBy::Person => restart::check_recorded(&base.layout, record),
-        StoppedBy::Shutdown => Ok(()),
+    if by == StoppedBy::Person {
+        restart::check_recorded(&base.layout, record)?;
     }
+    Ok(stopped)
 }
 
 /// Waits for a monitor that is still starting the container, although its client was killed. The
@@ -91,25 +147,48 @@ pub(crate) fn wait_while_starting(base: &Base, record: &Record) -> Result<()> {
 }
 
 /// Sends the stop signal, and SIGKILL after the timeout.
-fn terminate(base: &Base, record: &Record, process: &Process, timeout: Option<i64>) -> Result<()> {
-    let timeout = timeout
-        .or(record.spec.container.stop_timeout)
-        .unwrap_or(TIMEOUT);
-    let timeout = u64::try_from(timeout).ok().map(Duration::from_secs);
+fn terminate(
+    base: &Base,
+    record: &Record,
+    process: &Process,
+    timeout: Option<i64>,
+    allows_overtime: bool,
+) -> Result<Stopped> {
+    let containers = Containers::new(base);
+    let timeout = timeout.or(record.spec.container.stop_timeout);
+    let grace = match timeout {
+        Some(seconds) => u64::try_from(seconds).ok().map(Duration::from_secs),
+        None => Some(GRACE_PERIOD),
+    };
+    // A server closes its ports when it gets the signal.
+    let is_worker = allows_overtime && containers.get(&record.id)?.is_worker();
+
     let signal = spec::signal::parse(&record.process.stop_signal)?;
-    // It must stop even if its clients can't be diverted.
-    let _ = services::withdraw(base, record);
-    Sites::new(base).leave(record);
+    let signalled = Timestamp::now();
     send(base, record, signal)?;
     if process.paused && signal != libc::SIGKILL {
         // A frozen process can't heed the signal.
         run::resume(base, record)?;
     }
-    if process.wait(timeout)? {
-        wait_for_cleanup(base, record)
-    } else {
-        end(base, record)
+    if process.wait(grace)? {
+        wait_for_cleanup(base, record)?;
+        return Ok(Stopped::Ended(None));
     }
+
+    let program = Program {
+        is_worker,
+        handles_signal: containers
+            .get(&record.id)
+            .is_ok_and(|now| containers.handles_stop_signal(&now)),
+    };
+    if program.gets_overtime(timeout.is_some()) {
+        json::write(&base.layout.overtime(&record.id), &signalled, Durable::No)?;
+        return Ok(Stopped::InOvertime);
+    }
+    end(base, record)?;
+    Ok(Stopped::Ended(
+        grace.and_then(|after| Loss::of_kill(after, program)),
+    ))
 }
 
 /// Ends a container with SIGKILL and waits until it is tidied up.

@@ -15,7 +15,8 @@ pub(crate) struct EndpointOptions {
     /// Send connections to all tasks evenly, not to the nearest ones
     #[arg(long, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_name = "BOOL")]
     balance_evenly: Option<bool>,
-    /// Give open connections this long to finish before a task is stopped (default: 10s)
+    /// Give open connections this long to finish before a task is stopped (default: 10s; 5m
+    /// for a transfer that makes progress while another task serves)
     #[arg(long, value_name = "DURATION", value_parser = milliseconds)]
     drain_timeout: Option<u64>,
     /// Update some tasks first: replicas=1,for=30s, or none; without for=, the others wait for

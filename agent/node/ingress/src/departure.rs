@@ -1,0 +1,97 @@
+//! What the ingress does for a task that is about to stop. See [`model::stop`] for the whole rule.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use model::{Duty, stop};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::clock;
+
+/// Streams end within this time, so that their clients don't all reconnect at once.
+const SPREAD_MS: u64 = 3_000;
+/// The distance between the ends of two streams, modulo [`SPREAD_MS`]. The golden ratio spreads
+/// any number of them evenly.
+const STRIDE_MS: u64 = 1_853;
+
+/// Whether a task is withdrawn, and what it still has to do then.
+#[derive(Debug, Default)]
+pub(crate) struct Departure {
+    withdrawal: watch::Sender<Option<Withdrawal>>,
+    /// Whether there is a withdrawal. Every request reads this.
+    is_withdrawn: AtomicBool,
+    is_reserve: AtomicBool,
+    /// When it last sent a page to a browser; 0 if it never did.
+    last_page: AtomicU64,
+    ended_streams: AtomicU64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Withdrawal {
+    at: u64,
+    successor_serves: bool,
+}
+
+impl Departure {
+    /// Follows a new configuration. `successor_serves` says whether another task is ready.
+    pub(crate) fn set(&self, duty: Duty, successor_serves: bool) {
+        self.is_reserve.store(duty == Duty::Reserve, Relaxed);
+        let is_withdrawn = duty != Duty::Active;
+        if self.is_withdrawn.swap(is_withdrawn, Relaxed) != is_withdrawn {
+            self.withdrawal
+                .send_replace(is_withdrawn.then(|| Withdrawal {
+                    at: clock::now(),
+                    successor_serves,
+                }));
+        }
+    }
+
+    /// Whether the task gets no new requests, even if there is no other one.
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.is_withdrawn.load(Relaxed)
+    }
+
+    /// Whether it was the last task that served, so that its successor may be waiting for its end.
+    pub(crate) fn delays_successor(&self) -> bool {
+        self.withdrawal.borrow().is_some_and(|withdrawal| {
+            !withdrawal.successor_serves && since(withdrawal.at) < stop::OVERTIME
+        })
+    }
+
+    /// Notes that the task has sent a page to a browser.
+    pub(crate) fn note_page(&self) {
+        self.last_page.store(clock::now(), Relaxed);
+    }
+
+    /// Whether the task can be asked for the files of a page: it is not about to get its signal.
+    pub(crate) fn serves_files(&self) -> bool {
+        let Some(withdrawal) = *self.withdrawal.borrow() else {
+            return true;
+        };
+        let page = self.last_page.load(Relaxed).min(withdrawal.at);
+        self.is_reserve.load(Relaxed)
+            || (page > 0 && since(page) < stop::page_time(withdrawal.successor_serves))
+    }
+
+    /// Waits until it is time to end one endless stream of the task.
+    pub(crate) async fn end_of_stream(&self) {
+        let mut changes = self.withdrawal.subscribe();
+        loop {
+            let withdrawal = *changes.borrow_and_update();
+            if withdrawal.is_some_and(|withdrawal| withdrawal.successor_serves) {
+                let turn = self.ended_streams.fetch_add(1, Relaxed);
+                sleep(Duration::from_millis(turn * STRIDE_MS % SPREAD_MS)).await;
+            }
+            if withdrawal.is_some() && self.is_withdrawn() {
+                return;
+            }
+            // This can't fail while `self` has the sender.
+            let _ = changes.changed().await;
+        }
+    }
+}
+
+fn since(time: u64) -> Duration {
+    Duration::from_millis(clock::now().saturating_sub(time))
+}

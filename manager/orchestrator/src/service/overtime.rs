@@ -1,0 +1,85 @@
+//! Which tasks may run on after they were told to stop: to finish their work (see [`spec::stop`]),
+//! or as the reserve of a site (`keep-old`). Their nodes carry that out.
+
+use std::time::Duration;
+
+use model::http::Site;
+use model::{RolloutState, StopTerms, Task, TaskState};
+use store::View;
+
+use super::draft::Draft;
+use super::rules::has_exclusive_resource;
+use super::slots::{NodeCondition, has_lease, node_condition};
+use crate::data;
+
+/// Returns the terms for a task that is told to stop now.
+pub(super) fn terms(draft: &Draft<'_, '_>, task: &Task, successor_serves: bool) -> StopTerms {
+    let is_last_of_revision = || {
+        let mut tasks = draft.view.tasks_of(&task.service_id);
+        !tasks.any(|other| {
+            other.id != task.id && other.revision == task.revision && draft.still_wants(other)
+        })
+    };
+    let reserve = reserve_time(draft, task).filter(|_| successor_serves && is_last_of_revision());
+    StopTerms {
+        is_outdated: task.revision != draft.service.revision,
+        allows_overtime: allows_overtime(draft, task),
+        reserved_until: reserve.map(|time| draft.now + time),
+    }
+}
+
+/// Takes back what the terms of a stopping task allow, if the reason for it is gone.
+pub(super) fn review<'a>(draft: &mut Draft<'a, '_>, task: &'a Task) {
+    let Some(before) = task.stop_terms.filter(|_| task.is_live()) else {
+        return;
+    };
+    let terms = StopTerms {
+        allows_overtime: before.allows_overtime && allows_overtime(draft, task),
+        reserved_until: before
+            .reserved_until
+            .filter(|until| *until > draft.now && reserve_time(draft, task).is_some()),
+        ..before
+    };
+    if let Some(until) = terms.reserved_until {
+        draft.recheck_at(until);
+    }
+    if terms != before {
+        draft.change(task).stop_terms = Some(terms);
+    }
+}
+
+/// Whether neither its successor nor a deployment waits for the end of a stopping task.
+pub(crate) fn is_in_background(view: &View, task: &Task) -> bool {
+    let allows_overtime = task.stop_terms.is_some_and(|terms| terms.allows_overtime);
+    task.reserved_until().is_some()
+        || (allows_overtime && task.status.in_overtime && is_in_nobodys_way(view, task))
+}
+
+fn allows_overtime(draft: &Draft<'_, '_>, task: &Task) -> bool {
+    !draft.service.removing
+        && !draft.service.spec.is_job()
+        && node_condition(draft.view, &task.node_id) != NodeCondition::Leaving
+        && data::reason_to_stop(draft.view, &draft.service, task).is_none()
+}
+
+/// Returns `keep-old` if the task can be the reserve of the service's last update.
+fn reserve_time(draft: &Draft<'_, '_>, task: &Task) -> Option<Duration> {
+    let rollout = draft.service.rollout.as_ref()?;
+    let can_stay = matches!(
+        rollout.state(),
+        RolloutState::Updating | RolloutState::Completed
+    ) && rollout.from == task.revision
+        && !draft.service.removing
+        && task.desired_state() < TaskState::Remove
+        && task.status.routable
+        && node_condition(draft.view, &task.node_id) == NodeCondition::Active
+        && is_in_nobodys_way(draft.view, task);
+    can_stay.then(|| Site::served(&draft.service.spec).first()?.rules.keep_old)?
+}
+
+fn is_in_nobodys_way(view: &View, task: &Task) -> bool {
+    let revision = view.revision(&task.service_id, task.revision);
+    revision.is_some_and(|revision| !has_exclusive_resource(revision))
+        && task.status.anonymous_volumes.is_empty()
+        && !has_lease(view, task)
+}
