@@ -32,9 +32,10 @@ pub struct Count {
 /// The counters that one proxy has for one site, since the proxy started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// The number of failed requests, including those that reached no task.
-    pub failed: u64,
-    /// The requests of each task that the proxy still knows, by its ID.
+    /// The number of requests that have failed without reaching a task.
+    pub unserved: u64,
+    /// The requests of each task that the proxy still knows, by its ID. Failures that the proxy
+    /// doesn't hold against the task are left out.
     pub tasks: BTreeMap<String, Count>,
 }
 
@@ -45,6 +46,7 @@ pub struct History {
     counters: BTreeMap<String, Counters>,
     /// The batches of requests, the oldest first.
     batches: VecDeque<Batch>,
+    sum: Count,
 }
 
 /// The requests between two readings of a proxy.
@@ -84,13 +86,13 @@ impl History {
             // The failures of a version that was replaced must not count against its successor.
             self.batches.retain(|batch| batch.proxy != proxy);
         } else {
-            let failed = counters.failed.saturating_sub(earlier.failed);
-            let without_task = failed.saturating_sub(count.failed);
+            let unserved = counters.unserved.saturating_sub(earlier.unserved);
             count.include(Count {
-                total: without_task,
-                failed: without_task,
+                total: unserved,
+                failed: unserved,
             });
         }
+        self.sum.include(count);
         self.counters.insert(proxy.to_owned(), counters);
         if count.total > 0 {
             self.batches.push_back(Batch {
@@ -101,6 +103,11 @@ impl History {
         }
         let (_, used) = self.sample(now);
         self.batches.drain(..self.batches.len() - used);
+    }
+
+    /// Returns the sum of all requests that were recorded.
+    pub fn sum(&self) -> Count {
+        self.sum
     }
 
     /// Forgets the proxies that no longer exist, and their requests.
@@ -146,12 +153,12 @@ impl History {
 
 impl Count {
     /// Whether most of the requests have failed, and more than a few.
-    pub fn mostly_fails(self) -> bool {
+    fn mostly_fails(self) -> bool {
         self.failed >= MIN_FAILURES && self.failed > self.total / 2
     }
 
     /// Adds other requests to these.
-    pub fn include(&mut self, other: Count) {
+    fn include(&mut self, other: Count) {
         self.total = self.total.saturating_add(other.total);
         self.failed = self.failed.saturating_add(other.failed.min(other.total));
     }
@@ -188,7 +195,6 @@ mod tests {
         /// Lets a task answer requests, and reads the proxy. Returns whether the site fails.
         fn answer(&mut self, proxy: &'static str, task: &str, good: u64, failed: u64) -> bool {
             let counters = self.proxies.entry(proxy).or_default();
-            counters.failed += failed;
             let count = counters.tasks.entry(task.to_owned()).or_default();
             count.total += good + failed;
             count.failed += failed;
@@ -250,7 +256,7 @@ mod tests {
         let mut site = Site::default();
         assert!(site.answer("a", "bad", 0, 20));
         let counters = site.proxies.get_mut("a").unwrap();
-        counters.failed += 20;
+        counters.unserved += 20;
         counters.tasks.clear();
         assert!(!site.answer("a", "good", 0, 0));
         assert!(site.answer("a", "good", 0, 5));
@@ -258,8 +264,8 @@ mod tests {
 
     #[test]
     fn failures_that_reach_no_task_count_and_a_baseline_does_not() {
-        let failures = |failed| Counters {
-            failed,
+        let failures = |unserved| Counters {
+            unserved,
             ..Counters::default()
         };
         let mut site = Site::default();

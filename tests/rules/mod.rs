@@ -66,7 +66,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &["builder", "dockerfile", "engine", "images", "spec"],
     ),
     ("gossip", &["connections", "identity"]),
-    ("ingress", &["connections", "history", "model", "runtime"]),
+    (
+        "ingress",
+        &["connections", "diagnosis", "history", "model", "runtime"],
+    ),
     (
         "worker",
         &[

@@ -9,7 +9,7 @@
 //! the next step for one replica (`step`), and whether something is ready (`readiness`). A
 //! [`Runner`] carries that out, with one thread for each service. The rules that a cluster has too
 //! come from `orchestrator` and `model`: the order of services, how many replicas meet a condition,
-//! the pace of an update (`rollout`), and whether it fails too many requests (`requests`).
+//! the pace of an update (`rollout`), and what a new container has to prove (`proof`).
 
 mod desired;
 mod dry_run;
@@ -22,6 +22,7 @@ pub mod labels;
 mod lifecycle;
 mod networks;
 mod pre_start;
+mod proof;
 mod readiness;
 mod replica;
 mod requests;

@@ -1,10 +1,10 @@
 //! Whether containers are in the state that something waits for. Pure.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use engine::{HealthStatus, State, Status};
 use model::DependencyCondition;
+pub(crate) use orchestrator::rollout::trial::Verdict;
 
 /// A container that has been restarted this often is not waited for any longer. With the back-off,
 /// that takes about half a minute.
@@ -13,16 +13,6 @@ const MAX_RESTARTS: u32 = 8;
 /// How long a container without a health check must have run for `up --wait`. Docker Compose takes
 /// its first look after the same time.
 const SETTLING: Duration = Duration::from_millis(500);
-
-/// The result of one look.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    Ready,
-    /// It may still get there. The text says what is missing: `is not healthy yet`.
-    Waiting(String),
-    /// It will not get there by itself. The text says why: `exited with code 1`.
-    Failed(String),
-}
 
 /// Whether one container meets a condition of `depends_on`. As in a cluster, one without a health
 /// check is healthy while it runs.
@@ -81,53 +71,13 @@ pub(crate) fn of_service(verdicts: &[(&str, Verdict)], required: u64) -> Verdict
     }
 }
 
-/// What a new container must show before it takes over.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Expectation {
-    /// The TCP ports that its predecessor listens on.
-    pub(crate) old_ports: BTreeSet<u16>,
-    /// The TCP ports that it publishes.
-    pub(crate) published: BTreeSet<u16>,
-    /// How long it must run if nothing else shows that it works.
-    pub(crate) monitor: Duration,
-}
-
-/// Whether a new container that has run for `age`, and listens on `ports`, may take over.
-///
-/// Its health check decides. Without one, it must listen where its predecessor does, and on a port
-/// that it publishes. If it listens elsewhere, or neither of them listens at all, it must have run
-/// for the monitor time.
-pub(crate) fn of_successor(
-    expected: &Expectation,
-    state: &State,
-    ports: &BTreeSet<u16>,
-    age: Duration,
-) -> Verdict {
+/// Whether a new container runs, has never been restarted, and passes its health check if it has
+/// one.
+pub(crate) fn of_successor(state: &State) -> Verdict {
     if state.status != Status::Running || state.restart_count() > 0 {
         return Verdict::Failed(exit(state));
     }
-    if let Some(verdict) = health(state) {
-        return verdict;
-    }
-    let missing: Vec<u16> = expected.old_ports.difference(ports).copied().collect();
-    let is_needed = |port: &&u16| ports.is_empty() || expected.published.contains(port);
-    if let Some(port) = missing.iter().find(is_needed) {
-        return Verdict::Waiting(format!("does not listen on port {port}"));
-    }
-    if let Some(port) = expected.published.first()
-        && expected.published.is_disjoint(ports)
-        && !expected.old_ports.is_empty()
-    {
-        return Verdict::Waiting(format!(
-            "does not listen on port {port}, which it publishes"
-        ));
-    }
-    let listens = missing.is_empty() && !ports.is_empty() && expected.published.is_subset(ports);
-    if listens || age >= expected.monitor {
-        Verdict::Ready
-    } else {
-        Verdict::Waiting("has only just started".to_owned())
-    }
+    health(state).unwrap_or(Verdict::Ready)
 }
 
 fn health(state: &State) -> Option<Verdict> {
@@ -237,34 +187,16 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_takes_over_when_it_is_healthy_or_listens() {
-        type Ports = &'static [u16];
-        // Its state, the ports of the old one, the published ones, its own; verdicts before and
-        // after the monitor time.
-        let table: [(&str, Ports, Ports, Ports, &str); 11] = [
-            ("running healthy", &[80], &[80], &[], "RR"),
-            ("running starting", &[80], &[80], &[80], "WW"),
-            ("running unhealthy", &[80], &[80], &[80], "FF"),
-            ("exited 0", &[], &[], &[], "FF"),
-            ("running", &[80], &[80], &[80], "RR"),
-            ("running", &[80], &[], &[], "WW"),
-            ("running", &[80, 90], &[80], &[90], "WW"),
-            ("running", &[80], &[81], &[81], "WR"),
-            ("running", &[80], &[80, 443], &[80], "WR"),
-            ("running", &[3000], &[80], &[3000], "WW"),
-            ("running", &[], &[], &[], "WR"),
-        ];
-        for (text, old, published, own, expected) in table {
-            let set = |ports: Ports| ports.iter().copied().collect();
-            let expectation = Expectation {
-                old_ports: set(old),
-                published: set(published),
-                monitor: Duration::from_secs(5),
-            };
-            let verdict = |age| of_successor(&expectation, &state(text), &set(own), age);
-            let verdicts = [1, 5].map(Duration::from_secs).map(verdict);
-            let letters: String = verdicts.iter().map(letter).collect();
-            assert_eq!(letters, expected, "{text} {old:?} {published:?} {own:?}");
+    fn a_successor_must_run_without_a_restart() {
+        for (text, expected) in [
+            ("running", 'R'),
+            ("running healthy", 'R'),
+            ("running starting", 'W'),
+            ("running unhealthy", 'F'),
+            ("restarting 1 1", 'F'),
+            ("exited 0", 'F'),
+        ] {
+            assert_eq!(letter(&of_successor(&state(text))), expected, "{text}");
         }
     }
 }

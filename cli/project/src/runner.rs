@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -44,6 +44,8 @@ pub struct Runner<'a> {
     pub(crate) engine: &'a Engine,
     pub(crate) name: &'a str,
     report: &'a (dyn Fn(Event<'_>) + Sync),
+    /// The number of servers that are down because their old container has stopped first.
+    pub(crate) outages: AtomicUsize,
     is_cancelled: AtomicBool,
     pub(crate) has_failed_hook: AtomicBool,
 }
@@ -60,6 +62,7 @@ impl<'a> Runner<'a> {
             engine,
             name,
             report,
+            outages: AtomicUsize::new(0),
             is_cancelled: AtomicBool::new(false),
             has_failed_hook: AtomicBool::new(false),
         }

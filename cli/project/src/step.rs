@@ -40,8 +40,8 @@ pub(crate) enum Step {
     },
     /// Start the new one, wait until it is ready, and let it take over. If that fails, remove it.
     Switch,
-    /// Stop the old one and start the new one. If that can't be started, or fails the requests of
-    /// its site, remove it and start the old one again.
+    /// Stop the old one and start the new one. If that fails, remove it and start the old one
+    /// again.
     Swap,
     /// Let the old one finish its connections, then stop and remove it.
     Retire,

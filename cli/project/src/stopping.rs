@@ -88,10 +88,16 @@ impl Runner<'_> {
         self.stop_for(Occasion::MakeWay, old, timeout).map(drop)
     }
 
+    /// Stops a container that was replaced. Returns false if it has work left, and has to
+    /// [retire](Self::retire).
+    pub(crate) fn stop_replaced(&self, old: &Container, timeout: Option<i64>) -> Result<bool> {
+        self.stop_for(Occasion::Retire, old, timeout)
+    }
+
     /// Stops a container that was replaced or scaled down, so that it can be removed. Returns false
     /// if it finishes its work in the background, and removes itself.
     pub(crate) fn retire(&self, old: &Container, timeout: Option<i64>) -> Result<bool> {
-        if self.stop_for(Occasion::Retire, old, timeout)? {
+        if self.stop_replaced(old, timeout)? {
             return Ok(true);
         }
         let Some(name) = self

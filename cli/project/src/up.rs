@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -437,6 +438,7 @@ impl Run<'_> {
             needs_restart: &|container| self.needs_restart(service, container),
             pass_gate: &pass_gate,
             pre_start: PreStart::default(),
+            has_lasted: AtomicBool::new(false),
             start: !options.no_start,
             keeps_anonymous_volumes: !options.renew_anonymous_volumes,
             earlier_volumes: earlier.map(|version| &version.anonymous_volumes),
@@ -476,8 +478,8 @@ impl Run<'_> {
             })?;
             Ok(containers)
         };
-        let mut containers = if stops_containers && Site::is_served(&service.spec) {
-            runner.counting_requests(&service.name, &site::name(self.project, service), update)?
+        let mut containers = if stops_containers {
+            runner.counting_requests(self.project, &service.name, update)?
         } else {
             update()?
         };

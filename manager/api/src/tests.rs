@@ -77,6 +77,7 @@ fn proto_files_and_model_say_the_same() {
     check::<model::Cluster>(&pool, "Cluster");
     check::<model::Node>(&pool, "Node");
     check::<model::Task>(&pool, "Task");
+    check::<model::TaskAnswers>(&pool, "TaskAnswers");
     check::<model::Config>(&pool, "Config");
     check::<model::Service>(&pool, "Service");
     check::<model::Revision>(&pool, "Revision");

@@ -121,11 +121,11 @@ pub struct ServiceEndpoints {
     pub balance_evenly: bool,
     /// The tasks that run but are not ready yet, sorted by task ID; their `state` means nothing.
     /// The service's names lead to them while it has no others. Published ports never do.
-    #[prost(message, repeated, tag = "70")]
+    #[prost(message, repeated, tag = "13")]
     pub starting: Vec<Endpoint>,
     /// Whether no task is ready because one was stopped for its successor. New connections to the
     /// virtual addresses wait meanwhile.
-    #[prost(bool, tag = "71")]
+    #[prost(bool, tag = "14")]
     pub awaits_successor: bool,
 }
 
@@ -168,7 +168,7 @@ pub struct Endpoint {
     #[prost(string, optional, tag = "7")]
     pub version: Option<String>,
     /// Whether it is about to stop. A task also counts as draining if its node doesn't answer.
-    #[prost(enumeration = "Duty", tag = "60")]
+    #[prost(enumeration = "Duty", tag = "8")]
     pub duty: i32,
 }
 

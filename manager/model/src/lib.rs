@@ -23,6 +23,7 @@ pub mod node;
 pub mod notation;
 pub mod periodic;
 mod port;
+pub mod readiness;
 pub mod reason;
 pub mod restart;
 pub mod retention;
@@ -52,7 +53,7 @@ pub use endpoint::{
 };
 pub use gate::{GateWait, Latch};
 pub use hosts::{NodeHost, NodeHosts, Presence, Registration};
-pub use http::HttpRules;
+pub use http::{HttpRules, TaskAnswers};
 pub use image::{ClusterImage, ImageBlob};
 pub use key::DeployKey;
 pub use meta::Meta;
@@ -63,9 +64,10 @@ pub use node::{
 };
 pub use periodic::PeriodicJob;
 pub use port::{HostIpError, PortProtocol, PortSpec, PublishMode};
+pub use readiness::{ExpectedPorts, Listening};
 pub use reason::{Reason, ReasonKind};
 pub use retention::DiskRetention;
-pub use rollout::{Rollout, RolloutState};
+pub use rollout::{Rollout, RolloutState, SiteBaseline, TrialProgress};
 pub use secret::{Secret, SecretSpec};
 pub use service::{
     Autoscale, Autoscaled, Canary, Dependency, DependencyCondition, EndpointMode, EndpointSpec,

@@ -39,9 +39,37 @@ pub struct Rollout {
     /// What `message` is about.
     #[prost(enumeration = "RolloutWait", tag = "11")]
     pub waits_for: i32,
-    /// How the new tasks answer requests worse than the old ones, for people; empty if they don't.
+    /// How the new tasks serve worse than the old ones, for people; empty if they don't.
     #[prost(string, tag = "12")]
     pub regression: String,
+    /// How far its trial has come; `None` before that has begun, and if it has none.
+    #[prost(message, optional, tag = "13")]
+    pub trial: Option<TrialProgress>,
+}
+
+/// What the sites of an application have shown about an update so far.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct TrialProgress {
+    /// The sites that answered before any task was replaced.
+    #[prost(message, repeated, tag = "1")]
+    pub baseline: Vec<SiteBaseline>,
+    /// Whether they have answered with the first new task, so that old tasks may stop.
+    #[prost(bool, tag = "2")]
+    pub passed: bool,
+    /// Whether those answers are known to be the new version's, so that the update may end.
+    #[prost(bool, tag = "3")]
+    pub confirmed: bool,
+}
+
+/// How the front page of a site answered before an update.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct SiteBaseline {
+    /// The name of the site's service.
+    #[prost(string, tag = "1")]
+    pub site: String,
+    /// Whether the status was below 500. If not, any answer of the new version will do.
+    #[prost(bool, tag = "2")]
+    pub works: bool,
 }
 
 /// What a rollout waits for.
@@ -57,6 +85,12 @@ pub enum RolloutWait {
 }
 
 impl Rollout {
+    /// Whether the old tasks have to stay because the sites have yet to answer with the new ones.
+    pub fn is_on_trial(&self) -> bool {
+        matches!(self.state(), RolloutState::Updating | RolloutState::Paused)
+            && self.trial.as_ref().is_some_and(|trial| !trial.passed)
+    }
+
     /// Whether nothing holds it up.
     pub fn goes_well(&self) -> bool {
         self.state().moves() && (self.message.is_empty() || self.waits_for() == RolloutWait::Tasks)

@@ -435,7 +435,7 @@ pub enum FailureAction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum UpdateOrder {
-    /// Start-first if the service allows it: it has no host ports and no writable volumes.
+    /// Start-first if the service takes connections, and has no host ports and no writable volumes.
     Auto = 0,
     /// The new task starts and becomes ready before the old one stops.
     StartFirst = 1,

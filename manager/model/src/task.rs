@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use spec::Timestamp;
 
-use crate::Meta;
+use crate::{ExpectedPorts, Listening, Meta};
 
 /// One attempt to run one slot of a service. It is assigned to a node once, and its state only
 /// moves forward.
@@ -73,8 +73,11 @@ pub struct Task {
     /// Whether the restart policy has made it, in place of a task that had ended.
     #[prost(bool, tag = "21")]
     pub is_restart: bool,
+    /// Where it has to listen before it counts as running; `None` if that is not known.
+    #[prost(message, optional, tag = "22")]
+    pub expected_ports: Option<ExpectedPorts>,
     /// How it is to stop; `None` until it is replaced or scaled down.
-    #[prost(message, optional, tag = "60")]
+    #[prost(message, optional, tag = "23")]
     pub stop_terms: Option<StopTerms>,
 }
 
@@ -134,8 +137,11 @@ pub struct TaskStatus {
     /// The kind of problem that `error` or `message` describes.
     #[prost(enumeration = "Cause", tag = "12")]
     pub cause: i32,
+    /// Where it listens, or did before it was told to stop; `None` if that is not known.
+    #[prost(message, optional, tag = "13")]
+    pub listening: Option<Listening>,
     /// Whether it is stopping, and has got more than the usual time for a transfer or a job.
-    #[prost(bool, tag = "60")]
+    #[prost(bool, tag = "14")]
     pub in_overtime: bool,
 }
 
@@ -178,8 +184,10 @@ pub enum Cause {
     Interrupted = 4,
     /// The disk of its node is full or read-only.
     Disk = 5,
+    /// It does not listen where the tasks of its service did.
+    NotListening = 6,
     /// A planned stop has killed it, or has not waited for all its requests.
-    CutShort = 60,
+    CutShort = 7,
 }
 
 /// The address of a task on a network.
@@ -223,7 +231,7 @@ pub enum TaskState {
     Preparing = 320,
     /// It could start at once.
     Ready = 384,
-    /// The process is running, but not known to be healthy yet.
+    /// The process is running, but is not healthy yet, or does not listen yet.
     Starting = 448,
     /// It does what it shall.
     Running = 512,

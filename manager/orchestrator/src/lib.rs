@@ -114,6 +114,7 @@ pub mod service;
 pub mod stability;
 pub mod stack;
 pub mod status;
+pub mod trials;
 pub mod volumes;
 
 pub use acks::Acks;

@@ -211,7 +211,7 @@ fn a_version_whose_requests_fail_replaces_nothing() {
         .host
         .spawn_script("exec curl -s --rate 50/s localhost:8080/[1-100000] >/dev/null");
     for config in ["monitor: 1h", "monitor: 1h, order: stop-first"] {
-        let words = ["the new tasks failed", "requests failed during the update"];
+        let words = ["the front page of a/web answers with errors"];
         sites.up("a", "broken", &keys(config)).refused(1, &words);
         sites.host.script("curl -f localhost:8080").ok().has("one ");
         sites.host.script("minictl ps -aq | wc -l").prints("1");
@@ -229,7 +229,7 @@ fn a_version_whose_requests_fail_replaces_nothing() {
     visitor.signal(libc::SIGCONT);
     sites
         .up("a", "broken", &stop_first)
-        .refused(1, &["the new container has failed"]);
+        .refused(1, &["its replacement failed"]);
     sites.until("curl -f localhost:8080 | grep one");
 
     // An `up` that is killed during the comparison leaves the requests to the old container.
@@ -238,7 +238,7 @@ fn a_version_whose_requests_fail_replaces_nothing() {
     let killed = sites.host.spawn_script("exec minictl compose -p a up -d");
     sites.until("curl localhost:8080 | grep two");
     killed.kill9();
-    sites.until("curl localhost:8080 | grep one");
+    sites.until("! curl localhost:8080/[1-9] | grep two");
 
     sites.up("a", "two", &keys("monitor: 100ms")).ok();
     sites.host.script("curl -f localhost:8080").ok().has("two ");

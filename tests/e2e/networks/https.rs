@@ -92,11 +92,10 @@ fn an_update_counts_its_requests_and_is_rolled_back_if_more_of_them_fail() {
 
     let mut load = lab.cluster.load("--timeout 60", &["node1"]);
     load.phase("a version that runs, but fails");
-    let done = up("broken", "monitor: 1h")
-        .refused(3, &["the new tasks failed"])
-        .has("requests failed");
-    assert!(!done.stdout.contains("\n0 of "), "{done}");
-    load.end();
+    up("broken", "monitor: 1h")
+        .refused(3, &["the front page of shop_web answers with errors"])
+        .has("\n0 of ");
+    load.none_failed();
     lab.cluster.get("shop.test:3001").has("two ");
 
     let mut load = lab.cluster.load("--timeout 60", &["node1"]);

@@ -44,7 +44,9 @@ fn tasks_of_a_drained_node_are_replaced_before_they_end() {
     };
     let on = |words: &str| cluster.on("node1", words);
     let check = "--health-cmd true --health-interval 400ms --health-start-interval 400ms";
-    create(&cluster, "web", &format!("--replicas 3 {check}"), &SLEEP).ok();
+    // By default, a task that takes no connections stops first.
+    let options = format!("--replicas 3 --update-order start-first {check}");
+    create(&cluster, "web", &options, &SLEEP).ok();
     on("node update --availability drain node2").ok();
     let mut least = 3;
     cluster.eventually("node2 has no tasks", || {

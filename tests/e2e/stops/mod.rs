@@ -1,5 +1,7 @@
 //! How tasks stop, as their clients see it. Each case runs as a project and as a stack.
 
+mod releases;
+
 use tests::databases::set_up;
 use tests::{Cluster, Host, Output, Running, eventually};
 
@@ -33,6 +35,8 @@ impl Shop {
             .write_file("shop/server.js", include_str!("server.js"));
         self.host()
             .write_file("shop/worker.js", include_str!("worker.js"));
+        self.host()
+            .write_file("shop/release.js", include_str!("release.js"));
         self
     }
 
@@ -70,6 +74,10 @@ impl Shop {
     /// Deploys a version of the service with these further keys.
     #[track_caller]
     fn up(&self, version: u32, keys: &str) -> Output {
+        self.try_up(version, keys).ok()
+    }
+
+    fn try_up(&self, version: u32, keys: &str) -> Output {
         let code = self.host().path("shop");
         let file = format!(
             "x-code: &code '{}:/shop:ro'
@@ -86,10 +94,11 @@ volumes: {{data: {{}}}}",
             code.display()
         );
         self.host().write_file("shop/compose.yaml", file);
-        self.run(match self {
+        let command = match self {
             Shop::Project(_) => "minictl up -d",
             Shop::Stack(_) => "minictl stack up -c compose.yaml shop",
-        })
+        };
+        self.spawn(command).wait()
     }
 
     #[track_caller]
@@ -171,6 +180,7 @@ macro_rules! in_both_modes {
         }
     )*};
 }
+use in_both_modes;
 
 in_both_modes!(
     requests_wait_for_the_successor_of_a_task_that_is_killed,

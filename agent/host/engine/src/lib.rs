@@ -202,6 +202,7 @@ pub use record::id::random_id;
 pub use record::request::{
     DockerOptions, ExecSpec, HttpSite, LogOptions, Release, Retirement, RunSpec, Stdio,
 };
+pub use record::sockets::OpenPorts;
 pub use record::{
     Backoff, Container, ExitStatus, IdRange, Mount, MountKind, ProcessConfig, Record, State, Status,
 };

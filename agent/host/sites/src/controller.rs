@@ -6,6 +6,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
 use diagnosis::{Kind, Problem};
+use engine::docker::REPLACES_LABEL;
 use engine::{Container, Engine, Event, EventKind, Status, site_subject};
 use ingress::{Client, Config, Service, Source};
 use model::site::{Issuer, SiteKeys};
@@ -190,8 +191,15 @@ impl Controller<'_> {
                     self.leaving.insert(container.id().to_owned());
                 }
                 if trial::is_on_trial(self.shared.engine, container)? {
-                    // For the ingress, it is as if the container had taken over.
+                    // For the ingress, it is one more replica.
+                    container.record.name = container.final_name().to_owned();
                     container.record.spec.replaces = None;
+                    container
+                        .record
+                        .spec
+                        .container
+                        .labels
+                        .remove(REPLACES_LABEL);
                     has_trial = true;
                 }
             }

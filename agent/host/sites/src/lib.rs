@@ -22,7 +22,7 @@ pub use controller::serve;
 pub use error::Error;
 pub use services::{check, create};
 pub use store::Certificates;
-pub use trial::{Trial, counters};
+pub use trial::{Trial, counters, probe};
 
 fn now() -> Timestamp {
     jiff::Timestamp::now().into()

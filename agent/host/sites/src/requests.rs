@@ -7,6 +7,7 @@ use diagnosis::Problem;
 use diagnosis::requests::{Count, Counters, History};
 use engine::{Container, site_subject};
 use ingress::{ServiceStats, Stats};
+use model::TaskAnswers;
 
 /// The name of the only proxy of a host.
 const PROXY: &str = "ingress";
@@ -59,16 +60,13 @@ impl SiteRequests {
 }
 
 fn counters(site: &ServiceStats) -> Counters {
-    let mut tasks = BTreeMap::<String, Count>::new();
-    // A container is one backend for each of its ports.
+    let mut tasks = BTreeMap::new();
     for backend in &site.backends {
-        tasks.entry(backend.id.clone()).or_default().include(Count {
-            total: backend.successes + backend.errors,
-            failed: backend.errors,
-        });
+        let TaskAnswers { total, failed, .. } = backend.answers;
+        tasks.insert(backend.id.clone(), Count { total, failed });
     }
     Counters {
-        failed: site.errors,
+        unserved: site.unserved,
         tasks,
     }
 }

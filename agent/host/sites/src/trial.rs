@@ -47,3 +47,22 @@ pub fn counters(engine: &Engine, service: &str) -> Result<Option<ServiceStats>, 
     let mut services = stats.into_iter().flat_map(|stats| stats.services);
     Ok(services.find(|stats| stats.service == service))
 }
+
+/// Returns the request counters of these sites, and has them probed for the next few seconds.
+///
+/// # Errors
+/// The ingress runs, but doesn't answer.
+pub fn probe(engine: &Engine, services: &[String]) -> Result<Vec<ServiceStats>, Error> {
+    let stats = proxy::ask(engine, async |client| {
+        let stats = client.stats().await?;
+        match client.probe(services.to_vec()).await {
+            // An ingress of an earlier version can't probe. The next change replaces it.
+            Ok(()) | Err(ingress::Error::Refused(_)) => Ok(stats),
+            Err(error) => Err(error),
+        }
+    })?;
+    let all = stats.into_iter().flat_map(|stats| stats.services);
+    Ok(all
+        .filter(|stats| services.contains(&stats.service))
+        .collect())
+}

@@ -8,7 +8,7 @@ use std::sync::atomic::{
     AtomicBool, AtomicU8, AtomicU32, AtomicU64,
     Ordering::{Relaxed, SeqCst},
 };
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use connections::Client;
@@ -17,7 +17,9 @@ use tokio::sync::Notify;
 use crate::clock;
 use crate::config::{self, Protocol};
 use crate::departure::Departure;
+use crate::evidence::TaskEvidence;
 use crate::log::FixedFields;
+use crate::mutex::lock;
 use crate::sender::{Sender, SharedConnection};
 use crate::site::{Site, pseudonym};
 use crate::stats::{BackendStats, Counters, SiteCounters};
@@ -52,8 +54,7 @@ pub(crate) struct Backend {
     pub(crate) departure: Departure,
     /// Since when it has refused every connection; `u64::MAX` if it has not.
     refusing_since: AtomicU64,
-    /// The requests that have succeeded here, and those that have failed.
-    outcomes: [AtomicU64; 2],
+    pub(crate) evidence: TaskEvidence,
     in_flight: AtomicU32,
     requests: AtomicU64,
     rate: Mutex<Rate>,
@@ -98,10 +99,6 @@ impl Drop for Lease {
     }
 }
 
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Backend {
     pub(crate) fn new(config: &config::Backend, threads: usize) -> Self {
         Self {
@@ -118,7 +115,7 @@ impl Backend {
             suspect_until: AtomicU64::new(0),
             departure: Departure::default(),
             refusing_since: AtomicU64::new(u64::MAX),
-            outcomes: Default::default(),
+            evidence: TaskEvidence::default(),
             cookie: pseudonym(&config.id),
             in_flight: AtomicU32::new(0),
             requests: AtomicU64::new(0),
@@ -149,10 +146,6 @@ impl Backend {
     /// Whether its sticky clients stay with it.
     pub(crate) fn keeps_clients(&self) -> bool {
         self.is_ready() && self.suspect_until.load(Relaxed) <= clock::now()
-    }
-
-    pub(crate) fn count(&self, has_failed: bool) {
-        self.outcomes[usize::from(has_failed)].fetch_add(1, Relaxed);
     }
 
     /// Marks the task as removed from the configuration.
@@ -314,8 +307,7 @@ impl Backend {
             serves_files: self.departure.serves_files(),
             requests: self.requests.load(Relaxed),
             in_flight: self.in_flight.load(Relaxed),
-            successes: self.outcomes[0].load(Relaxed),
-            errors: self.outcomes[1].load(Relaxed),
+            answers: self.evidence.answers(),
             requests_per_second: lock(&self.rate).per_second,
         }
     }
@@ -347,8 +339,8 @@ impl Target {
     }
 }
 
-/// Picks the task for the next attempt. Prefers, in this order: untried, ready, no recent failed
-/// connect, lowest tier, fewest requests. Ties go to the first from `start` on.
+/// Picks the task for the next attempt. Prefers, in this order: not on probation, untried, ready,
+/// no recent failed connect, lowest tier, fewest requests. Ties go to the first from `start` on.
 /// A withdrawn task is never picked.
 pub(crate) fn pick<'a>(
     backends: &'a [Arc<Backend>],
@@ -367,6 +359,7 @@ pub(crate) fn pick<'a>(
                 .filter(|backend| !backend.departure.is_withdrawn())
                 .min_by_key(|backend| {
                     (
+                        backend.evidence.is_on_probation(),
                         tried
                             .iter()
                             .filter(|before| Arc::ptr_eq(before, backend))

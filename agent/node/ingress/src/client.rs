@@ -208,6 +208,15 @@ impl Client {
         Ok(stats)
     }
 
+    /// Has the tasks of these services probed for the next few seconds, because an update is judged
+    /// by them. The results are in the [statistics](Client::stats).
+    pub async fn probe(&mut self, services: Vec<String>) -> Result<()> {
+        match self.ask(&Request::Probe(services)).await? {
+            Reply::Noted => Ok(()),
+            other => Err(unexpected(&other)),
+        }
+    }
+
     /// Returns the counters of all sites, also those of the other source.
     pub async fn traffic(&mut self) -> Result<Vec<(SiteKey, SiteTraffic)>> {
         match self.ask(&Request::Traffic).await? {

@@ -95,6 +95,9 @@ pub struct Route {
     /// The thumbprint of the ACME account whose HTTP-01 challenges it answers; empty for none.
     #[serde(default)]
     pub thumbprint: String,
+    /// Whether the ingress may send requests of its own to the tasks.
+    #[serde(default)]
+    pub is_probed: bool,
     /// Whether another route gets its new requests. Its tasks still finish those that they have.
     #[serde(skip)]
     pub is_standby: bool,
@@ -115,6 +118,7 @@ impl Route {
             users: BTreeMap::new(),
             tls_port: None,
             thumbprint: String::new(),
+            is_probed: false,
             is_standby: false,
             protocol: match rules.protocol {
                 HttpProtocol::Http1 => Protocol::Http1,

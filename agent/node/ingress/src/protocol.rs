@@ -34,6 +34,8 @@ pub(crate) enum Request {
     CannotListen(u16, String),
     /// Get the statistics of a source's sites.
     Stats(Source),
+    /// Probe the services with these names for the next few seconds.
+    Probe(Vec<String>),
     /// Get the counters of all sites.
     Traffic,
     /// Remove the configuration of a source. If no other is left, stop accepting connections,
@@ -55,7 +57,7 @@ pub(crate) enum Reply {
     Applied(Applied),
     /// The reply to `Check`.
     Conflicts(Vec<Problem>),
-    /// The reply to `Listen` and `CannotListen`, and to `Withdraw` if the process goes on.
+    /// The reply to `Listen`, `CannotListen` and `Probe`, and to `Withdraw` if the process goes on.
     Noted,
     /// The reply to `Stats`.
     Stats(Box<Stats>),

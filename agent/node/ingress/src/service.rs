@@ -71,6 +71,7 @@ impl Config {
     ) -> Option<String> {
         let mut route = Route::of(&site.rules, service.name, Vec::new());
         route.site = site.name();
+        route.is_probed = true;
         let pairs = service.keys.pairs.iter();
         let mut certificates: Vec<Certificate> = pairs
             .filter(|(name, _)| site.rules.automatic.contains_key(*name))

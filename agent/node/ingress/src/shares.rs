@@ -6,7 +6,7 @@ use std::sync::{LazyLock, Mutex};
 
 use connections::Client;
 
-use crate::backend::lock;
+use crate::mutex::lock;
 
 /// The responses that are being compressed. Each takes about 300 KB.
 pub(crate) static COMPRESSORS: Shares = Shares::new(64, 512);

@@ -10,9 +10,11 @@ use diagnosis::hints::Hints;
 use history::prometheus::escaped;
 use history::{Histogram, Traffic};
 use jiff::Timestamp;
+use model::TaskAnswers;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Problem;
+use crate::evidence::ServiceEvidence;
 
 /// The statistics of an ingress since its process started.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -41,8 +43,11 @@ pub struct ServiceStats {
     /// Requests answered by a task or the ingress.
     pub requests: u64,
     /// Responses with status 500 or above or that a task broke off, and clients that gave up
-    /// waiting for a task.
+    /// waiting for a task or for an answer.
     pub errors: u64,
+    /// The errors of requests that reached no task.
+    #[serde(default)]
+    pub unserved: u64,
     /// Requests that wait for a task now.
     #[serde(default)]
     pub waiting: u64,
@@ -67,12 +72,9 @@ pub struct BackendStats {
     pub serves_files: bool,
     /// Requests that it was given.
     pub requests: u64,
-    /// Requests that it has answered well.
+    /// How it has answered.
     #[serde(default)]
-    pub successes: u64,
-    /// Requests that have failed after it was tried last.
-    #[serde(default)]
-    pub errors: u64,
+    pub answers: TaskAnswers,
     /// The number of requests in flight.
     pub in_flight: u32,
     /// Requests per second, smoothed over about 5 s.
@@ -85,8 +87,7 @@ impl BackendStats {
         self.id = other.id;
         self.ready |= other.ready;
         self.requests += other.requests;
-        self.successes += other.successes;
-        self.errors += other.errors;
+        self.answers.include(other.answers);
         self.serves_files |= other.serves_files;
         self.in_flight += other.in_flight;
         self.requests_per_second += other.requests_per_second;
@@ -98,6 +99,8 @@ impl BackendStats {
 pub(crate) struct Counters {
     requests: AtomicU64,
     errors: AtomicU64,
+    unserved: AtomicU64,
+    pub(crate) evidence: ServiceEvidence,
     retries: AtomicU64,
     /// Counts the waiting requests: each holds a reference.
     waiting: Arc<()>,
@@ -119,11 +122,16 @@ impl Counters {
         }
     }
 
+    pub(crate) fn count_unserved(&self) {
+        self.unserved.fetch_add(1, Relaxed);
+    }
+
     pub(crate) fn stats(&self, service: &str, backends: Vec<BackendStats>) -> ServiceStats {
         ServiceStats {
             service: service.to_owned(),
             requests: self.requests.load(Relaxed),
             errors: self.errors.load(Relaxed),
+            unserved: self.unserved.load(Relaxed),
             retries: self.retries.load(Relaxed),
             waiting: Arc::strong_count(&self.waiting) as u64 - 1,
             backends,

@@ -258,6 +258,7 @@ async fn run_one(
                     }
                     storage.ask(message.storage_query.clone());
                     if std::mem::replace(&mut count_round, message.count_round) < count_round {
+                        member.worker().probe_sites(message.sites_to_probe.clone());
                         heartbeats.reset_immediately();
                     }
                     if message.speak {

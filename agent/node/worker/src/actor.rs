@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::v1::AssignmentsMessage;
-use model::{Task, TaskState, TaskStatus};
+use model::{Listening, Task, TaskState, TaskStatus};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -141,6 +141,7 @@ impl Actor {
                 let _ = answer.send(container);
             }
             Event::Stopping(task, progress) => self.stopping(&task, progress),
+            Event::Listening(task, listening) => self.note_ports(&task, listening),
             Event::Done(task, action, result) => self.done(&task, action, result),
             Event::Observed(task, container) => {
                 if let Some(entry) = self.entries.get_mut(&task) {
@@ -172,6 +173,7 @@ impl Actor {
                     desired: TaskState::Remove,
                     assigned: false,
                     draining: false,
+                    awaited_port: None,
                 };
                 let entry = Entry::new(wanted, TaskStatus::default(), Some(container));
                 self.entries.insert(task, entry);
@@ -193,6 +195,7 @@ impl Actor {
             desired: task.desired_state(),
             assigned: true,
             draining: task.draining_since.is_some(),
+            awaited_port: None,
         };
         let found = self.found.remove(&task.id);
         let entry = self
@@ -344,6 +347,10 @@ impl Actor {
             if entry.status.state().is_final() {
                 entry.needs_image = None;
             }
+            let assigned = self.assignments.tasks().get(task);
+            entry.wanted.awaited_port = assigned
+                .and_then(|assigned| assigned.expected_ports.as_ref())
+                .and_then(|expected| entry.ports.awaited(expected, &entry.status));
             match step(entry.wanted, &entry.status, &entry.observed) {
                 Step::Become(mut status) => {
                     tracing::debug!(task, from = %entry.status.state(), to = %status.state(), error = status.error, "task");
@@ -365,6 +372,35 @@ impl Actor {
         }
         self.reinstate(task);
         self.watch(task);
+        self.read_ports(task);
+    }
+
+    /// Ensures that the ports of a task are read again, for as long as it should run.
+    fn read_ports(&mut self, task: &str) {
+        if let Some(entry) = self.entries.get_mut(task).filter(|entry| entry.runs_on())
+            && let Some(container) = entry.container.clone()
+            && let Some(pause) = entry.ports.begin_reading(entry.status.state())
+        {
+            let executor = self.executor.clone();
+            let id = task.to_owned();
+            self.jobs.spawn(async move {
+                sleep(pause).await;
+                Event::Listening(id, executor.listening(container).await)
+            });
+        }
+    }
+
+    fn note_ports(&mut self, task: &str, listening: Option<Listening>) {
+        let Some(entry) = self.entries.get_mut(task) else {
+            return;
+        };
+        entry.ports.end_reading(listening.as_ref());
+        if entry.runs_on() && listening.is_some() && listening != entry.status.listening {
+            entry.status.listening = listening;
+            entry.status.at = jiff::Timestamp::now().into();
+            self.state.report(task, &entry.status);
+        }
+        self.drive(task);
     }
 
     /// Delays the start of a task while a task that is to stop still writes to the same data.

@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::drain::{self, Stop, StopPlan, StopProgress};
 use crate::event::Event;
 use crate::executor::Container;
+use crate::listening::PortWatch;
 use crate::step::{Action, Desired, Observed};
 
 /// A task of this node.
@@ -28,6 +29,7 @@ pub(crate) struct Entry {
     /// Whether it may have resources to clean up.
     pub(crate) touched: bool,
     pub(crate) watched: bool,
+    pub(crate) ports: PortWatch,
     /// The volumes and paths that its container can write to.
     written: Vec<String>,
     /// Whether it is ready to start, but another task still writes to its data.
@@ -50,6 +52,7 @@ impl Entry {
             needs_image: None,
             touched: false,
             watched: false,
+            ports: PortWatch::default(),
             written: Vec::new(),
             is_held_back: false,
             restarted: None,
@@ -66,6 +69,9 @@ impl Entry {
         self.touched = true;
         if !self.status.state().is_final() {
             self.status.container_id.clone_from(&container.id);
+            if self.observed.is_live() && self.status.state() < TaskState::Running {
+                self.status.listening.get_or_insert_default();
+            }
             if !container.addresses.is_empty() {
                 self.status.addresses = container.addresses;
             }
@@ -135,12 +141,21 @@ impl Entry {
         serves
     }
 
+    /// Whether its process runs, and is not to be stopped.
+    pub(crate) fn runs_on(&self) -> bool {
+        self.observed.is_live()
+            && self.wanted.assigned
+            && self.wanted.desired == TaskState::Running
+            && self.busy.is_none()
+    }
+
     /// Whether it has served and should still run, but its container has ended.
     pub(crate) fn has_crashed(&self) -> bool {
         let Desired {
             desired,
             assigned,
             draining,
+            ..
         } = self.wanted;
         let is_wanted = assigned && desired == TaskState::Running && !draining;
         let has_ended = matches!(
@@ -154,6 +169,7 @@ impl Entry {
     pub(crate) fn restart(&mut self, counted: Task) {
         self.restarted = Some(Box::new(counted));
         self.observed = Observed::Created;
+        self.ports = PortWatch::default();
         self.status = TaskStatus::default();
         self.status.set_state(TaskState::Ready);
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::v1::AssignmentsMessage;
-use model::TaskState;
+use model::{Listening, TaskState};
 use tokio::sync::oneshot;
 
 use crate::drain::StopProgress;
@@ -35,4 +35,6 @@ pub(crate) enum Event {
     Stopping(String, StopProgress),
     /// A container's state has changed.
     Observed(String, Container),
+    /// The ports of a task were read; `None` if that has failed.
+    Listening(String, Option<Listening>),
 }

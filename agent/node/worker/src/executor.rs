@@ -9,7 +9,7 @@ use std::time::Duration;
 use api::v1::task_access::What;
 use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec, Problem, TaskSockets};
 use bytes::Bytes;
-use model::TaskAddress;
+use model::{Listening, TaskAddress};
 use spec::Timestamp;
 use spec::stop::{Program, Traffic};
 use tokio::sync::mpsc;
@@ -97,6 +97,14 @@ pub trait Executor: Send + Sync + 'static {
     async fn sockets(&self, _container: String) -> Option<TaskSockets> {
         None
     }
+
+    /// Where a container can be reached from outside; `None` if that can't be read.
+    async fn listening(&self, _container: String) -> Option<Listening> {
+        None
+    }
+
+    /// Has this node's proxy probe the services with these names for the next few seconds.
+    async fn probe_sites(&self, _services: Vec<String>) {}
 
     /// The last results of a container's health check, the oldest first.
     async fn health_results(&self, _container: &str) -> Result<Vec<engine::HealthLog>, Failure> {

@@ -19,6 +19,8 @@
 //! - **Without managers**, a task that ends is started again in its container: see `in_place`.
 //! - **Health** is checked by the container's monitor. It replaces a file with the status and the
 //!   last results, and the worker watches the directory. Nothing polls.
+//! - **Ports:** a task only counts as running when it listens where the managers expect it to. The
+//!   worker reads its sockets at growing intervals, and reports them: see `listening`.
 //! - **Secrets** are in the managers' encrypted log and snapshots, and in memory. A node gets only
 //!   those that its tasks name, as files in a tmpfs, and loses them with the task. No answer to a
 //!   person contains them.
@@ -39,6 +41,7 @@ mod fabric;
 mod failure;
 mod history_reader;
 mod in_place;
+mod listening;
 mod local;
 mod network_updater;
 mod outbox;

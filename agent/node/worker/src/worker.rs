@@ -94,6 +94,14 @@ impl Worker {
         self.0.state.take_measured()
     }
 
+    /// Has the HTTP proxy probe the services with these names for the next few seconds.
+    pub fn probe_sites(&self, services: Vec<String>) {
+        if !services.is_empty() {
+            let executor = self.0.executor.clone();
+            tokio::spawn(async move { executor.probe_sites(services).await });
+        }
+    }
+
     /// The current counters of the HTTP proxy; `None` if they take longer than `limit`.
     pub async fn requests(&self, limit: Duration) -> Option<Vec<ServiceRequests>> {
         let executor = self.0.executor.clone();
@@ -105,8 +113,7 @@ impl Worker {
                 .ok()?;
         let of_task = |backend: ingress::BackendStats| TaskRequests {
             task_id: backend.id,
-            total: backend.successes + backend.errors,
-            failed: backend.errors,
+            answers: Some(backend.answers),
         };
         let services = served.unwrap_or_default().services.into_iter();
         Some(
@@ -118,6 +125,7 @@ impl Worker {
                     waiting: service.waiting,
                     total: service.requests,
                     failed: service.errors,
+                    unserved: service.unserved,
                     tasks: service.backends.into_iter().map(of_task).collect(),
                 })
                 .collect::<Vec<_>>(),

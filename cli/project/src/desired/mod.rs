@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use compose::{HostOptions, Owner, Project, Service};
 use engine::{Container, RunSpec};
 use model::{
-    Dependency, FileKind, MountedFile, NetworkAttachment, ServiceMode, ServiceSpec, TaskSpec,
-    UpdateOrder,
+    Dependency, FileKind, Listening, MountedFile, NetworkAttachment, PortProtocol, PortSpec,
+    ServiceMode, ServiceSpec, TaskSpec, UpdateOrder,
 };
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
@@ -444,16 +444,16 @@ fn without_defaults(value: Value, defaults: &Value) -> Value {
 }
 
 /// Why the old container of a service must stop before the new one starts; `None` if both may run
-/// for a while. `has_anonymous_volumes` says whether the new one inherits any.
+/// for a while. `has_anonymous_volumes` says whether the new one inherits any, and `listening`
+/// where the old one listens.
 pub(crate) fn why_stop_first(
     project: &Project,
     service: &Service,
     has_anonymous_volumes: bool,
+    listening: Option<&Listening>,
 ) -> Option<String> {
     let spec = &service.spec;
     let host = &service.host;
-    let this = Owner::Service(service.name.clone());
-    let is_shared = |other: &Service| other.host.namespace_owners().any(|owner| *owner == this);
     let reason = match spec.update_config().order() {
         UpdateOrder::StopFirst => "its update order is stop-first",
         _ if has_fixed_address(service) => "it has a fixed address",
@@ -462,16 +462,41 @@ pub(crate) fn why_stop_first(
         _ if spec.task.networks.iter().any(|on| on.network == "host") => {
             "it uses the host's network"
         }
-        _ if host.namespace_owners().next().is_some() || project.services.iter().any(is_shared) => {
-            "it shares a namespace with another container"
-        }
+        _ if shares_namespace(project, service) => "it shares a namespace with another container",
         _ if has_anonymous_volumes || !host.volumes_from.is_empty() => "it writes to a volume",
-        UpdateOrder::Auto => {
-            let mount = spec.task.container.written_data()?;
+        _ if let Some(mount) = spec.task.container.written_data() => {
             return Some(format!("it writes to {}", mount.source));
         }
+        _ if listening.is_some_and(|old| !old.takes_connections(&published_ports(service))) => {
+            "it takes no connections"
+        }
+        UpdateOrder::Auto => return None,
     };
     Some(reason.to_owned())
+}
+
+/// Returns the ports that a service publishes, through the ingress or directly.
+pub(crate) fn published_ports(service: &Service) -> Vec<PortSpec> {
+    let mut published = service.spec.endpoint.ports.clone();
+    for mapping in &service.host.ports {
+        let protocol = match mapping.protocol {
+            spec::port::Protocol::Tcp => PortProtocol::Tcp,
+            _ => PortProtocol::Udp,
+        };
+        published.extend(mapping.pairs().map(|(_, target)| PortSpec {
+            target: target.into(),
+            protocol: protocol.into(),
+            ..PortSpec::default()
+        }));
+    }
+    published
+}
+
+/// Whether a service joins a namespace of another container, or another service joins its own.
+pub(crate) fn shares_namespace(project: &Project, service: &Service) -> bool {
+    let this = Owner::Service(service.name.clone());
+    let joins_it = |other: &Service| other.host.namespace_owners().any(|owner| *owner == this);
+    service.host.namespace_owners().next().is_some() || project.services.iter().any(joins_it)
 }
 
 #[cfg(test)]

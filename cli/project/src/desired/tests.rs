@@ -116,11 +116,23 @@ fn two_containers_overlap_only_where_that_does_no_harm() {
         ),
     ] {
         let project = project(keys);
-        let reason = why_stop_first(&project, &project.services[1], false);
+        let reason = why_stop_first(&project, &project.services[1], false, None);
         assert_eq!(reason.as_deref(), expected, "{keys}");
     }
     let plain = project("");
-    assert!(why_stop_first(&plain, &plain.services[1], true).is_some());
+    assert!(why_stop_first(&plain, &plain.services[1], true, None).is_some());
+
+    for (keys, ports, stops_first) in [
+        ("", &[][..], true),
+        ("", &[80], false),
+        ("ports: ['8080:80']", &[], false),
+        (start_first, &[], false),
+    ] {
+        let project = project(keys);
+        let listening = Listening::new(ports, &[]);
+        let reason = why_stop_first(&project, &project.services[1], false, Some(&listening));
+        assert_eq!(reason.is_some(), stops_first, "{keys} {ports:?}");
+    }
 }
 
 #[test]

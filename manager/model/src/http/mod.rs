@@ -1,5 +1,6 @@
 //! Labels of a service that configure HTTP routing.
 
+mod answers;
 mod conflict;
 mod invalid_value;
 mod labels;
@@ -10,6 +11,7 @@ mod users;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+pub use answers::TaskAnswers;
 pub use conflict::{Conflict, Site};
 pub use labels::{KEYS, PREFIX, keep_secrets, label, names_secret, rules, secrets, split_label};
 pub use options::{ForwardAuth, RateLimit, RouteOptions};

@@ -1,7 +1,9 @@
-//! Whether the new tasks of an update fail more requests than the old ones. The leader of a cluster
-//! and `minictl up` on one host both decide by this rule.
+//! Whether the new tasks of an update fail more requests than the old ones.
 
+use std::fmt;
 use std::ops::Add;
+
+use model::TaskAnswers;
 
 /// Fewer failures prove nothing.
 const MIN_FAILED: u64 = 5;
@@ -19,6 +21,23 @@ pub struct Requests {
 }
 
 impl Requests {
+    /// Returns all requests of a task.
+    pub fn all_of(answers: TaskAnswers) -> Requests {
+        Requests {
+            total: answers.total,
+            failed: answers.failed.min(answers.total),
+        }
+    }
+
+    /// Returns the last requests of a task.
+    pub(super) fn recent_of(answers: TaskAnswers) -> Requests {
+        let total = answers.total.min(TaskAnswers::RECENT);
+        Requests {
+            total,
+            failed: answers.recently_failed.min(total),
+        }
+    }
+
     /// Returns the requests that a counter has got since it showed `earlier`.
     pub fn since(self, earlier: Requests) -> Requests {
         Requests {
@@ -43,36 +62,44 @@ impl Add for Requests {
     }
 }
 
+impl fmt::Display for Requests {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} of {}", self.failed, self.total)
+    }
+}
+
 /// What the tasks of an update have answered.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Comparison {
-    /// The old tasks, in the minutes before it.
-    pub before: Requests,
+pub(super) struct Comparison {
+    /// The old tasks, since they started.
+    pub(super) before: Requests,
     /// The old tasks, most recently. A database that is down makes them fail too.
-    pub old: Requests,
+    pub(super) old: Requests,
     /// The new tasks.
-    pub new: Requests,
+    pub(super) new: Requests,
 }
 
 impl Comparison {
-    /// A sentence if the new rate is higher by more than `margin` percentage points, and chance
-    /// doesn't explain that (two-proportion z-test).
-    pub fn regression(&self, margin: u32) -> Option<String> {
-        let old = self.before + self.old;
-        let new = self.new;
-        let pooled = (old + new).rate();
-        let excess = new.rate() - old.rate().max(self.old.rate());
-        let error =
-            (pooled * (1.0 - pooled) * (1.0 / old.total as f64 + 1.0 / new.total as f64)).sqrt();
-        let is_worse = old.total > 0
-            && new.failed >= MIN_FAILED
-            && excess > (f64::from(margin) / 100.0).max(MIN_Z * error);
-        is_worse.then(|| {
-            format!(
-                "the new tasks failed {} of {} requests, and the old ones {} of {}",
-                new.failed, new.total, old.failed, old.total
-            )
-        })
+    /// Whether the new rate is higher by more than `margin` percentage points.
+    pub(super) fn is_worse(&self, margin: u32) -> bool {
+        self.excess() > f64::from(margin) / 100.0
+    }
+
+    /// Whether it is worse, and chance doesn't explain that (two-proportion z-test). A quiet site
+    /// has too few requests for that test, so it is enough if most fail where none did.
+    pub(super) fn is_clearly_worse(&self, margin: u32) -> bool {
+        let Comparison { before, old, new } = *self;
+        let pooled = (before + new).rate();
+        let sizes = 1.0 / before.total as f64 + 1.0 / new.total as f64;
+        let standard_error = (pooled * (1.0 - pooled) * sizes).sqrt();
+
+        let is_significant = before.total > 0 && self.excess() > MIN_Z * standard_error;
+        let is_broken = old.failed == 0 && new.failed > new.total / 2;
+        self.is_worse(margin) && new.failed >= MIN_FAILED && (is_significant || is_broken)
+    }
+
+    fn excess(&self) -> f64 {
+        self.new.rate() - self.before.rate().max(self.old.rate())
     }
 }
 
@@ -93,15 +120,16 @@ mod tests {
             ),
             ("chance", [(10, 100), (0, 0), (16, 100)], false),
             ("all fail now", [(0, 9000), (50, 50), (50, 50)], false),
-            ("nothing to compare", [(0, 0), (0, 0), (50, 50)], false),
+            ("a quiet site", [(0, 1), (0, 1), (5, 5)], true),
+            ("nothing to compare", [(0, 0), (0, 0), (9, 50)], false),
         ] {
             let [before, old, new] = counts.map(|(failed, total)| Requests { total, failed });
             assert_eq!(
-                Comparison { before, old, new }.regression(1).is_some(),
+                Comparison { before, old, new }.is_clearly_worse(1),
                 expected,
                 "{what}"
             );
-            assert_eq!(Comparison { before, old, new }.regression(100), None);
+            assert!(!Comparison { before, old, new }.is_clearly_worse(100));
         }
     }
 }

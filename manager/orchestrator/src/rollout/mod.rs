@@ -5,8 +5,8 @@
 //! as a failure of the rollout. If a task never starts, the rollout waits and says why. The rollout
 //! is complete when all slots are done and their tasks have been monitored.
 //!
-//! After the first batch, the rollout waits until one of its tasks is proven, by its health check
-//! or by running for `monitor`. So a revision that fails at startup costs only one batch.
+//! After the first batch, the rollout waits until one of its tasks has run for `monitor`, and
+//! has passed its [`trial`]. So a revision that fails at startup costs only one batch.
 //!
 //! A slot is not done before its old task has been told to stop. While nodes need long to program
 //! the change, no other slot is updated. Canaries are the first slots. The others wait until the
@@ -15,6 +15,7 @@
 pub mod errors;
 #[cfg(test)]
 mod tests;
+pub mod trial;
 
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ use super::slots::{
     NodeCondition, condition_and_node, has_ended, has_lease, is_runnable, may_live, node_condition,
     node_name,
 };
-use super::{overtime, revision};
+use super::{listening, overtime, revision};
 use crate::Acks;
 use crate::drain::{self, Step, Wait};
 use crate::plan::{Ids, Plan};
@@ -74,6 +74,10 @@ impl<'a, 'i> Draft<'a, 'i> {
         task.id = (self.ids)();
         task.service_id.clone_from(&self.service.id);
         task.status.at = self.now;
+        task.expected_ports = match self.created.last() {
+            Some(last) if last.revision == task.revision => last.expected_ports.clone(),
+            _ => listening::expected_ports(self.view, &self.service, task.revision),
+        };
         self.created.push(task);
     }
 

@@ -14,7 +14,7 @@
 //! - [`one_off`] has the jobs of `compose run`.
 //! - `rebalance` moves tasks to new nodes, if that is requested.
 //! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier
-//!   revision.
+//!   revision. `proof` has what a release must show before it replaces the old one.
 //! - `draft` collects the changes.
 //!
 //! All state is in the service and its tasks, so that a new leader continues where the old one
@@ -27,8 +27,10 @@ mod details;
 mod draft;
 mod global;
 mod job;
+pub(crate) mod listening;
 pub mod one_off;
 pub(crate) mod overtime;
+pub(crate) mod proof;
 mod rebalance;
 mod removal;
 mod replicated;
@@ -102,6 +104,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
             overtime::review(&mut draft, task);
         }
     }
+    proof::limit_waits_for_ports(&mut draft, &slots);
     match draft.service.spec.mode {
         Some(ServiceMode::Replicated(mode)) => {
             replicated::reconcile(&mut draft, &rules, &slots, mode.replicas, gate, may_grow);

@@ -11,10 +11,10 @@ use spec::Timestamp;
 use super::approve::holding;
 use super::draft::Draft;
 use super::revision::differ_only_in_placement;
-use super::rollback;
 use super::rules::{Rules, update_config};
 use super::slot::replace;
 use super::slots::{SlotTasks, failure, has_ended, is_runnable, serves, slot_name};
+use super::{proof, rollback};
 use crate::rollout::{self, Gate, RolloutContext, RolloutStep, SLOW_AFTER, SlotProgress, Stage};
 use crate::{drain, images};
 
@@ -84,7 +84,9 @@ pub(super) fn continue_rollout<'a>(
             slots: &slots,
             now,
         };
-        (rollout::advance(&context), rollout::progress(&context))
+        let step = rollout::advance(&context);
+        let step = proof::hold_for_trial(draft, &step).unwrap_or(step);
+        (step, rollout::progress(&context))
     };
     let (mut step, progress) = decide(&rollout, canary);
     if step == RolloutStep::Approve {

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Node, RestartPolicy, Revision, RolloutState, Service, Task, TaskState, UpdateConfig,
+    Node, RestartPolicy, Revision, Rollout, RolloutState, Service, Task, TaskState, UpdateConfig,
     UpdateOrder,
 };
 use spec::Timestamp;
 use store::View;
 
+use super::listening::takes_connections;
 use super::slots::{NodeCondition, Slots, condition_of};
 use crate::constraint::Constraint;
 use crate::{data, restart, rollout, stability};
@@ -38,13 +39,15 @@ pub(super) struct Rules<'a> {
     started: Vec<u64>,
     /// Revisions whose tasks keep anonymous volumes.
     with_anonymous_volumes: BTreeSet<u64>,
+    /// Revisions whose running tasks are all known to take no connections.
+    without_connections: BTreeSet<u64>,
     /// Whether slots belong to nodes, so that a task is replaced on the same node.
     has_own_data: bool,
     revisions: BTreeMap<u64, KnownRevision<'a>>,
     ready_nodes: OnceCell<usize>,
     /// How long a new task is monitored.
     monitor: Duration,
-    /// Whether a task of the goal is proven.
+    /// Whether a task of the goal has lasted, and has passed its trial if there is one.
     pub(super) proven: bool,
     retry_version: u64,
     now: Timestamp,
@@ -99,11 +102,13 @@ impl<'a> Rules<'a> {
                 .filter(|task| !task.status.anonymous_volumes.is_empty())
                 .map(|task| task.revision)
                 .collect(),
+            without_connections: without_connections(service, slots),
             has_own_data: data::has_own_data(view, service),
             revisions: view.revisions_of(&service.id).map(known).collect(),
             ready_nodes: OnceCell::new(),
             monitor,
-            proven: stability::is_proven(slots.tasks(), service.revision, monitor, now),
+            proven: stability::has_lasted(slots.tasks(), service.revision, monitor, now)
+                && !service.rollout.as_ref().is_some_and(Rollout::is_on_trial),
             now,
         }
     }
@@ -167,8 +172,22 @@ impl<'a> Rules<'a> {
             .is_some_and(|goal| goal.task.placement.rebalance)
     }
 
-    /// Whether old and new task may run at the same time, without a conflict over ports or data.
+    /// Whether the old and the new task may run at the same time.
     pub(super) fn may_overlap(&self, old: u64, new: u64) -> bool {
+        self.can_coexist(old, new) && !self.takes_turns(old, new)
+    }
+
+    /// Whether the old task stops first only because it takes no connections. Nothing keeps the new
+    /// one from being prepared beside it, so it works on until that could start.
+    pub(super) fn takes_turns(&self, old: u64, new: u64) -> bool {
+        self.order == UpdateOrder::Auto
+            && self.without_connections.contains(&old)
+            && self.can_coexist(old, new)
+            && self.has_room(new)
+    }
+
+    /// Whether the old and the new task would have no conflict over ports or data.
+    fn can_coexist(&self, old: u64, new: u64) -> bool {
         if self.is_job
             || [old, new]
                 .into_iter()
@@ -197,15 +216,19 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// Until when the old task stays although the new one serves, because the new revision is not
-    /// proven yet. `None` if it may stop.
-    pub(super) fn stays_until(&self, older: &Task, newest: &Task) -> Option<Timestamp> {
-        let is_first = !self.proven
+    /// Whether the old task stays although the new one serves, because the new revision is not
+    /// proven yet.
+    pub(super) fn awaits_proof(&self, older: &Task, newest: &Task) -> bool {
+        !self.proven
             && newest.revision == self.goal
             && older.revision != self.goal
-            && older.draining_since.is_none();
-        let left = stability::time_until_proven(newest, self.monitor, self.now);
-        (is_first && !left.is_zero()).then_some(self.now + left)
+            && older.draining_since.is_none()
+    }
+
+    /// When a running task will have lasted; `None` if it has.
+    pub(super) fn lasts_at(&self, task: &Task) -> Option<Timestamp> {
+        let left = stability::time_until_lasted(task, self.monitor, self.now);
+        (!left.is_zero()).then_some(self.now + left)
     }
 
     /// Whether the limit of tasks per node allows one more task than there are slots.
@@ -251,6 +274,18 @@ fn is_rolling_back(service: &Service) -> bool {
             RolloutState::RollingBack | RolloutState::RollbackPaused
         )
     })
+}
+
+fn without_connections(service: &Service, slots: &Slots<'_>) -> BTreeSet<u64> {
+    let mut without = BTreeSet::new();
+    let mut with = BTreeSet::new();
+    for task in slots.tasks().iter().filter(|task| task.is_live()) {
+        match takes_connections(service, task) {
+            Some(false) => without.insert(task.revision),
+            Some(true) | None => with.insert(task.revision),
+        };
+    }
+    &without - &with
 }
 
 fn was_started(task: &Task) -> bool {

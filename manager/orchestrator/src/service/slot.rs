@@ -13,6 +13,7 @@ use spec::Timestamp;
 
 use super::draft::Draft;
 use super::overtime::is_in_background;
+use super::proof::{self, Retreat};
 use super::rules::Rules;
 use super::slots::{
     NodeCondition, SlotTasks, condition_and_node, has_ended, is_runnable, may_live, node_condition,
@@ -55,6 +56,14 @@ pub(super) fn reconcile_slot<'a>(
         (_, None) => false,
         (_, Some(task)) if rules.retries(task) => {
             retry(draft, rules, slot, task);
+            true
+        }
+        (_, Some(task)) if let Some(retreat) = proof::retreat(&draft.service, rules, slot) => {
+            let reason = "the update has failed, so the old version serves";
+            match retreat {
+                Retreat::StopNewTask => draft.take_out(task, None, TaskState::Shutdown, reason),
+                Retreat::Restore(revision) => replace(draft, rules, slot, task, revision, reason),
+            }
             true
         }
         (None, Some(task)) => reconcile_one(draft, rules, slot, task),
@@ -123,7 +132,9 @@ pub(super) fn replace<'a>(
     reason: &str,
 ) {
     let runs = task.is_live() && may_live(draft.view, task);
-    let stays = runs && must_change_node(draft, rules, task, revision);
+    let stays = runs
+        && (must_change_node(draft, rules, task, revision)
+            || rules.takes_turns(task.revision, revision));
     let beside =
         runs && rules.may_overlap(task.revision, revision) && (stays || rules.has_room(revision));
     let mut next = successor_of(draft, rules, task, revision);
@@ -331,17 +342,20 @@ fn take_over<'a>(
         return true;
     }
     let serving = serves(draft.view, newest);
-    if let Some(until) = rules.stays_until(older, newest)
-        && serving
-        && overlap
-        && is_active(draft, rules, older)
-    {
-        draft.recheck_at(until);
+    if rules.awaits_proof(older, newest) && serving && overlap && is_active(draft, rules, older) {
+        if let Some(at) = rules.lasts_at(newest) {
+            draft.recheck_at(at);
+        }
         return false;
     }
     let first = stops_first(rules, older, newest);
-    let has_node = newest.status.state() >= TaskState::Assigned;
-    if serving || (first && (has_node || !must_change_node(draft, rules, older, newest.revision))) {
+    let can_follow = if rules.takes_turns(older.revision, newest.revision) {
+        newest.status.state() >= TaskState::Ready && !newest.is_delayed(draft.now)
+    } else {
+        newest.status.state() >= TaskState::Assigned
+            || !must_change_node(draft, rules, older, newest.revision)
+    };
+    if serving || (first && can_follow) {
         let reason = match newest.revision == older.revision {
             true if rules.rebalances() && is_active(draft, rules, older) => REBALANCED.to_owned(),
             true => "moved to another node".to_owned(),

@@ -3,6 +3,8 @@
 //! A task is *proven* when its health check has passed or, without one, when it has run for the
 //! `monitor` time of the update config. A slot *keeps failing* when its tasks repeatedly end before
 //! that, or when no node can run them. It is still retried, but nobody should wait for it.
+//!
+//! To replace an old task, a new one must have *lasted* for `monitor`, even if it is healthy.
 
 #[cfg(test)]
 mod tests;
@@ -17,24 +19,27 @@ pub const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a running task still has to run before it is proven.
 pub fn time_until_proven(task: &Task, monitor: Duration, now: Timestamp) -> Duration {
-    let status = &task.status;
-    let is_watched = status.state() == TaskState::Running
-        && status.health() != Health::Healthy
-        && status.run_time() < monitor;
-    if is_watched {
-        // This uses the managers' clock, because the node's clock may differ.
-        monitor.saturating_sub(now - task.meta.updated_at)
-    } else {
-        Duration::ZERO
+    if task.status.health() == Health::Healthy {
+        return Duration::ZERO;
     }
+    time_until_lasted(task, monitor, now)
 }
 
-/// Whether a task of this revision is proven, or was before it ended.
-pub fn is_proven(tasks: &[&Task], revision: u64, monitor: Duration, now: Timestamp) -> bool {
+/// How long a running task still has to run before it has lasted.
+pub fn time_until_lasted(task: &Task, monitor: Duration, now: Timestamp) -> Duration {
+    if task.status.state() != TaskState::Running {
+        return Duration::ZERO;
+    }
+    // Each of the two durations is measured by one clock, because the node's clock may differ.
+    monitor.saturating_sub(task.status.run_time() + (now - task.meta.updated_at))
+}
+
+/// Whether a task of this revision has lasted, even if it has ended since.
+pub fn has_lasted(tasks: &[&Task], revision: u64, monitor: Duration, now: Timestamp) -> bool {
     tasks.iter().any(|task| {
         task.revision == revision
             && match task.status.state() {
-                TaskState::Running => time_until_proven(task, monitor, now).is_zero(),
+                TaskState::Running => time_until_lasted(task, monitor, now).is_zero(),
                 _ => task.status.run_time() >= monitor,
             }
     })

@@ -498,7 +498,11 @@ fn what_is_wrong(task: &Task) -> Option<String> {
                 error => error.to_owned(),
             })
         }
-        TaskState::Starting if status.cause() == Cause::HealthCheck => Some(status.message.clone()),
+        TaskState::Starting
+            if matches!(status.cause(), Cause::HealthCheck | Cause::NotListening) =>
+        {
+            Some(status.message.clone())
+        }
         TaskState::Failed | TaskState::Rejected | TaskState::Orphaned => failure(task),
         _ => None,
     }

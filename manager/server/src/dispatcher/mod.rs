@@ -12,7 +12,6 @@ mod measurements;
 mod notify;
 mod progress;
 mod requests;
-mod revisions;
 mod session_streams;
 mod sites;
 mod statuses;

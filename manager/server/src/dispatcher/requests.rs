@@ -1,16 +1,16 @@
 //! Counts the requests that the nodes' HTTP proxies answer: those of the last five minutes, and
 //! those of each update. Pure.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use api::v1::{RequestCount, ServiceRequests};
 use diagnosis::hints::Hints;
 use model::Service;
+use orchestrator::trials::Answers;
 use spec::Timestamp;
 use store::View;
 
-use super::revisions::RevisionCounts;
 use super::sites::SiteHistories;
 
 const WINDOW: Duration = Duration::from_mins(5);
@@ -35,7 +35,11 @@ pub(crate) struct RequestCounts {
     pub(crate) totals: BTreeMap<String, RequestCount>,
     /// The last round of counting that each node has answered.
     pub(crate) rounds: BTreeMap<String, u64>,
-    pub(crate) revisions: RevisionCounts,
+    pub(crate) answers: Answers,
+    /// The names of the sites that are to be probed.
+    pub(crate) probed_sites: BTreeSet<String>,
+    /// The IDs of the nodes that probe them.
+    pub(crate) probing_nodes: BTreeSet<String>,
     pub(crate) sites: SiteHistories,
     /// The requests that wait for a task, by node and service name.
     pub(crate) waiting: BTreeMap<String, BTreeMap<String, u64>>,
@@ -77,8 +81,14 @@ impl RequestCounts {
             let Some(service) = view.services().named(&counter.service) else {
                 continue;
             };
-            self.revisions
-                .put(view, node_id, &counter.tasks, began_at, now);
+            for task in &counter.tasks {
+                if let Some(answers) = task.answers
+                    && view.tasks().get(&task.task_id).is_some()
+                {
+                    let by_node = self.answers.entry(task.task_id.clone()).or_default();
+                    by_node.insert(node_id.to_owned(), answers);
+                }
+            }
             self.sites.put(service, node_id, counter, began_at, now);
             let known = self.reported.entry(node_id.to_owned()).or_default();
             let (total, failed) =
@@ -140,7 +150,10 @@ impl RequestCounts {
                 .is_some_and(|node| node.status.gets_traffic())
         });
         self.hints.retain(|id, _| self.waiting.contains_key(id));
-        self.revisions.prune(view, now);
+        self.answers.retain(|task, by_node| {
+            by_node.retain(|id, _| self.waiting.contains_key(id));
+            view.tasks().get(task).is_some()
+        });
         self.sites.prune(view);
         self.reported.retain(|id, services| {
             services.retain(|name, _| view.services().named(name).is_some());
@@ -155,6 +168,14 @@ impl RequestCounts {
             .values()
             .filter_map(|of_node| of_node.get(&service.spec.name));
         reported.copied().fold(Hints::default(), Hints::or)
+    }
+
+    /// Returns the names of the sites that a node has to probe.
+    pub(crate) fn sites_to_probe(&self, node_id: &str) -> Vec<String> {
+        if !self.probing_nodes.contains(node_id) {
+            return Vec::new();
+        }
+        self.probed_sites.iter().cloned().collect()
     }
 
     /// The requests of the last five minutes; `None` if no proxy has reported in that time.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::v1::ServiceRequests;
 use diagnosis::requests::{Count, Counters, History};
-use model::Service;
+use model::{Service, TaskAnswers};
 use spec::Timestamp;
 use store::View;
 
@@ -23,19 +23,14 @@ impl SiteHistories {
         now: Timestamp,
     ) {
         let mut counters = Counters {
-            failed: reported.failed,
+            unserved: reported.unserved,
             ..Counters::default()
         };
-        // A task is listed once for each of its ports.
         for task in &reported.tasks {
+            let TaskAnswers { total, failed, .. } = task.answers.unwrap_or_default();
             counters
                 .tasks
-                .entry(task.task_id.clone())
-                .or_default()
-                .include(Count {
-                    total: task.total,
-                    failed: task.failed,
-                });
+                .insert(task.task_id.clone(), Count { total, failed });
         }
         let history = self.0.entry(service.id.clone()).or_default();
         if service.meta.created_at < began_at {

@@ -54,6 +54,7 @@ pub(crate) async fn send_session(
         };
         message.heartbeat_ms = message.heartbeat_ms.max(round_ms);
         message.count_round = *count_round.borrow_and_update();
+        message.sites_to_probe = manager.dispatcher().requests().sites_to_probe(&node_id);
         let query = storage.borrow_and_update().clone();
         message.storage_query = (!message.pending).then_some(query);
         // While a cluster is being created, a node may register before this is known.
@@ -165,6 +166,7 @@ fn message(
         pending: node.pending,
         storage_query: None,
         count_round: 0,
+        sites_to_probe: Vec::new(),
         timings: view.cluster().map(|cluster| RaftTimings::of(&cluster.spec)),
     })
 }

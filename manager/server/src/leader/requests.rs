@@ -1,64 +1,75 @@
-//! Asks the nodes for their request counters, and compares the old and new tasks of updates.
+//! Asks the nodes for their request counters, and shows them to the trials of updates.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::v1::CountRequestsReply;
+use diagnosis::requests::History;
+use model::Node;
 use model::http::Site;
-use model::{Node, RolloutState, Service};
 use orchestrator::rollout::errors::Requests;
 use orchestrator::stack::SiteCount;
-use store::{Change, View};
+use orchestrator::trials::{self, Trials};
+use store::View;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 use crate::manager::Manager;
 
-const INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between two looks at the updates.
+const TRIAL_PAUSE: Duration = Duration::from_millis(400);
+/// In a large cluster, probes from all nodes would be a load test.
+const MAX_PROBING_NODES: usize = 7;
+/// How long a node has to report its counters.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Notes in a rollout that its tasks answer worse. The orchestrator then rolls it back.
+/// Runs the trials of updates, and notes their progress in the rollouts. The orchestrator then goes
+/// on, or rolls back.
 pub(super) async fn judge_updates(manager: Manager) {
+    let mut trials = Trials::default();
+    let mut version = manager.replica().version();
     loop {
-        sleep(INTERVAL).await;
-        if watched(&manager.replica().view()).next().is_none() {
+        sleep(TRIAL_PAUSE).await;
+        version.borrow_and_update();
+        if !choose_probes(&manager) {
+            if version.changed().await.is_err() {
+                return;
+            }
             continue;
         }
+
         refresh(&manager).await;
-        let judge = |(service, margin): (&Service, u32)| {
-            let comparison = manager
-                .dispatcher()
-                .requests()
-                .revisions
-                .compare(&service.id, service.rollout.as_ref()?)?;
-            let regression = comparison.regression(margin)?;
-            let mut judged = service.clone();
-            judged.rollout.as_mut()?.regression = regression;
-            Some(Change::update(judged))
+        let changes = {
+            let view = manager.replica().view();
+            let counts = manager.dispatcher().requests();
+            trials.look(&view, &counts.answers, crate::clock::now())
         };
-        if let Err(status) = manager
-            .change("", |view| Ok(watched(view).filter_map(judge).collect()))
-            .await
-        {
-            tracing::debug!(
-                error = status.message(),
-                "can't note that an update fails requests"
-            );
+        // The store refuses a change if the service has changed since. The next look repeats it.
+        for change in changes {
+            if let Err(status) = manager.change("", |_| Ok(vec![change.clone()])).await {
+                let error = status.message();
+                tracing::debug!(error, "can't note the progress of a trial");
+            }
         }
     }
 }
 
-/// The sites that are being updated, each with its error margin.
-fn watched(view: &View) -> impl Iterator<Item = (&Service, u32)> {
-    view.services().iter().filter_map(|service| {
-        service.rollout.as_ref().filter(|rollout| {
-            rollout.state() == RolloutState::Updating && rollout.regression.is_empty()
-        })?;
-        Some((
-            &**service,
-            Site::served(&service.spec).first()?.rules.error_margin,
-        ))
-    })
+/// Chooses the sites that are probed in the next round. Returns whether any update is judged.
+fn choose_probes(manager: &Manager) -> bool {
+    let view = manager.replica().view();
+    let is_needed = trials::judged(&view).next().is_some();
+    let sites = trials::sites_to_probe(&view);
+    let nodes = view.nodes().iter();
+    let nodes = nodes.filter(|node| node.status.gets_traffic() && !node.pending);
+
+    let mut counts = manager.dispatcher().requests();
+    counts.probed_sites = sites;
+    counts.probing_nodes = nodes
+        .take(MAX_PROBING_NODES)
+        .map(|node| node.id.clone())
+        .collect();
+    is_needed
 }
 
 /// Drops the counts that are no longer needed, for as long as this manager leads.
@@ -108,7 +119,8 @@ pub(crate) async fn count(manager: &Manager, stack: &str) -> Result<CountRequest
 pub(super) fn site_counts(manager: &Manager, view: &View) -> BTreeMap<String, SiteCount> {
     let counts = manager.dispatcher().requests();
     let mut sites = BTreeMap::<String, SiteCount>::new();
-    for (id, count) in &counts.totals {
+    for id in counts.totals.keys() {
+        let count = counts.sites.of(id).map(History::sum).unwrap_or_default();
         sites.entry(id.clone()).or_default().ended = Requests {
             total: count.total,
             failed: count.failed,
@@ -126,7 +138,7 @@ pub(super) fn site_counts(manager: &Manager, view: &View) -> BTreeMap<String, Si
 /// Asks all nodes for their counters. Returns the names of those that have not answered in time.
 pub(super) async fn refresh(manager: &Manager) -> Vec<String> {
     let rounds = manager.dispatcher().count_round();
-    let deadline = Instant::now() + INTERVAL;
+    let deadline = Instant::now() + REPORT_TIMEOUT;
     rounds.send_modify(|round| *round += 1);
     let round = *rounds.borrow();
     let view = manager.replica().view();

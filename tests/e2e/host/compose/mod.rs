@@ -541,7 +541,9 @@ fn an_interrupted_update_is_undone() {
     shop.write("services: {web: *base}\n");
     shop.run("up -d").ok();
     let old = shop.id("web");
-    shop.write("services: {web: {<<: *base, healthcheck: {test: 'false', interval: 1h}}}\n");
+    shop.write(
+        "services: {web: {<<: *base, ports: ['80'], healthcheck: {test: 'false', interval: 1h}}}\n",
+    );
     let up = shop.spawn("up -d");
     eventually("the new container runs", || {
         (shop.containers().matches("running").count() == 2).then_some(())

@@ -376,7 +376,7 @@ secrets: {key: {environment: KEY}}",
 
         MODE=second KEY=new; echo v2 >code; minictl up -d --build --wait --profile later
         minictl compose exec web sh -c 'echo row >/data/rows'
-        MODE=broken code 1 minictl up -d --wait
+        minictl compose stop web; MODE=broken code 1 minictl up -d --wait
         [ "$(history)" = '3 failed 2 replaced 1 replaced' ]
         minictl compose rollback
         code 2 minictl compose rollback --dry-run --to 1; prints 'v2 new row second' shown

@@ -37,8 +37,8 @@ pub(super) fn case(kind: Kind) -> Plan {
             why: "shop",
             words: "most of its requests fail",
             plant: r#"compose shop "ports: [{published: 8080, target: 80, mode: http}], deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.hostname==node1]}}"
-                minictl stack up -c shop.yml shop; visit"#,
-            by_hand: "touch srv/cgi-bin/cured; visit",
+                minictl stack up -c shop.yml shop; break_page"#,
+            by_hand: "touch srv/cgi-bin/cured; visit; visit",
             has_command: false,
         }),
         Kind::Port => Together(Case {

@@ -30,8 +30,8 @@ pub(super) fn case(kind: Kind) -> Plan {
             why: "shop",
             words: "most of its requests fail",
             plant: r#"compose shop "ports: [{published: 8080, target: 80, mode: http}]"
-                minictl compose -p shop -f shop.yml up -d; visit"#,
-            by_hand: "touch srv/cgi-bin/cured; visit",
+                minictl compose -p shop -f shop.yml up -d; break_page"#,
+            by_hand: "touch srv/cgi-bin/cured; visit; visit",
             has_command: false,
         }),
         Kind::Port => Together(Case {

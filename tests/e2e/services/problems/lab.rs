@@ -21,6 +21,11 @@ visit() {
     until curl -s -o /dev/null 127.0.0.1:8080; do sleep 0.1; done
     curl -s '127.0.0.1:8080/cgi-bin/page?[1-20]' >/dev/null
 }
+# Breaks a page that has worked, and visits it.
+break_page() {
+    touch srv/cgi-bin/cured; visit
+    rm srv/cgi-bin/cured; visit; visit
+}
 # Writes a certificate for shop.test that ends after so many days, and its key.
 certificate() {
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days "$1" -subj /CN=shop.test \

@@ -10,7 +10,7 @@ pub(crate) mod records;
 pub(crate) mod request;
 pub(crate) mod restart;
 pub(crate) mod running;
-mod sockets;
+pub(crate) mod sockets;
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -12,7 +12,32 @@ use super::Container;
 const LISTEN: &str = "0A";
 const CLOSE: &str = "07";
 
+/// The ports of a container that can be reached from outside it, in ascending order.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OpenPorts {
+    /// The ports that accept TCP connections.
+    pub tcp: Vec<u16>,
+    /// The ports that receive UDP datagrams.
+    pub udp: Vec<u16>,
+}
+
 impl Container {
+    /// Reads its open ports. It has none without a network of its own. Returns `None` if its
+    /// sockets can't be read because it doesn't run.
+    pub fn open_ports(&self) -> Option<OpenPorts> {
+        let mut open = OpenPorts::default();
+        if self.is_alive() && self.endpoints.is_empty() {
+            return Some(open);
+        }
+        for port in diagnosis::ports::reachable(&self.sockets()?) {
+            match port.transport {
+                Transport::Tcp => open.tcp.push(port.number),
+                Transport::Udp => open.udp.push(port.number),
+            }
+        }
+        Some(open)
+    }
+
     /// Reads the sockets of its network namespace. Returns `None` if it doesn't run.
     pub fn sockets(&self) -> Option<Vec<Listener>> {
         let pid = self.state.pid?;

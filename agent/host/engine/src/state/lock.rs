@@ -61,8 +61,7 @@ fn take(
 
 /// Whether any process shares the lock at this path.
 pub(crate) fn is_shared(path: &Path) -> Result<bool> {
-    let file = sys::files::if_there(std::fs::File::open(path));
-    let Some(file) = file.map_err(Error::io("open", path))? else {
+    let Some(file) = if_there(File::open(path)).map_err(Error::io("open", path))? else {
         return Ok(false);
     };
     let lock = sys::lock::Lock::attempt(file).map_err(Error::io("lock", path))?;

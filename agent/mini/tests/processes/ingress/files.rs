@@ -103,6 +103,6 @@ async fn a_miss_is_logged_but_neither_cached_nor_counted_for_its_task() {
     .await;
     let stats = servers.ingress.client.stats().await.expect("statistics");
     let task = &stats.services[0].backends[0];
-    assert_eq!((task.successes, task.errors), (0, 0));
+    assert_eq!(task.answers.total, 0);
     check(&servers, "/new.js", "new 200 immutable").await;
 }

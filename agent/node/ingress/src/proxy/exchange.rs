@@ -124,11 +124,11 @@ async fn attempts(
                         .saturating_sub(1)
                 })
         };
-        let chosen = choose(target, &request, &tried);
+        let chosen = choose(target, &request, &tried)
+            .filter(|backend| !(backend.evidence.is_on_probation() && may_wait()));
         let mut reason = Failure::NoTask;
         if let Some(backend) = chosen {
-            (record.tries, record.lease, record.at_fault) =
-                (record.tries + 1, Some(backend.lease()), false);
+            record.give_to(backend, request.body());
             match deliver(
                 backend,
                 target,
@@ -148,7 +148,9 @@ async fn attempts(
         let has_tried_all = target
             .backends
             .iter()
-            .filter(|backend| !backend.departure.is_withdrawn())
+            .filter(|backend| {
+                !backend.departure.is_withdrawn() && !backend.evidence.is_on_probation()
+            })
             .all(|backend| tried.iter().any(|other| Arc::ptr_eq(backend, other)));
         // A request that no task has seen waits without using up its retries.
         let is_waiting = !matches!(reason, Failure::Broken) && may_wait();

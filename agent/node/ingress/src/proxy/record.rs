@@ -5,17 +5,23 @@ use std::time::{Duration, Instant};
 
 use history::requests::HIDDEN_PATH;
 use http::{HeaderValue, Method, Request, Uri, Version};
+use hyper::body::Body;
 use model::http::RouteOptions;
 
 use super::upstream::Claim;
-use crate::backend::{Lease, Target};
+use crate::backend::{Backend, Lease, Target};
+use crate::evidence::{Ending, LONG_WAIT, Visit, Wait};
 use crate::log::{self, Fields};
 use crate::sender::Sender;
 use crate::server::client_connection::{ClientConnection, Visitor};
 use crate::server::permits::Permit;
+use crate::upload::{Progress, Upload};
 
 /// The most bytes of a client's text in one field of the log.
 const MAX_LOGGED: usize = 512;
+
+/// A request whose body may have more bytes than this is an upload, which can take any time.
+const MAX_FORM: u64 = 64 << 10;
 
 /// A request in flight. Dropping it marks the request as done.
 #[derive(Debug)]
@@ -25,6 +31,12 @@ pub(crate) struct Record {
     method: Method,
     uri: Uri,
     version: Version,
+    /// The number of its headers.
+    headers: usize,
+    /// Its body, if that is streamed.
+    upload: Option<Arc<Progress>>,
+    /// Its wait for the head of the response, while an update is judged.
+    wait: Option<Wait>,
     pub(crate) host: Option<HeaderValue>,
     pub(crate) target: Option<Arc<Target>>,
     pub(crate) lease: Option<Lease>,
@@ -58,6 +70,9 @@ impl Record {
             method: request.method().clone(),
             uri: request.uri().clone(),
             version: request.version(),
+            headers: request.headers().len(),
+            upload: None,
+            wait: None,
             host: None,
             target: None,
             lease: None,
@@ -79,9 +94,57 @@ impl Record {
         self.forwarded.as_ref().unwrap_or(&self.client.peer)
     }
 
+    /// Records that the request, which has this body, is tried at a task.
+    pub(crate) fn give_to(&mut self, backend: &Arc<Backend>, body: &Upload) {
+        self.tries += 1;
+        self.lease = Some(backend.lease());
+        self.at_fault = false;
+        self.upload = body.progress();
+
+        let is_timed = self.target.as_ref().is_some_and(|target| {
+            let service = &target.counters.evidence;
+            service.is_watched()
+                && body
+                    .size_hint()
+                    .upper()
+                    .is_some_and(|size| size <= MAX_FORM)
+                && service.knows(&self.visit())
+        });
+        self.wait = is_timed.then(|| backend.evidence.begin_wait());
+    }
+
+    fn visit(&self) -> Visit<'_> {
+        Visit {
+            method: &self.method,
+            path: self.uri.path(),
+            query: self.uri.query(),
+            visitor: self.visitor().ip.into(),
+            headers: self.headers,
+        }
+    }
+
+    fn ending(&self) -> Ending {
+        let is_planned = || {
+            self.target
+                .as_ref()
+                .is_some_and(|target| !target.site.options.maintenance.is_empty())
+        };
+        // A task can't answer a request that its client has not finished.
+        let was_due = || self.lease.is_some() && self.upload.iter().all(|upload| upload.done());
+
+        match self.status {
+            _ if self.at_fault => Ending::Failed,
+            0 if was_due() => Ending::Abandoned(self.started.elapsed()),
+            1..400 => Ending::Worked(self.head),
+            500.. if !is_planned() => Ending::Failed,
+            _ => Ending::Refused,
+        }
+    }
+
     /// Records the response head.
     pub(crate) fn answered(&mut self, status: u16) {
         self.status = status;
+        self.wait = None;
         self.head = self.started.elapsed();
     }
 
@@ -159,23 +222,27 @@ impl Record {
 impl Drop for Record {
     fn drop(&mut self) {
         self.client.activity().end_request();
+        let ending = self.ending();
         if self.status == 0 {
             // The client left before the response.
             self.answered(499);
             self.broken = true;
         }
-        let is_planned = || {
-            self.target
-                .as_ref()
-                .is_some_and(|target| !target.site.options.maintenance.is_empty())
+
+        let has_failed = match ending {
+            Ending::Failed => true,
+            Ending::Abandoned(waited) => waited >= LONG_WAIT,
+            Ending::Worked(_) | Ending::Refused => false,
         };
-        let has_failed = (self.status >= 500 && !is_planned()) || self.at_fault;
-        if let Some(lease) = &self.lease
-            && !self.is_miss
-        {
-            lease.backend().count(has_failed);
-        }
         if let Some(target) = &self.target {
+            match &self.lease {
+                Some(lease) if !self.is_miss => {
+                    let task = &lease.backend().evidence;
+                    task.note(&target.counters.evidence, &self.visit(), ending);
+                }
+                None if has_failed => target.counters.count_unserved(),
+                _ => {}
+            }
             target
                 .counters
                 .count(has_failed, self.tries.saturating_sub(1));

@@ -80,7 +80,8 @@ async fn open_shared(
     Ok((Sender::Http2(opening.await?.clone()), was_used))
 }
 
-async fn open_new(backend: &Backend, target: &Target) -> io::Result<Sender> {
+/// Opens a connection to a task that belongs to no pool yet.
+pub(crate) async fn open_new(backend: &Backend, target: &Target) -> io::Result<Sender> {
     let stream = TaskStream::new(connect(backend).await?)?;
     if !target.protocol.has_tls() {
         return shake_hands(stream, target).await;

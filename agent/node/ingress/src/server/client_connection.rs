@@ -11,7 +11,8 @@ use http::{HeaderValue, Version};
 use super::interim::Interim;
 use super::permits::{Activity, Permit};
 use super::port::PortContext;
-use crate::backend::{Target, lock};
+use crate::backend::Target;
+use crate::mutex::lock;
 use crate::table::Table;
 
 /// A connection needs one more permit for each this many bytes of buffers.

@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Notify;
 
 use super::client_connection::ClientConnection;
-use crate::backend::lock;
+use crate::mutex::lock;
 
 /// Further interim responses are dropped while so many bytes of them wait.
 const MOST_BYTES: usize = 16 << 10;

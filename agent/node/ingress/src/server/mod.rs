@@ -222,6 +222,10 @@ fn reply(request: Request, state: &mut State, identity: Identity) -> Reply {
             Reply::Noted
         }
         Request::Stats(source) => Reply::Stats(Box::new(state.stats(source))),
+        Request::Probe(services) => {
+            state.probe(&services);
+            Reply::Noted
+        }
         Request::Traffic => Reply::Traffic(state.traffic()),
         Request::Withdraw(source) => {
             let mut sources = state.sources().clone();

@@ -16,8 +16,8 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
 use super::uploads::{Ticket, Uploads};
-use crate::backend::lock;
 use crate::clock;
+use crate::mutex::lock;
 use crate::upload::Progress;
 
 /// The sample size for an eviction: large enough to include a client with many connections.

@@ -17,6 +17,7 @@ use super::worker::Workers;
 use crate::backend::{Backend, Target};
 use crate::clock;
 use crate::config::{Certificate, Config, Listener, Problem, Protocol, Route};
+use crate::evidence::probe::FrontPage;
 use crate::log::{self, FixedFields};
 use crate::proxy::{files, upstream};
 use crate::site::Site;
@@ -43,6 +44,7 @@ pub(crate) struct State {
     counters: BTreeMap<String, Arc<Counters>>,
     traffic: BTreeMap<history::SiteKey, Arc<SiteCounters>>,
     sites: BTreeMap<SiteKey, Arc<Site>>,
+    front_pages: Vec<Arc<FrontPage>>,
     /// Errors in the configuration itself.
     mistakes: Vec<Problem>,
 }
@@ -68,6 +70,7 @@ impl State {
             counters: BTreeMap::new(),
             traffic: BTreeMap::new(),
             sites: BTreeMap::new(),
+            front_pages: Vec::new(),
             mistakes: Vec::new(),
         }
     }
@@ -126,6 +129,7 @@ impl State {
         } = sources.merge();
         self.sources = sources;
         self.mistakes = conflicts;
+        self.front_pages.clear();
         for listener in &mut config.listeners {
             let mut earlier = self.config.listeners.iter();
             if let Some(earlier) = earlier.find(|earlier| earlier.port == listener.port) {
@@ -145,6 +149,10 @@ impl State {
                 let known = self.backends.get(&key).cloned();
                 let backend =
                     known.unwrap_or_else(|| Arc::new(Backend::new(wanted, self.workers.count())));
+                if wanted.ready {
+                    let counters = self.counters.entry(route.service.clone()).or_default();
+                    backend.evidence.admit(&counters.evidence);
+                }
                 backend.set_ready(wanted.ready);
                 backend.set_tier(wanted.tier);
                 backend.departure.set(wanted.duty, has_ready);
@@ -210,6 +218,21 @@ impl State {
         let counted: BTreeSet<_> = routes().map(traffic_key).collect();
         self.traffic.retain(|key, _| counted.contains(key));
         self.config = config;
+        self.start_probes();
+    }
+
+    /// Probes the tasks of these services for the next few seconds.
+    pub(crate) fn probe(&self, services: &[String]) {
+        for counters in services.iter().filter_map(|name| self.counters.get(name)) {
+            counters.evidence.watch();
+        }
+        self.start_probes();
+    }
+
+    fn start_probes(&self) {
+        for page in &self.front_pages {
+            page.start_probes();
+        }
     }
 
     fn set(&mut self, port: u16, listener: &Listener) {
@@ -294,6 +317,10 @@ impl State {
                 tls_port: route.tls_port,
                 thumbprint: route.thumbprint.clone(),
             });
+            if route.is_probed {
+                let page = FrontPage::new(route, target.clone(), listener.tls);
+                self.front_pages.push(Arc::new(page));
+            }
             let names = [&route.hosts[..], &route.options.redirect_from].concat();
             if !route.thumbprint.is_empty() {
                 // Any of the services that share a name can answer.
@@ -352,6 +379,7 @@ impl State {
     /// Does the periodic work of the backends and sites. It must be called every second.
     pub(crate) fn tick(&mut self) {
         self.backends.values().for_each(|backend| backend.tick());
+        self.start_probes();
         // Their problem must end when they listen, even if no request comes.
         for backend in self
             .backends

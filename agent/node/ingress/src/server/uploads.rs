@@ -11,7 +11,7 @@ use std::time::Duration;
 use connections::Client;
 use tokio::sync::oneshot;
 
-use crate::backend::lock;
+use crate::mutex::lock;
 use crate::upload::Progress;
 
 /// The number of uploads of one client that are forwarded at once.

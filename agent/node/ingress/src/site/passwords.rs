@@ -16,7 +16,7 @@ use http::HeaderValue;
 use ring::digest::{SHA256, digest};
 use tokio::time::timeout;
 
-use crate::backend::lock;
+use crate::mutex::lock;
 
 /// How long an attempt waits for the earlier ones of its visitor, and then for those of others.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use connections::Client;
 use model::http::RateLimit;
 
-use crate::backend::lock;
+use crate::mutex::lock;
 
 /// Further clients share one limit.
 const MAX_CLIENTS: usize = 100_000;

@@ -445,6 +445,16 @@ impl Executor for EngineExecutor {
         self.blocking("reading sockets", read).await.ok()?
     }
 
+    async fn listening(&self, container: String) -> Option<model::Listening> {
+        let read = move |inner: &Inner| Ok(inner.engine.containers().get(&container)?.open_ports());
+        let ports = self.blocking("reading sockets", read).await.ok()??;
+        Some(model::Listening::new(&ports.tcp, &ports.udp))
+    }
+
+    async fn probe_sites(&self, services: Vec<String>) {
+        self.0.proxy.probe(services).await;
+    }
+
     async fn health_results(&self, container: &str) -> Result<Vec<engine::HealthLog>, Failure> {
         let health = self.0.engine.containers().get(container)?.state.health;
         Ok(health.map(|health| health.log).unwrap_or_default())

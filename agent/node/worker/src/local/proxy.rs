@@ -107,6 +107,18 @@ impl Proxy {
         state.client.as_mut()?.stats().await.ok()
     }
 
+    /// Has the proxy probe some services. One that can't counts no probes, which the leader sees.
+    pub(super) async fn probe(&self, services: Vec<String>) {
+        // An older proxy closes a connection on which it gets this request.
+        let probed = async {
+            let mut client = Client::connect(&self.0.socket, Source::Cluster).await?;
+            client.probe(services).await
+        };
+        if let Err(error) = probed.await {
+            tracing::debug!(%error, "the proxy can't probe sites");
+        }
+    }
+
     /// Gives requests to a withdrawn task again.
     pub(super) async fn reinstate(&self, task: &str) -> Result<(), Failure> {
         let mut state = self.0.state.lock().await;

@@ -16,6 +16,8 @@ pub struct Desired {
     pub assigned: bool,
     /// Whether it is draining: it gets no new connections, and open ones last until it exits.
     pub draining: bool,
+    /// A port that it has to open before it counts as running.
+    pub awaited_port: Option<u32>,
 }
 
 /// The observed state of a task's container.
@@ -126,7 +128,7 @@ fn next(wanted: Desired, status: &TaskStatus, observed: &Observed) -> TaskStatus
         if ends(wanted) {
             towards_the_end(&mut next, observed)
         } else {
-            onwards(&mut next, observed)
+            onwards(wanted, &mut next, observed)
         }
     }
     next.routable = next.state() == TaskState::Running
@@ -155,7 +157,7 @@ fn towards_the_end(next: &mut TaskStatus, observed: &Observed) {
     }
 }
 
-fn onwards(next: &mut TaskStatus, observed: &Observed) {
+fn onwards(wanted: Desired, next: &mut TaskStatus, observed: &Observed) {
     match (next.state(), observed) {
         (state, _) if state < TaskState::Accepted => {
             become_state(next, TaskState::Accepted, "accepted");
@@ -178,12 +180,12 @@ fn onwards(next: &mut TaskStatus, observed: &Observed) {
             fail(next, TaskState::Failed, Cause::Unspecified, GONE)
         }
         (_, Observed::Exited { .. }) => ended(next, observed),
-        (_, Observed::Running(_) | Observed::CheckFailed { .. }) => live(next, observed),
+        (_, Observed::Running(_) | Observed::CheckFailed { .. }) => live(wanted, next, observed),
     }
 }
 
 /// A process that should keep running.
-fn live(next: &mut TaskStatus, observed: &Observed) {
+fn live(wanted: Desired, next: &mut TaskStatus, observed: &Observed) {
     let output = match observed {
         Observed::CheckFailed { output, .. } => output.as_str(),
         _ => "",
@@ -195,9 +197,13 @@ fn live(next: &mut TaskStatus, observed: &Observed) {
             next.error = told(UNHEALTHY, output);
             UNHEALTHY.clone_into(&mut next.message);
         }
-        (TaskState::Starting, Health::Unprobed | Health::Healthy) => {
-            become_state(next, TaskState::Running, "started");
-        }
+        (TaskState::Starting, Health::Unprobed | Health::Healthy) => match wanted.awaited_port {
+            None => become_state(next, TaskState::Running, "started"),
+            Some(port) => {
+                next.set_cause(Cause::NotListening);
+                next.message = format!("does not listen on port {port}");
+            }
+        },
         (TaskState::Starting, Health::Starting) if !output.is_empty() => {
             next.set_cause(Cause::HealthCheck);
             next.message = told("not healthy yet", output);

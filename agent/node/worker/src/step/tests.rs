@@ -9,21 +9,25 @@ const RUN: Desired = Desired {
     desired: Running,
     assigned: true,
     draining: false,
+    awaited_port: None,
 };
 const HOLD: Desired = Desired {
     desired: Ready,
     assigned: true,
     draining: false,
+    awaited_port: None,
 };
 const END: Desired = Desired {
     desired: Shutdown,
     assigned: true,
     draining: false,
+    awaited_port: None,
 };
 const GONE: Desired = Desired {
     desired: Running,
     assigned: false,
     draining: false,
+    awaited_port: None,
 };
 
 fn at(state: TaskState) -> TaskStatus {
@@ -332,6 +336,7 @@ proptest! {
         let mut status = at(begin);
         for (desired, assigned, observed) in events {
             let wanted = Desired {
+awaited_port: None,
                 desired,
                 assigned,
                 draining: false,

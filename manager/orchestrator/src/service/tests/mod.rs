@@ -8,6 +8,7 @@ mod gates;
 mod global;
 mod jobs;
 mod moves;
+mod proofs;
 mod reaping;
 mod rebalancing;
 mod replicated;

@@ -235,10 +235,10 @@ fn too_many_failures_stop_it() {
     };
     use FailureAction::{Continue, Pause};
     let table = [
-        (BAD, failing(Pause, 0.0), RolloutState::Paused, 1, 3),
-        (MISSING, failing(Pause, 0.0), RolloutState::Paused, 1, 3),
-        (FLAKY, failing(Pause, 0.0), RolloutState::Paused, 1, 3),
-        (BAD, failing(Pause, 0.25), RolloutState::Paused, 2, 2),
+        (BAD, failing(Pause, 0.0), RolloutState::Paused, 1, 4),
+        (MISSING, failing(Pause, 0.0), RolloutState::Paused, 1, 4),
+        (FLAKY, failing(Pause, 0.0), RolloutState::Paused, 1, 4),
+        (BAD, failing(Pause, 0.25), RolloutState::Paused, 2, 4),
         (BAD, failing(Pause, 1.0), RolloutState::Completed, 4, 0),
         (BAD, failing(Continue, 0.0), RolloutState::Completed, 4, 0),
     ];

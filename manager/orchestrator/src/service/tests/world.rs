@@ -32,6 +32,8 @@ pub(super) struct World {
     pub(super) images: BTreeMap<String, &'static str>,
     /// Nodes that have stopped programming, with their last version.
     pub(super) deaf: BTreeMap<String, u64>,
+    /// Where the nodes say that all tasks listen.
+    pub(super) listening: Option<model::Listening>,
     /// Tasks that were on a node when that was down.
     cut_off: BTreeSet<String>,
     version: u64,
@@ -62,6 +64,7 @@ impl World {
             stubborn: BTreeSet::new(),
             images: BTreeMap::new(),
             deaf: BTreeMap::new(),
+            listening: None,
             cut_off: BTreeSet::new(),
             version: 0,
             drawn: 0,
@@ -166,6 +169,7 @@ impl World {
         status.set_state(state);
         status.at = self.now;
         status.routable = state == TaskState::Running;
+        status.listening.clone_from(&self.listening);
         task.status = status.after(&task.status);
         self.commit(vec![Change::update(task)]);
     }

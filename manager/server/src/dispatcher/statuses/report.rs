@@ -1,6 +1,6 @@
 //! What a node may say of a task. Pure.
 
-use model::{Health, TaskAddress, TaskState, TaskStatus};
+use model::{Health, Listening, TaskAddress, TaskState, TaskStatus};
 use store::View;
 
 /// Most bytes of a message or an error.
@@ -62,6 +62,9 @@ pub(crate) fn check_report(
         .anonymous_volumes
         .retain(|path| path.len() <= MAX_PATH_BYTES);
     status.anonymous_volumes.truncate(MAX_VOLUMES);
+    if let Some(listening) = &mut status.listening {
+        listening.tcp_ports.truncate(Listening::MAX_PORTS);
+    }
     status.routable &= state == TaskState::Running && status.health() != Health::Unhealthy;
     let same = TaskStatus {
         at: task.status.at,

@@ -152,7 +152,9 @@ pub(super) fn summary(view: &View, service: &Service, task: &Task, now: Timestam
         }
         _ if status.health() == Health::Unhealthy => (Phase::Failed, "unhealthy".to_owned()),
         TaskState::Running => (Phase::Running, String::new()),
-        TaskState::Starting if status.cause() == Cause::HealthCheck => {
+        TaskState::Starting
+            if matches!(status.cause(), Cause::HealthCheck | Cause::NotListening) =>
+        {
             (Phase::Starting, status.message.clone())
         }
         TaskState::Starting => (Phase::Starting, String::new()),

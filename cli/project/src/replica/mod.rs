@@ -1,27 +1,24 @@
 //! Carries out the steps for one replica of a service.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod replace;
+
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use engine::{Container, MountKind, Release, RunSpec};
 use spec::mount::{MountSource, MountSpec};
-use spec::port::Protocol;
 
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
 use crate::inherit::{Inherited, same_volume};
 use crate::labels;
 use crate::pre_start::PreStart;
-use crate::readiness::{self, Expectation};
-use crate::requests::RequestWatch;
+use crate::proof;
 use crate::runner::{Runner, has_files, is_active};
 use crate::step::{self, Goal, Observed, Step};
 use crate::stopping::RestartTurns;
-
-/// How long a new container without a health check has to begin to listen, unless `x-gate-timeout`
-/// is set.
-const LISTEN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What `up` asks of the replicas of one service.
 pub(crate) struct Rules<'a> {
@@ -38,6 +35,8 @@ pub(crate) struct Rules<'a> {
     /// Waits for the conditions of the dependencies.
     pub(crate) pass_gate: &'a (dyn Fn() -> Result<()> + Sync),
     pub(crate) pre_start: PreStart,
+    /// Whether a new container of the service has passed its trial.
+    pub(crate) has_lasted: AtomicBool,
     pub(crate) start: bool,
     pub(crate) keeps_anonymous_volumes: bool,
     /// The anonymous volumes that a rollback gives back, by the number of the replica.
@@ -153,7 +152,10 @@ impl<'a> Replica<'a> {
         let observed: Vec<Observed> = self.containers.iter().map(observe).collect();
         let goal = Goal {
             start: self.rules.start && !self.is_started,
-            start_first: self.containers.first().is_some_and(Container::is_alive)
+            start_first: self
+                .containers
+                .first()
+                .is_some_and(|old| old.is_alive() && !self.is_current(old))
                 && self.why_stop_first().is_none(),
         };
         Ok(step::next(&observed, goal))
@@ -168,7 +170,13 @@ impl<'a> Replica<'a> {
         let old = self.containers.first()?;
         let template = &self.rules.template;
         let inherits = !self.inherited_volumes(old).is_empty();
-        let reason = desired::why_stop_first(template.project, template.service, inherits);
+        let listening = proof::listening(old);
+        let reason = desired::why_stop_first(
+            template.project,
+            template.service,
+            inherits,
+            listening.as_ref(),
+        );
         if reason.is_some() || !old.is_alive() || self.spec.ports.is_empty() {
             return reason;
         }
@@ -338,196 +346,6 @@ impl<'a> Replica<'a> {
             }
         }
         all
-    }
-
-    fn switch(&mut self) -> Result<()> {
-        self.tell("Replacing: the new container starts first");
-        match self.try_beside_old() {
-            // The trial lasts until the takeover, so that no request returns to the old container.
-            Ok(_trial) => Ok(self
-                .runner
-                .engine
-                .containers()
-                .take_over(self.containers[1].id())?),
-            Err(error) => {
-                self.discard()?;
-                Err(self.not_replaced(error))
-            }
-        }
-    }
-
-    /// Starts the new container and waits until it has shown that it works. If its site has
-    /// visitors, it gets their requests on trial.
-    fn try_beside_old(&self) -> Result<Option<sites::Trial>> {
-        let old = &self.containers[0];
-        let new = &self.containers[1];
-        let watch = self.watch_requests()?;
-        self.start(new)?;
-        self.wait_for_successor(old.listeners().ports)?;
-        let Some(mut watch) = watch else {
-            return Ok(None);
-        };
-        watch.count(self.runner)?;
-        let trial = sites::Trial::begin(self.runner.engine, new.id())?;
-        if let Err(error) = watch.judge(self.runner, &self.name, new) {
-            drop(trial);
-            self.stop_successor();
-            return Err(error);
-        }
-        Ok(Some(trial))
-    }
-
-    fn watch_requests(&self) -> Result<Option<RequestWatch>> {
-        let template = &self.rules.template;
-        if self.spec.http.is_none() {
-            return Ok(None);
-        }
-        // Replicas that have yet to be replaced show how the old version answers meanwhile.
-        let mut old = BTreeSet::new();
-        for other in self
-            .runner
-            .replicas(std::slice::from_ref(&template.service.name))?
-        {
-            let matches = template.matches(&template.replica(labels::number(&other))?, &other);
-            if !(self.rules.is_current)(&other, matches) {
-                old.insert(other.short_id().to_owned());
-            }
-        }
-        RequestWatch::begin(
-            self.runner,
-            &template.service.spec,
-            old,
-            &self.containers[1],
-        )
-    }
-
-    /// Stops a new container that has served, so that it can finish its requests and its writes.
-    fn stop_successor(&self) {
-        let new = &self.containers[1];
-        // It is removed by force next.
-        if let Err(error) = self.runner.stop_container(new, self.rules.stop_timeout) {
-            self.runner.warn(&sys::error::chain(&error));
-        }
-    }
-
-    /// `old_ports` are the TCP ports that the old container listens on, or did.
-    fn wait_for_successor(&self, old_ports: BTreeSet<u16>) -> Result<()> {
-        let new = &self.containers[1];
-        let service = &self.rules.template.service.spec;
-        let monitor = orchestrator::rollout::monitor_period(&service.update_config());
-        let tcp = self
-            .spec
-            .ports
-            .iter()
-            .filter(|port| port.protocol == Protocol::Tcp);
-        let expected = Expectation {
-            old_ports,
-            published: tcp
-                .flat_map(|port| port.pairs().map(|(_, own)| own))
-                .chain(
-                    self.spec
-                        .http
-                        .iter()
-                        .flat_map(|site| &site.ports)
-                        .map(|(_, own)| *own),
-                )
-                .collect(),
-            monitor,
-        };
-        let is_checked = new
-            .record
-            .health
-            .as_ref()
-            .is_some_and(|check| check.command().is_some());
-        let timeout = match service.gate.timeout_ms {
-            // A health check ends the wait by itself.
-            0 if is_checked => None,
-            0 => Some(LISTEN_TIMEOUT.max(expected.monitor)),
-            given => Some(Duration::from_millis(given)),
-        };
-        let result = self.runner.wait("Container", &self.name, timeout, |age| {
-            let now = self.runner.engine.containers().get(new.id())?;
-            let ports = now.listeners().ports;
-            let verdict = readiness::of_successor(&expected, &now.state, &ports, age);
-            Ok(readiness::of_service(&[("the new container", verdict)], 1))
-        });
-        result.map_err(|error| self.runner.with_log(error, new))
-    }
-
-    fn swap(&mut self) -> Result<()> {
-        let old = self.containers[0].clone();
-        let new = self.containers[1].clone();
-        let old_ports = old.listeners().ports;
-        let watch = self.watch_requests()?;
-        if is_active(&old) {
-            let reason = self.why_stop_first().map(|why| format!(", because {why}"));
-            let reason = reason.unwrap_or_default();
-            self.tell(&format!("Replacing: the old container stops first{reason}"));
-            self.runner.make_way(&old, self.rules.stop_timeout)?;
-        }
-        let tried = self.start(&new).and_then(|()| {
-            let Some(watch) = watch else {
-                return Ok(());
-            };
-            self.wait_for_successor(old_ports)
-                .and_then(|()| watch.judge(self.runner, &self.name, &new))
-                .inspect_err(|_| self.stop_successor())
-        });
-        tried.or_else(|error| self.return_to_old(error))
-    }
-
-    /// An `up` that was killed after a swap may have left a new container that fails its requests.
-    fn judge_interrupted_swap(&mut self) -> Result<()> {
-        let old = &self.containers[0];
-        let new = &self.containers[1];
-        let service = &self.rules.template.service.spec;
-        let was_swapped = !is_active(old) && labels::get(new, labels::REPLACES_ACTIVE) == "true";
-        if self.is_started || !was_swapped || !self.rules.start {
-            return Ok(());
-        }
-        let Some(watch) = RequestWatch::without_baseline(service, new) else {
-            return Ok(());
-        };
-
-        // It may have been killed before it told the ingress of the new container.
-        self.runner.engine.sites().sync()?;
-        let tried = watch.judge(self.runner, &self.name, new);
-        tried.or_else(|error| {
-            self.stop_successor();
-            self.return_to_old(error)
-        })
-    }
-
-    /// Undoes a swap that has failed with `error`.
-    fn return_to_old(&mut self, error: Error) -> Result<()> {
-        let old = self.containers[0].clone();
-        let new = self.containers[1].clone();
-        // The old one matters more than what is left of the new one: the next `up` removes that.
-        if let Err(error) = self.discard() {
-            self.runner.warn(&error.to_string());
-        }
-        if labels::get(&new, labels::REPLACES_ACTIVE) != "true" {
-            return Err(error);
-        }
-        self.runner.await_job(&old)?;
-        match self.runner.start_container(old.id()) {
-            Ok(()) => Err(self.not_replaced(error)),
-            Err(restart) => Err(Error::Down {
-                old: old.name().to_owned(),
-                restart: sys::error::chain(&restart),
-                source: Box::new(error),
-            }),
-        }
-    }
-
-    fn not_replaced(&self, error: Error) -> Error {
-        match error {
-            Error::Cancelled => error,
-            other => Error::NotReplaced {
-                old: self.containers[0].name().to_owned(),
-                source: Box::new(other),
-            },
-        }
     }
 
     fn retire(&mut self) -> Result<()> {

@@ -1,0 +1,205 @@
+//! Remembers which kinds of requests have worked, and for whom.
+//!
+//! Requests are of one *kind* if they have the same method, path and names of parameters. All parts
+//! with a digit count as equal, because they are usually IDs.
+//!
+//! All services share one table of hashes with a fixed size, so visitors can't make it grow. A new
+//! entry may replace an old one. That only makes a failure doubtful, and then a probe decides.
+
+use std::hash::{BuildHasher, Hash, Hasher, RandomState};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use connections::Client;
+use foldhash::quality::FixedState;
+use http::Method;
+
+use super::witnesses::Standing;
+
+const SLOTS: usize = 1 << 17;
+/// Each slot has the upper half of a fact's hash, and a value in its lower half.
+static TABLE: [AtomicU64; SLOTS] = [const { AtomicU64::new(0) }; SLOTS];
+const VALUE_BITS: u64 = 0xffff_ffff;
+
+/// The value of [`Fact::UsedBy`] if there was more than one visitor.
+const SEVERAL: u64 = 0;
+const MINUTE_MS: u64 = 60_000;
+
+/// What matters of a request here.
+#[derive(Debug)]
+pub(crate) struct Visit<'a> {
+    pub(crate) method: &'a Method,
+    pub(crate) path: &'a str,
+    pub(crate) query: Option<&'a str>,
+    pub(crate) visitor: Client,
+    /// The number of its headers.
+    pub(crate) headers: usize,
+}
+
+/// Something that can be known about a kind of request.
+#[derive(Clone, Copy, Hash)]
+enum Fact {
+    Worked,
+    WasSlow,
+    /// It has worked for the visitor with this hash, with so many headers.
+    WorkedFor {
+        visitor: u64,
+        headers: usize,
+    },
+    /// The value is the hash of the only visitor for whom it has worked in this minute.
+    UsedBy {
+        minute: u64,
+    },
+}
+
+/// One service's view of the table.
+#[derive(Debug)]
+pub(super) struct Memory {
+    hasher: FixedState,
+}
+
+impl Default for Memory {
+    fn default() -> Memory {
+        let seed = RandomState::new().hash_one(());
+        Memory {
+            hasher: FixedState::with_seed(seed),
+        }
+    }
+}
+
+impl Memory {
+    /// Notes a request that has worked. `now` is a time of [`crate::clock`].
+    pub(super) fn remember(&self, visit: &Visit<'_>, was_slow: bool, now: u64) {
+        let kind = self.kind_of(visit);
+        let visitor = self.visitor_of(visit);
+        let headers = visit.headers;
+        self.set(kind, Fact::Worked, 0);
+        self.set(kind, Fact::WorkedFor { visitor, headers }, 0);
+        if was_slow {
+            self.set(kind, Fact::WasSlow, 0);
+        }
+
+        let used_by = Fact::UsedBy {
+            minute: now / MINUTE_MS,
+        };
+        match self.get(kind, used_by) {
+            None => self.set(kind, used_by, visitor),
+            Some(other) if other != visitor => self.set(kind, used_by, SEVERAL),
+            Some(_) => {}
+        }
+    }
+
+    /// Returns how much it would mean if this request failed.
+    pub(super) fn standing(&self, visit: &Visit<'_>, now: u64) -> Standing {
+        let kind = self.kind_of(visit);
+        let visitor = self.visitor_of(visit);
+        let headers = visit.headers;
+        let had_others = |minute| {
+            let user = self.get(kind, Fact::UsedBy { minute });
+            user.is_some_and(|user| user != visitor)
+        };
+        let minute = now / MINUTE_MS;
+
+        if self.get(kind, Fact::Worked).is_none() {
+            Standing::UnknownRequest
+        } else if self
+            .get(kind, Fact::WorkedFor { visitor, headers })
+            .is_none()
+        {
+            Standing::Newcomer
+        } else if had_others(minute) || had_others(minute.saturating_sub(1)) {
+            Standing::Regular
+        } else {
+            Standing::OnlyUser
+        }
+    }
+
+    /// Whether a good answer to a request of this kind has been slow.
+    pub(super) fn was_slow(&self, visit: &Visit<'_>) -> bool {
+        self.get(self.kind_of(visit), Fact::WasSlow).is_some()
+    }
+
+    fn kind_of(&self, visit: &Visit<'_>) -> u64 {
+        let mut hasher = self.hasher.build_hasher();
+        visit.method.hash(&mut hasher);
+
+        let mut add = |part: &[u8]| {
+            let is_id = part.iter().any(u8::is_ascii_digit);
+            (!is_id).then_some(part).hash(&mut hasher);
+        };
+        for segment in visit.path.as_bytes().split(|byte| *byte == b'/') {
+            add(segment);
+        }
+        if let Some(query) = visit.query {
+            for parameter in query.split('&') {
+                let name = parameter.split('=').next().unwrap_or(parameter);
+                add(name.as_bytes());
+            }
+        }
+        hasher.finish()
+    }
+
+    fn visitor_of(&self, visit: &Visit<'_>) -> u64 {
+        (self.hasher.hash_one(visit.visitor) & VALUE_BITS).max(SEVERAL + 1)
+    }
+
+    fn get(&self, kind: u64, fact: Fact) -> Option<u64> {
+        let (slot, tag) = self.slot(kind, fact);
+        let entry = slot.load(Relaxed);
+        (entry & !VALUE_BITS == tag).then_some(entry & VALUE_BITS)
+    }
+
+    fn set(&self, kind: u64, fact: Fact, value: u64) {
+        let (slot, tag) = self.slot(kind, fact);
+        // Most facts are known already, and a write would take the slot from other threads' caches.
+        if slot.load(Relaxed) != tag | value {
+            slot.store(tag | value, Relaxed);
+        }
+    }
+
+    fn slot(&self, kind: u64, fact: Fact) -> (&'static AtomicU64, u64) {
+        let hash = self.hasher.hash_one((kind, fact));
+        (&TABLE[hash as usize % SLOTS], hash & !VALUE_BITS)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::IpAddr;
+
+    use super::*;
+
+    fn visit<'a>(method: &'a Method, target: &'a str, visitor: u8) -> Visit<'a> {
+        let mut parts = target.split('?');
+        Visit {
+            method,
+            path: parts.next().unwrap(),
+            query: parts.next(),
+            visitor: IpAddr::from([192, 0, 2, visitor]).into(),
+            headers: 3,
+        }
+    }
+
+    #[test]
+    fn a_request_is_like_those_that_differ_only_in_ids_and_values() {
+        use Standing::{Newcomer, OnlyUser, Regular, UnknownRequest};
+        let memory = Memory {
+            hasher: FixedState::with_seed(1),
+        };
+        for (target, visitor) in [("/orders/17?tab=open", 1), ("/", 1), ("/", 2)] {
+            memory.remember(&visit(&Method::GET, target, visitor), false, 0);
+        }
+
+        for (method, target, visitor, minutes, expected) in [
+            (Method::GET, "/orders/a81f?tab=paid", 1, 0, OnlyUser),
+            (Method::GET, "/orders/17?tab=open", 2, 0, Newcomer),
+            (Method::PUT, "/orders/17?tab=open", 1, 0, UnknownRequest),
+            (Method::GET, "/orders/all?tab=open", 1, 0, UnknownRequest),
+            (Method::GET, "/?debug", 1, 0, UnknownRequest),
+            (Method::GET, "/", 1, 1, Regular),
+            (Method::GET, "/", 1, 2, OnlyUser),
+        ] {
+            let found = memory.standing(&visit(&method, target, visitor), minutes * MINUTE_MS);
+            assert_eq!(found, expected, "{method} {target}");
+        }
+    }
+}

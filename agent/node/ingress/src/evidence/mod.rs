@@ -1,0 +1,197 @@
+//! Gathers the [`TaskAnswers`] by which updates and alerts are decided.
+//!
+//! Anybody can send a request that every version fails. So a failure is only held against a task if
+//! - requests of its kind have worked (`memory`), and enough visitors agree (`witnesses`), or
+//! - the front page fails too, which the ingress finds out with a request of its own (`probe`).
+//!
+//! The access log, the history and the metrics have all failures.
+
+mod memory;
+pub(crate) mod probe;
+mod witnesses;
+
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use model::TaskAnswers;
+
+use crate::clock;
+use crate::mutex::lock;
+use memory::Memory;
+pub(crate) use memory::Visit;
+use witnesses::{Standing, Witnesses};
+
+/// A visitor who leaves without an answer after this time was kept waiting.
+pub(crate) const LONG_WAIT: Duration = Duration::from_secs(2);
+/// The same for a kind of request whose good answers have taken a [`LONG_WAIT`] too.
+const VERY_LONG_WAIT: Duration = Duration::from_secs(8);
+/// For how long one call of [`ServiceEvidence::watch`] has an effect.
+const WATCH_MS: u64 = 3_000;
+/// A task that comes within this time after a watch is taken for a part of the same update.
+const UPDATE_MS: u64 = 5 * 60_000;
+
+/// How a request has ended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Ending {
+    /// It got a status below 400 after this time.
+    Worked(Duration),
+    /// It got a status from 400 to 499.
+    Refused,
+    /// Its visitor left after this time, without an answer.
+    Abandoned(Duration),
+    Failed,
+}
+
+/// What is known of a service, over all its versions.
+#[derive(Debug, Default)]
+pub(crate) struct ServiceEvidence {
+    memory: Memory,
+    /// Whether any request has ever worked.
+    has_worked: AtomicBool,
+    /// When a probe was last answered well; 0 if none was.
+    good_probe_at: AtomicU64,
+    /// Until when an update is judged by this service; 0 if none ever was.
+    watched_until: AtomicU64,
+}
+
+impl ServiceEvidence {
+    /// Has the tasks probed, and their waits measured, for the next few seconds.
+    pub(crate) fn watch(&self) {
+        self.watched_until.store(clock::now() + WATCH_MS, Relaxed);
+    }
+
+    pub(crate) fn is_watched(&self) -> bool {
+        let until = self.watched_until.load(Relaxed);
+        until != 0 && until > clock::now()
+    }
+
+    /// Whether a request of this kind has worked before.
+    pub(crate) fn knows(&self, visit: &Visit<'_>) -> bool {
+        self.memory.standing(visit, clock::now()) != Standing::UnknownRequest
+    }
+}
+
+/// What is known of one port of a task.
+#[derive(Debug, Default)]
+pub(crate) struct TaskEvidence {
+    successes: AtomicU64,
+    /// One bit for each of the last requests, which is set if it has failed.
+    recent: AtomicU32,
+    /// Whether it is new in an update, and has yet to answer a probe well.
+    is_on_probation: AtomicBool,
+    slow_path: Mutex<Findings>,
+}
+
+/// The part of [`TaskEvidence`] that requests which work don't touch.
+#[derive(Debug, Default)]
+struct Findings {
+    /// The counters of failures and probes.
+    answers: TaskAnswers,
+    witnesses: Witnesses,
+    /// The failures that the next probe confirms or dismisses.
+    doubtful: u64,
+    /// The start of each open [`Wait`].
+    waits: Vec<Weak<u64>>,
+    ready_since: Option<u64>,
+    has_prober: bool,
+}
+
+/// Counts a request as waiting for its answer, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Wait {
+    _since: Arc<u64>,
+}
+
+impl TaskEvidence {
+    /// Notes how a request has ended.
+    pub(crate) fn note(&self, service: &ServiceEvidence, visit: &Visit<'_>, ending: Ending) {
+        let now = clock::now();
+        match ending {
+            Ending::Worked(took) => {
+                service.memory.remember(visit, took >= LONG_WAIT, now);
+                if !service.has_worked.load(Relaxed) {
+                    service.has_worked.store(true, Relaxed);
+                }
+                self.count_success();
+            }
+            Ending::Refused => self.count_success(),
+            Ending::Abandoned(waited)
+                if waited < LONG_WAIT
+                    || (waited < VERY_LONG_WAIT && service.memory.was_slow(visit)) =>
+            {
+                lock(&self.slow_path).doubtful += 1;
+            }
+            Ending::Abandoned(_) | Ending::Failed => {
+                let standing = service.memory.standing(visit, now);
+                let mut findings = lock(&self.slow_path);
+                if findings.witnesses.confirm(visit.visitor, standing, now) {
+                    self.count_failures(&mut findings, 1);
+                } else {
+                    findings.doubtful += 1;
+                }
+            }
+        }
+    }
+
+    /// Notes that the configuration lets the task have requests. If it is new in an update of a
+    /// service whose front page works, visitors are kept from it until its own does.
+    pub(crate) fn admit(&self, service: &ServiceEvidence) {
+        let now = clock::now();
+        let mut findings = lock(&self.slow_path);
+        if findings.ready_since.is_some() {
+            return;
+        }
+        findings.ready_since = Some(now);
+
+        let is_recent = |time: &AtomicU64| {
+            let time = time.load(Relaxed);
+            time != 0 && now < time + UPDATE_MS
+        };
+        let is_updated = is_recent(&service.watched_until) && is_recent(&service.good_probe_at);
+        self.is_on_probation.store(is_updated, Relaxed);
+    }
+
+    /// Whether visitors are kept from it.
+    pub(crate) fn is_on_probation(&self) -> bool {
+        self.is_on_probation.load(Relaxed)
+    }
+
+    pub(crate) fn begin_wait(&self) -> Wait {
+        let since = Arc::new(clock::now());
+        let waits = &mut lock(&self.slow_path).waits;
+        if waits.len() == waits.capacity() {
+            waits.retain(|wait| wait.strong_count() > 0);
+        }
+        waits.push(Arc::downgrade(&since));
+        Wait { _since: since }
+    }
+
+    pub(crate) fn answers(&self) -> TaskAnswers {
+        let findings = lock(&self.slow_path);
+        let oldest_wait = findings.waits.iter().find_map(Weak::upgrade);
+        TaskAnswers {
+            total: self.successes.load(Relaxed) + findings.answers.failed,
+            recently_failed: self.recent.load(Relaxed).count_ones().into(),
+            longest_wait_ms: oldest_wait.map_or(0, |since| clock::now().saturating_sub(*since)),
+            ..findings.answers
+        }
+    }
+
+    fn count_success(&self) {
+        self.successes.fetch_add(1, Relaxed);
+        // Two threads may lose a bit here, which a sample can bear.
+        let recent = self.recent.load(Relaxed);
+        if recent != 0 {
+            self.recent.store(recent << 1, Relaxed);
+        }
+    }
+
+    fn count_failures(&self, findings: &mut Findings, count: u64) {
+        findings.answers.failed += count;
+        for _ in 0..count.min(TaskAnswers::RECENT) {
+            let recent = self.recent.load(Relaxed);
+            self.recent.store((recent << 1) | 1, Relaxed);
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! The requests that the ingress sends itself: a GET for the front page of a site, straight to one
+//! task. They are sent while an update is judged, and after failures that are doubtful.
+//!
+//! No request of a visitor is ever repeated for this, because even a GET may change something.
+
+use std::future::poll_fn;
+use std::net::{IpAddr, Ipv4Addr};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use http::header::{ACCEPT, HOST, USER_AGENT};
+use http::{Method, Request, Response};
+use hyper::body::{Body, Incoming};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{ServiceEvidence, Visit, WATCH_MS};
+use crate::backend::{Backend, Target};
+use crate::clock;
+use crate::config::Route;
+use crate::mutex::lock;
+use crate::proxy::upstream;
+use crate::upload::Upload;
+
+/// How long a task has for the head of its answer.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the body is read. Many servers log an error if their client leaves before its end.
+const BODY_TIMEOUT: Duration = Duration::from_millis(200);
+/// The pause between two probes of a site while an update is judged.
+const WATCH_PAUSE: Duration = Duration::from_millis(250);
+/// The pause between two probes of a task otherwise.
+const DOUBT_PAUSE: Duration = Duration::from_secs(3);
+/// How often a prober checks whether its task or its purpose has changed.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outcome {
+    Good,
+    Failed,
+    Unanswered,
+}
+
+/// The page by which the tasks of a route are probed.
+#[derive(Debug)]
+pub(crate) struct FrontPage {
+    target: Arc<Target>,
+    host: String,
+    path: String,
+    /// Whether visitors reach it by HTTPS.
+    is_secure: bool,
+}
+
+impl FrontPage {
+    pub(crate) fn new(route: &Route, target: Arc<Target>, has_tls: bool) -> FrontPage {
+        let host = route.hosts.first().map_or("localhost", String::as_str);
+        FrontPage {
+            target,
+            host: host.replace('*', "www"),
+            path: route.path_prefix.clone(),
+            is_secure: has_tls || route.tls_port.is_some(),
+        }
+    }
+
+    /// Begins to probe the tasks that need it. Call it after each change, and every second.
+    pub(crate) fn start_probes(self: &Arc<Self>) {
+        for backend in &self.target.backends {
+            self.end_unwatched_probation(backend);
+            if self.needs_probe(backend)
+                && !std::mem::replace(&mut lock(&backend.evidence.slow_path).has_prober, true)
+            {
+                tokio::spawn(self.clone().keep_probing(backend.clone()));
+            }
+        }
+    }
+
+    fn service(&self) -> &ServiceEvidence {
+        &self.target.counters.evidence
+    }
+
+    /// If nobody judges the update, nobody would replace a task that stays on probation.
+    fn end_unwatched_probation(&self, backend: &Backend) {
+        let ready_since = lock(&backend.evidence.slow_path).ready_since;
+        if !self.service().is_watched()
+            && ready_since.is_some_and(|since| clock::now() > since + WATCH_MS)
+        {
+            backend.evidence.is_on_probation.store(false, Relaxed);
+        }
+    }
+
+    fn needs_probe(&self, backend: &Backend) -> bool {
+        let task = &backend.evidence;
+        backend.is_ready()
+            && (self.service().is_watched()
+                || task.is_on_probation()
+                || lock(&task.slow_path).doubtful > 0)
+    }
+
+    async fn keep_probing(self: Arc<Self>, backend: Arc<Backend>) {
+        while self.needs_probe(&backend) {
+            let started = Instant::now();
+            let withdrawn = async {
+                while backend.is_ready() {
+                    sleep(POLL_INTERVAL).await;
+                }
+            };
+            let outcome = tokio::select! {
+                outcome = self.probe(&backend) => outcome,
+                () = withdrawn => break,
+            };
+            self.note(&backend, outcome);
+
+            // A page that is expensive must leave most of the task's time to visitors.
+            if outcome == Outcome::Good {
+                sleep(2 * started.elapsed()).await;
+            }
+            while started.elapsed() < self.pause(&backend) {
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+        lock(&backend.evidence.slow_path).has_prober = false;
+    }
+
+    fn pause(&self, backend: &Backend) -> Duration {
+        if backend.evidence.is_on_probation() {
+            WATCH_PAUSE
+        } else if self.service().is_watched() {
+            let tasks = u32::try_from(self.target.backends.len()).unwrap_or(u32::MAX);
+            DOUBT_PAUSE.min(WATCH_PAUSE * tasks)
+        } else {
+            DOUBT_PAUSE
+        }
+    }
+
+    async fn probe(&self, backend: &Backend) -> Outcome {
+        let _wait = backend.evidence.begin_wait();
+        let Ok(Some(mut response)) = timeout(TIMEOUT, self.send(backend)).await else {
+            return Outcome::Unanswered;
+        };
+
+        let mut body = Pin::new(response.body_mut());
+        let read = async {
+            while let Some(Ok(_)) = poll_fn(|context| body.as_mut().poll_frame(context)).await {}
+        };
+        // The status is the answer, also if the body is long.
+        let _ = timeout(BODY_TIMEOUT, read).await;
+
+        match response.status().as_u16() {
+            ..500 => Outcome::Good,
+            502..=504 => Outcome::Unanswered,
+            _ => Outcome::Failed,
+        }
+    }
+
+    async fn send(&self, backend: &Backend) -> Option<Response<Incoming>> {
+        let scheme = |is_secure| if is_secure { "https" } else { "http" };
+        let protocol = self.target.protocol;
+        let path = if self.target.site.options.strip_prefix {
+            "/"
+        } else {
+            &self.path
+        };
+        let request = if protocol.is_http2() {
+            let scheme = scheme(protocol.has_tls());
+            Request::get(format!("{scheme}://{}{path}", self.host))
+        } else {
+            Request::get(path).header(HOST, &self.host)
+        };
+        let request = request
+            .header(USER_AGENT, "mini-probe")
+            .header(ACCEPT, "*/*")
+            .header("x-forwarded-host", &self.host)
+            .header("x-forwarded-proto", scheme(self.is_secure))
+            .body(Upload::Empty);
+
+        let mut sender = upstream::open_new(backend, &self.target).await.ok()?;
+        sender.send(request.ok()?).await.ok()
+    }
+
+    fn note(&self, backend: &Backend, outcome: Outcome) {
+        let task = &backend.evidence;
+        let mut findings = lock(&task.slow_path);
+        let doubtful = std::mem::take(&mut findings.doubtful);
+
+        match outcome {
+            Outcome::Good => {
+                findings.answers.good_probes += 1;
+                self.service().good_probe_at.store(clock::now(), Relaxed);
+                task.is_on_probation.store(false, Relaxed);
+            }
+            Outcome::Failed => findings.answers.failed_probes += 1,
+            Outcome::Unanswered => findings.answers.unanswered_probes += 1,
+        }
+        if outcome != Outcome::Good && self.should_work() {
+            task.count_failures(&mut findings, doubtful);
+        }
+    }
+
+    /// Returns false for a site that works, but whose front page never has.
+    fn should_work(&self) -> bool {
+        let service = self.service();
+        let visit = Visit {
+            method: &Method::GET,
+            path: &self.path,
+            query: None,
+            visitor: IpAddr::from(Ipv4Addr::UNSPECIFIED).into(),
+            headers: 0,
+        };
+        service.good_probe_at.load(Relaxed) != 0
+            || service.knows(&visit)
+            || !service.has_worked.load(Relaxed)
+    }
+}

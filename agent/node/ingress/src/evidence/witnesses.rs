@@ -1,0 +1,93 @@
+//! Decides whether the visitors whose requests fail at a task are enough to blame it. Pure.
+
+use connections::Client;
+
+/// The sum of [`Standing::weight`] at which failures count.
+const ENOUGH: u32 = 6;
+/// For how long a visitor's failure supports those of others.
+const WINDOW_MS: u64 = 10 * 60_000;
+
+/// What the past says about a request and its visitor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// No request of this kind has ever worked.
+    UnknownRequest,
+    /// It has worked, but only for others.
+    Newcomer,
+    /// It has worked for this visitor, and lately for others too.
+    Regular,
+    /// It has worked for this visitor, and nobody else uses it.
+    OnlyUser,
+}
+
+impl Standing {
+    fn weight(self) -> u32 {
+        match self {
+            Standing::UnknownRequest => 0,
+            Standing::Newcomer => ENOUGH / 3,
+            Standing::Regular => ENOUGH / 2,
+            Standing::OnlyUser => ENOUGH,
+        }
+    }
+}
+
+/// The last visitors whose requests have failed, the oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Witnesses(Vec<Witness>);
+
+#[derive(Debug)]
+struct Witness {
+    visitor: Client,
+    weight: u32,
+    at: u64,
+}
+
+impl Witnesses {
+    /// Notes a failure at a time of [`crate::clock`], and returns whether it counts.
+    pub(super) fn confirm(&mut self, visitor: Client, standing: Standing, now: u64) -> bool {
+        let weight = standing.weight();
+        if weight == 0 {
+            return false;
+        }
+
+        self.0
+            .retain(|witness| witness.visitor != visitor && now < witness.at + WINDOW_MS);
+        if self.0.len() >= ENOUGH as usize {
+            self.0.remove(0);
+        }
+        self.0.push(Witness {
+            visitor,
+            weight,
+            at: now,
+        });
+        self.0.iter().map(|witness| witness.weight).sum::<u32>() >= ENOUGH
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::IpAddr;
+
+    use super::*;
+
+    #[test]
+    fn one_visitor_decides_only_where_there_is_no_other() {
+        // So many visitors take turns at 12 requests, with this pause; so many of them count.
+        for (standing, visitors, pause_ms, expected) in [
+            (Standing::UnknownRequest, 12, 0, 0),
+            (Standing::Newcomer, 2, 0, 0),
+            (Standing::Newcomer, 3, 0, 10),
+            (Standing::Newcomer, 3, WINDOW_MS, 0),
+            (Standing::Regular, 1, 0, 0),
+            (Standing::Regular, 2, 0, 11),
+            (Standing::OnlyUser, 1, WINDOW_MS, 12),
+        ] {
+            let mut witnesses = Witnesses::default();
+            let counted = (0..12).filter(|turn| {
+                let visitor = IpAddr::from([192, 0, 2, turn % visitors]);
+                witnesses.confirm(visitor.into(), standing, u64::from(*turn) * pause_ms)
+            });
+            assert_eq!(counted.count(), expected, "{standing:?} {visitors}");
+        }
+    }
+}

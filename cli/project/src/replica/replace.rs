@@ -1,0 +1,207 @@
+//! Replaces the container of a replica, in either order, and returns to the old one if that fails.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+
+use engine::Container;
+
+use super::Replica;
+use crate::error::{Error, Result};
+use crate::labels;
+use crate::proof::{Proof, Replacement};
+use crate::runner::is_active;
+
+impl<'a> Replica<'a> {
+    pub(super) fn switch(&mut self) -> Result<()> {
+        self.tell("Replacing: the new container starts first");
+        let name = self.name.clone();
+        let old = self.containers[0].clone();
+        let new = self.containers[1].clone();
+
+        let tried = self.begin_proof(&name, &old, &new).and_then(|mut proof| {
+            let trial = self.try_beside_old(&mut proof)?;
+            Ok((proof, trial))
+        });
+        let (mut proof, trial) = match tried {
+            Ok(passed) => passed,
+            Err(error) => {
+                self.discard()?;
+                return Err(self.not_replaced(error));
+            }
+        };
+        // The trial lasts until the takeover, so that no connection returns to the old container.
+        self.runner.engine.containers().take_over(new.id())?;
+        drop(trial);
+
+        if proof.needs_last_check()
+            && self.runner.stop_replaced(&old, self.rules.stop_timeout)?
+            && let Err(error) = proof.judge_again()
+        {
+            self.stop_successor();
+            return self.return_to_old(error);
+        }
+        self.rules.has_lasted.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Starts the new container and waits until it has shown that it works. If sites judge it, it
+    /// gets requests on trial.
+    fn try_beside_old(&self, proof: &mut Proof<'_>) -> Result<Option<sites::Trial>> {
+        let new = &self.containers[1];
+        self.start(new)?;
+        proof.wait_until_ready()?;
+
+        let trial = if proof.needs_requests() {
+            Some(sites::Trial::begin(self.runner.engine, new.id())?)
+        } else {
+            None
+        };
+        if let Err(error) = proof.judge() {
+            if trial.is_some() {
+                drop(trial);
+                self.stop_successor();
+            }
+            return Err(error);
+        }
+        Ok(trial)
+    }
+
+    fn begin_proof<'p>(
+        &self,
+        name: &'p str,
+        old: &'p Container,
+        new: &'p Container,
+    ) -> Result<Proof<'p>>
+    where
+        'a: 'p,
+    {
+        let template = &self.rules.template;
+        // Replicas that have yet to be replaced show how the old version answers meanwhile.
+        let mut outdated = BTreeSet::new();
+        for other in self
+            .runner
+            .replicas(std::slice::from_ref(&template.service.name))?
+        {
+            let matches = template.matches(&template.replica(labels::number(&other))?, &other);
+            if !(self.rules.is_current)(&other, matches) {
+                outdated.insert(other.short_id().to_owned());
+            }
+        }
+
+        let replacement = Replacement {
+            project: template.project,
+            service: template.service,
+            name,
+            old,
+            new,
+            outdated,
+            stops_first: new.record.spec.replaces.is_none(),
+            has_lasted: self.rules.has_lasted.load(Ordering::Relaxed),
+        };
+        Proof::begin(self.runner, replacement)
+    }
+
+    /// Whether the old container returns if a new one that it has stopped for doesn't work.
+    fn can_return(&self) -> bool {
+        let template = &self.rules.template;
+        labels::get(&self.containers[1], labels::REPLACES_ACTIVE) == "true"
+            && orchestrator::rollout::trial::is_enforced(&template.service.spec)
+            && !template.project.is_awaited_job(&template.service.name)
+    }
+
+    /// Stops a new container that has served, so that it can finish its requests and its writes.
+    fn stop_successor(&self) {
+        let new = &self.containers[1];
+        // It is removed by force next.
+        if let Err(error) = self.runner.stop_container(new, self.rules.stop_timeout) {
+            self.runner.warn(&sys::error::chain(&error));
+        }
+    }
+
+    pub(super) fn swap(&mut self) -> Result<()> {
+        let name = self.name.clone();
+        let old = self.containers[0].clone();
+        let new = self.containers[1].clone();
+        let proof = if self.can_return() {
+            Some(self.begin_proof(&name, &old, &new)?)
+        } else {
+            None
+        };
+
+        if is_active(&old) {
+            let reason = self.why_stop_first().map(|why| format!(", because {why}"));
+            let reason = reason.unwrap_or_default();
+            self.tell(&format!("Replacing: the old container stops first{reason}"));
+            self.runner.make_way(&old, self.rules.stop_timeout)?;
+        }
+        match (self.start(&new), proof) {
+            (Err(error), _) => self.return_to_old(error),
+            (Ok(()), Some(proof)) => self.judge_swap(proof),
+            (Ok(()), None) => Ok(()),
+        }
+    }
+
+    /// An `up` that was killed after a swap may have left a new container that doesn't work.
+    pub(super) fn judge_interrupted_swap(&mut self) -> Result<()> {
+        let name = self.name.clone();
+        let old = self.containers[0].clone();
+        let new = self.containers[1].clone();
+        let is_unjudged = !self.is_started && !is_active(&old) && self.is_current(&new);
+        if !is_unjudged
+            || !self.rules.start
+            || !self.can_return()
+            || new.state.stopped
+            || new.state.started_at.is_none()
+        {
+            return Ok(());
+        }
+
+        // It may have been killed before it told the ingress of the new container.
+        if new.record.spec.http.is_some() {
+            self.runner.engine.sites().sync()?;
+        }
+        let proof = self.begin_proof(&name, &old, &new)?;
+        self.judge_swap(proof)
+    }
+
+    fn judge_swap(&mut self, mut proof: Proof<'_>) -> Result<()> {
+        if let Err(error) = proof.wait_until_ready().and_then(|()| proof.judge()) {
+            self.stop_successor();
+            return self.return_to_old(error);
+        }
+        self.rules.has_lasted.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Undoes a swap that has failed with `error`.
+    fn return_to_old(&mut self, error: Error) -> Result<()> {
+        let old = self.containers[0].clone();
+        let new = self.containers[1].clone();
+        // The old one matters more than what is left of the new one: the next `up` removes that.
+        if let Err(error) = self.discard() {
+            self.runner.warn(&error.to_string());
+        }
+        if labels::get(&new, labels::REPLACES_ACTIVE) != "true" {
+            return Err(error);
+        }
+        self.runner.await_job(&old)?;
+        match self.runner.start_container(old.id()) {
+            Ok(()) => Err(self.not_replaced(error)),
+            Err(restart) => Err(Error::Down {
+                old: old.name().to_owned(),
+                restart: sys::error::chain(&restart),
+                source: Box::new(error),
+            }),
+        }
+    }
+
+    fn not_replaced(&self, error: Error) -> Error {
+        match error {
+            Error::Cancelled => error,
+            other => Error::NotReplaced {
+                old: self.containers[0].name().to_owned(),
+                source: Box::new(other),
+            },
+        }
+    }
+}

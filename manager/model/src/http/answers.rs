@@ -1,0 +1,75 @@
+//! What an ingress reports about the answers of one task.
+
+use serde::{Deserialize, Serialize};
+
+/// How a task has answered one ingress. Updates and alerts are decided by these numbers alone.
+///
+/// A failed request is only in them if it says something about the task, and not only about the
+/// visitor who sent it. A *probe* is a request for the front page that the ingress sends itself.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message, Serialize, Deserialize)]
+pub struct TaskAnswers {
+    /// The number of requests of visitors.
+    #[prost(uint64, tag = "1")]
+    pub total: u64,
+    /// The number of those that have failed.
+    #[prost(uint64, tag = "2")]
+    pub failed: u64,
+    /// The number of failures among the last [`RECENT`](Self::RECENT) requests.
+    #[prost(uint64, tag = "3")]
+    pub recently_failed: u64,
+    /// The number of probes that got a status below 500.
+    #[prost(uint64, tag = "4")]
+    pub good_probes: u64,
+    /// The number of probes that got an error of the application, such as 500.
+    #[prost(uint64, tag = "5")]
+    pub failed_probes: u64,
+    /// The number of probes that got no answer, or 502, 503 or 504, which say the same.
+    #[prost(uint64, tag = "6")]
+    pub unanswered_probes: u64,
+    /// How long the oldest open request or probe has waited for its answer, in milliseconds. It is
+    /// only measured while an update is judged.
+    #[prost(uint64, tag = "7")]
+    pub longest_wait_ms: u64,
+}
+
+impl TaskAnswers {
+    /// The number of requests that count as recent.
+    pub const RECENT: u64 = 32;
+
+    /// Adds the numbers of another port, ingress or task.
+    pub fn include(&mut self, other: TaskAnswers) {
+        *self = TaskAnswers {
+            longest_wait_ms: self.longest_wait_ms.max(other.longest_wait_ms),
+            ..self.combine(other, u64::saturating_add)
+        };
+    }
+
+    /// Returns what the counters have gained since an `earlier` reading. Counters that have shrunk
+    /// are those of an ingress that was restarted, so they count in full.
+    #[must_use]
+    pub fn since(self, earlier: TaskAnswers) -> TaskAnswers {
+        if self.total < earlier.total || self.probes() < earlier.probes() {
+            return self;
+        }
+        self.combine(earlier, u64::saturating_sub)
+    }
+
+    /// Returns the number of probes that have ended.
+    pub fn probes(self) -> u64 {
+        self.good_probes
+            .saturating_add(self.failed_probes)
+            .saturating_add(self.unanswered_probes)
+    }
+
+    fn combine(self, other: TaskAnswers, operation: fn(u64, u64) -> u64) -> TaskAnswers {
+        TaskAnswers {
+            total: operation(self.total, other.total),
+            failed: operation(self.failed, other.failed),
+            recently_failed: operation(self.recently_failed, other.recently_failed),
+            good_probes: operation(self.good_probes, other.good_probes),
+            failed_probes: operation(self.failed_probes, other.failed_probes),
+            unanswered_probes: operation(self.unanswered_probes, other.unanswered_probes),
+            longest_wait_ms: self.longest_wait_ms,
+        }
+    }
+}

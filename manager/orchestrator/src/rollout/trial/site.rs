@@ -1,0 +1,263 @@
+//! What one site says about a release.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use model::{SiteBaseline, TaskAnswers};
+
+use super::{Limits, Reading, Role, SLOW_START_ADVICE, Verdict};
+use crate::rollout::errors::{Comparison, Requests};
+
+/// Failures that go on for this long are no accident. A site must also be free of them for this
+/// long before it passes.
+const PERSISTENT: Duration = Duration::from_secs(3);
+/// How long a site may fail after an outage of a service that it needs. Its connection pools are
+/// stale, or its tasks have to be restarted.
+const RECOVERY: Duration = Duration::from_secs(30);
+/// A request that has waited for less than this holds up no verdict.
+const USUAL_WAIT: Duration = Duration::from_secs(1);
+
+const OVERRIDE_ADVICE: &str =
+    "to deploy it anyway, set deploy.update_config.failure_action to continue";
+
+#[derive(Debug, Default)]
+pub(super) struct SiteTrial {
+    /// Whether it is the site of the updated service.
+    is_own: bool,
+    margin: u32,
+    has_tasks: bool,
+    had_outage: bool,
+    /// The last counters, by source.
+    last: BTreeMap<String, TaskAnswers>,
+    /// The last counters that show how the site did without the release, by source.
+    reference: BTreeMap<String, TaskAnswers>,
+    /// What those have gained since the first readings.
+    without_release: TaskAnswers,
+    /// What the site has answered with the release.
+    with_release: TaskAnswers,
+    /// The part of that which has not been judged yet.
+    unjudged: TaskAnswers,
+    /// Whether a probe was answered since the last one failed.
+    has_answered: bool,
+    /// The age of the trial since which that is not so.
+    silent_since: Option<Duration>,
+    /// The age of the trial at the first and the last of the failures that are going on.
+    failing_since: Option<Duration>,
+    last_failure: Option<Duration>,
+}
+
+impl SiteTrial {
+    pub(super) fn new(is_own: bool, margin: u32) -> SiteTrial {
+        SiteTrial {
+            is_own,
+            margin,
+            ..SiteTrial::default()
+        }
+    }
+
+    pub(super) fn is_own(&self) -> bool {
+        self.is_own
+    }
+
+    pub(super) fn record<'a>(
+        &mut self,
+        readings: impl Iterator<Item = &'a Reading>,
+        has_begun: bool,
+    ) {
+        self.has_tasks = false;
+        self.unjudged.longest_wait_ms = 0;
+
+        for reading in readings {
+            self.has_tasks = true;
+            let answers = reading.answers;
+            let earlier = self.last.insert(reading.source.clone(), answers);
+            let mut gained = match (earlier, reading.role) {
+                (None, Role::New) => answers,
+                _ => answers.since(earlier.unwrap_or(answers)),
+            };
+
+            let shows_release = match reading.role {
+                Role::Old => false,
+                Role::New => true,
+                Role::Other => has_begun,
+            };
+            // Visitors are kept from a task that has yet to answer, so it can take its time.
+            if shows_release && !has_ever_answered(earlier) {
+                gained.unanswered_probes = 0;
+            }
+
+            if shows_release {
+                self.with_release.include(gained);
+                self.unjudged.include(gained);
+            } else {
+                self.reference.insert(reading.source.clone(), answers);
+                self.without_release.include(gained);
+            }
+        }
+    }
+
+    pub(super) fn awaits_first_probe(&self) -> bool {
+        !self.reference.is_empty() && self.without_release.probes() == 0
+    }
+
+    pub(super) fn baseline(&self, name: &str) -> Option<SiteBaseline> {
+        let probes = self.without_release;
+        (probes.probes() > 0 && probes.unanswered_probes == 0).then(|| SiteBaseline {
+            site: name.to_owned(),
+            works: probes.failed_probes == 0,
+        })
+    }
+
+    pub(super) fn note_outage(&mut self) {
+        self.had_outage = true;
+        self.silent_since = None;
+        self.failing_since = None;
+    }
+
+    pub(super) fn forget_visitors(&mut self) {
+        self.with_release = TaskAnswers::default();
+        self.unjudged.failed = 0;
+    }
+
+    pub(super) fn forget_answers(&mut self) {
+        self.with_release = TaskAnswers::default();
+        self.unjudged = TaskAnswers::default();
+        self.silent_since = None;
+        self.has_answered = false;
+        self.failing_since = None;
+        self.last_failure = None;
+    }
+
+    /// `before` is `None` if the site answered no probe before the update.
+    pub(super) fn judge(
+        &mut self,
+        name: &str,
+        before: Option<&SiteBaseline>,
+        limits: Limits,
+        age: Duration,
+    ) -> Verdict {
+        let news = std::mem::take(&mut self.unjudged);
+        if !self.is_own && !self.has_tasks {
+            return Verdict::Ready;
+        }
+
+        let failure = self
+            .judge_visitors(name, news, age)
+            .or_else(|| self.judge_probes(name, before?, news, limits, age));
+        if let Some(failure) = failure {
+            return Verdict::Failed(failure);
+        }
+        if before.is_some() && !self.has_answered {
+            return Verdict::Waiting(format!("{name} does not answer yet"));
+        }
+
+        // Requests that hang don't fail before their visitors give up.
+        let calm_at = self
+            .last_failure
+            .map_or(Duration::ZERO, |at| at + PERSISTENT);
+        let watched_until = limits.monitor.max(calm_at);
+        let longest_wait = Duration::from_millis(news.longest_wait_ms);
+        let is_open = longest_wait > USUAL_WAIT.max(age.saturating_sub(watched_until));
+        let has_time = age < limits.monitor + limits.start_timeout + PERSISTENT;
+        if has_time && (age < calm_at || (is_open && before.is_some())) {
+            return Verdict::Waiting(format!("checking that {name} answers as well as before"));
+        }
+        Verdict::Ready
+    }
+
+    /// Returns why the requests of visitors fail the release, if they do.
+    fn judge_visitors(&mut self, name: &str, news: TaskAnswers, age: Duration) -> Option<String> {
+        let mut comparison = Comparison {
+            new: Requests::all_of(self.with_release),
+            ..Comparison::default()
+        };
+        for answers in self.reference.values() {
+            comparison.before = comparison.before + Requests::all_of(*answers);
+            comparison.old = comparison.old + Requests::recent_of(*answers);
+        }
+        if news.failed == 0 || !comparison.is_worse(self.margin) {
+            return None;
+        }
+
+        let failing_for = self.note_failure(age);
+        if !comparison.is_clearly_worse(self.margin) || (self.had_outage && failing_for < RECOVERY)
+        {
+            return None;
+        }
+        let Comparison { before, new, .. } = comparison;
+        Some(if self.is_own {
+            format!("the new tasks failed {new} requests, and the old ones {before}")
+        } else {
+            format!(
+                "{name} failed {new} requests with the new version, and {before} before; {OVERRIDE_ADVICE}"
+            )
+        })
+    }
+
+    /// Returns why the probes fail the release, if they do.
+    fn judge_probes(
+        &mut self,
+        name: &str,
+        before: &SiteBaseline,
+        news: TaskAnswers,
+        limits: Limits,
+        age: Duration,
+    ) -> Option<String> {
+        let has_errors = before.works && news.failed_probes > 0;
+        let has_failed = has_errors || news.unanswered_probes > 0;
+        if news.probes() > 0 {
+            self.has_answered = !has_failed;
+        }
+
+        if self.has_answered {
+            self.silent_since = None;
+            return None;
+        }
+
+        // If the old tasks have begun to fail too, the release is not the cause.
+        let old = self.without_release;
+        let is_excused = self.is_own && before.works && old.good_probes < old.probes();
+        let patience = if self.had_outage {
+            RECOVERY
+        } else {
+            PERSISTENT
+        };
+
+        if has_failed && !is_excused && self.note_failure(age) >= patience {
+            let fault = if has_errors {
+                "answers with errors"
+            } else {
+                "does not answer"
+            };
+            return Some(format!(
+                "the front page of {name} {fault} with the new version; {OVERRIDE_ADVICE}"
+            ));
+        }
+
+        let timeout = limits.start_timeout;
+        let silent_since = *self.silent_since.get_or_insert(age);
+        (age >= silent_since + timeout).then(|| {
+            format!(
+                "the front page of {name} does not answer with the new version after {timeout:?}; {SLOW_START_ADVICE}"
+            )
+        })
+    }
+
+    /// Returns for how long the site has been failing.
+    fn note_failure(&mut self, age: Duration) -> Duration {
+        if self
+            .last_failure
+            .replace(age)
+            .is_some_and(|last| age > last + RECOVERY)
+        {
+            self.failing_since = None;
+        }
+        age.saturating_sub(*self.failing_since.get_or_insert(age))
+    }
+}
+
+fn has_ever_answered(answers: Option<TaskAnswers>) -> bool {
+    answers.is_some_and(|answers| {
+        answers.total > answers.failed || answers.probes() > answers.unanswered_probes
+    })
+}

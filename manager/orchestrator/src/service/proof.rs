@@ -1,0 +1,138 @@
+//! What a release has to prove in a cluster, and how the old version returns if it can't.
+//!
+//! Workers keep a task from connections until it listens ([`model::readiness`]). The leader runs
+//! the [trial](crate::rollout::trial), and stores its progress in the rollout. This module limits
+//! the wait for a port, and holds the rollout up for the trial.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use model::rollout::RolloutWait;
+use model::{Cause, RolloutState, Service, Task, TaskState};
+use store::View;
+
+use super::draft::Draft;
+use super::listening::takes_connections;
+use super::rollback::unfinished;
+use super::rules::Rules;
+use super::slots::{SlotTasks, Slots, has_ended, serves};
+use crate::rollout::RolloutStep;
+use crate::rollout::trial::{self, BASELINE_TIMEOUT, SLOW_START_ADVICE};
+
+/// An update begins after this time even if no leader has probed its sites.
+const BASELINE_DEADLINE: Duration = BASELINE_TIMEOUT.saturating_mul(3);
+
+/// Returns the error margins of the sites by which an update of a service is judged, by their
+/// names. These are all sites of its stack, unless nothing connects to the service.
+pub(crate) fn judging_sites(view: &View, service: &Service) -> BTreeMap<String, u32> {
+    let mut tasks = view.tasks_of(&service.id);
+    let is_server = tasks.any(|task| takes_connections(service, task) == Some(true));
+    if !is_server || !trial::is_enforced(&service.spec) {
+        return BTreeMap::new();
+    }
+
+    let mut services = vec![service];
+    if !service.stack_id.is_empty() {
+        services.extend(view.services_of(&service.stack_id).map(AsRef::as_ref));
+    }
+    services
+        .into_iter()
+        .filter(|site| !site.removing)
+        .filter_map(|site| Some((site.spec.name.clone(), trial::margin_of(&site.spec)?)))
+        .collect()
+}
+
+/// Ends the wait for tasks that have not listened in time. A release fails by that. Any other task
+/// counts as running from then on, because there is nothing better to return to.
+pub(super) fn limit_waits_for_ports<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
+    for &task in slots.tasks() {
+        if task.status.cause() != Cause::NotListening
+            || task.expected_ports.is_none()
+            || !task.is_wanted()
+        {
+            continue;
+        }
+        let timeout = trial::start_timeout(&draft.service.spec);
+        let due_at = task.meta.updated_at + timeout;
+        if due_at > draft.now {
+            draft.recheck_at(due_at);
+            continue;
+        }
+
+        let is_release = trial::is_enforced(&draft.service.spec)
+            && unfinished(&draft.service).is_some_and(|update| update.to == task.revision);
+        match &mut draft.service.rollout {
+            Some(rollout) if is_release => {
+                let fault = &task.status.message;
+                rollout.regression =
+                    format!("a new task {fault} after {timeout:?}; {SLOW_START_ADVICE}");
+            }
+            _ => draft.change(task).expected_ports = None,
+        }
+    }
+}
+
+/// Returns the step that an update takes in place of `step`, if its trial has not come so far.
+pub(super) fn hold_for_trial(draft: &Draft<'_, '_>, step: &RolloutStep) -> Option<RolloutStep> {
+    let service = &draft.service;
+    let rollout = unfinished(service)?;
+    let is_tried = || {
+        let mut tasks = draft.view.tasks_of(&service.id);
+        rollout.last_batch_at.is_some()
+            && tasks.any(|task| task.revision == rollout.to && serves(draft.view, task))
+    };
+    let deadline = rollout.started_at + BASELINE_DEADLINE;
+
+    let is_held = match (step, &rollout.trial) {
+        (RolloutStep::Start(_), None) => {
+            draft.now < deadline && !judging_sites(draft.view, service).is_empty()
+        }
+        (RolloutStep::Start(_) | RolloutStep::Approve, Some(trial)) => !trial.passed && is_tried(),
+        (RolloutStep::Done, Some(trial)) => !trial.confirmed && is_tried(),
+        _ => false,
+    };
+    is_held.then(|| RolloutStep::Wait {
+        kind: RolloutWait::Tasks,
+        reason: "checking that the sites answer".to_owned(),
+        until: rollout.trial.is_none().then_some(deadline),
+    })
+}
+
+/// What a slot does about a new task that keeps failing while its update is paused.
+pub(super) enum Retreat {
+    /// The old task serves alone, because the new one would get requests before each crash.
+    StopNewTask,
+    /// The old task was stopped first, so a task of this revision takes the slot again.
+    Restore(u64),
+}
+
+/// Returns how a slot gets its old version back, if it has to.
+pub(super) fn retreat(service: &Service, rules: &Rules<'_>, slot: &[&Task]) -> Option<Retreat> {
+    let rollout = service.rollout.as_ref()?;
+    if rollout.state() != RolloutState::Paused {
+        return None;
+    }
+    let current = SlotTasks::of(slot);
+    let newest = current.newest?;
+    let failed = slot.iter().find(|task| rollout.failed.contains(&task.id))?;
+    if newest.revision != rules.goal || !(newest.is_restart || has_ended(newest)) {
+        return None;
+    }
+
+    if current.older.is_some() {
+        let had_requests = failed.status.running_since.is_some()
+            && takes_connections(service, failed) == Some(true);
+        return had_requests.then_some(Retreat::StopNewTask);
+    }
+    // A second attempt that already runs keeps the slot for as long as it does.
+    if newest.is_live() {
+        return None;
+    }
+    let was_stopped_for_it = |task: &&Task| {
+        task.revision == rollout.from
+            && task.status.state() == TaskState::Shutdown
+            && task.status.running_since.is_some()
+    };
+    (slot.iter().any(was_stopped_for_it) && rules.revision(rollout.from).is_some())
+        .then_some(Retreat::Restore(rollout.from))
+}

@@ -1,0 +1,141 @@
+//! What a release has to prove, and how the old version returns.
+
+use std::time::Duration;
+
+use model::{
+    Cause, Listening, PortSpec, PublishMode, RolloutState, ServiceSpec, TaskAnswers, TaskState,
+};
+use store::Change;
+
+use super::world::{BAD, FLAKY, MISSING, SICK, SLOW, World, web};
+use crate::trials::{Answers, Trials};
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_mins(1);
+
+/// Returns a world with a running service whose tasks listen on these ports, and the service's ID.
+fn running(spec: ServiceSpec, ports: &[u16]) -> (World, String) {
+    let mut world = World::new(1);
+    world.listening = Some(Listening::new(ports, &[]));
+    let id = world.up(spec);
+    world.pass(MINUTE);
+    (world, id)
+}
+
+fn state(world: &World, id: &str) -> RolloutState {
+    world.service(id).rollout.as_ref().unwrap().state()
+}
+
+#[test]
+fn a_service_that_takes_no_connections_never_runs_twice() {
+    for (ports, most) in [(&[][..], 1), (&[80], 2)] {
+        let (mut world, id) = running(web("v1", 1), ports);
+        world.up(web("v2", 1));
+
+        let mut seen = 0;
+        for _ in 0..20 {
+            world.settle();
+            world.step();
+            seen = seen.max(world.running(&id, 1) + world.running(&id, 2));
+        }
+        assert_eq!((seen, world.running(&id, 2)), (most, 1));
+    }
+}
+
+#[test]
+fn a_worker_stays_until_its_successor_could_start() {
+    for image in [MISSING, SLOW] {
+        let (mut world, id) = running(web("v1", 1), &[]);
+        let old = world.tasks(&id).remove(0);
+        world.up(web(image, 1));
+        world.pass(MINUTE);
+        assert!(world.tasks(&id).contains(&old), "{image}");
+    }
+}
+
+#[test]
+fn the_old_version_serves_alone_while_a_failed_update_is_paused() {
+    for (ports, image) in [(&[][..], BAD), (&[], FLAKY), (&[80], FLAKY)] {
+        let (mut world, id) = running(web("v1", 1), ports);
+        world.up(web(image, 1));
+        world.pass(SECOND);
+        assert_eq!(state(&world, &id), RolloutState::Paused);
+        assert_eq!(world.meant(&id), ["1.1 running"], "{ports:?} {image}");
+
+        world.images.insert(image.to_owned(), "repaired");
+        world.up(web(image, 1));
+        world.pass(MINUTE);
+        assert_eq!(world.meant(&id), ["1.2 running"], "{ports:?} {image}");
+    }
+}
+
+/// Lets the node report that the starting task of a service doesn't listen. Returns the task's ID.
+fn report_closed_port(world: &mut World, id: &str) -> String {
+    let mut task = world.tasks(id).pop().unwrap();
+    assert_eq!(task.status.state(), TaskState::Starting);
+    assert_eq!(task.expected_ports.as_ref().unwrap().known, [80]);
+    task.status.set_cause(Cause::NotListening);
+    world.commit(vec![Change::update(task.clone())]);
+    task.id
+}
+
+#[test]
+fn a_release_that_never_listens_is_rolled_back_but_a_replica_is_left_running() {
+    let (mut world, id) = running(web("v1", 1), &[80]);
+    world.up(web(SICK, 1));
+    world.run();
+    report_closed_port(&mut world, &id);
+    world.pass(MINUTE / 2);
+    assert_eq!(state(&world, &id), RolloutState::Updating);
+    world.pass(MINUTE);
+    assert_eq!(state(&world, &id), RolloutState::RolledBack);
+    assert_eq!(world.meant(&id), ["1.1 running"]);
+
+    world.images.insert("v1".to_owned(), SICK);
+    world.up(web("v1", 2));
+    world.run();
+    let task = report_closed_port(&mut world, &id);
+    world.pass(2 * MINUTE);
+    let task = world.state.tasks().get(&task).unwrap();
+    assert!(task.is_wanted() && task.expected_ports.is_none());
+}
+
+#[test]
+fn the_old_task_of_a_site_stays_until_the_new_one_has_answered_under_any_leader() {
+    let site = |image| {
+        let mut spec = web(image, 1);
+        spec.endpoint.ports.push(PortSpec {
+            published: 8080,
+            target: 80,
+            mode: PublishMode::Http.into(),
+            ..PortSpec::default()
+        });
+        spec
+    };
+    for (answers_at, expected) in [(20, "1.2 running"), (999, "1.1 running")] {
+        let (mut world, id) = running(site("v1"), &[80]);
+        world.up(site("v2"));
+        let mut trials = Trials::default();
+        let mut answers = Answers::new();
+
+        for second in 0..90 {
+            if second == 10 {
+                trials = Trials::default();
+            }
+            for task in world.tasks(&id) {
+                let by_node = answers.entry(task.id).or_default();
+                let counted: &mut TaskAnswers = by_node.entry(task.node_id).or_default();
+                if task.revision == 1 || second >= answers_at {
+                    counted.good_probes += 1;
+                } else {
+                    counted.unanswered_probes += 1;
+                }
+            }
+            world.commit(trials.look(&world.state, &answers, world.now));
+            world.pass(SECOND);
+            assert!(second >= answers_at || world.running(&id, 1) == 1);
+        }
+        assert_eq!(world.meant(&id), [expected]);
+        assert!(!state(&world, &id).moves());
+    }
+}

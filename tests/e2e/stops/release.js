@@ -1,0 +1,13 @@
+// A site with the fault that its argument names. Every version fails PUT.
+const fault = process.argv[2];
+const isLocked = () => require('fs').existsSync('/shop/locked');
+
+const server = require('http').createServer((request, response) => {
+  if (fault === 'hangs' || isLocked()) return;
+  const fails = fault === 'errors' || (fault === 'orders' && request.url.startsWith('/orders'));
+  response.statusCode = request.method === 'PUT' ? 501 : fails ? 500 : 200;
+  response.end(`version ${process.env.VERSION}\n`);
+});
+
+setTimeout(() => server.listen(8080), { late: 3000, deaf: 1e9 }[fault] ?? 0);
+if (fault === 'crashes') setTimeout(() => process.exit(1), 2000);

@@ -1,0 +1,117 @@
+//! What a release has to prove before it replaces the one that works.
+
+use tests::Output;
+
+use super::{SITE, Shop, URL, VOLUME, in_both_modes};
+
+in_both_modes!(
+    a_bad_release_of_a_quiet_site_replaces_nothing,
+    a_task_gets_connections_only_when_it_listens,
+    a_stranger_decides_nothing_but_the_only_visitor_does,
+    a_scheduler_runs_once_and_returns_after_a_bad_release
+);
+
+/// Deploys a version with one of the faults of `release.js`.
+fn release(shop: &Shop, version: u32, fault: &str, keys: &str) -> Output {
+    shop.try_up(
+        version,
+        &format!("command: [/shop/release.js, {fault}], {keys}"),
+    )
+}
+
+#[track_caller]
+fn has_failed(output: &Output, reason: &str) {
+    assert!(
+        output.code != 0 && output.stderr.contains(reason),
+        "{output}"
+    );
+}
+
+fn a_bad_release_of_a_quiet_site_replaces_nothing(shop: &Shop) {
+    for keys in [SITE.to_owned(), format!("{SITE}, {VOLUME}")] {
+        release(shop, 1, "none", &keys).ok();
+        shop.serves(1);
+
+        for (fault, limit, reason) in [
+            ("deaf", "x-gate-timeout: 2s", "does not listen on port 8080"),
+            ("hangs", "x-gate-timeout: 8s", "x-gate-timeout"),
+            ("errors", "", "answers with errors"),
+            ("crashes", "deploy: {update_config: {monitor: 1h}}", "exit"),
+        ] {
+            has_failed(
+                &release(shop, 2, fault, &format!("{keys}, {limit}")),
+                reason,
+            );
+            shop.serves(1);
+            shop.runs(1);
+        }
+    }
+
+    let forced = format!("{SITE}, deploy: {{update_config: {{failure_action: continue}}}}");
+    release(shop, 3, "errors", &forced).ok();
+    shop.serves(3);
+}
+
+fn a_task_gets_connections_only_when_it_listens(shop: &Shop) {
+    // Nothing repeats a connection to a plain port.
+    let keys = "ports: ['3001:8080'], healthcheck: {test: 'true', interval: 200ms}";
+    release(shop, 1, "none", keys).ok();
+    shop.serves(1);
+    shop.loses_no_post(|| release(shop, 2, "late", keys).ok());
+    shop.serves(2);
+}
+
+fn a_stranger_decides_nothing_but_the_only_visitor_does(shop: &Shop) {
+    release(shop, 1, "none", SITE).ok();
+    shop.serves(1);
+
+    // The stranger aims at the new version.
+    let stranger = shop.spawn(&format!(
+        "until curl -s {URL} | grep 'version 2'; do sleep 0.1; done
+         exec curl -s --rate 20/s -X PUT '{URL}/?[1-100000]' >/dev/null"
+    ));
+    let stops_first = format!("{SITE}, {VOLUME}");
+    release(shop, 2, "none", &stops_first).ok();
+    shop.run("minictl why shop");
+    drop(stranger);
+
+    shop.run(&format!("curl -sf '{URL}/orders/[1-5]'"));
+    let visitor = shop.spawn(&format!(
+        "exec curl -s --rate 5/s '{URL}/orders/[1-100000]' >/dev/null"
+    ));
+    let watched = format!("{stops_first}, deploy: {{update_config: {{monitor: 1h}}}}");
+    has_failed(
+        &release(shop, 3, "orders", &watched),
+        "the new tasks failed",
+    );
+    drop(visitor);
+    shop.serves(2);
+
+    // No answer is a failure.
+    shop.run(&format!(
+        "touch locked; for _ in $(seq 30); do curl -s -m 4 {URL}/orders/1 & done; wait"
+    ));
+    shop.until("minictl why shop | grep 'most of its requests fail'");
+    shop.run("rm locked");
+    shop.until(&format!("curl -s '{URL}/orders/[1-30]'; minictl why shop"));
+}
+
+fn a_scheduler_runs_once_and_returns_after_a_bad_release(shop: &Shop) {
+    // The lock is on a file that both versions only read, so that no volume decides the order.
+    let scheduler = |version, script: &str| {
+        let locked = "entrypoint: [flock, --nonblock, /shop/release.js, sh, -c]";
+        shop.try_up(version, &format!("{locked}, command: ['{script}']"))
+    };
+    let runs = |version| {
+        shop.until(&format!(
+            "minictl exec $(minictl ps -q) env | grep VERSION={version}"
+        ));
+    };
+    scheduler(1, "sleep 999").ok();
+    runs(1);
+    scheduler(2, "sleep 999").ok();
+    runs(2);
+
+    has_failed(&scheduler(3, "exit 7"), "exit");
+    runs(2);
+}
