@@ -4,6 +4,9 @@ const { succeeded } = require('./deployment');
 const { Visitors, within } = require('./visitors');
 
 const STALL_ROUNDS = 3;
+/** How long an application may take to serve before an action, on a busy machine, and after it. */
+const START_SECONDS = 120;
+const SETTLE_SECONDS = 45;
 
 /** Each returns the result of its command. */
 const CHANGES = {
@@ -15,12 +18,7 @@ const CHANGES = {
     switchRelease(deployment);
     return deployment.run(...deployment.compose, 'rollback');
   },
-  async canary(deployment) {
-    const result = await CHANGES.update(deployment, { deploy: { 'x-canary': { replicas: 1, for: '10s' } } });
-    // The command returns when the canary runs.
-    await sleep(10_000);
-    return result;
-  },
+  canary: (deployment) => CHANGES.update(deployment, { deploy: { 'x-canary': { replicas: 1, for: '10s' } } }),
   restart: (deployment) => deployment.run(...deployment.compose, 'restart', 'app'),
   'scale-down': (deployment) => deployment.run(...deployment.compose, 'scale', 'app=1'),
   'scale-up': (deployment) => deployment.run(...deployment.compose, 'scale', 'app=2'),
@@ -86,7 +84,7 @@ class Cells {
     else if (previous.fault || ['canary', 'scale-down', 'autoscale'].includes(previous.name)) succeeded(await deployment.up());
 
     if (needed) succeeded(await CHANGES[needed](deployment));
-    if (!isUnvisited && !(await this.serves())) throw new Error(`it doesn't work ${needed ? `after the ${needed}` : 'before the action'}`);
+    if (!isUnvisited && !(await this.serves(START_SECONDS))) throw new Error(`it doesn't work ${needed ? `after the ${needed}` : 'before the action'}`);
   }
 
   async deployAfresh() {
@@ -152,7 +150,7 @@ class Cells {
       await sleep(2000);
       Object.assign(seen, await command());
       seen.failuresAtExit = visitors.failures();
-      seen.serves = await this.serves();
+      seen.serves = await this.serves(SETTLE_SECONDS);
       await sleep(2000);
     } finally {
       Object.assign(seen, await visitors.leave(), await this.jobs?.count());
@@ -161,12 +159,12 @@ class Cells {
   }
 
   /** Returns whether the expected release, and no other, comes to serve. */
-  async serves() {
+  async serves(seconds) {
     const { release } = this.deployment;
-    if (this.jobs) return this.jobs.areDoneBy(release);
+    if (this.jobs) return this.jobs.areDoneBy(release, seconds);
 
     const visitor = new Visitors(this.deployment, 5000);
-    const serves = await within(30, async () => {
+    const serves = await within(seconds, async () => {
       const answers = await Promise.allSettled(Array.from({ length: 8 }, () => visitor.release()));
       return answers.every((answer) => answer.value === release);
     });

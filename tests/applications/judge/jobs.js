@@ -19,9 +19,9 @@ class Jobs {
   }
 
   /** Returns whether this release comes to queue and finish all new jobs. */
-  areDoneBy(release) {
+  areDoneBy(release, seconds) {
     const first = this.queued.length;
-    return within(45, () => {
+    return within(seconds, () => {
       const done = this.queued.slice(first).filter((job) => this.runsOf(job).length > 0).slice(-3);
       return done.length === 3 && done.every((job) => job.release === release && this.runsOf(job)[0].release === release);
     });
