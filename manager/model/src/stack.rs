@@ -73,6 +73,9 @@ pub struct Deployment {
     /// The request that made it, so that a repeated request finds it. Clients don't see it.
     #[prost(string, tag = "12")]
     pub request_id: String,
+    /// Whether it restores an earlier deployment.
+    #[prost(bool, tag = "13")]
+    pub is_rollback: bool,
 }
 
 /// The result of a deployment.

@@ -69,12 +69,21 @@ fn reserve_time(draft: &Draft<'_, '_>, task: &Task) -> Option<Duration> {
         rollout.state(),
         RolloutState::Updating | RolloutState::Completed
     ) && rollout.from == task.revision
+        && !is_rolled_back(draft.view, &draft.service.stack_id)
         && !draft.service.removing
         && task.desired_state() < TaskState::Remove
         && task.status.routable
         && node_condition(draft.view, &task.node_id) == NodeCondition::Active
         && is_in_nobodys_way(draft.view, task);
     can_stay.then(|| Site::served(&draft.service.spec).first()?.rules.keep_old)?
+}
+
+/// Whether the newest deployment of a stack is a rollback. For its services, that is an update.
+fn is_rolled_back(view: &View, stack_id: &str) -> bool {
+    let newest = view
+        .deployments_of(stack_id)
+        .max_by_key(|deployment| deployment.number);
+    newest.is_some_and(|newest| newest.is_rollback)
 }
 
 fn is_in_nobodys_way(view: &View, task: &Task) -> bool {

@@ -132,7 +132,7 @@ pub(super) fn run(
             deployment: known.map_or(0, |stack| stack.deployment),
         });
     }
-    Ok(draft.recorded(known.map(|stack| &**stack), kept, reason))
+    Ok(draft.recorded(known.map(|stack| &**stack), kept, origin, reason))
 }
 
 impl Draft<'_, '_> {
@@ -212,7 +212,13 @@ impl Draft<'_, '_> {
     }
 
     /// Completes the plan: the stack and the deployment come first.
-    fn recorded(mut self, known: Option<&Stack>, kept: StackSpec, reason: &str) -> DeploymentPlan {
+    fn recorded(
+        mut self,
+        known: Option<&Stack>,
+        kept: StackSpec,
+        origin: &Origin<'_>,
+        reason: &str,
+    ) -> DeploymentPlan {
         let stack = Stack {
             id: self.stack_id.clone(),
             name: self.stack_name.clone(),
@@ -231,6 +237,7 @@ impl Draft<'_, '_> {
             number,
             spec: kept,
             reason: reason.to_owned(),
+            is_rollback: matches!(origin, Origin::Kept { .. }),
             outcome: DeploymentOutcome::Pending.into(),
             generations: std::mem::take(&mut self.generations),
             ..Deployment::default()

@@ -402,11 +402,14 @@ fn a_reserve_lasts_until_its_reason_is_gone() {
         until(&mut world, &id, |world| reserve(world).is_some());
 
         let task = reserve(&world).unwrap();
+        world.stubborn.insert(task.id.clone());
+        world.pass(Duration::from_mins(1));
         change(&mut world, &task);
         world.settle();
         reserve(&world).is_some()
     };
     assert!(stays_after(|_, _| {}));
+    assert!(!stays_after(|world, _| world.pass(Duration::from_mins(15))));
     assert!(!stays_after(|world, _| drop(world.up(site("v3")))));
     assert!(!stays_after(|world, task| scale(
         world,
