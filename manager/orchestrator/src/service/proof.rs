@@ -8,13 +8,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::rollout::RolloutWait;
-use model::{Cause, RolloutState, Service, Task, TaskState};
+use model::{Cause, Rollout, RolloutState, Service, Task, TaskState};
 use store::View;
 
 use super::draft::Draft;
 use super::listening::takes_connections;
 use super::rollback::unfinished;
-use super::rules::Rules;
 use super::slots::{SlotTasks, Slots, has_ended, serves};
 use crate::rollout::RolloutStep;
 use crate::rollout::trial::{self, BASELINE_TIMEOUT, SLOW_START_ADVICE};
@@ -106,8 +105,26 @@ pub(super) enum Retreat {
     Restore(u64),
 }
 
+/// Whether the old version of a paused update is still on its way back.
+pub(crate) fn is_retreating(view: &View, service: &Service) -> bool {
+    let is_paused = |rollout: &&Rollout| rollout.state() == RolloutState::Paused;
+    let Some(rollout) = service.rollout.as_ref().filter(is_paused) else {
+        return false;
+    };
+    let is_returning = |task: &&Task| {
+        task.revision == rollout.from
+            && task.meta.created_at >= rollout.started_at
+            && task.desired_state() == TaskState::Running
+            && !task.is_restart
+            && (TaskState::Assigned..TaskState::Running).contains(&task.status.state())
+    };
+    Slots::of(view, &service.id)
+        .iter()
+        .any(|slot| retreat(view, service, slot).is_some() || slot.iter().any(is_returning))
+}
+
 /// Returns how a slot gets its old version back, if it has to.
-pub(super) fn retreat(service: &Service, rules: &Rules<'_>, slot: &[&Task]) -> Option<Retreat> {
+pub(super) fn retreat(view: &View, service: &Service, slot: &[&Task]) -> Option<Retreat> {
     let rollout = service.rollout.as_ref()?;
     if rollout.state() != RolloutState::Paused {
         return None;
@@ -115,7 +132,7 @@ pub(super) fn retreat(service: &Service, rules: &Rules<'_>, slot: &[&Task]) -> O
     let current = SlotTasks::of(slot);
     let newest = current.newest?;
     let failed = slot.iter().find(|task| rollout.failed.contains(&task.id))?;
-    if newest.revision != rules.goal || !(newest.is_restart || has_ended(newest)) {
+    if newest.revision != rollout.to || !(newest.is_restart || has_ended(newest)) {
         return None;
     }
 
@@ -133,6 +150,6 @@ pub(super) fn retreat(service: &Service, rules: &Rules<'_>, slot: &[&Task]) -> O
             && task.status.state() == TaskState::Shutdown
             && task.status.running_since.is_some()
     };
-    (slot.iter().any(was_stopped_for_it) && rules.revision(rollout.from).is_some())
+    (slot.iter().any(was_stopped_for_it) && view.revision(&service.id, rollout.from).is_some())
         .then_some(Retreat::Restore(rollout.from))
 }

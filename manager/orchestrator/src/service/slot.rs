@@ -58,7 +58,7 @@ pub(super) fn reconcile_slot<'a>(
             retry(draft, rules, slot, task);
             true
         }
-        (_, Some(task)) if let Some(retreat) = proof::retreat(&draft.service, rules, slot) => {
+        (_, Some(task)) if let Some(retreat) = proof::retreat(draft.view, &draft.service, slot) => {
             let reason = "the update has failed, so the old version serves";
             match retreat {
                 Retreat::StopNewTask => draft.take_out(task, None, TaskState::Shutdown, reason),

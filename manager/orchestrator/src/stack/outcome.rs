@@ -4,7 +4,7 @@
 //! - A deployment is judged by the services that it lists, as it specified them. If a later request
 //!   changes one of them first, the deployment is *replaced*, whatever becomes of that request.
 //! - It has no result while tasks of its services are stopping, because these can still fail
-//!   requests.
+//!   requests, nor while an old version is on its way back.
 //! - It has *succeeded* when its tasks are proven, and its sites answer ([`super::traffic`]).
 
 use std::collections::BTreeMap;
@@ -199,7 +199,11 @@ fn of_tasks(
     let is_stopping = view
         .deployed_services_of(&stack.id)
         .filter(|known| known.removing || deployment.generations.contains_key(&known.spec.name))
-        .any(|known| status_of(known).stopping > 0 || has_tasks_to_remove(view, known));
+        .any(|known| {
+            status_of(known).stopping > 0
+                || has_tasks_to_remove(view, known)
+                || service::proof::is_retreating(view, known)
+        });
     (!is_stopping).then_some(ending)
 }
 
