@@ -59,6 +59,10 @@ fn a_task_gets_connections_only_when_it_listens(shop: &Shop) {
     shop.serves(1);
     shop.loses_no_post(|| release(shop, 2, "late", keys).ok());
     shop.serves(2);
+
+    // The second replica needs seconds to listen.
+    release(shop, 2, "late", &format!("{keys}, scale: 2")).ok();
+    shop.run(&format!("for _ in $(seq 20); do curl -sS {URL}; done"));
 }
 
 fn a_stranger_decides_nothing_but_the_only_visitor_does(shop: &Shop) {

@@ -134,7 +134,24 @@ impl Networks {
             self.state.put_services(&next)?;
         }
 
-        let is_pending = next.written.values().any(Option::is_none)
+        // Published ports can't hold a connection, but can leave it to the other replicas.
+        for replica in &replicas {
+            let endpoint = replica.endpoint;
+            let lags = next
+                .services
+                .iter()
+                .any(|service| service.lags_behind(replica));
+            if replica.role == Role::Serving
+                && !endpoint.ports.is_empty()
+                && endpoint.is_withdrawn != lags
+                && let Err(error) = self.withdraw_ports(&endpoint.id, lags)
+            {
+                failures.push((endpoint.id.clone(), error));
+            }
+        }
+
+        let is_pending = !failures.is_empty()
+            || next.written.values().any(Option::is_none)
             || next.services.iter().any(Service::is_changing);
         Ok(ServiceUpdate {
             is_pending,

@@ -162,6 +162,14 @@ impl Service {
         route
     }
 
+    /// Returns whether this is a replica of it that doesn't listen yet, while another one does.
+    pub(super) fn lags_behind(&self, replica: &Replica<'_>) -> bool {
+        let mut addresses = self.addresses.values();
+        self.has(replica)
+            && matches!(self.stage_of(replica), Some(Stage::Starting { closed }) if !closed.is_empty())
+            && addresses.any(|other| other.stage == Stage::Ready)
+    }
+
     /// Returns whether a stage may end by itself.
     pub(super) fn is_changing(&self) -> bool {
         let mut stages = self.addresses.values().map(|address| &address.stage);

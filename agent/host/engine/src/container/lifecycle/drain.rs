@@ -38,8 +38,8 @@ impl Containers<'_> {
         let lock = sys::lock::open(&path).and_then(Lock::share).ok();
         if container.is_alive() {
             // It must stop even if its clients can't be diverted.
-            let _ = self.base.networks.withdraw_ports(container.id(), true);
             let _ = services::update_for(self.base, &container.record);
+            let _ = self.base.networks.withdraw_ports(container.id(), true);
             Sites::new(self.base).leave(&container.record);
         }
         Withdrawal { _lock: lock }
