@@ -36,7 +36,7 @@ impl Hints {
         if self.lost_files {
             notices.push(notice(
                 "visitors have asked for files that only an earlier version had, as pages do that stay open during an update",
-                "add `keep-old: 15m` to its x-https before the next update; if its tasks stop first, keep the earlier files in the new image",
+                "set `keep-old: 15m` or more in its x-https, which helps from the next update on; if its tasks stop first, keep the earlier files in the new image",
             ));
         }
         if self.lost_sessions {

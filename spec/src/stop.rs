@@ -221,7 +221,8 @@ impl fmt::Display for Loss {
                     "; set a longer `stop_grace_period`"
                 } else {
                     ", which it doesn't handle; set `init: true` (and start the program with `exec` in a shell), or a longer `stop_grace_period` if it was finishing its work"
-                })
+                })?;
+                f.write_str(" (a change only reaches the tasks that start afterwards)")
             }
         }
     }

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 use compose::{Project, Service};
 use engine::Container;
 use model::{ExpectedPorts, Listening, SiteBaseline};
-use orchestrator::rollout::trial::{self, Reading, Role, SLOW_START_ADVICE, Trial, Verdict};
+use orchestrator::rollout::trial::{
+    self, LISTEN_ADVICE, Reading, Role, SLOW_START_ADVICE, Trial, Verdict,
+};
 
 use crate::error::Result;
 use crate::runner::{Runner, is_active};
@@ -158,11 +160,13 @@ impl<'a> Proof<'a> {
                 return Ok(Verdict::Ready);
             };
 
-            let why = format!("the new container does not listen on port {port}");
+            let why = format!("the new container is not listening on port {port} yet");
             Ok(if age < *healthy_since.get_or_insert(age) + timeout {
                 Verdict::Waiting(why)
             } else if trial::is_enforced(&service.spec) {
-                Verdict::Failed(format!("{why} after {timeout:?}; {SLOW_START_ADVICE}"))
+                Verdict::Failed(format!(
+                    "{why} after {timeout:?}; {LISTEN_ADVICE}; {SLOW_START_ADVICE}"
+                ))
             } else {
                 Verdict::Ready
             })

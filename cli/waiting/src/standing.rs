@@ -50,7 +50,15 @@ pub(crate) fn of_deployment(view: &StackView, own: &OwnDeployment) -> Standing {
             ));
             WaitOutcome::Failed(reasons)
         }
-        DeploymentOutcome::RolledBack => WaitOutcome::RolledBack(reasons),
+        DeploymentOutcome::RolledBack => {
+            if record.spec.services.len() > 1 {
+                let stack = &record.spec.name;
+                reasons.push(format!(
+                    "services that have not failed keep their new version; `minictl stack rollback {stack}` returns those too"
+                ));
+            }
+            WaitOutcome::RolledBack(reasons)
+        }
         DeploymentOutcome::Replaced => WaitOutcome::Replaced(reasons),
         // During an upgrade, the leader may be of a version that records no results.
         DeploymentOutcome::Unrecorded if is_newest => return Standing::Live,

@@ -33,7 +33,7 @@ fn a_bad_release_of_a_quiet_site_replaces_nothing(shop: &Shop) {
         shop.serves(1);
 
         for (fault, limit, reason) in [
-            ("deaf", "x-gate-timeout: 2s", "does not listen on port 8080"),
+            ("deaf", "x-gate-timeout: 2s", "not listening on port 8080"),
             ("hangs", "x-gate-timeout: 8s", "x-gate-timeout"),
             ("errors", "", "answers with errors"),
             ("crashes", "deploy: {update_config: {monitor: 1h}}", "exit"),

@@ -16,7 +16,7 @@ use super::listening::takes_connections;
 use super::rollback::unfinished;
 use super::slots::{SlotTasks, Slots, has_ended, serves};
 use crate::rollout::RolloutStep;
-use crate::rollout::trial::{self, BASELINE_TIMEOUT, SLOW_START_ADVICE};
+use crate::rollout::trial::{self, BASELINE_TIMEOUT, LISTEN_ADVICE, SLOW_START_ADVICE};
 
 /// An update begins after this time even if no leader has probed its sites.
 const BASELINE_DEADLINE: Duration = BASELINE_TIMEOUT.saturating_mul(3);
@@ -63,8 +63,9 @@ pub(super) fn limit_waits_for_ports<'a>(draft: &mut Draft<'a, '_>, slots: &Slots
         match &mut draft.service.rollout {
             Some(rollout) if is_release => {
                 let fault = &task.status.message;
-                rollout.regression =
-                    format!("a new task {fault} after {timeout:?}; {SLOW_START_ADVICE}");
+                rollout.regression = format!(
+                    "a new task is {fault} after {timeout:?}; {LISTEN_ADVICE}; {SLOW_START_ADVICE}"
+                );
             }
             _ => draft.change(task).expected_ports = None,
         }
@@ -103,6 +104,14 @@ pub(super) enum Retreat {
     StopNewTask,
     /// The old task was stopped first, so a task of this revision takes the slot again.
     Restore(u64),
+}
+
+/// Adds to the message of a paused update that its failed slots have the old version again.
+pub(super) fn note_retreat(service: &mut Service) {
+    const NOTE: &str = "; since then, the old revision has taken the place of the failed tasks";
+    if let Some(rollout) = &mut service.rollout {
+        rollout.message = format!("{}{NOTE}", rollout.message.trim_end_matches(NOTE));
+    }
 }
 
 /// Whether the old version of a paused update is still on its way back.

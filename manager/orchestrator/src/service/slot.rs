@@ -64,6 +64,7 @@ pub(super) fn reconcile_slot<'a>(
                 Retreat::StopNewTask => draft.take_out(task, None, TaskState::Shutdown, reason),
                 Retreat::Restore(revision) => replace(draft, rules, slot, task, revision, reason),
             }
+            proof::note_retreat(&mut draft.service);
             true
         }
         (None, Some(task)) => reconcile_one(draft, rules, slot, task),

@@ -201,7 +201,7 @@ fn live(wanted: Desired, next: &mut TaskStatus, observed: &Observed) {
             None => become_state(next, TaskState::Running, "started"),
             Some(port) => {
                 next.set_cause(Cause::NotListening);
-                next.message = format!("does not listen on port {port}");
+                next.message = format!("not listening on port {port} yet");
             }
         },
         (TaskState::Starting, Health::Starting) if !output.is_empty() => {

@@ -25,6 +25,8 @@ use site::SiteTrial;
 
 /// How long the baseline waits for a site that doesn't answer.
 pub const BASELINE_TIMEOUT: Duration = Duration::from_secs(10);
+/// What to do about a release that doesn't listen.
+pub const LISTEN_ADVICE: &str = "check that it listens on 0.0.0.0, not only on localhost";
 /// What to do about a good release that has failed by [`start_timeout`].
 pub const SLOW_START_ADVICE: &str =
     "if it needs longer to start, give it a health check, or raise x-gate-timeout";
