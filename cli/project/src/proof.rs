@@ -2,6 +2,7 @@
 //! the sites of the project answer with it. The rules are those of a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -13,7 +14,7 @@ use orchestrator::rollout::trial::{
 };
 
 use crate::error::Result;
-use crate::runner::{Runner, is_active};
+use crate::runner::Runner;
 use crate::{desired, readiness, site};
 
 /// The replacement of one container.
@@ -27,8 +28,10 @@ pub(crate) struct Replacement<'a> {
     /// The short IDs of the service's containers that have the old configuration.
     pub(crate) outdated: BTreeSet<String>,
     pub(crate) stops_first: bool,
-    /// Whether another replica has lasted with the new configuration already.
-    pub(crate) has_lasted: bool,
+    /// Whether an earlier command has begun it, so that nobody knows how the sites answered before.
+    pub(crate) was_interrupted: bool,
+    /// The baseline of the first replica that has passed. The sites may have changed by that one.
+    pub(crate) passed: &'a OnceLock<Vec<SiteBaseline>>,
 }
 
 /// Follows one replacement.
@@ -103,13 +106,18 @@ impl<'a> Proof<'a> {
             outage: None,
         };
         proof.take_baseline()?;
-        if !is_active(proof.replacement.old) {
-            proof.assume_that_it_worked();
+        if let Some(baseline) = proof.replacement.passed.get() {
+            proof.baseline.clone_from(baseline);
+            proof.trial.note_lasted();
+        } else if proof.replacement.was_interrupted {
+            // If that asks too much, the old container returns, and the next `up` knows better.
+            let working = |site: &String| SiteBaseline {
+                site: site.clone(),
+                works: true,
+            };
+            proof.baseline = proof.sites.iter().map(working).collect();
         }
 
-        if proof.replacement.has_lasted {
-            proof.trial.repeat();
-        }
         if proof.replacement.stops_first && is_server {
             proof.trial.note_own_outage();
             proof.outage = Some(Outage::begin(&runner.outages));
@@ -117,15 +125,9 @@ impl<'a> Proof<'a> {
         Ok(proof)
     }
 
-    /// Holds the service's own site to a front page that works. This is for an update that was
-    /// interrupted after the old container had stopped, so that nobody knows how that answered.
-    fn assume_that_it_worked(&mut self) {
-        if self.sites.contains(&self.own_site) {
-            self.baseline.push(SiteBaseline {
-                site: self.own_site.clone(),
-                works: true,
-            });
-        }
+    /// Notes that the new container has passed, for the replicas that follow.
+    pub(crate) fn conclude(self) {
+        self.replacement.passed.get_or_init(|| self.baseline);
     }
 
     /// Waits until the new container, which has been started, may get connections.

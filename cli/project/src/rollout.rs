@@ -29,21 +29,31 @@ impl Runner<'_> {
             replicas.into_iter().partition(Replica::needs_update);
         let mut containers = try_in_parallel(others, Replica::converge)?;
         let pace = Pace::new(config, outdated.len(), containers.len());
+
+        let mut updated = Vec::new();
         let mut failure = None;
         for result in self.replace(pace, outdated) {
             match result {
-                Ok(container) => containers.push(container),
+                Ok(replica) => updated.push(replica),
                 Err(error) if failure.is_none() => failure = Some(error),
                 Err(Error::Cancelled) => {}
                 Err(error) => self.warn(&sys::error::chain(&error)),
             }
         }
         self.check_cancelled()?;
-        failure.map_or(Ok(containers), Err)
+
+        if let Some(failure) = failure {
+            if let Err(error) = try_in_parallel(updated, Replica::undo) {
+                self.warn(&sys::error::chain(&error));
+            }
+            return Err(failure);
+        }
+        containers.extend(try_in_parallel(updated, Replica::converge)?);
+        Ok(containers)
     }
 
     /// Returns the results of the replicas whose turn has come.
-    fn replace(&self, mut pace: Pace, outdated: Vec<Replica<'_>>) -> Vec<Result<Container>> {
+    fn replace<'r>(&self, mut pace: Pace, outdated: Vec<Replica<'r>>) -> Vec<Result<Replica<'r>>> {
         let mut waiting: Vec<_> = outdated.into_iter().map(Some).collect();
         let begun = Instant::now();
         thread::scope(|scope| {
@@ -58,7 +68,7 @@ impl Runner<'_> {
                 }
                 for slot in batch.unwrap_or_default() {
                     let replica = waiting[slot].take().expect("a slot is begun once");
-                    threads.push((slot, scope.spawn(|| replica.converge())));
+                    threads.push((slot, scope.spawn(|| replica.update())));
                 }
                 thread::sleep(PAUSE);
                 for (slot, thread) in threads.extract_if(.., |(_, one)| one.is_finished()) {

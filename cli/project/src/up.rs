@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -438,7 +437,7 @@ impl Run<'_> {
             needs_restart: &|container| self.needs_restart(service, container),
             pass_gate: &pass_gate,
             pre_start: PreStart::default(),
-            has_lasted: AtomicBool::new(false),
+            passed: OnceLock::new(),
             start: !options.no_start,
             keeps_anonymous_volumes: !options.renew_anonymous_volumes,
             earlier_volumes: earlier.map(|version| &version.anonymous_volumes),

@@ -78,6 +78,10 @@ impl Shop {
     }
 
     fn try_up(&self, version: u32, keys: &str) -> Output {
+        self.try_up_beside(version, keys, "")
+    }
+
+    fn try_up_beside(&self, version: u32, keys: &str, other_services: &str) -> Output {
         let code = self.host().path("shop");
         let file = format!(
             "x-code: &code '{}:/shop:ro'
@@ -89,7 +93,7 @@ x-base: &base
   healthcheck: {{disable: true}}
   volumes: [*code]
   environment: [VERSION={version}]
-services: {{web: {{<<: *base, {keys}}}}}
+services: {{web: {{<<: *base, {keys}}}, {other_services}}}
 volumes: {{data: {{}}}}",
             code.display()
         );

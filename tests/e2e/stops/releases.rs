@@ -1,11 +1,13 @@
 //! What a release has to prove before it replaces the one that works.
 
 use tests::Output;
+use tests::databases::set_up;
 
 use super::{SITE, Shop, URL, VOLUME, in_both_modes};
 
 in_both_modes!(
     a_bad_release_of_a_quiet_site_replaces_nothing,
+    a_bad_release_behind_a_pool_of_connections_replaces_nothing,
     a_task_gets_connections_only_when_it_listens,
     a_stranger_decides_nothing_but_the_only_visitor_does,
     a_scheduler_runs_once_and_returns_after_a_bad_release
@@ -50,6 +52,36 @@ fn a_bad_release_of_a_quiet_site_replaces_nothing(shop: &Shop) {
     let forced = format!("{SITE}, deploy: {{update_config: {{failure_action: continue}}}}");
     release(shop, 3, "errors", &forced).ok();
     shop.serves(3);
+}
+
+fn a_bad_release_behind_a_pool_of_connections_replaces_nothing(shop: &Shop) {
+    // Caddy keeps using its connections to the old tasks for as long as they last.
+    let caddy = format!(
+        "front: {{<<: *base, {SITE}, volumes: ['{}:/caddy:ro'], environment: [], entrypoint: /caddy, \
+         command: 'reverse-proxy --from :8080 --to web:8080'}}",
+        set_up("acme caddy")
+    );
+    let release = |version, fault: &str| {
+        let keys = format!("command: [/shop/release.js, {fault}], scale: 2, x-drain-timeout: 2s");
+        shop.try_up_beside(version, &keys, &caddy)
+    };
+    release(1, "none").ok();
+    shop.serves(1);
+
+    has_failed(&release(2, "errors"), "answers with errors");
+    shop.runs(3);
+    shop.run("! minictl inspect $(minictl ps -q) | grep VERSION=2");
+    shop.serves(1);
+
+    let _visitor = shop.spawn(&format!(
+        "exec curl -s --rate 5/s '{URL}/orders/[1-100000]' >/dev/null"
+    ));
+    has_failed(&release(3, "orders"), "requests with the new version");
+    shop.runs(3);
+    shop.run("! minictl inspect $(minictl ps -q) | grep VERSION=3");
+
+    release(4, "none").ok();
+    shop.serves(4);
 }
 
 fn a_task_gets_connections_only_when_it_listens(shop: &Shop) {

@@ -4,10 +4,11 @@ mod replace;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::AtomicBool;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use engine::{Container, MountKind, Release, RunSpec};
+use model::SiteBaseline;
 use spec::mount::{MountSource, MountSpec};
 
 use crate::desired::{self, Template};
@@ -35,8 +36,8 @@ pub(crate) struct Rules<'a> {
     /// Waits for the conditions of the dependencies.
     pub(crate) pass_gate: &'a (dyn Fn() -> Result<()> + Sync),
     pub(crate) pre_start: PreStart,
-    /// Whether a new container of the service has passed its trial.
-    pub(crate) has_lasted: AtomicBool,
+    /// See [`proof::Replacement::passed`].
+    pub(crate) passed: OnceLock<Vec<SiteBaseline>>,
     pub(crate) start: bool,
     pub(crate) keeps_anonymous_volumes: bool,
     /// The anonymous volumes that a rollback gives back, by the number of the replica.
@@ -60,6 +61,8 @@ pub(crate) struct Replica<'a> {
     containers: Vec<Container>,
     /// Whether this command has started it. A container that exits at once is not started twice.
     is_started: bool,
+    /// Whether its old container has stopped, but is kept until the other replicas have passed.
+    is_provisional: bool,
 }
 
 impl<'a> Replica<'a> {
@@ -92,6 +95,7 @@ impl<'a> Replica<'a> {
             spec,
             containers,
             is_started: false,
+            is_provisional: false,
         })
     }
 
@@ -115,16 +119,30 @@ impl<'a> Replica<'a> {
 
     /// Takes steps until there is none left. Returns the container.
     pub(crate) fn converge(mut self) -> Result<Container> {
+        let has_changed = self.take_steps(|_| false)?;
+        let only = self.containers.swap_remove(0);
+        if !has_changed && !self.is_started && is_active(&only) {
+            self.tell("Running");
+        }
+        Ok(only)
+    }
+
+    /// Replaces its container. Behind a proxy, only the last replica shows whether the release
+    /// works, so this must be followed by [`converge`](Self::converge) or [`undo`](Self::undo).
+    pub(crate) fn update(mut self) -> Result<Self> {
+        self.take_steps(|replica| replica.is_provisional)?;
+        self.is_started = true;
+        Ok(self)
+    }
+
+    /// Takes steps until there is none left, or it `pauses`. Returns whether there were any.
+    fn take_steps(&mut self, pauses: fn(&Self) -> bool) -> Result<bool> {
         let mut has_changed = false;
         loop {
             self.runner.check_cancelled()?;
             let step = self.next_step()?;
-            if step == Step::Done {
-                let only = self.containers.swap_remove(0);
-                if !has_changed && is_active(&only) {
-                    self.tell("Running");
-                }
-                return Ok(only);
+            if step == Step::Done || pauses(self) {
+                return Ok(has_changed);
             }
             if step.starts() {
                 self.pass_gate()?;
@@ -215,7 +233,7 @@ impl<'a> Replica<'a> {
             Step::Switch => self.switch()?,
             Step::Swap => self.swap()?,
             Step::Retire => {
-                self.judge_interrupted_swap()?;
+                self.judge_interrupted_update()?;
                 self.retire()?;
             }
             Step::Discard => {

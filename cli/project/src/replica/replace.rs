@@ -1,7 +1,6 @@
 //! Replaces the container of a replica, in either order, and returns to the old one if that fails.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 
 use engine::Container;
 
@@ -22,7 +21,7 @@ impl<'a> Replica<'a> {
             let trial = self.try_beside_old(&mut proof)?;
             Ok((proof, trial))
         });
-        let (mut proof, trial) = match tried {
+        let (proof, trial) = match tried {
             Ok(passed) => passed,
             Err(error) => {
                 self.discard()?;
@@ -33,14 +32,34 @@ impl<'a> Replica<'a> {
         self.runner.engine.containers().take_over(new.id())?;
         drop(trial);
 
+        self.check_without_old(proof)
+    }
+
+    /// Stops the old container after the takeover, if the sites have to answer once more then.
+    fn check_without_old(&mut self, mut proof: Proof<'_>) -> Result<()> {
         if proof.needs_last_check()
-            && self.runner.stop_replaced(&old, self.rules.stop_timeout)?
-            && let Err(error) = proof.judge_again()
+            && self
+                .runner
+                .stop_replaced(&self.containers[0], self.rules.stop_timeout)?
         {
-            self.stop_successor();
-            return self.return_to_old(error);
+            if let Err(error) = proof.judge_again() {
+                self.stop_successor();
+                return self.return_to_old(error);
+            }
+            self.is_provisional = true;
         }
-        self.rules.has_lasted.store(true, Ordering::Relaxed);
+        proof.conclude();
+        Ok(())
+    }
+
+    /// Returns to the old container if that was kept, because another replica has failed.
+    pub(crate) fn undo(mut self) -> Result<()> {
+        if self.is_provisional && self.containers.len() > 1 {
+            self.stop_successor();
+            self.discard()?;
+            self.runner.start_container(self.containers[0].id())?;
+            self.tell("Started the old container again");
+        }
         Ok(())
     }
 
@@ -96,7 +115,8 @@ impl<'a> Replica<'a> {
             new,
             outdated,
             stops_first: new.record.spec.replaces.is_none(),
-            has_lasted: self.rules.has_lasted.load(Ordering::Relaxed),
+            was_interrupted: !self.is_started || !is_active(old),
+            passed: &self.rules.passed,
         };
         Proof::begin(self.runner, replacement)
     }
@@ -141,18 +161,14 @@ impl<'a> Replica<'a> {
         }
     }
 
-    /// An `up` that was killed after a swap may have left a new container that doesn't work.
-    pub(super) fn judge_interrupted_swap(&mut self) -> Result<()> {
+    /// An `up` that was killed before its verdict may have left a new container that doesn't work.
+    pub(super) fn judge_interrupted_update(&mut self) -> Result<()> {
         let name = self.name.clone();
         let old = self.containers[0].clone();
         let new = self.containers[1].clone();
-        let is_unjudged = !self.is_started && !is_active(&old) && self.is_current(&new);
-        if !is_unjudged
-            || !self.rules.start
-            || !self.can_return()
-            || new.state.stopped
-            || new.state.started_at.is_none()
-        {
+        let was_left_running = new.state.started_at.is_some() && !new.state.stopped;
+        let is_unjudged = !self.is_started && !self.is_provisional && self.is_current(&new);
+        if !(was_left_running && is_unjudged && self.rules.start && self.can_return()) {
             return Ok(());
         }
 
@@ -161,7 +177,11 @@ impl<'a> Replica<'a> {
             self.runner.engine.sites().sync()?;
         }
         let proof = self.begin_proof(&name, &old, &new)?;
-        self.judge_swap(proof)
+        if is_active(&old) {
+            self.check_without_old(proof)
+        } else {
+            self.judge_swap(proof)
+        }
     }
 
     fn judge_swap(&mut self, mut proof: Proof<'_>) -> Result<()> {
@@ -169,7 +189,7 @@ impl<'a> Replica<'a> {
             self.stop_successor();
             return self.return_to_old(error);
         }
-        self.rules.has_lasted.store(true, Ordering::Relaxed);
+        proof.conclude();
         Ok(())
     }
 

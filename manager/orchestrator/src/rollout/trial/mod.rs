@@ -20,7 +20,7 @@ use std::time::Duration;
 use model::http::Site;
 use model::{FailureAction, ServiceSpec, SiteBaseline, TaskAnswers};
 
-use super::monitor_period;
+use super::{DEFAULT_MONITOR, monitor_period};
 use site::SiteTrial;
 
 /// How long the baseline waits for a site that doesn't answer.
@@ -182,9 +182,19 @@ impl Trial {
         }
     }
 
-    /// Asks for new answers of all sites, from a release that has lasted already.
-    pub fn repeat(&mut self) {
+    /// Notes that another task of the release has lasted, so that the new ones only have to answer.
+    pub fn note_lasted(&mut self) {
         self.limits.monitor = Duration::ZERO;
+    }
+
+    /// Asks for new answers of all sites, from a release that has lasted already. If they have
+    /// visitors, those get a few seconds to try it too.
+    pub fn repeat(&mut self) {
+        self.limits.monitor = if self.sites.values().any(SiteTrial::has_visitors) {
+            DEFAULT_MONITOR
+        } else {
+            Duration::ZERO
+        };
         self.began = None;
         for site in self.sites.values_mut() {
             site.forget_answers();

@@ -26,6 +26,7 @@ pub(super) struct SiteTrial {
     is_own: bool,
     margin: u32,
     has_tasks: bool,
+    has_visitors: bool,
     had_outage: bool,
     /// The last counters, by source.
     last: BTreeMap<String, TaskAnswers>,
@@ -75,6 +76,7 @@ impl SiteTrial {
                 (None, Role::New) => answers,
                 _ => answers.since(earlier.unwrap_or(answers)),
             };
+            self.has_visitors |= gained.total > 0;
 
             let shows_release = match reading.role {
                 Role::Old => false,
@@ -94,6 +96,10 @@ impl SiteTrial {
                 self.without_release.include(gained);
             }
         }
+    }
+
+    pub(super) fn has_visitors(&self) -> bool {
+        self.has_visitors
     }
 
     pub(super) fn awaits_first_probe(&self) -> bool {
