@@ -165,6 +165,11 @@ impl Sites<'_> {
         loop {
             match ask() {
                 Err(_) if Instant::now() < deadline => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    let text = format!("no answer within {TIMEOUT:?}; repeat the command");
+                    let timeout = io::Error::new(io::ErrorKind::TimedOut, text);
+                    return Err(Error::io("configure", "the ingress")(timeout));
+                }
                 answer => return answer.map_err(Error::io("configure", "the ingress")),
             }
             let starting = Starting::spawn(
