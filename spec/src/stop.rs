@@ -12,6 +12,10 @@ pub const GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// How long a transfer or a worker's job may take if the service sets no limit.
 pub const OVERTIME: Duration = Duration::from_mins(5);
 
+/// Says why a task is not withdrawn yet. It follows the task's name.
+pub const AWAITS_TRANSFERS: &str =
+    "serves until its uploads and downloads have ended (`x-drain-timeout` limits that)";
+
 /// How long after the default timeout a drain looks for a pause between the requests of a pool.
 const SEARCH_FOR_PAUSE: Duration = Duration::from_secs(5);
 /// An answer counts as complete when nothing was added to it for this long.
@@ -25,6 +29,12 @@ const REQUEST_PAUSE: Duration = Duration::from_secs(30);
 /// a successor, all other visitors wait meanwhile.
 pub fn page_time(successor_serves: bool) -> Duration {
     Duration::from_secs(if successor_serves { 3 } else { 1 })
+}
+
+/// Whether the last task of a site serves on, after its stop has `waited` for its transfers. Once
+/// it is withdrawn, all other visitors would have to wait for them.
+pub fn waits_for_transfers(drain_timeout: Option<Duration>, waited: Duration) -> bool {
+    waited < drain_timeout.unwrap_or(OVERTIME)
 }
 
 /// What the kernel knows about a TCP connection that a task has accepted.

@@ -1,9 +1,13 @@
-//! Acknowledgements: up to which version each node has programmed the endpoints of services.
+//! What the nodes have to confirm before a task stops: that they have programmed the endpoints of
+//! its service, and that they carry no long transfer of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Node, NodeState};
+use model::{Node, NodeState, TaskAnswers};
 use store::View;
+
+/// The last counters of the nodes, by task ID and then by node ID.
+pub type Answers = BTreeMap<String, BTreeMap<String, TaskAnswers>>;
 
 /// The version of the view up to which each node has programmed the endpoints of services.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,12 +15,17 @@ pub struct Acks {
     /// The version that each node has programmed, by node ID; `None` when everything counts as
     /// programmed.
     covered: Option<BTreeMap<String, u64>>,
+    /// The IDs of the tasks that have a long upload or download through any ingress.
+    transferring: BTreeSet<String>,
 }
 
 impl Acks {
     /// Every node has programmed everything.
     pub fn all() -> Self {
-        Acks { covered: None }
+        Acks {
+            covered: None,
+            transferring: BTreeSet::new(),
+        }
     }
 
     /// `covered` has, for each node ID, the version up to which the node has nothing left to
@@ -24,7 +33,21 @@ impl Acks {
     pub fn new(covered: BTreeMap<String, u64>) -> Self {
         Acks {
             covered: Some(covered),
+            transferring: BTreeSet::new(),
         }
+    }
+
+    /// Adds the transfers in the last counters of the nodes.
+    pub fn note_transfers(&mut self, answers: &Answers) {
+        for (task_id, by_node) in answers {
+            if by_node.values().any(|answers| answers.has_transfers) {
+                self.transferring.insert(task_id.clone());
+            }
+        }
+    }
+
+    pub(crate) fn has_transfers(&self, task_id: &str) -> bool {
+        self.transferring.contains(task_id)
     }
 
     /// The sorted names of the nodes that have not programmed a version yet. Nodes that are down

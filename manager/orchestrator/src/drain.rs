@@ -59,6 +59,18 @@ pub(crate) fn next(view: &View, acks: &Acks, task: &Task, successor: Option<&Tas
     }
 }
 
+/// Whether a task that has to stop before its successor starts serves on for its transfers, after
+/// that has `waited`.
+pub(crate) fn waits_for_transfers(
+    acks: &Acks,
+    service: &Service,
+    task: &Task,
+    waited: Duration,
+) -> bool {
+    let drain_timeout = service.spec.endpoint.drain_ms.map(Duration::from_millis);
+    acks.has_transfers(&task.id) && spec::stop::waits_for_transfers(drain_timeout, waited)
+}
+
 /// The message about nodes that need long to program a change; empty if there are none.
 pub(crate) fn slow_nodes_message(nodes: &[String]) -> String {
     match nodes {

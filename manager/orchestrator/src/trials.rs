@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{Rollout, RolloutState, Service, Task, TaskAnswers, TrialProgress};
+use model::{Rollout, RolloutState, Service, Task, TrialProgress};
 use spec::Timestamp;
 use store::{Change, View};
 
+pub use crate::acks::Answers;
 use crate::rollout::trial::{Reading, Role, Trial, Verdict};
 use crate::service::listening::takes_connections;
 use crate::service::proof::judging_sites;
@@ -18,9 +19,6 @@ const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
 
 /// The time after which a failed request is in the readings.
 const READING_DELAY: Duration = Duration::from_secs(2);
-
-/// The last counters of the nodes, by task ID and then by node ID.
-pub type Answers = BTreeMap<String, BTreeMap<String, TaskAnswers>>;
 
 /// The trials of the updates in progress, by service ID. A leader has one for its term.
 #[derive(Debug, Default)]

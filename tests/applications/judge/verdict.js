@@ -39,10 +39,8 @@ function missedBars({ row, action, seen, error }) {
   // A bad release may fail the requests by which it is found out.
   if (action.fault) return missed;
 
-  // If the task stops first, the whole site would have to wait for an upload.
-  const mayCutUploads = row.application.hasVolume || (row.kind === 'project' && action.name === 'restart');
   for (const [kind, title] of Object.entries(COUNTS)) {
-    if (seen[kind]?.failed && !(kind === 'uploads' && mayCutUploads)) missed.push(title);
+    if (seen[kind]?.failed) missed.push(title);
   }
   return missed;
 }

@@ -191,6 +191,7 @@ in_both_modes!(
     restarting_and_scaling_down_lose_no_request,
     endless_streams_end_cleanly,
     an_upload_outlasts_an_update_or_is_reported,
+    a_task_that_stops_first_serves_until_its_upload_has_ended,
     a_worker_finishes_its_job_or_is_reported,
     one_old_task_stays_in_reserve
 );
@@ -255,6 +256,26 @@ fn an_upload_outlasts_an_update_or_is_reported(shop: &Shop) {
     upload.wait();
     shop.serves(3);
     shop.loses_no_post(|| shop.up(4, &limited("1h")));
+}
+
+fn a_task_that_stops_first_serves_until_its_upload_has_ended(shop: &Shop) {
+    let keys = format!("{SITE}, {VOLUME}");
+    shop.up(1, &keys);
+    shop.serves(1);
+    let update = || shop.up(2, &keys);
+    let restart = || shop.run("minictl compose restart");
+
+    for (version, change) in [(1, &update as &dyn Fn() -> Output), (2, &restart)] {
+        let upload = shop.upload();
+        // The upload has to count as a long one, and to outlast a drain.
+        shop.run("sleep 2");
+        let visitor = shop.spawn(&format!("sleep 15; curl -s {URL}; touch uploaded"));
+        change();
+
+        visitor.wait().ok().has(&format!("version {version}"));
+        upload.wait().ok().has(&format!("version {version}"));
+        shop.serves(2);
+    }
 }
 
 fn a_worker_finishes_its_job_or_is_reported(shop: &Shop) {

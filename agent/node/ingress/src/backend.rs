@@ -307,7 +307,10 @@ impl Backend {
             serves_files: self.departure.serves_files(),
             requests: self.requests.load(Relaxed),
             in_flight: self.in_flight.load(Relaxed),
-            answers: self.evidence.answers(),
+            answers: model::TaskAnswers {
+                has_transfers: self.departure.has_transfers(),
+                ..self.evidence.answers()
+            },
             requests_per_second: lock(&self.rate).per_second,
         }
     }

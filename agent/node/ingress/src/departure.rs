@@ -1,6 +1,7 @@
 //! What the ingress does for a task that is about to stop. See [`model::stop`] for the whole rule.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use model::{Duty, stop};
@@ -8,12 +9,16 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::clock;
+use crate::mutex::lock;
+use crate::upload::Progress;
 
 /// Streams end within this time, so that their clients don't all reconnect at once.
 const SPREAD_MS: u64 = 3_000;
 /// The distance between the ends of two streams, modulo [`SPREAD_MS`]. The golden ratio spreads
 /// any number of them evenly.
 const STRIDE_MS: u64 = 1_853;
+/// A drain has time for transfers that are shorter than this, and a busy site always has some.
+const LONG_TRANSFER: Duration = Duration::from_secs(1);
 
 /// Whether a task is withdrawn, and what it still has to do then.
 #[derive(Debug, Default)]
@@ -25,6 +30,14 @@ pub(crate) struct Departure {
     /// When it last sent a page to a browser; 0 if it never did.
     last_page: AtomicU64,
     ended_streams: AtomicU64,
+    transfers: Mutex<Vec<Weak<Transfer>>>,
+}
+
+/// An upload or a download. It counts until it is dropped, which timeouts do if it stalls.
+#[derive(Debug)]
+pub(crate) struct Transfer {
+    began_at: u64,
+    upload: Option<Arc<Progress>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +85,30 @@ impl Departure {
         let page = self.last_page.load(Relaxed).min(withdrawal.at);
         self.is_reserve.load(Relaxed)
             || (page > 0 && since(page) < stop::page_time(withdrawal.successor_serves))
+    }
+
+    /// Notes the beginning of an `upload`, or else of a download.
+    pub(crate) fn begin_transfer(&self, upload: Option<Arc<Progress>>) -> Arc<Transfer> {
+        let transfer = Arc::new(Transfer {
+            began_at: clock::now(),
+            upload,
+        });
+
+        let mut transfers = lock(&self.transfers);
+        if transfers.len() == transfers.capacity() {
+            transfers.retain(|known| known.strong_count() > 0);
+        }
+        transfers.push(Arc::downgrade(&transfer));
+        transfer
+    }
+
+    /// Whether a stop would have to [wait for transfers](stop::waits_for_transfers).
+    pub(crate) fn has_transfers(&self) -> bool {
+        let transfers = lock(&self.transfers);
+        transfers.iter().filter_map(Weak::upgrade).any(|transfer| {
+            since(transfer.began_at) >= LONG_TRANSFER
+                && transfer.upload.iter().all(|upload| !upload.done())
+        })
     }
 
     /// Waits until it is time to end one endless stream of the task.

@@ -142,6 +142,11 @@ impl<'a> Replica<'a> {
         let name = self.name.clone();
         let old = self.containers[0].clone();
         let new = self.containers[1].clone();
+        if let Err(error) = self.runner.await_transfers(&old, self.rules.stop_timeout) {
+            self.discard()?;
+            return Err(error);
+        }
+
         let proof = if self.can_return() {
             Some(self.begin_proof(&name, &old, &new)?)
         } else {

@@ -30,6 +30,9 @@ pub struct TaskAnswers {
     /// only measured while an update is judged.
     #[prost(uint64, tag = "7")]
     pub longest_wait_ms: u64,
+    /// Whether it has a long upload or download now, which will come to an end.
+    #[prost(bool, tag = "8")]
+    pub has_transfers: bool,
 }
 
 impl TaskAnswers {
@@ -40,6 +43,7 @@ impl TaskAnswers {
     pub fn include(&mut self, other: TaskAnswers) {
         *self = TaskAnswers {
             longest_wait_ms: self.longest_wait_ms.max(other.longest_wait_ms),
+            has_transfers: self.has_transfers || other.has_transfers,
             ..self.combine(other, u64::saturating_add)
         };
     }
@@ -69,7 +73,7 @@ impl TaskAnswers {
             good_probes: operation(self.good_probes, other.good_probes),
             failed_probes: operation(self.failed_probes, other.failed_probes),
             unanswered_probes: operation(self.unanswered_probes, other.unanswered_probes),
-            longest_wait_ms: self.longest_wait_ms,
+            ..self
         }
     }
 }

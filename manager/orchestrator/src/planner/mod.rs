@@ -139,7 +139,7 @@ impl Planner {
         for key in self.timers.take(now) {
             self.mark_dirty(key);
         }
-        let of_volumes = self.plan_volumes(leader, view, now);
+        let of_volumes = self.plan_volumes(leader, view, acks, now);
         let shared = self.shared(view, now);
         let mut work = speculate(view, &shared.changes, now).unwrap_or_else(|| view.clone());
         let mut of_services = BTreeMap::<String, Vec<Change>>::new();
@@ -215,13 +215,14 @@ impl Planner {
         &mut self,
         leader: &mut impl Leader,
         view: &View,
+        acks: &Acks,
         now: Timestamp,
     ) -> Option<Pack> {
         // Whatever may let a task be placed may also concern volumes.
         if !self.waiting {
             return None;
         }
-        let plan = volumes::reconcile(view, now, &mut || leader.new_id());
+        let plan = volumes::reconcile(view, acks, now, &mut || leader.new_id());
         self.timers.set(Key::Volumes, again(&plan, now));
         (!plan.is_empty()).then(|| Pack {
             keys: vec![Key::Volumes],

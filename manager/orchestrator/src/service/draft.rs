@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{Revision, Service, Task, TaskState};
+use model::{Revision, RolloutState, Service, Task, TaskState};
 use spec::Timestamp;
 use store::{Change, View};
 
 use super::slots::{
     NodeCondition, condition_and_node, has_ended, has_lease, is_runnable, may_live, node_condition,
-    node_name,
+    node_name, serves,
 };
 use super::{listening, overtime, revision};
 use crate::Acks;
@@ -19,6 +19,8 @@ use crate::plan::{Ids, Plan};
 
 /// How long to wait for tasks of a node that is down before they are orphaned.
 pub(super) const ORPHAN_AFTER: Duration = Duration::from_mins(5);
+/// No event tells of the end of a transfer, so it is looked for this often.
+const TRANSFER_CHECK: Duration = Duration::from_millis(500);
 
 /// A plan that is being made.
 pub(super) struct Draft<'a, 'i> {
@@ -37,6 +39,8 @@ pub(super) struct Draft<'a, 'i> {
     next_check: Option<Timestamp>,
     /// What nodes have to program before a task stops, by task.
     waits: BTreeMap<&'a str, Wait>,
+    /// The task that serves on for its transfers, and since when.
+    postponed: Option<(&'a str, Timestamp)>,
 }
 
 impl<'a, 'i> Draft<'a, 'i> {
@@ -61,6 +65,7 @@ impl<'a, 'i> Draft<'a, 'i> {
             claims: Vec::new(),
             next_check: None,
             waits: BTreeMap::new(),
+            postponed: None,
         }
     }
 
@@ -150,6 +155,31 @@ impl<'a, 'i> Draft<'a, 'i> {
             Step::Drain => self.change(task).draining_since = Some(self.now),
             Step::Wait(wait) => drop(self.waits.insert(&task.id, wait)),
         }
+    }
+
+    /// Lets the last task of a site serve on while it has transfers, although its successor has
+    /// been waiting `since` that time. Returns whether it does. A failed release gets no such time.
+    pub(super) fn postpone_stop(&mut self, task: &'a Task, since: Timestamp) -> bool {
+        let view = self.view;
+        let state = self.service.rollout.as_ref().map(|rollout| rollout.state());
+        let mut tasks = view.tasks_of(&task.service_id);
+        let is_postponed =
+            drain::waits_for_transfers(self.acks, &self.service, task, self.now - since)
+                && state != Some(RolloutState::RollingBack)
+                && serves(view, task)
+                && !tasks.any(|other| other.id != task.id && serves(view, other));
+
+        if is_postponed {
+            self.postponed = Some((&task.id, since));
+            self.recheck_at(self.now + TRANSFER_CHECK);
+        }
+        is_postponed
+    }
+
+    /// Since when the stop of a task of this slot has been [postponed](Self::postpone_stop).
+    pub(super) fn postponed_since(&self, slot: &[&Task]) -> Option<Timestamp> {
+        let (id, since) = self.postponed?;
+        slot.iter().any(|task| task.id == id).then_some(since)
     }
 
     /// Whether a task should still run after this plan.

@@ -57,6 +57,9 @@ pub(super) fn continue_rollout<'a>(
         }
         let note = match stage {
             Stage::Begun(since) if since + SLOW_AFTER <= draft.now => blocker(kept),
+            Stage::Leaving(_) if draft.postponed_since(kept.slot).is_some() => {
+                format!("the old task {}", spec::stop::AWAITS_TRANSFERS)
+            }
             Stage::Leaving(_) => {
                 drain::slow_nodes_message(&draft.slow_nodes(draft.waits_for(kept.slot).into_iter()))
             }
@@ -244,6 +247,9 @@ fn stage<'a>(
     };
     if let Some(wait) = draft.waits_for(kept.slot) {
         return Stage::Leaving(wait.since);
+    }
+    if let Some(since) = draft.postponed_since(kept.slot) {
+        return Stage::Leaving(since);
     }
     if rules.retries(newest) {
         return Stage::Begun(draft.now);

@@ -133,11 +133,12 @@ pub(super) fn replace<'a>(
     reason: &str,
 ) {
     let runs = task.is_live() && may_live(draft.view, task);
+    let overlaps = rules.may_overlap(task.revision, revision);
     let stays = runs
         && (must_change_node(draft, rules, task, revision)
-            || rules.takes_turns(task.revision, revision));
-    let beside =
-        runs && rules.may_overlap(task.revision, revision) && (stays || rules.has_room(revision));
+            || rules.takes_turns(task.revision, revision)
+            || (!overlaps && draft.postpone_stop(task, draft.now)));
+    let beside = runs && overlaps && (stays || rules.has_room(revision));
     let mut next = successor_of(draft, rules, task, revision);
     let desired = initial_state(draft, rules, slot, &next, beside.then_some(task));
     next.set_desired_state(desired);
@@ -356,6 +357,9 @@ fn take_over<'a>(
         newest.status.state() >= TaskState::Assigned
             || !must_change_node(draft, rules, older, newest.revision)
     };
+    if first && can_follow && draft.postpone_stop(older, newest.meta.created_at) {
+        return false;
+    }
     if serving || (first && can_follow) {
         let reason = match newest.revision == older.revision {
             true if rules.rebalances() && is_active(draft, rules, older) => REBALANCED.to_owned(),

@@ -20,6 +20,7 @@ use super::policy::Policies;
 use super::progress::advance;
 use super::request::{create, plan, unfenced, was_lost_without_leases};
 use super::{duties, recovery};
+use crate::Acks;
 use crate::data;
 use crate::plan::{Ids, Plan};
 use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
@@ -35,14 +36,14 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// Plans one step, whose changes must be committed in one transaction. Call it again after every
 /// change of the state, and at [`Plan::next_check`].
-pub fn reconcile(view: &View, now: Timestamp, ids: Ids<'_>) -> Plan {
+pub fn reconcile(view: &View, acks: &Acks, now: Timestamp, ids: Ids<'_>) -> Plan {
     let mut plan = Plan::default();
     for operation in view.operations().iter() {
         let age = now - operation.phase_since;
         plan.changes = if operation.has_ended() {
             Vec::from_iter((age >= KEEP_FOR).then(|| Change::remove(&**operation)))
         } else {
-            advance(view, operation, now)
+            advance(view, acks, operation, now)
         };
         let is_watched = !operation.has_ended() || age < RETRY_AFTER;
         plan.recheck_at(if is_watched {

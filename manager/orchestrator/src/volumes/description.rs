@@ -40,6 +40,9 @@ pub fn describe(view: &View, operation: &VolumeOperation) -> String {
     ) {
         (Prepare | Copy, Some(job)) => format!("waiting for the job {job} to end"),
         (Prepare, _) => "preparing".to_owned(),
+        (Copy, _) if operation.report.done => {
+            "waiting until its tasks have no upload or download".to_owned()
+        }
         (Copy, _) if operation.report.bytes == 0 => "copying".to_owned(),
         (Copy, _) => {
             let report = &operation.report;

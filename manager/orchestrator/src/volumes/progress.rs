@@ -17,9 +17,9 @@ use super::policy::Policies;
 use super::recovery;
 use super::request::{Refused, split_warning};
 use crate::service::slots::{
-    NodeCondition, failure, is_runnable, may_live, node_condition, node_name,
+    NodeCondition, failure, is_runnable, may_live, node_condition, node_name, serves,
 };
-use crate::{data, rollout, stability};
+use crate::{Acks, data, drain, rollout, stability};
 
 /// How long tasks may take to stop, and to become healthy.
 const TASK_TIMEOUT: Duration = Duration::from_mins(15);
@@ -31,9 +31,14 @@ const PLACEMENT_TIMEOUT: Duration = Duration::from_mins(1);
 const MAX_ATTEMPTS: usize = 3;
 
 /// The next step of an operation that has not ended; none if it has to wait.
-pub(super) fn advance(view: &View, operation: &VolumeOperation, now: Timestamp) -> Vec<Change> {
+pub(super) fn advance(
+    view: &View,
+    acks: &Acks,
+    operation: &VolumeOperation,
+    now: Timestamp,
+) -> Vec<Change> {
     let mut step = Step::new(view, operation, now);
-    if let Err(why) = step.advance() {
+    if let Err(why) = step.advance(acks) {
         step.fail(&why);
     }
     step.changes()
@@ -94,7 +99,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    fn advance(&mut self) -> Result<(), StepError> {
+    fn advance(&mut self, acks: &Acks) -> Result<(), StepError> {
         let view = self.view;
         let known = self.known;
         let kind = known.kind();
@@ -126,6 +131,7 @@ impl<'a> Step<'a> {
                 self.activate();
             }
             Prepare | Copy if self.group.running_job(view).is_some() => {}
+            Copy if self.waits_for_transfers(acks) => {}
             Prepare | Copy => self.stop()?,
             Stop if self.may_split_unannounced() => {
                 let from = node_name(view, &known.from);
@@ -179,6 +185,14 @@ impl<'a> Step<'a> {
                 return Ok(self.group.require_newest(view, &known.to)?);
             }
             _ => return Ok(()),
+        })
+    }
+
+    /// Whether the tasks serve on after the first copy, because one has an upload or a download.
+    fn waits_for_transfers(&self, acks: &Acks) -> bool {
+        let waited = self.now - self.known.meta.updated_at;
+        self.group.tasks(self.view).any(|(user, task)| {
+            serves(self.view, task) && drain::waits_for_transfers(acks, user.service, task, waited)
         })
     }
 

@@ -86,7 +86,9 @@ fn shop(tried_at: Timestamp) -> View {
 /// Lets the leader plan until it has nothing to do. Returns what it has begun, and on which node.
 fn begun(mut view: View) -> Vec<(OperationKind, String)> {
     loop {
-        let plan = reconcile(&view, NOW, &mut || "operation".to_owned());
+        let plan = reconcile(&view, &crate::Acks::all(), NOW, &mut || {
+            "operation".to_owned()
+        });
         if plan.is_empty() {
             let operations = view.operations().iter();
             return operations.map(|one| (one.kind(), one.to.clone())).collect();

@@ -38,6 +38,9 @@ pub(super) async fn begin(
             "a removed volume may stay listed"
         );
     }
+    if request.kind() == model::OperationKind::Move {
+        crate::leader::requests::refresh_transfers(manager).await;
+    }
     // A request that is repeated finds its operation.
     let id = spec::mount::volume_name(request_id).unwrap_or_else(|_| identity::new_id());
     let create = |view: &View| {

@@ -46,7 +46,8 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
         }
         let started = Instant::now();
         let planning = manager.raft_runtime().beside(move || {
-            let acks = covered(&leader.manager, &view);
+            let mut acks = covered(&leader.manager, &view);
+            acks.note_transfers(&leader.manager.dispatcher().requests().answers);
             let round = planner.round(&mut leader, &view, new_events, &acks, now());
             (planner, leader, round)
         });

@@ -135,6 +135,14 @@ pub(super) fn site_counts(manager: &Manager, view: &View) -> BTreeMap<String, Si
     sites
 }
 
+/// Learns of the transfers since the last heartbeats, for which a move has to wait.
+pub(crate) async fn refresh_transfers(manager: &Manager) {
+    let has_sites = !manager.dispatcher().requests().answers.is_empty();
+    if has_sites {
+        refresh(manager).await;
+    }
+}
+
 /// Asks all nodes for their counters. Returns the names of those that have not answered in time.
 pub(super) async fn refresh(manager: &Manager) -> Vec<String> {
     let rounds = manager.dispatcher().count_round();

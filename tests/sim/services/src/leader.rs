@@ -86,7 +86,7 @@ impl Leader {
             let ids = &mut || new_id(rng);
             plan.extend(service::reconcile(view, &service.id, acks, now, ids));
         }
-        plan.extend(volumes::reconcile(view, now, &mut || new_id(rng)));
+        plan.extend(volumes::reconcile(view, acks, now, &mut || new_id(rng)));
         let waiting: Plan = Scheduler::new(view).place_pending(view, now);
         plan.extend(waiting);
         plan.changes

@@ -21,8 +21,8 @@ mod websocket;
 use std::sync::Arc;
 
 use http::header::{
-    ACCEPT, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HOST, SET_COOKIE,
-    TRANSFER_ENCODING, UPGRADE,
+    ACCEPT, CONNECTION, CONTENT_DISPOSITION, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE,
+    EXPECT, HOST, SET_COOKIE, TRANSFER_ENCODING, UPGRADE,
 };
 use http::request::Parts;
 use http::uri::PathAndQuery;
@@ -222,11 +222,11 @@ async fn forward(
     Ok(Outcome::Answered(response))
 }
 
-/// Notes the responses that matter when their task is withdrawn: pages, and endless streams. Events
-/// that answer another method than GET come to an end, and their client would not resume them.
+/// Notes the responses that matter when their task stops: pages, endless streams and downloads.
+/// Events that answer another method than GET come to an end, and would not be resumed.
 fn prepare_departure(
     response: &mut Response<Download>,
-    record: &Record,
+    record: &mut Record,
     is_get: bool,
     wants_page: bool,
 ) {
@@ -244,6 +244,17 @@ fn prepare_departure(
             headers.contains_key(CONTENT_ENCODING),
         );
         response.body_mut().follow_events(stream);
+    } else if is_download(response) {
+        record.transfer = Some(lease.backend().departure.begin_transfer(None));
+    }
+}
+
+/// Whether a response may take long, but has an end: it is large, or a file to be saved.
+fn is_download(response: &Response<Download>) -> bool {
+    const LARGE: u64 = 64 << 10;
+    match response.body().size_hint().exact() {
+        Some(length) => length > LARGE,
+        None => begins_with(response.headers().get(CONTENT_DISPOSITION), "attachment"),
     }
 }
 

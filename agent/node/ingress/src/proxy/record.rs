@@ -10,6 +10,7 @@ use model::http::RouteOptions;
 
 use super::upstream::Claim;
 use crate::backend::{Backend, Lease, Target};
+use crate::departure::Transfer;
 use crate::evidence::{Ending, LONG_WAIT, Visit, Wait};
 use crate::log::{self, Fields};
 use crate::sender::Sender;
@@ -37,6 +38,8 @@ pub(crate) struct Record {
     upload: Option<Arc<Progress>>,
     /// Its wait for the head of the response, while an update is judged.
     wait: Option<Wait>,
+    /// Its upload, and later its download.
+    pub(super) transfer: Option<Arc<Transfer>>,
     pub(crate) host: Option<HeaderValue>,
     pub(crate) target: Option<Arc<Target>>,
     pub(crate) lease: Option<Lease>,
@@ -73,6 +76,7 @@ impl Record {
             headers: request.headers().len(),
             upload: None,
             wait: None,
+            transfer: None,
             host: None,
             target: None,
             lease: None,
@@ -100,6 +104,12 @@ impl Record {
         self.lease = Some(backend.lease());
         self.at_fault = false;
         self.upload = body.progress();
+
+        // A gRPC stream may never end.
+        let is_finite = self.target.iter().all(|target| !target.protocol.is_http2());
+        if is_finite && let Some((upload, _)) = body.incomplete() {
+            self.transfer = Some(backend.departure.begin_transfer(Some(upload)));
+        }
 
         let is_timed = self.target.as_ref().is_some_and(|target| {
             let service = &target.counters.evidence;

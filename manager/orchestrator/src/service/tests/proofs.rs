@@ -139,3 +139,38 @@ fn the_old_task_of_a_site_stays_until_the_new_one_has_answered_under_any_leader(
         assert!(!state(&world, &id).moves());
     }
 }
+
+#[test]
+fn the_last_task_serves_until_its_transfers_have_ended_but_not_for_ever() {
+    for ends in [true, false] {
+        let stopping_first = |image| {
+            let mut spec = web(image, 1);
+            spec.update
+                .get_or_insert_default()
+                .set_order(model::UpdateOrder::StopFirst);
+            spec
+        };
+        let (mut world, id) = running(stopping_first("v1"), &[80]);
+        let old = world.tasks(&id).remove(0);
+        let answers = TaskAnswers {
+            has_transfers: true,
+            ..TaskAnswers::default()
+        };
+        world.answers = [(old.id.clone(), [(old.node_id.clone(), answers)].into())].into();
+
+        world.up(stopping_first("v2"));
+        world.pass(MINUTE);
+        assert!(world.tasks(&id).contains(&old));
+        assert_eq!(world.running(&id, 2), 0);
+        let message = &world.service(&id).rollout.as_ref().unwrap().message;
+        assert!(message.contains("uploads"), "{message}");
+
+        if ends {
+            world.answers.clear();
+            world.pass(MINUTE);
+        } else {
+            world.pass(5 * MINUTE);
+        }
+        assert_eq!(world.meant(&id), ["1.2 running"]);
+    }
+}

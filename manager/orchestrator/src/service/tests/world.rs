@@ -34,6 +34,8 @@ pub(super) struct World {
     pub(super) deaf: BTreeMap<String, u64>,
     /// Where the nodes say that all tasks listen.
     pub(super) listening: Option<model::Listening>,
+    /// The counters that the nodes have reported.
+    pub(super) answers: crate::trials::Answers,
     /// Tasks that were on a node when that was down.
     cut_off: BTreeSet<String>,
     version: u64,
@@ -65,6 +67,7 @@ impl World {
             images: BTreeMap::new(),
             deaf: BTreeMap::new(),
             listening: None,
+            answers: BTreeMap::new(),
             cut_off: BTreeSet::new(),
             version: 0,
             drawn: 0,
@@ -189,7 +192,9 @@ impl World {
             let deaf = self.deaf.get(&node.id).copied();
             (node.id.clone(), deaf.unwrap_or(self.version))
         });
-        Acks::new(covered.collect())
+        let mut acks = Acks::new(covered.collect());
+        acks.note_transfers(&self.answers);
+        acks
     }
 
     /// Makes a node program nothing from now on.

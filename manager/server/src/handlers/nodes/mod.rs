@@ -57,6 +57,9 @@ pub(crate) async fn update(
         .spec
         .ok_or_else(|| Status::invalid_argument("no spec given"))?;
     check_labels(spec.labels.iter())?;
+    if spec.availability() == model::Availability::Drain {
+        crate::leader::requests::refresh_transfers(manager).await;
+    }
     let mut id = String::new();
     let mut is_approved = false;
     manager
