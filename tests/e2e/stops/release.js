@@ -1,4 +1,4 @@
-// A site with the fault that its argument names. Every version fails PUT.
+// A site with the fault that its argument names. Every version fails PUT, and has a script of its own.
 const fault = process.argv[2];
 const isLocked = () => require('fs').existsSync('/shop/locked');
 
@@ -6,6 +6,8 @@ const server = require('http').createServer((request, response) => {
   if (fault === 'hangs' || isLocked()) return;
   const fails = fault === 'errors' || (fault === 'orders' && request.url.startsWith('/orders'));
   response.statusCode = request.method === 'PUT' ? 501 : fails ? 500 : 200;
+  const [path] = request.url.split('?');
+  if (path.endsWith('.js') && path !== `/${process.env.VERSION}.js`) response.statusCode = 404;
   response.end(`version ${process.env.VERSION}\n`);
 });
 

@@ -84,6 +84,26 @@ fn a_bad_release_behind_a_pool_of_connections_replaces_nothing(shop: &Shop) {
     shop.serves(4);
 }
 
+#[test]
+fn both_versions_behind_a_proxy_get_their_files_during_a_canary() {
+    let Some(shop) = Shop::stack() else { return };
+    let without_pool = ":8080\nreverse_proxy web:8080 {\ntransport http {\nkeepalive off\n}\n}\n";
+    shop.host().write_file("shop/Caddyfile", without_pool);
+    let caddy = format!(
+        "front: {{<<: *base, {SITE}, volumes: [*code, '{}:/caddy:ro'], environment: [], \
+         entrypoint: /caddy, command: 'run --config /shop/Caddyfile'}}",
+        set_up("acme caddy")
+    );
+    let keys = "command: /shop/release.js, deploy: {replicas: 2, x-canary: {replicas: 1}}";
+    for version in [1, 2] {
+        shop.try_up_beside(version, keys, &caddy).ok();
+        shop.until(&format!("curl -sf {URL}/{version}.js"));
+    }
+
+    shop.run(&format!("curl -sSf --fail-early '{URL}/[1-2].js?[1-20]'"));
+    shop.run(&format!("curl -sI -X GET {URL}/3.js")).has("404");
+}
+
 fn a_task_gets_connections_only_when_it_listens(shop: &Shop) {
     // Nothing repeats a connection to a plain port.
     let keys = "ports: ['3001:8080'], healthcheck: {test: 'true', interval: 200ms}";

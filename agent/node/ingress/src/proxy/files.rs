@@ -3,6 +3,9 @@
 //! Bundlers name scripts and styles after their content, so one version lacks those of another.
 //! Such an answer is a *miss*, and one task of each other version is asked then. Documents and API
 //! calls are never asked again: what a release has removed stays removed.
+//!
+//! The versions may also be those of an application behind the site's own proxy. The ingress can't
+//! choose among them, but each new connection of that proxy may reach another one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,6 +39,9 @@ const EXTENSIONS: [&str; 16] = [
 ];
 /// How long another version has to answer for a file. It may be a release that hangs.
 const FILE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a proxy is asked for a file. If one of three tasks behind it has the file, all these
+/// requests miss in one of 17,000 cases.
+const TRIES_AT_PROXY: usize = 24;
 
 /// Something that a page needs from its own version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,6 +115,14 @@ pub(crate) fn is_changing(backends: &[Arc<Backend>]) -> bool {
         || none_is_ready(backends)
 }
 
+/// Whether a miss of this path may be due to two versions behind the site's tasks: an update of
+/// the application is being judged, or the same tasks have served the file before.
+pub(super) fn may_change_behind(target: &Target, path: &str) -> bool {
+    let has_served =
+        |backend: &Arc<Backend>| target.site.patterns.has_served(path, backend.version);
+    target.counters.evidence.is_watched() || target.backends.first().is_some_and(has_served)
+}
+
 fn none_is_ready(backends: &[Arc<Backend>]) -> bool {
     !backends.iter().any(|backend| backend.is_ready())
 }
@@ -139,7 +153,11 @@ pub(super) async fn fetch(
     {
         // If the client leaves meanwhile, the first task is not to blame.
         record.is_miss = true;
-        let other = ask_other_versions(need, &current, &spare, record).await;
+        let other = if current.is_changing || need == Need::Action {
+            ask_other_versions(need, &current, &spare, record).await
+        } else {
+            Ok(ask_proxy_again(&current, &spare, record).await)
+        };
         record.is_miss = false;
         return Ok(other?.unwrap_or(first));
     }
@@ -200,6 +218,36 @@ async fn ask_other_versions(
 
     record.claim = first_claim;
     Ok(None)
+}
+
+/// Asks the task that has missed a file again, until it has the file.
+async fn ask_proxy_again(
+    target: &Target,
+    request: &Request<Upload>,
+    record: &mut Record,
+) -> Option<Answer> {
+    let backend = record.lease.as_ref()?.backend().clone();
+    let search = async {
+        // Requests for invented files must not multiply the load of the application.
+        let _turn = target.site.patterns.search_turn.lock().await;
+        for _ in 0..TRIES_AT_PROXY {
+            record.tries += 1;
+            let delivery = deliver(&backend, target, copy(request)?, record, false, None);
+            let (response, sender) = delivery.await.ok()?;
+            if !Need::File.is_missed_by(&response) {
+                let is_found = Need::File.is_met_by(&response);
+                return is_found.then_some(Answer {
+                    response,
+                    sender,
+                    upload: None,
+                });
+            }
+        }
+        None
+    };
+    timeout(FILE_TIMEOUT.min(target.timeout), search)
+        .await
+        .ok()?
 }
 
 /// Notes the final answer, for the log and for the site's hints.

@@ -173,7 +173,8 @@ async fn forward(
         Some(record.target.insert(found.clone()).clone())
     };
     let need = Need::of(&parts, target.is_changing);
-    let search = need.filter(|_| target.is_changing);
+    let search =
+        need.filter(|_| target.is_changing || files::may_change_behind(&target, path.path()));
     let waits_for_task = expects_continue && !target.protocol.is_http2();
     let body = Upload::new(body, site.options.max_body, waits_for_task).await;
     let request = body.map(|body| {

@@ -19,6 +19,8 @@ pub(crate) struct Patterns {
     hasher: RandomState,
     lost_files_until: AtomicU64,
     lost_sessions_until: AtomicU64,
+    /// Held while the same task is asked for a file again and again.
+    pub(crate) search_turn: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -36,12 +38,25 @@ impl Patterns {
         file.version.store(version, Relaxed);
     }
 
+    /// Whether this version has served a file, and has not lacked it since.
+    pub(crate) fn has_served(&self, path: &str, version: u64) -> bool {
+        let hash = self.hasher.hash_one(path);
+        let file = self.place_of(hash);
+        file.path_hash.load(Relaxed) == hash && file.version.load(Relaxed) == version
+    }
+
     /// Notes a file that no task has. It only counts if another version once had it, so invented
     /// paths don't.
     pub(crate) fn file_missed(&self, path: &str, version: u64, now: u64) {
         let hash = self.hasher.hash_one(path);
         let file = self.place_of(hash);
-        if file.path_hash.load(Relaxed) == hash && file.version.load(Relaxed) != version {
+        if file.path_hash.load(Relaxed) != hash {
+            return;
+        }
+
+        if file.version.load(Relaxed) == version {
+            file.path_hash.store(0, Relaxed);
+        } else {
             self.lost_files_until.store(now + REPORTED_MS, Relaxed);
         }
     }
@@ -75,6 +90,8 @@ mod tests {
         patterns.file_missed("/main.js", 1, 0);
         assert!(!patterns.hints(1).lost_files);
 
+        assert!(!patterns.has_served("/main.js", 1));
+        patterns.file_served("/main.js", 1);
         patterns.file_missed("/main.js", 2, 0);
         assert!(patterns.hints(1).lost_files);
         assert!(!patterns.hints(REPORTED_MS).lost_files);
