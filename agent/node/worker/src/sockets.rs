@@ -11,8 +11,10 @@ use engine::Engine;
 
 /// The maximum number of tasks that are read for one heartbeat.
 const MAX_READS: usize = 8;
-/// A task that is younger than this may still be starting, and is read as often as possible.
+/// A task that is younger than this may still be starting, and is read more often.
 const YOUNG_MS: u64 = 70_000;
+/// The least pause between two readings of it. During an update, a second has several heartbeats.
+const YOUNG_INTERVAL: Duration = Duration::from_secs(3);
 /// The pause between two readings of an older task.
 const INTERVAL: Duration = Duration::from_secs(20);
 /// The maximum number of sockets that are reported for a task.
@@ -28,7 +30,9 @@ impl SocketReadings {
     pub(crate) fn due(&mut self, living: &BTreeMap<String, String>, now: Instant) -> Vec<String> {
         self.0.retain(|task, _| living.contains_key(task));
         let is_due = |task: &&String| match self.0.get(*task) {
-            Some((Some(sockets), _)) if sockets.age_ms < YOUNG_MS => true,
+            Some((Some(sockets), read_at)) if sockets.age_ms < YOUNG_MS => {
+                now.duration_since(*read_at) >= YOUNG_INTERVAL
+            }
             Some((_, read_at)) => now.duration_since(*read_at) >= INTERVAL,
             None => true,
         };
