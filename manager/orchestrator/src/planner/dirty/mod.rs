@@ -140,10 +140,14 @@ impl Dirty {
     }
 
     /// Changes that the plan itself made are handled when it is committed. Reports of nodes
-    /// matter from the task's start on, and earlier for the message of a rollout.
+    /// matter from the task's start on, and earlier for the message of a rollout, or if its
+    /// predecessor works on until it is prepared.
     fn note_task(&mut self, view: &View, task: &Task, what: EventKind) {
         let service = view.services().get(&task.service_id);
+        let waits_to_start =
+            task.status.state() == TaskState::Ready && task.desired_state() == TaskState::Ready;
         let is_reported = task.status.state() >= TaskState::Starting
+            || waits_to_start
             || service.is_some_and(|service| is_rolling_out(service));
         self.allocation |= allocator::may_need_addresses(view, task, what == EventKind::Removed);
         if what == EventKind::Created || (what == EventKind::Updated && !is_reported) {
