@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use model::DependencyCondition;
 use spec::duration::rough;
 use spec::network::NetworkAttach;
-use spec::stop::{AWAITS_TRANSFERS, Drain, DrainStep, Loss, OVERTIME, waits_for_transfers};
+use spec::stop::{AWAITS_TRANSFERS, Drain, DrainStep, Loss, OVERTIME};
 
 use crate::error::{Error, Result};
 use crate::labels;
@@ -225,7 +225,7 @@ impl Runner<'_> {
             record: known.record.clone(),
             ..containers.get(id)?
         };
-        let allows_overtime = !matches!(occasion, Occasion::Stop | Occasion::Restart);
+        let allows_overtime = occasion != Occasion::Stop;
         let _withdrawal = containers.begin_stop(container);
 
         // A second signal would make many workers drop their job.
@@ -243,36 +243,21 @@ impl Runner<'_> {
             }
         }
 
-        if occasion != Occasion::Finish && can_overlap(container) {
+        if matches!(occasion, Occasion::MakeWay | Occasion::Retire) && can_overlap(container) {
             return Ok(false);
         }
         self.await_job(container)?;
         Ok(true)
     }
 
-    /// Lets the last container of a site serve on while it has uploads or downloads. A `timeout`
-    /// that a person has given limits that too.
+    /// Lets the last container of a site serve on while it has uploads or downloads.
     pub(crate) fn await_transfers(
         &self,
         container: &Container,
         timeout: Option<i64>,
     ) -> Result<()> {
-        let spec = &container.record.spec;
-        let Some(site) = &spec.http else {
-            return Ok(());
-        };
-        let given = timeout.and_then(|seconds| u64::try_from(seconds).ok());
-        let limit = given.map(Duration::from_secs).or(spec.drain_timeout);
-
         self.wait("Container", container.name(), None, |waited| {
-            // An ingress that doesn't answer must not prevent a stop. The drain reports any loss.
-            let counters = sites::counters(self.engine, &site.service).unwrap_or_default();
-            let mut backends = counters.iter().flat_map(|site| &site.backends);
-            let has_transfers = backends
-                .any(|backend| backend.id == container.short_id() && backend.answers.has_transfers);
-
-            if has_transfers
-                && waits_for_transfers(limit, waited)
+            if sites::serves_on(self.engine, container, timeout, waited)
                 && !self.has_successor(container)?
             {
                 return Ok(Verdict::Waiting(format!("it {AWAITS_TRANSFERS}")));

@@ -10,8 +10,8 @@ class Jobs {
   /** Returns the URL for the application. */
   async listen(address) {
     const server = http.createServer((request, response) => {
-      const [, event, id, release, host] = request.url.split('/');
-      (event === 'queued' ? this.queued : this.finished).push({ id, release: Number(release), host });
+      const [, event, id, release, sender] = request.url.split('/');
+      (event === 'queued' ? this.queued : this.finished).push({ id, release: Number(release), sender });
       response.end();
     });
     await once(server.listen(0, address).unref(), 'listening');
@@ -36,8 +36,8 @@ class Jobs {
     // A scheduler that queues a job after its successor has begun doubles it.
     const schedulers = [];
     const doubled = jobs.filter((job) => {
-      if (!schedulers.includes(job.host)) schedulers.push(job.host);
-      return job.host !== schedulers.at(-1) || this.runsOf(job).length > 1;
+      if (!schedulers.includes(job.sender)) schedulers.push(job.sender);
+      return job.sender !== schedulers.at(-1) || this.runsOf(job).length > 1;
     });
     return {
       lostJobs: { failed: lost().length, total: jobs.length },

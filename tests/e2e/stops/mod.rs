@@ -262,15 +262,24 @@ fn a_task_that_stops_first_serves_until_its_upload_has_ended(shop: &Shop) {
     let keys = format!("{SITE}, {VOLUME}");
     shop.up(1, &keys);
     shop.serves(1);
-    let update = || shop.up(2, &keys);
-    let restart = || shop.run("minictl compose restart");
+    let other_way = match shop {
+        Shop::Project(_) => "minictl restart shop-web-1",
+        Shop::Stack(_) => "minictl service rollback shop_web",
+    };
 
-    for (version, change) in [(1, &update as &dyn Fn() -> Output), (2, &restart)] {
+    for (version, command) in [
+        (1, None),
+        (2, Some("minictl compose restart")),
+        (2, Some(other_way)),
+    ] {
         let upload = shop.upload();
         // The upload has to count as a long one, and to outlast a drain.
         shop.run("sleep 2");
         let visitor = shop.spawn(&format!("sleep 15; curl -s {URL}; touch uploaded"));
-        change();
+        match command {
+            Some(command) => shop.run(command),
+            None => shop.up(2, &keys),
+        };
 
         visitor.wait().ok().has(&format!("version {version}"));
         upload.wait().ok().has(&format!("version {version}"));
@@ -328,6 +337,11 @@ fn one_old_task_stays_in_reserve(shop: &Shop) {
         shop.run(&format!("curl -s '{URL}/[1-20]' | sort -u"))
             .prints(&format!("version {version}"));
     }
+    for replicas in [1, 2] {
+        shop.run(&format!("minictl compose scale web={replicas}"));
+        shop.runs(replicas + 1);
+    }
+    shop.up(7, &keep("1h"));
     shop.run("minictl compose rollback");
     shop.runs(2);
 

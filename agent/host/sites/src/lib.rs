@@ -16,12 +16,14 @@ mod proxy;
 mod requests;
 mod services;
 mod store;
+mod transfers;
 mod trial;
 
 pub use controller::serve;
 pub use error::Error;
 pub use services::{check, create};
 pub use store::Certificates;
+pub use transfers::{await_transfers, serves_on};
 pub use trial::{Trial, counters, probe};
 
 fn now() -> Timestamp {

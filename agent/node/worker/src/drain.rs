@@ -120,6 +120,7 @@ impl Stop {
     /// grace period is over, and reports that.
     pub(crate) fn may_go_on(&self, waited: Duration, program: Program) -> bool {
         let may_go_on = self.plan().terms.allows_overtime
+            && !self.plan().is_site
             && program.gets_overtime(self.grace.is_some())
             && waited < OVERTIME;
         if may_go_on {

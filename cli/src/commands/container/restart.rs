@@ -9,6 +9,10 @@ use crate::invocation::Invocation;
 pub(crate) fn restart(args: RestartArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     for_each(&args.containers, |name| {
+        sites::await_transfers(&engine, name, args.time, || {
+            console::warn(&format!("{name} {}", spec::stop::AWAITS_TRANSFERS));
+        });
+
         let losses = engine
             .containers()
             .restart(name, None, args.time)

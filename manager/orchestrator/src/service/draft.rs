@@ -161,11 +161,13 @@ impl<'a, 'i> Draft<'a, 'i> {
     /// been waiting `since` that time. Returns whether it does. A failed release gets no such time.
     pub(super) fn postpone_stop(&mut self, task: &'a Task, since: Timestamp) -> bool {
         let view = self.view;
-        let state = self.service.rollout.as_ref().map(|rollout| rollout.state());
+        let has_failed = self.service.rollout.as_ref().is_some_and(|rollout| {
+            rollout.state() == RolloutState::RollingBack && !rollout.reason.is_empty()
+        });
         let mut tasks = view.tasks_of(&task.service_id);
         let is_postponed =
             drain::waits_for_transfers(self.acks, &self.service, task, self.now - since)
-                && state != Some(RolloutState::RollingBack)
+                && !has_failed
                 && serves(view, task)
                 && !tasks.any(|other| other.id != task.id && serves(view, other));
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use model::http::Site;
-use model::{RolloutState, StopTerms, Task, TaskState};
+use model::{RolloutState, StopTerms, Task};
 use store::View;
 
 use super::draft::Draft;
@@ -55,8 +55,10 @@ pub(crate) fn is_in_background(view: &View, task: &Task) -> bool {
         || (allows_overtime && task.status.in_overtime && is_in_nobodys_way(view, task))
 }
 
+/// A task that never got ready has no work to finish, and may only look like a worker.
 fn allows_overtime(draft: &Draft<'_, '_>, task: &Task) -> bool {
-    !draft.service.removing
+    task.status.running_since.is_some()
+        && !draft.service.removing
         && !draft.service.spec.is_job()
         && node_condition(draft.view, &task.node_id) != NodeCondition::Leaving
         && data::reason_to_stop(draft.view, &draft.service, task).is_none()
@@ -71,7 +73,10 @@ fn reserve_time(draft: &Draft<'_, '_>, task: &Task) -> Option<Duration> {
     ) && rollout.from == task.revision
         && !is_rolled_back(draft.view, &draft.service.stack_id)
         && !draft.service.removing
-        && task.desired_state() < TaskState::Remove
+        && draft
+            .view
+            .tasks_of(&task.service_id)
+            .any(|other| other.is_wanted())
         && task.status.routable
         && node_condition(draft.view, &task.node_id) == NodeCondition::Active
         && is_in_nobodys_way(draft.view, task);

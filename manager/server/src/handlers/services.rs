@@ -84,6 +84,8 @@ pub(crate) async fn roll_back(
     request_id: &str,
     request: &RollbackServiceRequest,
 ) -> Result<ServiceReply, Status> {
+    crate::leader::requests::refresh_transfers(manager).await;
+
     let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {

@@ -135,7 +135,7 @@ pub(super) fn site_counts(manager: &Manager, view: &View) -> BTreeMap<String, Si
     sites
 }
 
-/// Learns of the transfers since the last heartbeats, for which a move has to wait.
+/// Learns of the transfers since the last heartbeats, before a stop that no trial precedes.
 pub(crate) async fn refresh_transfers(manager: &Manager) {
     let has_sites = !manager.dispatcher().requests().answers.is_empty();
     if has_sites {

@@ -1,10 +1,12 @@
 """The scheduler queues short jobs, and some that take longer than the default grace period."""
 import os
-import socket
 import time
 import urllib.request
+import uuid
 
 from celery import Celery, signals
+
+PROCESS = uuid.uuid4()
 
 app = Celery(broker="redis://queue")
 app.conf.beat_schedule = {
@@ -14,7 +16,7 @@ app.conf.beat_schedule = {
 
 
 def report(event, job):
-    urllib.request.urlopen(f"{os.environ['WEBHOOK']}/{event}/{job}/@RELEASE@/{socket.gethostname()}").close()
+    urllib.request.urlopen(f"{os.environ['WEBHOOK']}/{event}/{job}/@RELEASE@/{PROCESS}").close()
 
 
 @signals.after_task_publish.connect

@@ -72,12 +72,14 @@ pub(super) async fn stop(call: Call) -> Result<Response> {
     let status = call.blocking(move |engine, name| {
         let container = engine.containers().get(name)?;
         // Even if it has just exited: its restart policy must not start it again.
-        match &signal {
+        let losses = match &signal {
             Some(signal) => engine
                 .containers()
                 .stop_with(container.id(), signal, timeout)?,
             None => engine.containers().stop(container.id(), timeout)?,
         };
+        log_losses(container.name(), &losses);
+
         // A start may have been under way. With `--rm`, the container is gone then.
         let has_not_run = || {
             engine
@@ -97,12 +99,23 @@ pub(super) async fn restart(call: Call) -> Result<Response> {
     let timeout = call.query.number("t")?;
     let signal = call.query.text("signal").map(str::to_owned);
     change(&call, move |engine, name| {
-        engine
+        sites::await_transfers(engine, name, timeout, || {
+            tracing::info!("container {name} {}", spec::stop::AWAITS_TRANSFERS);
+        });
+        let losses = engine
             .containers()
-            .restart(name, signal.as_deref(), timeout)
-            .map(drop)
+            .restart(name, signal.as_deref(), timeout)?;
+        log_losses(name, &losses);
+        Ok(())
     })
     .await
+}
+
+/// Docker's responses to a stop have no place for a warning.
+fn log_losses(name: &str, losses: &[spec::stop::Loss]) {
+    for loss in losses {
+        tracing::warn!("container {name} {loss}");
+    }
 }
 
 pub(super) async fn kill(call: Call) -> Result<Response> {

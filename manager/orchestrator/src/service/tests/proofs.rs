@@ -174,3 +174,16 @@ fn the_last_task_serves_until_its_transfers_have_ended_but_not_for_ever() {
         assert_eq!(world.meant(&id), ["1.2 running"]);
     }
 }
+
+#[test]
+fn a_task_that_never_got_ready_gets_no_time_to_finish() {
+    let (mut world, id) = running(web("v1", 1), &[80]);
+    world.up(web(SICK, 1));
+    world.run();
+    let starting = report_closed_port(&mut world, &id);
+
+    world.up(web("v3", 1));
+    world.settle();
+    let task = world.state.tasks().get(&starting).unwrap();
+    assert!(!task.stop_terms.unwrap().allows_overtime);
+}
