@@ -46,6 +46,14 @@ pub enum Error {
         /// Why the new one failed.
         source: Box<Error>,
     },
+    /// A new container failed, and the one that was stopped for it runs again.
+    #[error("{old} was started again, because its replacement failed")]
+    Returned {
+        /// The name of the old container.
+        old: String,
+        /// Why the new one failed.
+        source: Box<Error>,
+    },
     /// A new container failed, and so did the restart of the one that was stopped for it.
     #[error(
         "{old} is down: it was stopped and can't be started again ({restart}), and its replacement failed"

@@ -262,15 +262,14 @@ impl<'a> Proof<'a> {
 impl Replacement<'_> {
     /// Returns the error margins of the sites that judge the new container, by their names.
     fn judging_sites(&self) -> BTreeMap<String, u32> {
-        // Such a service says that it can't recover from an outage before it is restarted too.
-        let restarts_with_it = |other: &Service| {
-            let dependencies = desired::dependencies(self.project, other);
-            dependencies
-                .iter()
-                .any(|on| on.restart && on.service == self.service.name)
-        };
         let services = &self.project.services;
-        let others_recover = !self.stops_first || !services.iter().any(restarts_with_it);
+        let others_recover = !self.stops_first
+            || services.iter().all(|other| {
+                trial::others_recover(
+                    &self.service.name,
+                    &desired::dependencies(self.project, other),
+                )
+            });
 
         services
             .iter()

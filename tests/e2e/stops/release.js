@@ -1,5 +1,5 @@
 // A site with the fault that its argument names. Every version fails PUT, and has a script of its own.
-const fault = process.argv[2];
+let fault = process.argv[2];
 const isLocked = () => require('fs').existsSync('/shop/locked');
 
 const server = require('http').createServer((request, response) => {
@@ -13,3 +13,13 @@ const server = require('http').createServer((request, response) => {
 
 setTimeout(() => server.listen(8080), { late: 3000, deaf: 1e9 }[fault] ?? 0);
 if (fault === 'crashes') setTimeout(() => process.exit(1), 2000);
+
+function connect() {
+  fault = 'errors';
+  const database = require('net').connect(5432, 'db', () => {
+    fault = 'none';
+    database.on('end', () => { fault = 'errors'; });
+  });
+  database.resume().on('error', () => setTimeout(connect, 100));
+}
+if (fault === 'connects-once') connect();

@@ -8,6 +8,8 @@ use super::{SITE, Shop, URL, VOLUME, in_both_modes};
 in_both_modes!(
     a_bad_release_of_a_quiet_site_replaces_nothing,
     a_bad_release_behind_a_pool_of_connections_replaces_nothing,
+    an_old_task_that_is_still_starting_excuses_nothing,
+    a_site_that_restarts_with_its_database_does_not_judge_it,
     a_task_gets_connections_only_when_it_listens,
     a_stranger_decides_nothing_but_the_only_visitor_does,
     a_scheduler_runs_once_and_returns_after_a_bad_release
@@ -102,6 +104,29 @@ fn both_versions_behind_a_proxy_get_their_files_during_a_canary() {
 
     shop.run(&format!("curl -sSf --fail-early '{URL}/[1-2].js?[1-20]'"));
     shop.run(&format!("curl -sI -X GET {URL}/3.js")).has("404");
+}
+
+fn an_old_task_that_is_still_starting_excuses_nothing(shop: &Shop) {
+    release(shop, 1, "deaf", SITE).ok();
+    let impatient = format!("{SITE}, x-gate-timeout: 3s");
+    has_failed(&release(shop, 2, "deaf", &impatient), "does not answer");
+
+    release(shop, 3, "none", SITE).ok();
+    shop.serves(3);
+}
+
+fn a_site_that_restarts_with_its_database_does_not_judge_it(shop: &Shop) {
+    let keys = format!(
+        "{SITE}, command: [/shop/release.js, connects-once], restart: always, \
+         depends_on: {{db: {{condition: service_started, restart: true}}}}"
+    );
+    let database = format!(
+        "db: {{<<: *base, {VOLUME}, command: [-e, \"require('net').createServer().listen(5432)\"]}}"
+    );
+    for version in [1, 2] {
+        shop.try_up_beside(version, &keys, &database).ok();
+        shop.until(&format!("curl -sf {URL} | grep 'version {version}'"));
+    }
 }
 
 fn a_task_gets_connections_only_when_it_listens(shop: &Shop) {

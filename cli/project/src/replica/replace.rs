@@ -211,7 +211,11 @@ impl<'a> Replica<'a> {
         }
         self.runner.await_job(&old)?;
         match self.runner.start_container(old.id()) {
-            Ok(()) => Err(self.not_replaced(error)),
+            Ok(()) if matches!(error, Error::Cancelled) => Err(error),
+            Ok(()) => Err(Error::Returned {
+                old: old.name().to_owned(),
+                source: Box::new(error),
+            }),
             Err(restart) => Err(Error::Down {
                 old: old.name().to_owned(),
                 restart: sys::error::chain(&restart),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::rollout::RolloutWait;
-use model::{Cause, Rollout, RolloutState, Service, Task, TaskState};
+use model::{Cause, Rollout, RolloutState, Service, Task, TaskState, UpdateOrder};
 use store::View;
 
 use super::draft::Draft;
@@ -22,7 +22,8 @@ use crate::rollout::trial::{self, BASELINE_TIMEOUT, LISTEN_ADVICE, SLOW_START_AD
 const BASELINE_DEADLINE: Duration = BASELINE_TIMEOUT.saturating_mul(3);
 
 /// Returns the error margins of the sites by which an update of a service is judged, by their
-/// names. These are all sites of its stack, unless nothing connects to the service.
+/// names. These are all sites of its stack, unless nothing connects to the service, or they
+/// [can't recover](trial::others_recover) from its update.
 pub(crate) fn judging_sites(view: &View, service: &Service) -> BTreeMap<String, u32> {
     let mut tasks = view.tasks_of(&service.id);
     let is_server = tasks.any(|task| takes_connections(service, task) == Some(true));
@@ -34,6 +35,14 @@ pub(crate) fn judging_sites(view: &View, service: &Service) -> BTreeMap<String, 
     if !service.stack_id.is_empty() {
         services.extend(view.services_of(&service.stack_id).map(AsRef::as_ref));
     }
+    let spec = &service.spec;
+    let stops_first = spec.task.container.written_data().is_some()
+        || spec.update_config().order() == UpdateOrder::StopFirst;
+    let dependencies = services.iter().flat_map(|other| &other.spec.depends_on);
+    if stops_first && !trial::others_recover(&spec.name, dependencies) {
+        services = vec![service];
+    }
+
     services
         .into_iter()
         .filter(|site| !site.removing)

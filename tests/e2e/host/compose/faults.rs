@@ -29,8 +29,8 @@ fn a_disk_that_fills_up_during_a_swap_loses_nothing() {
     );
     // Whether the old one has room for its start depends on what the new one frees. The message
     // must be true either way.
-    let (words, state) = if failed.stderr.contains("keeps running") {
-        ("shop-db-1 keeps running", "shop-db-1 running")
+    let (words, state) = if failed.stderr.contains("was started again") {
+        ("shop-db-1 was started again", "shop-db-1 running")
     } else {
         ("shop-db-1 is down", "shop-db-1 exited")
     };

@@ -2,7 +2,8 @@
 //! cluster and `minictl up` on one host both decide by this rule.
 //!
 //! 1. [`Trial::baseline`]: before a task is replaced, the ingress probes each site. A release is
-//!    only asked for what worked then, so a fix can be deployed during an outage.
+//!    only asked for what worked then, so a fix can be deployed during an outage. If the old tasks
+//!    of the updated site have never answered, they may be starting, and excuse nothing.
 //! 2. [`Trial::judge`]: the new tasks get requests. They pass when they have lasted, every site has
 //!    answered, and no request of that time is still open. They fail if probes keep failing, or if
 //!    clearly more requests of visitors fail than before ([`super::errors`]).
@@ -18,7 +19,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::http::Site;
-use model::{FailureAction, ServiceSpec, SiteBaseline, TaskAnswers};
+use model::{Dependency, FailureAction, ServiceSpec, SiteBaseline, TaskAnswers};
 
 use super::{DEFAULT_MONITOR, monitor_period};
 use site::SiteTrial;
@@ -51,6 +52,17 @@ pub fn start_timeout(service: &ServiceSpec) -> Duration {
 /// Whether an update of this service is undone if its new tasks don't listen or don't answer.
 pub fn is_enforced(service: &ServiceSpec) -> bool {
     !service.is_job() && service.update_config().failure_action() != FailureAction::Continue
+}
+
+/// Whether the other sites of an application can judge a `service` that stops first. One of its
+/// `dependencies` with `restart: true` says that they only work again after their own restart.
+pub fn others_recover<'a>(
+    service: &str,
+    dependencies: impl IntoIterator<Item = &'a Dependency>,
+) -> bool {
+    !dependencies
+        .into_iter()
+        .any(|on| on.restart && on.service == service)
 }
 
 /// Returns the error margin of a site, in percentage points; `None` if the service is no site, or

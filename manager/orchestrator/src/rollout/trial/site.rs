@@ -19,6 +19,7 @@ const USUAL_WAIT: Duration = Duration::from_secs(1);
 
 const OVERRIDE_ADVICE: &str =
     "to deploy it anyway, set deploy.update_config.failure_action to continue";
+const RECONNECT_ADVICE: &str = "if a service doesn't reconnect by itself, it still fails: restart it, and give its depends_on `restart: true`";
 
 #[derive(Debug, Default)]
 pub(super) struct SiteTrial {
@@ -107,6 +108,14 @@ impl SiteTrial {
     }
 
     pub(super) fn baseline(&self, name: &str) -> Option<SiteBaseline> {
+        let mut old_tasks = self.reference.values().copied().map(Some);
+        if self.is_own && !old_tasks.any(has_ever_answered) {
+            return Some(SiteBaseline {
+                site: name.to_owned(),
+                works: true,
+            });
+        }
+
         let probes = self.without_release;
         (probes.probes() > 0 && probes.unanswered_probes == 0).then(|| SiteBaseline {
             site: name.to_owned(),
@@ -147,9 +156,16 @@ impl SiteTrial {
             return Verdict::Ready;
         }
 
-        let failure = self
-            .judge_visitors(name, news, age)
-            .or_else(|| self.judge_probes(name, before?, news, limits, age));
+        // A site that was down before says nothing about the service behind it.
+        let was_down = !before.is_some_and(|before| before.works)
+            && self.reference.values().any(|old| old.recently_failed > 0);
+        let of_visitors = if was_down && !self.is_own {
+            None
+        } else {
+            self.judge_visitors(name, news, age)
+        };
+
+        let failure = of_visitors.or_else(|| self.judge_probes(name, before?, news, limits, age));
         if let Some(failure) = failure {
             return Verdict::Failed(failure);
         }
@@ -195,7 +211,8 @@ impl SiteTrial {
             format!("the new tasks failed {new} requests, and the old ones {before}")
         } else {
             format!(
-                "{name} failed {new} requests with the new version, and {before} before; {OVERRIDE_ADVICE}"
+                "{name} failed {new} requests with the new version, and {before} before; {}",
+                self.advice()
             )
         })
     }
@@ -236,7 +253,8 @@ impl SiteTrial {
                 "does not answer"
             };
             return Some(format!(
-                "the front page of {name} {fault} with the new version; {OVERRIDE_ADVICE}"
+                "the front page of {name} {fault} with the new version; {}",
+                self.advice()
             ));
         }
 
@@ -244,9 +262,17 @@ impl SiteTrial {
         let silent_since = *self.silent_since.get_or_insert(age);
         (age >= silent_since + timeout).then(|| {
             format!(
-                "the front page of {name} does not answer with the new version after {timeout:?}; {SLOW_START_ADVICE}"
+                "the front page of {name} does not answer with the new version after {timeout:?}; {SLOW_START_ADVICE}; {OVERRIDE_ADVICE}"
             )
         })
+    }
+
+    fn advice(&self) -> String {
+        if self.had_outage && !self.is_own {
+            format!("{RECONNECT_ADVICE}; {OVERRIDE_ADVICE}")
+        } else {
+            OVERRIDE_ADVICE.to_owned()
+        }
     }
 
     /// Returns for how long the site has been failing.

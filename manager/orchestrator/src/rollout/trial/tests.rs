@@ -78,8 +78,11 @@ fn a_site_is_judged_by_its_new_tasks() {
         // A release need not do better than its predecessor.
         ('e', "e", "passes at 5"),
         ('e', "u", "fails at 60"),
-        ('u', "u", "passes at 5"),
         ('F', "F", "passes at 5"),
+        // A predecessor that is still starting excuses nothing.
+        ('u', "g", "passes at 5"),
+        ('u', "u", "fails at 60"),
+        ('u', "e", "fails at 60"),
         // The front page works, and other pages don't.
         ('V', "F", "fails at 1"),
         ('V', "VVVfV", "passes at 7"),
