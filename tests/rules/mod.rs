@@ -176,6 +176,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "identity",
             "images",
             "model",
+            "sites",
             "spec",
         ],
     ),

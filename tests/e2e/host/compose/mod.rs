@@ -525,7 +525,7 @@ fn up_and_down_leave_alone_what_is_not_theirs() {
 
     file(true, "nobody-at-all");
     let failed = shop.run("up -d");
-    assert!(failed.stderr.contains("keeps running"), "{failed:?}");
+    assert!(failed.stderr.contains("was started again"), "{failed:?}");
     assert_eq!(shop.containers(), "debug created, shop-db-1 running");
 
     shop.run("down -p shop -v").ok();

@@ -159,7 +159,7 @@ services:
     write("ls /missing");
     shop.run("up -d").refused(
         1,
-        &["keeps running", "`ls /missing` failed", "No such file"],
+        &["was started again", "`ls /missing` failed", "No such file"],
     );
     assert_eq!(shop.id("web"), working);
     let before = notes();
@@ -297,7 +297,7 @@ fn pre_start_runs_once_before_the_replicas_of_a_new_version() {
     shop.run("up -d").refused(
         1,
         &[
-            "keeps running",
+            "was started again",
             "pre_start[0] exited with code 17",
             "broken",
         ],

@@ -34,6 +34,8 @@ pub struct Behaviour {
     pub stop_ms: u64,
     /// The paths at which the image declares volumes.
     pub volumes: Vec<String>,
+    /// Where it is reported to listen, if that is known.
+    pub listening: Option<model::Listening>,
 }
 
 impl Default for Behaviour {
@@ -47,6 +49,7 @@ impl Default for Behaviour {
             ends: None,
             stop_ms: 100,
             volumes: Vec::new(),
+            listening: None,
         }
     }
 }
@@ -332,6 +335,7 @@ impl Container {
             TaskState::Ready => {
                 disk.started
                     .insert(self.task.name(&self.revision.service_name));
+                self.status.listening.clone_from(&behaviour.listening);
                 self.reach(TaskState::Starting, now);
                 if self.probed() {
                     self.status.health = Health::Starting.into();

@@ -103,6 +103,16 @@ fn recovers(events: Vec<Event>, seed: u64, step: usize, order: i32) -> Result<()
         world.node(node, &[]);
     }
     world.image("job", Behaviour::ending(1500, 0));
+    if seed.is_multiple_of(2) {
+        // Tasks that take no connections are replaced in another order.
+        let worker = Behaviour {
+            listening: Some(model::Listening::default()),
+            ..Behaviour::default()
+        };
+        for version in 1..4 {
+            world.image(&format!("web:{version}"), worker.clone());
+        }
+    }
     world.commit_in_steps_of(step);
     let order = UpdateOrder::try_from(order).expect("it is one");
     world
@@ -164,6 +174,13 @@ fn a_move_is_abandoned_when_its_new_node_is_lost_and_the_old_one_is_active_again
         Lose(1),
     ];
     recovers(events, 1_959_200_295_543_545_149, 1, 0).expect("it recovers");
+}
+
+#[test]
+fn a_worker_leaves_a_drained_node() {
+    use Event::{Drain, Pass, Scale};
+    let events = vec![Scale(4), Pass(30_000), Drain(0), Pass(30_000)];
+    recovers(events, 2, 1, UpdateOrder::Auto.into()).expect("it recovers");
 }
 
 proptest! {
