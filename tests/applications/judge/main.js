@@ -15,8 +15,8 @@ const results = [];
 
 async function main(words) {
   if (ENGINE && ENGINE !== 'swarm') throw new Error(`ENGINE can only be "swarm", not "${ENGINE}"`);
-  // Rows mostly wait.
-  const jobs = Number(JOBS || 4 * os.cpus().length);
+  // Rows mostly wait. With more of them, the daemons leave the applications no processor time.
+  const jobs = Number(JOBS || 2 * os.cpus().length);
   if (!(jobs >= 1)) throw new Error(`JOBS must be a number of rows, not "${JOBS}"`);
 
   const rows = select(ENGINE, words.filter((word) => word !== '--set-up'));
