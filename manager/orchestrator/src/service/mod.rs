@@ -104,6 +104,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
             overtime::review(&mut draft, task);
         }
     }
+    proof::recheck_when_lasted(&mut draft, &rules, &slots);
     proof::limit_waits_for_ports(&mut draft, &slots);
     match draft.service.spec.mode {
         Some(ServiceMode::Replicated(mode)) => {

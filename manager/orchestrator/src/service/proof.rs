@@ -14,6 +14,7 @@ use store::View;
 use super::draft::Draft;
 use super::listening::takes_connections;
 use super::rollback::unfinished;
+use super::rules::Rules;
 use super::slots::{SlotTasks, Slots, has_ended, serves};
 use crate::rollout::RolloutStep;
 use crate::rollout::trial::{self, BASELINE_TIMEOUT, LISTEN_ADVICE, SLOW_START_ADVICE};
@@ -48,6 +49,22 @@ pub(crate) fn judging_sites(view: &View, service: &Service) -> BTreeMap<String, 
         .filter(|site| !site.removing)
         .filter_map(|site| Some((site.spec.name.clone(), trial::margin_of(&site.spec)?)))
         .collect()
+}
+
+/// Plans again when any task of the goal will have lasted, because old tasks may wait for that.
+pub(super) fn recheck_when_lasted(draft: &mut Draft<'_, '_>, rules: &Rules<'_>, slots: &Slots<'_>) {
+    let tasks = slots.tasks();
+    let has_old_task = tasks
+        .iter()
+        .any(|task| task.is_wanted() && task.revision != rules.goal);
+    if rules.proven || !has_old_task {
+        return;
+    }
+
+    let of_goal = tasks.iter().filter(|task| task.revision == rules.goal);
+    if let Some(at) = of_goal.filter_map(|task| rules.lasts_at(task)).min() {
+        draft.recheck_at(at);
+    }
 }
 
 /// Ends the wait for tasks that have not listened in time. A release fails by that. Any other task

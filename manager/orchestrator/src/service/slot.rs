@@ -345,9 +345,6 @@ fn take_over<'a>(
     }
     let serving = serves(draft.view, newest);
     if rules.awaits_proof(older, newest) && serving && overlap && is_active(draft, rules, older) {
-        if let Some(at) = rules.lasts_at(newest) {
-            draft.recheck_at(at);
-        }
         return false;
     }
     let first = stops_first(rules, older, newest);

@@ -97,13 +97,19 @@ fn processes(world: &World) -> usize {
 }
 
 /// After the events, all nodes come back, and everything must run exactly once.
-fn recovers(events: Vec<Event>, seed: u64, step: usize, order: i32) -> Result<(), TestCaseError> {
+fn recovers(
+    events: Vec<Event>,
+    seed: u64,
+    step: usize,
+    order: i32,
+    is_worker: bool,
+) -> Result<(), TestCaseError> {
     let mut world = World::new(seed);
     for node in NODES {
         world.node(node, &[]);
     }
     world.image("job", Behaviour::ending(1500, 0));
-    if seed.is_multiple_of(2) {
+    if is_worker {
         // Tasks that take no connections are replaced in another order.
         let worker = Behaviour {
             listening: Some(model::Listening::default()),
@@ -173,14 +179,26 @@ fn a_move_is_abandoned_when_its_new_node_is_lost_and_the_old_one_is_active_again
         Activate(0),
         Lose(1),
     ];
-    recovers(events, 1_959_200_295_543_545_149, 1, 0).expect("it recovers");
+    recovers(events, 1_959_200_295_543_545_149, 1, 0, false).expect("it recovers");
 }
 
 #[test]
 fn a_worker_leaves_a_drained_node() {
     use Event::{Drain, Pass, Scale};
     let events = vec![Scale(4), Pass(30_000), Drain(0), Pass(30_000)];
-    recovers(events, 2, 1, UpdateOrder::Auto.into()).expect("it recovers");
+    recovers(events, 2, 1, UpdateOrder::Auto.into(), true).expect("it recovers");
+}
+
+#[test]
+fn an_early_update_is_rolled_back_while_a_node_is_down() {
+    use Event::{Crash, Pass, RunAgain, Spoil};
+    let events = vec![
+        Pass(310),
+        Crash(3),
+        RunAgain,
+        Spoil(FailureAction::Rollback),
+    ];
+    recovers(events, 1_178_123_912_939_539_380, 1, 0, false).expect("it recovers");
 }
 
 proptest! {
@@ -193,8 +211,9 @@ proptest! {
         seed in any::<u64>(),
         step in 1..5_usize,
         order in 0..3_i32,
+        is_worker in any::<bool>(),
     ) {
-        recovers(events, seed, step, order)?;
+        recovers(events, seed, step, order, is_worker)?;
     }
 
     /// The rules check that no node is overcommitted. This checks that no resources are left
