@@ -87,6 +87,20 @@ fn a_bad_release_behind_a_pool_of_connections_replaces_nothing(shop: &Shop) {
 }
 
 #[test]
+fn an_update_counts_the_files_that_it_has_taken_away() {
+    let Some(shop) = Shop::project() else { return };
+    let keys = format!("{SITE}, {VOLUME}");
+    release(&shop, 1, "none", &keys).ok();
+    shop.until(&format!("curl -sf {URL}/1.js"));
+
+    let _open_tab = shop.spawn(&format!(
+        "exec curl -s --rate 5/s '{URL}/1.js?[1-100000]' >/dev/null"
+    ));
+    release(&shop, 2, "none", &keys).refused(0, &["warning: ", "requests failed"]);
+    shop.serves(2);
+}
+
+#[test]
 fn both_versions_behind_a_proxy_get_their_files_during_a_canary() {
     let Some(shop) = Shop::stack() else { return };
     let without_pool = ":8080\nreverse_proxy web:8080 {\ntransport http {\nkeepalive off\n}\n}\n";

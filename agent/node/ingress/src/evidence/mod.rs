@@ -66,10 +66,19 @@ impl ServiceEvidence {
         until != 0 && until > clock::now()
     }
 
+    pub(crate) fn was_updated_lately(&self) -> bool {
+        is_recent(&self.watched_until)
+    }
+
     /// Whether a request of this kind has worked before.
     pub(crate) fn knows(&self, visit: &Visit<'_>) -> bool {
         self.memory.standing(visit, clock::now()) != Standing::UnknownRequest
     }
+}
+
+fn is_recent(time: &AtomicU64) -> bool {
+    let time = time.load(Relaxed);
+    time != 0 && clock::now() < time + UPDATE_MS
 }
 
 /// What is known of one port of a task.
@@ -144,11 +153,7 @@ impl TaskEvidence {
         }
         findings.ready_since = Some(now);
 
-        let is_recent = |time: &AtomicU64| {
-            let time = time.load(Relaxed);
-            time != 0 && now < time + UPDATE_MS
-        };
-        let is_updated = is_recent(&service.watched_until) && is_recent(&service.good_probe_at);
+        let is_updated = service.was_updated_lately() && is_recent(&service.good_probe_at);
         self.is_on_probation.store(is_updated, Relaxed);
     }
 

@@ -259,18 +259,15 @@ pub(super) fn note<B>(
     record: &mut Record,
 ) {
     record.is_miss = need.is_missed_by(response);
-    let Some(lease) = record.lease.as_ref().filter(|_| need == Need::File) else {
-        return;
-    };
-
+    let Some(lease) = &record.lease else { return };
     let version = lease.backend().version;
+    let patterns = &target.site.patterns;
+
     if record.is_miss {
-        target
-            .site
-            .patterns
-            .file_missed(path, version, clock::now());
-    } else if response.status() == StatusCode::OK {
-        target.site.patterns.file_served(path, version);
+        let is_lost = need == Need::Action || patterns.file_missed(path, version, clock::now());
+        record.breaks_page = is_lost && target.counters.evidence.was_updated_lately();
+    } else if need == Need::File && response.status() == StatusCode::OK {
+        patterns.file_served(path, version);
     }
 }
 

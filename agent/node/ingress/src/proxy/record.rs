@@ -58,6 +58,8 @@ pub(crate) struct Record {
     pub(crate) at_fault: bool,
     /// No task has the [file](super::files) that it asks for, which says nothing about any of them.
     pub(crate) is_miss: bool,
+    /// It is a miss that a recent update has caused, so it has failed for its visitor.
+    pub(crate) breaks_page: bool,
     /// Its task was chosen for having such a file, so the client must not stick to it.
     pub(crate) is_diverted: bool,
     /// The client, if a trusted proxy has named it.
@@ -89,6 +91,7 @@ impl Record {
             broken: false,
             at_fault: false,
             is_miss: false,
+            breaks_page: false,
             is_diverted: false,
             forwarded: None,
         }
@@ -242,7 +245,7 @@ impl Drop for Record {
         let has_failed = match ending {
             Ending::Failed => true,
             Ending::Abandoned(waited) => waited >= LONG_WAIT,
-            Ending::Worked(_) | Ending::Refused => false,
+            Ending::Worked(_) | Ending::Refused => self.breaks_page,
         };
         if let Some(target) = &self.target {
             match &self.lease {

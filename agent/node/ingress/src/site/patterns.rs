@@ -45,20 +45,21 @@ impl Patterns {
         file.path_hash.load(Relaxed) == hash && file.version.load(Relaxed) == version
     }
 
-    /// Notes a file that no task has. It only counts if another version once had it, so invented
-    /// paths don't.
-    pub(crate) fn file_missed(&self, path: &str, version: u64, now: u64) {
+    /// Notes a file that no task has, and returns whether it is lost: another version once had it.
+    /// So invented paths don't count.
+    pub(crate) fn file_missed(&self, path: &str, version: u64, now: u64) -> bool {
         let hash = self.hasher.hash_one(path);
         let file = self.place_of(hash);
         if file.path_hash.load(Relaxed) != hash {
-            return;
+            return false;
         }
-
         if file.version.load(Relaxed) == version {
             file.path_hash.store(0, Relaxed);
-        } else {
-            self.lost_files_until.store(now + REPORTED_MS, Relaxed);
+            return false;
         }
+
+        self.lost_files_until.store(now + REPORTED_MS, Relaxed);
+        true
     }
 
     pub(crate) fn session_refused(&self, now: u64) {
