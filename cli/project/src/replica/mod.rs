@@ -63,6 +63,8 @@ pub(crate) struct Replica<'a> {
     is_started: bool,
     /// Whether its old container has stopped, but is kept until the other replicas have passed.
     is_provisional: bool,
+    /// Whether its old container listened when the replacement began.
+    has_listened: bool,
 }
 
 impl<'a> Replica<'a> {
@@ -96,6 +98,7 @@ impl<'a> Replica<'a> {
             containers,
             is_started: false,
             is_provisional: false,
+            has_listened: false,
         })
     }
 

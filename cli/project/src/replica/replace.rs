@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use engine::Container;
+use orchestrator::rollout::trial::{Verdict, is_enforced, start_timeout};
 
 use super::Replica;
 use crate::error::{Error, Result};
@@ -17,6 +18,7 @@ impl<'a> Replica<'a> {
         let old = self.containers[0].clone();
         let new = self.containers[1].clone();
 
+        self.has_listened = listens(&old);
         let tried = self.begin_proof(&name, &old, &new).and_then(|mut proof| {
             let trial = self.try_beside_old(&mut proof)?;
             Ok((proof, trial))
@@ -57,7 +59,7 @@ impl<'a> Replica<'a> {
         if self.is_provisional && self.containers.len() > 1 {
             self.stop_successor();
             self.discard()?;
-            self.runner.start_container(self.containers[0].id())?;
+            self.start_again(&self.containers[0])?;
             self.tell("Started the old container again");
         }
         Ok(())
@@ -125,7 +127,7 @@ impl<'a> Replica<'a> {
     fn can_return(&self) -> bool {
         let template = &self.rules.template;
         labels::get(&self.containers[1], labels::REPLACES_ACTIVE) == "true"
-            && orchestrator::rollout::trial::is_enforced(&template.service.spec)
+            && is_enforced(&template.service.spec)
             && !template.project.is_awaited_job(&template.service.name)
     }
 
@@ -147,6 +149,7 @@ impl<'a> Replica<'a> {
             return Err(error);
         }
 
+        self.has_listened = listens(&old);
         let proof = if self.can_return() {
             Some(self.begin_proof(&name, &old, &new)?)
         } else {
@@ -210,7 +213,7 @@ impl<'a> Replica<'a> {
             return Err(error);
         }
         self.runner.await_job(&old)?;
-        match self.runner.start_container(old.id()) {
+        match self.start_again(&old) {
             Ok(()) if matches!(error, Error::Cancelled) => Err(error),
             Ok(()) => Err(Error::Returned {
                 old: old.name().to_owned(),
@@ -224,6 +227,28 @@ impl<'a> Replica<'a> {
         }
     }
 
+    /// Starts the old container, and waits until it listens if it did before. Until then, the next
+    /// `up` would take it for a worker, and ask nothing of its successor.
+    fn start_again(&self, old: &Container) -> Result<()> {
+        let runner = self.runner;
+        runner.start_container(old.id())?;
+        if !self.has_listened {
+            return Ok(());
+        }
+
+        let timeout = start_timeout(&self.rules.template.service.spec);
+        runner.wait_to_the_end("Container", old.name(), Some(timeout), |_| {
+            let now = runner.engine.containers().get(old.id())?;
+            Ok(if listens(&now) || runner.check_cancelled().is_err() {
+                Verdict::Ready
+            } else if is_active(&now) {
+                Verdict::Waiting("the old container doesn't listen yet".to_owned())
+            } else {
+                Verdict::Failed("it has exited".to_owned())
+            })
+        })
+    }
+
     fn not_replaced(&self, error: Error) -> Error {
         match error {
             Error::Cancelled => error,
@@ -233,4 +258,10 @@ impl<'a> Replica<'a> {
             },
         }
     }
+}
+
+fn listens(container: &Container) -> bool {
+    container
+        .open_ports()
+        .is_some_and(|ports| !ports.tcp.is_empty())
 }
