@@ -179,7 +179,7 @@ impl Server {
             };
             match opened {
                 Ok(None) => {}
-                // What a container does to its own namespace must not stop the others.
+                // A container that breaks its own namespace must not stop the others.
                 Err(_) if inside.is_some() => {}
                 Ok(Some(listener)) => {
                     place.insert(listener);

@@ -2,7 +2,7 @@
 //! only once.
 //!
 //! A name resolves to the replicas' own addresses. Each address stays reserved for its service
-//! until the network has no endpoints, and so nobody who could remember it. While its replica takes
+//! until the network has no endpoint left that could remember it. While its replica takes
 //! no connections or is gone, new connections to it are *diverted* to one that does.
 //!
 //! They are translated in the namespace of each client. So servers see their clients' addresses,

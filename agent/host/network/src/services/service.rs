@@ -26,7 +26,7 @@ pub struct Replica<'a> {
     pub name: String,
     /// Its names on the network, even if it is on standby.
     pub aliases: Vec<String>,
-    /// What its owner wants of it.
+    /// The role that its owner has given it.
     pub role: Role,
     /// Whether it passes its health check, or has none.
     pub is_healthy: bool,
@@ -43,7 +43,7 @@ pub enum Role {
     Leaving,
 }
 
-/// What is remembered until the next boot.
+/// The state of all services. It lasts until the next boot.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Services {
     pub(crate) services: Vec<Service>,
@@ -61,7 +61,7 @@ pub(crate) struct Service {
     pub(crate) addresses: BTreeMap<Ipv4Addr, Address>,
 }
 
-/// What is known of the last replica that had an address.
+/// Describes the last replica that had an address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Address {
     pub(crate) ipv6: Option<Ipv6Addr>,
@@ -88,7 +88,7 @@ pub(crate) enum Stage {
     Vacant,
 }
 
-/// What becomes of new connections to an address.
+/// Says where new connections to an address go.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Route {
     /// The TCP ports at which they wait.
