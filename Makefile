@@ -92,7 +92,7 @@ fixtures: test-packages basics
 	@{ tests/images/build && tests/setup/newest oauth2-proxy; } >/dev/null
 
 ci-fixtures: fixtures
-	@{ tests/setup/browser && tests/setup/databases && vagrant/image/build; } >/dev/null
+	@{ tests/setup/browser && tests/setup/databases && tests/setup/server && vagrant/image/build; } >/dev/null
 
 # The demo and all tests share one build. With --workspace, each dependency has the same features in all of them.
 PROGRAMS := mini minictl minirun load
@@ -167,7 +167,7 @@ stress: basics test-programs
 	@$(RUNNER) run --busy --times $(or $(TIMES),20) $(or $(TESTS),$(error name the tests: make stress TESTS=NAME))
 
 # With one of these, a step would do less than its kept result says.
-NARROWING := ROWS CELLS ENGINE TARGET INPUT SEED OPTIONS API PROXIES VM_EXTENT MINI_VM_ONLY MINI_DEB MINI_BENCH_PHASE PROPTEST_CASES
+NARROWING := ROWS CELLS CASES ENGINE TARGET INPUT SEED OPTIONS API PROXIES VM_EXTENT MINI_VM_ONLY MINI_DEB MINI_BENCH_PHASE PROPTEST_CASES
 
 # $(call parts,SUITE,VARIANT) runs a suite of tests/runner/parts.toml. Each variant has its own results.
 define parts
@@ -228,6 +228,12 @@ applications: $(if $(MINI_BIN_DIR),,test-programs)
 	@tests/setup/packages 'the applications' $(TEST_PACKAGES)
 	@$(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(abspath $(or $(MINI_BIN_DIR),$(DEV_BIN))) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' JOBS='$(JOBS)' \
 	    RESULTS=$(RESULTS)/applications$(ENGINE:%=-%) tests/applications/run $(CELLS)
+
+# CASES='matrix ufw' chooses the cases that have all of these words.
+.PHONY: servers
+servers: $(if $(MINI_BIN_DIR),,test-programs) test-packages
+	@$(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(abspath $(or $(MINI_BIN_DIR),$(DEV_BIN))) MINI_CACHE='$(MINI_CACHE)' MINI_DEB='$(MINI_DEB)' \
+	    RESULTS=$(RESULTS)/servers tests/servers/run $(CASES)
 
 clients: test-programs
 	@command -v npm >/dev/null || tests/setup/packages 'the clients' nodejs npm
