@@ -63,6 +63,37 @@ pub async fn force_new_group<S: StateMachine, D: Disk>(
 ) -> Result<Forced, ForceError> {
     let store = SnapshotStore::new(snapshots, cipher, group);
     let mut machine = Machine::open(state, store, true)?;
+    let replayed = replay(&*log, &mut machine)?;
+    let last: LogId = machine.applied().ok_or(ForceError::Empty)?;
+    machine.set_membership(sole_member(last, id, member)?);
+    // The old log is removed after the new snapshot is written, so that this can be repeated after
+    // a crash.
+    machine.builder().write()?;
+    reset_log(&log, last, id).await?;
+    Ok(Forced {
+        last: last.into(),
+        replayed,
+    })
+}
+
+/// Applies the snapshot and the whole log of a stopped member to `state`, without a quorum. That
+/// may include entries that were never committed.
+pub fn read_state<S: StateMachine, D: Disk>(
+    group: &str,
+    log: &dyn Submit,
+    snapshots: D,
+    cipher: Arc<dyn Cipher>,
+    state: S,
+) -> Result<(), ForceError> {
+    let store = SnapshotStore::new(snapshots, cipher, group);
+    replay(log, &mut Machine::open(state, store, true)?).map(drop)
+}
+
+/// Applies the entries that follow the snapshot, and returns their number.
+fn replay<S: StateMachine, D: Disk>(
+    log: &dyn Submit,
+    machine: &mut Machine<S, D>,
+) -> Result<u64, ForceError> {
     let mut replayed = 0;
     let mut position = machine.applied().map_or(0, |id| id.index + 1) + 1;
     while log.last_index().is_some_and(|last| position <= last) {
@@ -77,16 +108,7 @@ pub async fn force_new_group<S: StateMachine, D: Disk>(
             replayed += 1;
         }
     }
-    let last: LogId = machine.applied().ok_or(ForceError::Empty)?;
-    machine.set_membership(sole_member(last, id, member)?);
-    // The old log is removed after the new snapshot is written, so that this can be repeated after
-    // a crash.
-    machine.builder().write()?;
-    reset_log(&log, last, id).await?;
-    Ok(Forced {
-        last: last.into(),
-        replayed,
-    })
+    Ok(replayed)
 }
 
 /// Writes a state to the disk of a new member, which becomes the only one of its group, at that

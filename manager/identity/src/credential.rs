@@ -10,6 +10,10 @@ use crate::bundle::TrustBundle;
 use crate::error::IdentityError;
 use crate::peer::{Peer, peer};
 
+/// A certificate is renewed at this age at the latest, so that most of its life is left whenever
+/// its host is switched off.
+const MAX_AGE: SignedDuration = SignedDuration::from_hours(7 * 24);
+
 /// A node's key, before it has a certificate.
 pub struct NodeKey(KeyPair);
 
@@ -18,6 +22,14 @@ impl NodeKey {
     pub fn generate() -> Result<Self, IdentityError> {
         let unreadable = IdentityError::unreadable("a new key");
         KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
+            .map(NodeKey)
+            .map_err(|error| unreadable(&error))
+    }
+
+    /// Reads a key from PEM (PKCS #8).
+    pub fn from_pem(pem: &str) -> Result<Self, IdentityError> {
+        let unreadable = IdentityError::unreadable("the node's key");
+        KeyPair::from_pem(pem)
             .map(NodeKey)
             .map_err(|error| unreadable(&error))
     }
@@ -65,8 +77,9 @@ impl Credential {
         peer(&chain[0])
     }
 
-    /// When to renew the certificate: between a half and four fifths of its lifetime. `unit` (0
-    /// to 1) selects the time, so that nodes that have joined together do not renew together.
+    /// When to renew the certificate: between a half and four fifths of its lifetime, and after a
+    /// week at the latest. `unit` (0 to 1) selects the time, so that nodes that have joined
+    /// together do not renew together.
     pub fn renew_at(&self, unit: f64) -> Result<Timestamp, IdentityError> {
         let peer = self.peer()?;
         let granted = (peer.not_before + BACKDATED).min(peer.not_after);
@@ -74,7 +87,8 @@ impl Credential {
         // Also handles NaN.
         let unit = if unit > 0.0 { unit.min(1.0) } else { 0.0 };
         let waited = life.as_secs_f64() * (0.5 + 0.3 * unit);
-        Ok(granted + SignedDuration::from_secs_f64(waited))
+        let latest = MAX_AGE.as_secs_f64() * (0.8 + 0.2 * unit);
+        Ok(granted + SignedDuration::from_secs_f64(waited.min(latest)))
     }
 
     pub(crate) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, IdentityError> {

@@ -13,6 +13,7 @@ mod bundle;
 mod credential;
 mod deploy_key;
 mod error;
+mod former;
 mod peer;
 mod seal;
 pub mod site;
@@ -27,6 +28,7 @@ pub use bundle::TrustBundle;
 pub use credential::{Credential, NodeKey};
 pub use deploy_key::{DEPLOY_KEY_ROLE, DeployCredential, deploy_key_id};
 pub use error::IdentityError;
+pub use former::{FormerCertificate, key_digest};
 pub use peer::{Peer, Role, peer};
 pub use seal::{DataKey, GossipKey, UnlockKey, WrongKey};
 pub use tls::{

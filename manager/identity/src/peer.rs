@@ -64,6 +64,13 @@ pub struct Peer {
     pub not_after: Timestamp,
 }
 
+impl Peer {
+    /// Returns whether the certificate is valid at a time.
+    pub fn is_valid_at(&self, time: Timestamp) -> bool {
+        (self.not_before..=self.not_after).contains(&time)
+    }
+}
+
 /// Reads the node in a certificate (DER). TLS has to verify the certificate.
 pub fn peer(certificate: &[u8]) -> Result<Peer, IdentityError> {
     let unreadable = IdentityError::unreadable("the certificate");

@@ -220,6 +220,9 @@ pub struct Certificate {
     /// Beginning of its life.
     #[prost(message, required, tag = "5")]
     pub not_before: Timestamp,
+    /// SHA-256 of its public key, hexadecimal. It is empty if an earlier version has issued it.
+    #[prost(string, tag = "6")]
+    pub key_digest: String,
 }
 
 /// A manager's place in the Raft group.

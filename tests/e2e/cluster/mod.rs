@@ -4,6 +4,7 @@
 //! Every test has its own lab and fails if it leaves anything behind.
 
 mod disk;
+mod expiry;
 mod hostile;
 mod identity;
 mod life;

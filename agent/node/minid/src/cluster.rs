@@ -85,6 +85,7 @@ impl Daemon {
         member.spawn(session::run(self.clone(), member.clone()));
         images::start(&member, self.options().image_bandwidth);
         member.spawn(repair::watch_manager(self.clone(), member.clone()));
+        member.spawn(repair::watch_certificate(self.clone(), member.clone()));
         let interval = self.options().gossip_interval;
         member.spawn(gossip_task::run(member.clone(), gossip::PORT, interval));
         member.spawn(host_state::keep_manager_address(

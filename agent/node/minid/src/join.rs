@@ -36,9 +36,7 @@ pub(crate) async fn request_certificate(
     wishes: &JoinRequest,
     chosen_address: Option<IpAddr>,
 ) -> Result<Issued, Status> {
-    let token: JoinToken = token
-        .parse()
-        .map_err(|error: identity::IdentityError| Status::invalid_argument(error.to_string()))?;
+    let token = parse_token(token)?;
     let invalid = |error: identity::IdentityError| Status::internal(error.to_string());
     let key = NodeKey::generate().map_err(invalid)?;
     // The same key for all managers, so that it becomes only one node.
@@ -53,6 +51,7 @@ pub(crate) async fn request_certificate(
         availability: wishes.availability,
         witness: wishes.witness,
         path: None,
+        former_chain_pem: String::new(),
         chosen_address: chosen_address
             .map(|address| address.to_string())
             .unwrap_or_default(),
@@ -74,6 +73,54 @@ pub(crate) async fn request_certificate(
         bundle,
     };
     Ok(Issued { credential, reply })
+}
+
+/// Requests a certificate for the node and the key of one that the managers no longer accept.
+pub(crate) async fn request_readmission(
+    token: &str,
+    addresses: &[String],
+    description: NodeDescription,
+    former: Credential,
+) -> Result<Issued, Status> {
+    let token = parse_token(token)?;
+    let request_pem = NodeKey::from_pem(&former.key_pem).and_then(|key| key.request_pem());
+    let request = IssueRequest {
+        request_pem: request_pem.map_err(|error| Status::internal(error.to_string()))?,
+        token: token.to_string(),
+        description: Some(NodeDescription {
+            used_ranges: Vec::new(),
+            ..description
+        }),
+        former_chain_pem: former.chain_pem,
+        ..IssueRequest::default()
+    };
+
+    let (reply, bundle) = keep_asking(&token, addresses, &request, None).await?;
+    let credential = Credential {
+        key_pem: former.key_pem,
+        chain_pem: reply.chain_pem.clone(),
+        bundle,
+    };
+    Ok(Issued { credential, reply })
+}
+
+/// Returns the addresses of the managers that a person has named, with their ports.
+pub(crate) fn named_managers(request: &JoinRequest) -> Result<Vec<String>, Status> {
+    if request.manager_addresses.is_empty() {
+        return Err(Status::invalid_argument(
+            "no manager given: use the address that `minictl cluster join-token` prints",
+        ));
+    }
+
+    let named = request.manager_addresses.iter();
+    named
+        .map(|address| addresses::remote(address).map_err(Status::invalid_argument))
+        .collect()
+}
+
+fn parse_token(token: &str) -> Result<JoinToken, Status> {
+    let parsed = token.parse::<JoinToken>();
+    parsed.map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
 /// What tells the leader that it has reached this host, and not another one behind the same NAT.

@@ -31,6 +31,7 @@ mod metrics;
 mod notify;
 mod options;
 mod paths;
+mod renewal;
 mod repair;
 mod session;
 mod socket;

@@ -12,7 +12,7 @@ use crate::daemon::Daemon;
 use crate::description::{describe, hostname};
 use crate::error::{Error, Result};
 use crate::member::Member;
-use crate::{images, work};
+use crate::{images, renewal, work};
 
 impl Daemon {
     /// Starts the manager of a node that is in the Raft group.
@@ -23,6 +23,8 @@ impl Daemon {
             .listen
             .parse()
             .map_err(|error| Error::ListenAddress(state.listen.clone(), error))?;
+        renewal::renew_from_disk(member, self.files()).await?;
+
         // A clone soon advertises an address of its own, and the original stays at the first one.
         let port = state.advertise.parse().unwrap_or(listen).port();
         let first = state

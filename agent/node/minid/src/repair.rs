@@ -10,6 +10,9 @@ use crate::member::Member;
 pub(crate) const FIRST_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
+/// How often a manager checks that its certificate is valid.
+const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(5);
+
 /// Why a manager is not restarted.
 const DIVERGED: &str = "this host has returned from a disk image that is older than the other managers, and would run a second cluster: \
     run `minictl cluster leave --force` here, remove this node with `minictl node demote` and `minictl node rm --force` on another manager, and join again";
@@ -45,6 +48,22 @@ pub(crate) async fn watch_manager(daemon: Daemon, member: Member) {
                     return;
                 }
             }
+        }
+    }
+}
+
+/// Restarts a manager whose certificate has ended while it ran, so that it issues itself another.
+/// That happens after months without a quorum, after a suspension, or when the clock is set.
+pub(crate) async fn watch_certificate(daemon: Daemon, member: Member) {
+    let mut tried_serial = None;
+    loop {
+        tokio::time::sleep(CERTIFICATE_INTERVAL).await;
+        let peer = member.peer();
+        if peer.is_valid_at(jiff::Timestamp::now()) {
+            tried_serial = None;
+        } else if member.manager().is_some() && tried_serial.as_ref() != Some(&peer.serial) {
+            tried_serial = Some(peer.serial);
+            restart_manager(&daemon, &member, "its certificate is not valid now").await;
         }
     }
 }

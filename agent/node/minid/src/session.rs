@@ -4,12 +4,10 @@
 use std::time::Duration;
 
 use api::refusal::{self, Reason};
-use api::v1::authority_client::AuthorityClient;
 use api::v1::dispatcher_client::DispatcherClient;
 use api::v1::membership_client::MembershipClient;
-use api::v1::{HeartbeatRequest, IssueRequest, JoinGroupRequest, SessionMessage};
-use identity::{Credential, NodeKey, Role, TrustBundle};
-use jiff::Timestamp;
+use api::v1::{HeartbeatRequest, JoinGroupRequest, SessionMessage};
+use identity::{Credential, Role, TrustBundle};
 use model::NodeRole;
 use rand::RngExt;
 use rand::seq::SliceRandom;
@@ -24,6 +22,7 @@ use crate::host_state::{self, HostState};
 use crate::join::with_cause;
 use crate::manager::new_raft_id;
 use crate::member::{Admission, Member};
+use crate::renewal::{CLOCK_INTERVAL, Renewal, renew, why_invalid};
 use crate::storage::StorageScanner;
 use crate::work::WorkerStreams;
 
@@ -33,9 +32,6 @@ const FIRST_PAUSE: Duration = Duration::from_millis(400);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 /// How long a manager may take to begin a session: it may be waiting for a leader itself.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often to check at least whether the certificate needs renewal: the clock may be changed
-/// meanwhile.
-const CLOCK_INTERVAL: Duration = Duration::from_secs(3600);
 /// How often the managers hear about an image that is travelling.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a manager tries to join the group.
@@ -74,7 +70,7 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
         let address = current.address.clone();
         let status = with_cause(status);
         connection = Some(current);
-        if let Some(reason) = certificate_ended(&member) {
+        if let Some(reason) = why_invalid(&member) {
             if member.session_error() != reason {
                 tracing::error!("{reason}");
             }
@@ -131,16 +127,6 @@ fn candidates(member: &Member, is_lost: bool) -> Vec<String> {
         managers.extend(peers.map(|address| format!("{address}:{port}")));
     }
     managers
-}
-
-/// What to do if the certificate expired while the node was off.
-fn certificate_ended(member: &Member) -> Option<String> {
-    let end = member.peer().not_after;
-    (end < Timestamp::now()).then(|| {
-        format!(
-            "the certificate of this node ended on {end}: run `minictl cluster leave --force`, and join again with a token"
-        )
-    })
 }
 
 /// A manager and the channel to it. If it still answers after a session has ended, it is tried
@@ -224,7 +210,7 @@ async fn run_one(
     loop {
         if renewal.serial != member.peer().serial {
             // Connections from now on use the new certificate.
-            renewal = Renewal::of(member);
+            renewal = Renewal::of_new(member);
             connection.renew(member);
             dispatcher = DispatcherClient::new(connection.channel.clone());
             if !session_id.is_empty() {
@@ -358,37 +344,6 @@ async fn answer_within<T>(
     }
 }
 
-/// The time of the next certificate renewal.
-struct Renewal {
-    /// The certificate's serial.
-    serial: String,
-    at: Timestamp,
-}
-
-impl Renewal {
-    /// Chooses a random time, so that nodes that joined together don't renew together.
-    fn of(member: &Member) -> Self {
-        let at = member.tls().credential().renew_at(rand::rng().random());
-        Renewal {
-            serial: member.peer().serial,
-            at: at.unwrap_or_default(),
-        }
-    }
-
-    fn is_due(&self) -> bool {
-        self.at <= Timestamp::now()
-    }
-
-    fn wait(&self) -> Duration {
-        let wait = self.at.duration_since(Timestamp::now());
-        // Don't retry a failed renewal all the time.
-        let least = Duration::from_millis(100);
-        Duration::try_from(wait)
-            .unwrap_or(least)
-            .clamp(least, CLOCK_INTERVAL)
-    }
-}
-
 /// Applies a message of the managers.
 async fn apply(
     daemon: &Daemon,
@@ -442,32 +397,6 @@ async fn apply(
     let _changing = daemon.lock().await;
     tracing::info!("this node becomes a manager");
     join_group(daemon, member, &message.manager_addresses).await?;
-    Ok(())
-}
-
-/// Asks for another certificate with the one that the node has.
-async fn renew(member: &Member, address: &str) -> Result<(), Status> {
-    let invalid = |error: identity::IdentityError| Status::internal(error.to_string());
-    let key = NodeKey::generate().map_err(invalid)?;
-    let request = IssueRequest {
-        request_pem: key.request_pem().map_err(invalid)?,
-        ..IssueRequest::default()
-    };
-    let reply = AuthorityClient::new(member.channel(address))
-        .issue(request)
-        .await
-        .map_err(with_cause)?
-        .into_inner();
-    let bundle = TrustBundle::from_pem(&reply.roots_pem).map_err(invalid)?;
-    let credential = Credential {
-        key_pem: key.pem(),
-        chain_pem: reply.chain_pem,
-        bundle,
-    };
-    member
-        .replace_credential(credential)
-        .map_err(Status::internal)?;
-    tracing::info!(role = %member.peer().role, until = %member.peer().not_after, "another certificate");
     Ok(())
 }
 

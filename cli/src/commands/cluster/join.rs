@@ -59,7 +59,11 @@ pub(crate) fn join(args: Args, invocation: &Invocation) -> Outcome {
     } else {
         joined.role().to_string()
     };
-    print(&format!("This node joined a cluster as a {role}.\n"))?;
+    if joined.returned {
+        print("This node is back in its cluster, with its settings and its volumes.\n")?;
+    } else {
+        print(&format!("This node joined a cluster as a {role}.\n"))?;
+    }
     if joined.pending {
         print(&format!(
             "It gets no tasks until it is approved. To approve it, run the following command on a manager:\n\n    minictl node approve {}\n\n",
@@ -67,6 +71,7 @@ pub(crate) fn join(args: Args, invocation: &Invocation) -> Outcome {
         ))?;
     }
     if joined.role() == NodeRole::Manager
+        && !joined.returned
         && let Some(cost) = even_managers_warning(joined.managers as usize)
     {
         warn(&cost);

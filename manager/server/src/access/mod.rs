@@ -289,7 +289,7 @@ fn check_certificate(peer: &Peer, cluster_id: &str, now: Timestamp) -> Result<()
     }
     if Timestamp::from(peer.not_after) < now {
         return refused(format!(
-            "the certificate of node {} expired on {}; the node must join again",
+            "the certificate of node {} expired on {}",
             peer.node_id, peer.not_after
         ));
     }
@@ -308,7 +308,7 @@ enum KnownNode {
     Wanted(Role),
 }
 
-/// Whether a node was removed, and its certificates have not expired yet.
+/// Whether a node is known to have been removed.
 pub(crate) fn is_revoked(node_id: &str, view: &View) -> bool {
     let is_it = |revoked: &Revocation| revoked.node_id == node_id;
     let cluster = view.cluster();

@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status};
 
 use super::description::{self, Reservation, UniqueValue};
 use super::request::{caller, request_id};
-use super::{join_path, paths};
+use super::{join_path, paths, readmission};
 use crate::dispatcher::held_role;
 use crate::failure;
 use crate::manager::{Manager, manager_addresses};
@@ -44,7 +44,8 @@ impl Service for Authority {
         let mut request = request.into_inner();
         let mut reserved = None;
         let mut address = None;
-        if node_id.is_none() {
+        let returns = node_id.is_none() && !request.former_chain_pem.is_empty();
+        if node_id.is_none() && !returns {
             let (joiner, name) = self.introduce(&request).await?;
             request.description = Some(joiner.description.clone());
             reserved = name;
@@ -67,6 +68,10 @@ impl Service for Authority {
                 let cluster = cluster(view)?;
                 let (mut node, new) = match &node_id {
                     Some(id) => (known(view, id)?, false),
+                    None if returns => {
+                        let token = role_of_token(cluster, &request.token)?;
+                        (readmission::node(view, cluster, token, &request)?, false)
+                    }
                     None => admitted(view, cluster, &request)?,
                 };
                 let role = held_role(&node);
@@ -104,6 +109,7 @@ impl Service for Authority {
                 from = caller.address,
                 role = %reply.role(),
                 pending = reply.pending,
+                returns,
                 "a node has joined"
             );
         }
@@ -146,25 +152,7 @@ pub(super) fn admitted(
     cluster: &Cluster,
     request: &IssueRequest,
 ) -> Result<(Node, bool), Status> {
-    let token: JoinToken = request.token.parse().map_err(failure::identity)?;
-    let matches = |stored: &str| {
-        stored
-            .parse::<JoinToken>()
-            .is_ok_and(|stored| stored.same_secret(&token))
-    };
-    let role = match (
-        matches(&cluster.tokens.manager),
-        matches(&cluster.tokens.worker),
-    ) {
-        (true, _) => NodeRole::Manager,
-        (_, true) => NodeRole::Worker,
-        _ => {
-            let hint = "it may have been rotated: print the current one with `minictl cluster join-token worker` (or manager) on a manager";
-            return Err(Status::permission_denied(format!(
-                "the join token is no longer valid; {hint}"
-            )));
-        }
-    };
+    let role = role_of_token(cluster, &request.token)?;
     let digest = Sha256::digest(request.request_pem.as_bytes());
     let id = id_of(&digest);
     if let Some(node) = view.nodes().get(&id) {
@@ -200,6 +188,29 @@ pub(super) fn admitted(
         },
         true,
     ))
+}
+
+/// Returns the role that a join token grants.
+fn role_of_token(cluster: &Cluster, token: &str) -> Result<NodeRole, Status> {
+    let token: JoinToken = token.parse().map_err(failure::identity)?;
+    let matches = |stored: &str| {
+        stored
+            .parse::<JoinToken>()
+            .is_ok_and(|stored| stored.same_secret(&token))
+    };
+    match (
+        matches(&cluster.tokens.manager),
+        matches(&cluster.tokens.worker),
+    ) {
+        (true, _) => Ok(NodeRole::Manager),
+        (_, true) => Ok(NodeRole::Worker),
+        _ => {
+            let hint = "it may have been rotated: print the current one with `minictl cluster join-token worker` (or manager) on a manager";
+            Err(Status::permission_denied(format!(
+                "the join token is no longer valid; {hint}"
+            )))
+        }
+    }
 }
 
 /// An id of 25 characters from a digest.
@@ -266,6 +277,7 @@ pub(crate) fn issue_for(
             not_before: seen.not_before.into(),
             not_after: seen.not_after.into(),
             issuer,
+            key_digest: identity::key_digest(&leaf).map_err(failure::identity)?,
         },
     })
 }

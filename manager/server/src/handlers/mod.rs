@@ -29,6 +29,7 @@ pub(crate) mod paths;
 mod periodic;
 mod problems;
 mod raft;
+mod readmission;
 mod request;
 mod run;
 mod secrets;

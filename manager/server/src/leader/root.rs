@@ -10,6 +10,10 @@ use crate::failure;
 use crate::handlers::trust;
 use crate::manager::Manager;
 
+/// How many revocations outlast their certificates. A removed manager that is switched on years
+/// later issues itself a new one, and has to be told that it was removed.
+const KEPT_REVOCATIONS: usize = 256;
+
 /// Stops trusting the old root when every node has a certificate of the new one.
 pub(super) async fn finish(manager: &Manager) -> Result<(), Status> {
     let done = |view: &View| {
@@ -18,7 +22,10 @@ pub(super) async fn finish(manager: &Manager) -> Result<(), Status> {
         };
         let mut cluster = Cluster::clone(known);
         let now = now();
+        let older = cluster.revoked.len().saturating_sub(KEPT_REVOCATIONS);
+        let newest = cluster.revoked.split_off(older);
         cluster.revoked.retain(|revoked| revoked.until > now);
+        cluster.revoked.extend(newest);
         if cluster.root.rotation.is_some() {
             let bundle =
                 TrustBundle::from_pem(&cluster.root.certificate_pem).map_err(failure::identity)?;
@@ -46,7 +53,7 @@ pub(super) async fn finish(manager: &Manager) -> Result<(), Status> {
 }
 
 /// Whether the old root has to be trusted until this node has a new certificate. This is not the
-/// case for workers that are down, which have to join again, and for nodes without approval.
+/// case for workers that are down, which return with a token, and for nodes without approval.
 /// Managers always count, because a manager that doesn't trust the others could not vote.
 fn is_awaited(node: &Node) -> bool {
     let is_there = !node.status.state().is_away() && !node.pending;

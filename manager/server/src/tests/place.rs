@@ -173,6 +173,7 @@ pub(crate) fn node(root: &RootCa, cluster: &str, name: &str, role: NodeRole) -> 
             not_before: peer.not_before.into(),
             not_after: peer.not_after.into(),
             issuer: root.fingerprint(),
+            ..Certificate::default()
         },
         ..Node::default()
     };

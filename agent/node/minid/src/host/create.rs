@@ -173,6 +173,7 @@ impl Host {
                 not_before: seen.not_before.into(),
                 not_after: seen.not_after.into(),
                 issuer: root.fingerprint(),
+                key_digest: identity::key_digest(&credential.chain_pem).map_err(internal)?,
             },
             ..Node::default()
         };

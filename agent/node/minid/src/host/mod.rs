@@ -3,6 +3,7 @@
 mod create;
 mod inherit;
 mod leave;
+mod rejoin;
 mod restore;
 
 use api::v1::host_reply::State;
@@ -71,9 +72,13 @@ impl Service for HostService {
     async fn join(&self, request: Request<JoinRequest>) -> RpcResult<JoinReply> {
         let daemon = self.host.0.clone();
         let joined = tokio::spawn(async move {
-            let joined = Host(daemon.clone())
-                .join_cluster(request.into_inner())
-                .await?;
+            let host = Host(daemon.clone());
+            let request = request.into_inner();
+            if let Some(member) = host.disconnected_member().await {
+                return host.rejoin(&member, request).await.map(Response::new);
+            }
+
+            let joined = host.join_cluster(request).await?;
             daemon.wait_ready().await;
             Ok(Response::new(joined))
         });
@@ -310,17 +315,7 @@ impl Host {
     async fn join_cluster(&self, request: JoinRequest) -> Result<JoinReply, Status> {
         let _changing = self.0.lock().await;
         self.must_be_inactive()?;
-        if request.manager_addresses.is_empty() {
-            return Err(Status::invalid_argument(
-                "no manager given: use the address that `minictl cluster join-token` prints",
-            ));
-        }
-        let addresses = request
-            .manager_addresses
-            .iter()
-            .map(|address| addresses::remote(address))
-            .collect::<Result<Vec<_>, _>>();
-        let addresses = addresses.map_err(Status::invalid_argument)?;
+        let addresses = join::named_managers(&request)?;
         let explicit = !request.advertise_address.is_empty() || !request.listen_address.is_empty();
         // Only managers need an advertised address. The managers see the address of a worker.
         let chosen = addresses::choose(
@@ -402,6 +397,7 @@ impl Host {
             role: reply.role,
             managers: voters,
             pending: reply.pending,
+            returned: false,
         })
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use api::v1::{NodeUsage, NodeView};
 use diagnosis::{Advice, Kind, Problem};
 use model::{Availability, Node, NodeState};
+use spec::Timestamp;
 use store::View;
 
 use crate::handlers::subject::node_subject;
@@ -15,9 +16,10 @@ pub(super) fn check(
     node: &Node,
     live: &NodeView,
     usage: Option<NodeUsage>,
+    now: Timestamp,
 ) -> Vec<Problem> {
     let mut problems = Vec::new();
-    if let Some(problem) = absence(view, node, live) {
+    if let Some(problem) = absence(view, node, live, now) {
         problems.push(problem);
     }
     let is_nearly_full =
@@ -29,7 +31,7 @@ pub(super) fn check(
     problems
 }
 
-fn absence(view: &View, node: &Node, live: &NodeView) -> Option<Problem> {
+fn absence(view: &View, node: &Node, live: &NodeView, now: Timestamp) -> Option<Problem> {
     let id = &node.id;
     let status = &node.status;
     let problem = |kind, cause: &str, advice| {
@@ -72,7 +74,17 @@ fn absence(view: &View, node: &Node, live: &NodeView) -> Option<Problem> {
         );
         return Some(problem(Kind::Membership, cause, advice));
     }
-    let unreachable = if is_down {
+    let unreachable = if is_down && let Some(why) = why_shut_out(view, node, now) {
+        let advice = format!(
+            "start it, and run there the command that `minictl cluster join-token {}` prints; it keeps its identity and its volumes",
+            node.spec.role()
+        );
+        problem(
+            Kind::Unreachable,
+            &format!("is down, and {why}"),
+            Advice::text(advice),
+        )
+    } else if is_down {
         let advice = format!(
             "start its minid, or remove it with `minictl node rm {id}` if it is gone for good"
         );
@@ -110,6 +122,21 @@ fn absence(view: &View, node: &Node, live: &NodeView) -> Option<Problem> {
     Some(unreachable.affecting(services))
 }
 
+/// Says why a node needs a token to return. A manager renews its certificate itself.
+fn why_shut_out(view: &View, node: &Node, now: Timestamp) -> Option<&'static str> {
+    if node.member.is_some() {
+        return None;
+    }
+    if node.certificate.not_after < now {
+        return Some("its certificate has expired");
+    }
+
+    let roots = identity::TrustBundle::from_pem(&view.cluster()?.root.bundle_pem);
+    roots
+        .is_ok_and(|roots| !roots.fingerprints().contains(&node.certificate.issuer))
+        .then_some("the root of its certificate was replaced")
+}
+
 #[cfg(test)]
 mod tests {
     use NodeState::{Disconnected, Down, Ready};
@@ -136,9 +163,11 @@ mod tests {
         let mut node = Node::default();
         let mut usage = NodeUsage::default();
         node.status.set_state(state);
+        let now = Timestamp::from_secs(2);
+        node.certificate.not_after = now;
         change(&mut node, &mut usage);
         match (
-            &check(&view, &node, &NodeView::default(), Some(usage))[..],
+            &check(&view, &node, &NodeView::default(), Some(usage), now)[..],
             expected,
         ) {
             ([], None) => {}
@@ -184,6 +213,11 @@ mod tests {
             Down,
             |node, _| node.spec.set_availability(Availability::Drain),
             None,
+        );
+        expect(
+            Down,
+            |node, _| node.certificate.not_after = Timestamp::from_secs(1),
+            Some((Unreachable, "join-token worker")),
         );
         for state in [Ready, Down] {
             expect(
