@@ -70,6 +70,8 @@ kinds! {
     Network = "network", Problem;
     /// A disk will soon be full, or is full or read-only.
     Disk = "disk", Problem;
+    /// A host has hardly any memory left for containers.
+    Memory = "memory", Problem;
     /// The receiver of a log doesn't accept it.
     Log = "log", Problem;
     /// The record of a container, a volume or a network is damaged.

@@ -15,12 +15,13 @@
 //! words of a problem. A new check belongs in one of the two gatherers, and then appears
 //! everywhere.
 //!
-//! The rules that a host and a cluster share are here too: [`requests`], [`ports`], [`quorum`] and
-//! [`exit_meaning`]. This crate reads no clock and no files.
+//! The rules that a host and a cluster share are here too: [`requests`], [`ports`], [`quorum`],
+//! [`memory`] and [`exit_meaning`]. This crate reads no clock and no files.
 
 mod exit;
 pub mod hints;
 mod kind;
+pub mod memory;
 pub mod ports;
 mod problem;
 pub mod quorum;

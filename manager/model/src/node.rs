@@ -185,6 +185,9 @@ pub struct NodeStatus {
     /// that have a network of the cluster.
     #[prost(bool, tag = "6")]
     pub cut_off: bool,
+    /// Whether it has hardly any memory left. It only gets the tasks that no other node can run.
+    #[prost(bool, tag = "7")]
+    pub short_of_memory: bool,
     /// Whether it was a manager until the cluster was restored or forced to continue without it,
     /// and has not registered since. Its disk may still hold the old cluster.
     #[prost(bool, tag = "20")]

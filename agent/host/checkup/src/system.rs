@@ -6,7 +6,8 @@ use sys::error::chain;
 
 use crate::{findings, setup, unchecked, webhook};
 
-/// Checks the host's disk, networks, backups, logs, sites, records, history, setup and alerts.
+/// Checks the host's disk, memory, networks, backups, logs, sites, records, history, setup and
+/// alerts.
 pub fn of_system(engine: &Engine) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut add = |found: engine::Result<Vec<Problem>>| match found {
@@ -19,6 +20,7 @@ pub fn of_system(engine: &Engine) -> Vec<Problem> {
         add(Err(error));
         Vec::new()
     });
+    add(memory(engine, &containers));
     add(Ok(disk(engine, &containers).into_iter().collect()));
     add(Ok(networks(engine, &containers)));
     add(backups(engine, &containers));
@@ -36,6 +38,16 @@ fn leftovers(engine: &Engine) -> engine::Result<Vec<Problem>> {
     let causes = engine.heal()?.problems;
     let problem = |cause| Problem::new(Subject::Host, Kind::Setup, cause);
     Ok(causes.into_iter().map(problem).collect())
+}
+
+fn memory(engine: &Engine, containers: &[Container]) -> engine::Result<Vec<Problem>> {
+    let available = engine::memory_headroom(engine.config())?;
+    if !diagnosis::memory::is_short(available, engine::system::memory(), false) {
+        return Ok(Vec::new());
+    }
+
+    let problem = diagnosis::memory::problem(Subject::Host);
+    Ok(vec![problem.affecting(ids(containers, |_| true))])
 }
 
 fn disk(engine: &Engine, containers: &[Container]) -> Option<Problem> {

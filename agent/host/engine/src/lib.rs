@@ -172,6 +172,7 @@ pub use error::{Error, ErrorKind, Result};
 pub use events::{Event, EventKind, EventReader};
 pub use heal::HealReport;
 pub use host::disk::Disk;
+pub use host::headroom::memory_headroom;
 pub use host::socket;
 pub use host::system;
 pub use image::history::HistoryEntry;

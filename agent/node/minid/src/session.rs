@@ -201,6 +201,7 @@ async fn run_one(
     let mut renewal = Renewal::of(member);
     let mut streams = WorkerStreams::default();
     let addresses = AddressChanges::watch();
+    let engine_config = crate::work::config(daemon.options());
     let mut host_meter = dashboard::HostMeter::default();
     let mut count_round = 0;
     let mut storage_report = None;
@@ -277,7 +278,7 @@ async fn run_one(
                     usage: member.worker().usage(),
                     count_round: requests.as_ref().map_or(0, |_| count_round),
                     requests: requests.unwrap_or_default(),
-                    host: host_meter.read(&daemon.options().data_root),
+                    host: host_meter.read(&engine_config),
                     changed: has_changed.then(|| now.to_request()),
                     storage: storage_report.take(),
                     paths: paths.borrow_and_update().clone(),

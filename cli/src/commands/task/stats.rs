@@ -41,9 +41,17 @@ pub(crate) const OF_NODES: Columns = Columns {
         ("CPUs", "CPUS"),
         ("MemUsage", "MEM USAGE / TOTAL"),
         ("MemPerc", "MEM %"),
+        ("MemAvailable", "MEM AVAILABLE"),
     ],
     shown: &[
-        "ID", "Name", "Tasks", "CPUPerc", "CPUs", "MemUsage", "MemPerc",
+        "ID",
+        "Name",
+        "Tasks",
+        "CPUPerc",
+        "CPUs",
+        "MemUsage",
+        "MemPerc",
+        "MemAvailable",
     ],
 };
 
@@ -87,6 +95,8 @@ pub(crate) struct ClusterStats {
     nodes: Vec<Node>,
     /// By service: the memory that a task of it may use.
     limits: BTreeMap<String, u64>,
+    /// The bytes of memory that containers can still get, by the ID of the node.
+    headroom: BTreeMap<String, u64>,
 }
 
 impl ClusterStats {
@@ -99,7 +109,18 @@ impl ClusterStats {
             .into_iter()
             .filter_map(|view| view.service);
         let tasks = tasks(client, "", "", "")?.into_iter();
-        Ok(ClusterStats::of(
+        let headroom = nodes
+            .nodes
+            .iter()
+            .filter_map(|view| {
+                Some((
+                    view.node.as_ref()?.id.clone(),
+                    view.usage?.memory_headroom_bytes?,
+                ))
+            })
+            .collect();
+
+        let stats = ClusterStats::of(
             tasks.collect(),
             nodes
                 .nodes
@@ -112,7 +133,8 @@ impl ClusterStats {
                     (service.id, u64::try_from(limit).unwrap_or_default())
                 })
                 .collect(),
-        ))
+        );
+        Ok(ClusterStats { headroom, ..stats })
     }
 
     fn of(
@@ -132,6 +154,7 @@ impl ClusterStats {
             tasks,
             nodes,
             limits,
+            headroom: BTreeMap::new(),
         }
     }
 
@@ -183,6 +206,12 @@ impl ClusterStats {
                 let mut row = figures(Some(used), memory(node));
                 row["ID"] = json!(short_id(&node.id, full));
                 row["Name"] = json!(node.description.hostname);
+                row["MemAvailable"] = json!(match self.headroom.get(&node.id) {
+                    Some(&bytes) if node.status.short_of_memory =>
+                        format!("{} (low)", binary(bytes)),
+                    Some(&bytes) => binary(bytes),
+                    None => "--".to_owned(),
+                });
                 row["Tasks"] = json!(tasks.count());
                 row["CPUs"] = json!(node.description.resources.nano_cpus / 1_000_000_000);
                 row

@@ -1,10 +1,10 @@
 //! Chooses the best node for the next task of a group. The nodes are in a tree of the values that
 //! tasks are spread over, with heaps as leaves, so that a choice doesn't look at every node.
 //!
-//! Nodes on which the service failed recently, or whose paths are broken, come last. Then the
-//! spread preferences decide, level by level: the value with the fewest tasks of the same revision
-//! wins. Then the node with the fewest tasks of the service, then the fewest tasks at all, then the
-//! lowest ID.
+//! Nodes come last if the service failed there recently, their paths are broken, or they are short
+//! of memory. Then the spread preferences decide, level by level: the value with the fewest tasks
+//! of the same revision wins. Then the node with the fewest tasks of the service, then the fewest
+//! tasks at all, then the lowest ID.
 //!
 //! A task that is being replaced doesn't count for its service. Otherwise a start-first update
 //! would push each new task away from the node that is about to have one fewer.
@@ -101,12 +101,18 @@ impl Chooser {
 }
 
 /// Returns whether a node is only used if there is no other: the service has failed there too often
-/// recently, or the packets of its tasks would be lost. That is no filter, because a task that
-/// belongs to the node or to its data still serves the visitors who arrive there.
+/// recently, it is short of memory, or the packets of its tasks would be lost. That is no filter,
+/// because a task that belongs to the node or to its data is better there than nowhere.
 pub(super) fn is_last_resort(group: &Group, node: &NodeInfo, now: Timestamp) -> bool {
     let after = now - FAILURE_WINDOW;
     let is_cut_off = node.node.as_ref().is_some_and(|node| node.status.cut_off);
-    node.failures_after(group, after) >= MAX_FAILURES || (is_cut_off && !group.subnets.is_empty())
+    let is_short = node
+        .node
+        .as_ref()
+        .is_some_and(|node| node.status.short_of_memory);
+    node.failures_after(group, after) >= MAX_FAILURES
+        || is_short
+        || (is_cut_off && !group.subnets.is_empty())
 }
 
 fn build_tree(

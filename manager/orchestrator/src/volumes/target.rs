@@ -117,9 +117,13 @@ pub(super) fn choose<'a>(
             .filter_map(|volume| volume.on(&node.id))
             .fold(0, |sum: u64, holding| sum.saturating_add(holding.bytes))
     };
-    let best = suitable
-        .into_iter()
-        .min_by_key(|node| (Reverse(group.freshness(view, &node.id)), bytes(node)));
+    let best = suitable.into_iter().min_by_key(|node| {
+        (
+            Reverse(group.freshness(view, &node.id)),
+            node.status.short_of_memory,
+            bytes(node),
+        )
+    });
     reasons.sort();
     reasons.truncate(MAX_NAMED);
     best.ok_or(if reasons.is_empty() {

@@ -113,6 +113,9 @@ impl Service for Dispatcher {
         if is_approved && let Some(report) = info.storage.clone() {
             super::storage::store(&self.0, &node_id, report).await?;
         }
+        if is_approved && let Some(host) = info.host {
+            leader::note_memory(&self.0, &node_id, host).await?;
+        }
         leader::set_unreachable(&self.0, &node_id, false).await?;
         let next_ms = u32::try_from(period.as_millis()).unwrap_or(u32::MAX);
         Ok(Response::new(HeartbeatReply { next_ms }))

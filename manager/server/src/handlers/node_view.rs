@@ -1,5 +1,7 @@
 //! What only the leader knows of a node.
 
+use std::time::Instant;
+
 use api::v1::NodeView;
 use model::{Node, NodeState};
 
@@ -26,7 +28,12 @@ pub(super) fn live(node: &Node, problems: &Problems, manager: &Manager) -> NodeV
     let reachable = leader || place.is_some_and(|place| place.acknowledges);
     let view = manager.replica().view();
     let paths = paths::of_node(&view, &manager.dispatcher().measurements(), node);
+    let usage = manager
+        .dispatcher()
+        .usages()
+        .of_node(&node.id, Instant::now());
     NodeView {
+        usage,
         paths,
         untested: Vec::new(),
         node: Some(node.clone()),

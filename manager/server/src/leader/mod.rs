@@ -23,7 +23,7 @@ use crate::background::Background;
 use crate::dispatcher::{self, LastRuns, Measurements, RequestCounts};
 use crate::manager::Manager;
 
-pub(crate) use nodes::set_unreachable;
+pub(crate) use nodes::{note_memory, set_unreachable};
 pub(crate) use suspicion::is_there;
 
 /// How often it looks even if nothing has changed.

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use api::v1::NodeUsage;
 use model::{Node, NodeState};
 use store::{Change, View};
 use tonic::Status;
@@ -79,6 +80,36 @@ pub(super) async fn mark_cut_off(manager: &Manager) -> Result<(), Status> {
         Ok(changes.collect())
     };
     manager.change("", mark).await.map(drop)
+}
+
+/// Stores whether a node is short of memory, if that has changed.
+pub(crate) async fn note_memory(
+    manager: &Manager,
+    node_id: &str,
+    usage: NodeUsage,
+) -> Result<(), Status> {
+    let total = usage.memory_total_bytes;
+    let available = usage
+        .memory_headroom_bytes
+        .unwrap_or(total.saturating_sub(usage.memory_bytes));
+    let change = |view: &View| {
+        let known = view.nodes().get(node_id)?;
+        let was_short = known.status.short_of_memory;
+        let is_short = diagnosis::memory::is_short(available, total, was_short);
+        (is_short != was_short).then(|| {
+            let mut node = Node::clone(known);
+            node.status.short_of_memory = is_short;
+            Change::update(node)
+        })
+    };
+
+    if change(&manager.replica().view()).is_none() {
+        return Ok(());
+    }
+    manager
+        .change("", |view| Ok(change(view).into_iter().collect()))
+        .await
+        .map(drop)
 }
 
 /// Stores whether a node that is not down has stopped answering.

@@ -85,6 +85,14 @@ pub(super) fn case(kind: Kind) -> Plan {
             by_hand: "on node2 minictl rm -f holder",
             has_command: false,
         }),
+        Kind::Memory => Alone(Case {
+            subject: "node2",
+            why: "node2",
+            words: "short of memory",
+            plant: "on node2 sed '/^MemAvailable/s/[0-9][0-9]*/20000/' /proc/meminfo >meminfo; mount --bind meminfo /proc/meminfo",
+            by_hand: "on node2 umount -l /proc/meminfo",
+            has_command: false,
+        }),
         Kind::Disk => Alone(Case {
             subject: "node2",
             why: "node2",

@@ -82,6 +82,14 @@ pub(super) fn case(kind: Kind) -> Plan {
             by_hand: "echo 1 >/proc/sys/net/ipv4/ip_forward",
             has_command: false,
         }),
+        Kind::Memory => Alone(Case {
+            subject: "this host",
+            why: "deaf",
+            words: "short of memory",
+            plant: "sed '/^MemAvailable/s/[0-9][0-9]*/20000/' /proc/meminfo >meminfo; mount --bind meminfo /proc/meminfo",
+            by_hand: "umount -l /proc/meminfo",
+            has_command: false,
+        }),
         Kind::Disk => Alone(Case {
             subject: "this host",
             why: "deaf",

@@ -163,7 +163,7 @@ impl Host {
         };
         let volumes = named.iter().map(summary).collect();
         let mut meters = lock(&self.0.meters);
-        meters.usage = meters.host.read(&engine.config().data_root);
+        meters.usage = meters.host.read(engine.config());
         meters.volumes = volumes;
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 pub(crate) mod capabilities;
 pub(crate) mod disk;
+pub(crate) mod headroom;
 pub mod socket;
 pub mod system;
 

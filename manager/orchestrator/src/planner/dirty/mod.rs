@@ -285,6 +285,7 @@ fn digest_node(node: &Node) -> u64 {
         node.status.unreachable,
         node.status.fenced,
         node.status.cut_off,
+        node.status.short_of_memory,
     )
         .hash(&mut hasher);
     hasher.finish()

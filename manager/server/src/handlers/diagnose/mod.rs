@@ -111,9 +111,7 @@ pub(super) fn of_node(
     live: &NodeView,
     reports: &Problems,
 ) -> Vec<Problem> {
-    let now = std::time::Instant::now();
-    let usage = manager.dispatcher().usages().of_node(&node.id, now);
-    let mut problems = node::check(view, node, live, usage, crate::clock::now());
+    let mut problems = node::check(view, node, live, live.usage, crate::clock::now());
     problems.extend(reports.entries_of_node(view, &node.id));
     let findings = manager.dispatcher().findings().latest();
     let own = findings.of_nodes.get(&node.id).into_iter().flatten();

@@ -1,4 +1,4 @@
-//! Decides whether a node is missing or short of space. Pure.
+//! Decides whether a node is missing, or short of space or memory. Pure.
 
 use std::collections::BTreeSet;
 
@@ -27,6 +27,14 @@ pub(super) fn check(
     if node.disk_fault().is_none() && usage.is_some_and(is_nearly_full) {
         let problem = Problem::new(node_subject(node), Kind::Disk, "its disk is nearly full");
         problems.push(problem.with_advice(Advice::text(spec::disk::MAKE_ROOM)));
+    }
+    if node.status.short_of_memory && node.status.state() == NodeState::Ready {
+        let services: BTreeSet<String> = view
+            .tasks_on(&node.id)
+            .filter(|task| task.is_wanted())
+            .map(|task| task.service_id.clone())
+            .collect();
+        problems.push(diagnosis::memory::problem(node_subject(node)).affecting(services));
     }
     problems
 }

@@ -168,13 +168,10 @@ impl Sent {
         let mut entries = Vec::new();
         let mut shown = Vec::new();
         for node in view.nodes().iter() {
-            let usage = manager
-                .dispatcher()
-                .usages()
-                .of_node(&node.id, Instant::now());
             let live = node_view::live(node, problems, manager);
             let own = diagnose::of_node(manager, view, node, &live, problems);
-            let summary = summaries::node(view, node, &live, &diagnose::sentences(&own), usage);
+            let summary =
+                summaries::node(view, node, &live, &diagnose::sentences(&own), live.usage);
             message.nodes.extend(diff.changed(&node.id, summary));
             entries.extend(own);
             shown.push(live);

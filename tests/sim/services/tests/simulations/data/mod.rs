@@ -3,6 +3,7 @@
 mod first_placement;
 mod moving;
 mod random;
+mod room;
 mod staying;
 mod writers;
 
