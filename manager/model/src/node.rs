@@ -162,6 +162,26 @@ pub struct Resources {
     pub memory_bytes: i64,
 }
 
+impl Resources {
+    /// Returns the sum of both.
+    #[must_use]
+    pub fn plus(self, other: Resources) -> Resources {
+        Resources {
+            nano_cpus: self.nano_cpus.saturating_add(other.nano_cpus),
+            memory_bytes: self.memory_bytes.saturating_add(other.memory_bytes),
+        }
+    }
+
+    /// Returns the larger amount of each resource.
+    #[must_use]
+    pub fn at_least(self, other: Resources) -> Resources {
+        Resources {
+            nano_cpus: self.nano_cpus.max(other.nano_cpus),
+            memory_bytes: self.memory_bytes.max(other.memory_bytes),
+        }
+    }
+}
+
 /// The leader's view of a node.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct NodeStatus {

@@ -7,11 +7,11 @@ use model::{Node, Revision};
 use spec::Timestamp;
 use store::View;
 
-use super::Scheduler;
 use super::chooser::{Chooser, is_last_resort};
-use super::filter::{STATIC_FILTERS, passes};
+use super::filter::{STATIC_FILTERS, leaves_room, passes};
 use super::group::Group;
 use super::node_set::{NodeInfo, NodeSet};
+use super::{Scheduler, room};
 use crate::data::{self, Location, Locator};
 
 /// Returns the node with too many tasks of a revision, if the node for the next task has at least
@@ -28,12 +28,13 @@ pub(crate) fn crowded_node(view: &View, revision: &Revision, now: Timestamp) -> 
     if service.is_some_and(|service| data::has_own_data(view, service)) {
         return None;
     }
-    let node_set = Scheduler::new(view).node_set;
+    let mut node_set = Scheduler::new(view).node_set;
+    room::keep(&mut node_set, view, &group);
     let to =
         Chooser::new(&node_set, &group, &location, &HashMap::new(), now).next(&node_set, &group)?;
     let target = node_set.at(to);
     let to = target.node.as_deref()?;
-    if is_last_resort(&group, target, now) {
+    if is_last_resort(&group, target, now) || !leaves_room(&group, target) {
         return None;
     }
     let may_leave = |node: &Node, info: &NodeInfo| {

@@ -14,9 +14,10 @@ use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
 use std::time::Duration;
 
+use model::Resources;
 use spec::Timestamp;
 
-use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, passes};
+use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, leaves_room, passes};
 use super::group::Group;
 use super::node_set::{NodeInfo, NodeSet};
 use crate::data::Location;
@@ -30,8 +31,8 @@ const FAILURE_WINDOW: Duration = Duration::from_mins(5);
 pub(super) struct Chooser {
     nodes: Vec<Candidate>,
     tree: Branch,
-    /// Nodes were left out because the service failed there.
-    avoids_failing: bool,
+    /// Whether nodes of last resort, and the room for failovers, are still left out.
+    is_selective: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -76,12 +77,16 @@ impl Chooser {
                 staying: info.wanted(group) - replaced.get(&place).unwrap_or(&0),
             })
             .collect();
-        let avoids_failing = nodes.iter().any(|node| node.fit && node.failing);
-        let tree = build_tree(node_set, group, &nodes, !avoids_failing);
+        let keeps_room =
+            |node: &Candidate| node_set.at(node.place).kept.spare != Resources::default();
+        let is_selective = nodes
+            .iter()
+            .any(|node| node.fit && (node.failing || keeps_room(node)));
+        let tree = build_tree(node_set, group, &nodes, !is_selective);
         Chooser {
             nodes,
             tree,
-            avoids_failing,
+            is_selective,
         }
     }
 
@@ -90,9 +95,11 @@ impl Chooser {
         let nodes = &self.nodes;
         let mut fits =
             |rank: usize| passes(CAPACITY_FILTERS, group, node_set.at(nodes[rank].place));
-        let mut found = self.tree.take(&mut fits);
-        if found.is_none() && self.avoids_failing {
-            self.avoids_failing = false;
+        let mut found = self.tree.take(&mut |rank| {
+            fits(rank) && (!self.is_selective || leaves_room(group, node_set.at(nodes[rank].place)))
+        });
+        if found.is_none() && self.is_selective {
+            self.is_selective = false;
             self.tree = build_tree(node_set, group, nodes, true);
             found = self.tree.take(&mut fits);
         }

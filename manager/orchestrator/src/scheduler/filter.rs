@@ -1,7 +1,7 @@
 //! Filters decide whether a node can run a task, and explain why not.
 
 use ipnet::Ipv4Net;
-use model::{Availability, NodeState, PortProtocol};
+use model::{Availability, NodeState, PortProtocol, Resources};
 
 use super::group::{Group, HostPort};
 use super::node_set::NodeInfo;
@@ -53,7 +53,7 @@ pub(super) fn refusal(
 }
 
 /// The node is up and available.
-struct ReadyFilter;
+pub(super) struct ReadyFilter;
 
 impl Filter for ReadyFilter {
     fn check(&self, _: &Group, node: &NodeInfo) -> bool {
@@ -231,35 +231,48 @@ impl Filter for ExternalVolumeFilter {
 struct ResourceFilter;
 
 impl ResourceFilter {
-    fn lacks(group: &Group, node: &NodeInfo) -> [bool; 2] {
+    fn shortage(group: &Group, node: &NodeInfo, kept: Resources) -> Option<&'static str> {
         let has = node
             .node
             .as_ref()
             .map(|node| node.description.resources)
             .unwrap_or_default();
-        let lacks =
-            |needs: i64, reserved: i64, has: i64| needs > 0 && reserved.saturating_add(needs) > has;
-        let needs = &group.needs;
-        let reserved = &node.reserved;
-        [
-            lacks(needs.nano_cpus, reserved.nano_cpus, has.nano_cpus),
-            lacks(needs.memory_bytes, reserved.memory_bytes, has.memory_bytes),
-        ]
+        shortage(group.needs, node.reserved.plus(kept), has)
     }
 }
 
 impl Filter for ResourceFilter {
     fn check(&self, group: &Group, node: &NodeInfo) -> bool {
-        ResourceFilter::lacks(group, node) == [false, false]
+        ResourceFilter::shortage(group, node, node.kept.closed).is_none()
     }
 
     fn explain(&self, group: &Group, node: &NodeInfo) -> String {
-        match ResourceFilter::lacks(group, node) {
-            [true, true] => "insufficient CPUs and memory",
-            [true, false] => "insufficient CPUs",
-            _ => "insufficient memory",
-        }
-        .to_owned()
+        ResourceFilter::shortage(group, node, Resources::default())
+            .unwrap_or("its room is kept for a task whose volume fails over")
+            .to_owned()
+    }
+}
+
+/// Returns whether a node still has room for a failover with one more task of a group.
+pub(super) fn leaves_room(group: &Group, node: &NodeInfo) -> bool {
+    ResourceFilter::shortage(group, node, node.kept.closed.plus(node.kept.spare)).is_none()
+}
+
+/// Says which resource a node lacks for a further reservation; `None` if that fits.
+pub(crate) fn shortage(
+    needs: Resources,
+    reserved: Resources,
+    has: Resources,
+) -> Option<&'static str> {
+    let total = reserved.plus(needs);
+    let lacks_cpus = needs.nano_cpus > 0 && total.nano_cpus > has.nano_cpus;
+    let lacks_memory = needs.memory_bytes > 0 && total.memory_bytes > has.memory_bytes;
+
+    match (lacks_cpus, lacks_memory) {
+        (true, true) => Some("insufficient CPUs and memory"),
+        (true, false) => Some("insufficient CPUs"),
+        (false, true) => Some("insufficient memory"),
+        (false, false) => None,
     }
 }
 

@@ -12,6 +12,7 @@ mod chooser;
 mod filter;
 mod group;
 mod node_set;
+mod room;
 #[cfg(test)]
 mod tests;
 mod with_data;
@@ -31,6 +32,7 @@ use crate::data::{self, Location};
 use crate::volumes;
 pub(crate) use balance::crowded_node;
 use chooser::Chooser;
+pub(crate) use filter::shortage;
 use filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
 use group::Group;
 use node_set::{NodeInfo, NodeSet};
@@ -257,6 +259,7 @@ impl Scheduler {
             let reason = Arc::<str>::from(reason);
             return vec![Decision::Wait(reason); pending_tasks.len()];
         }
+        room::keep(&mut self.node_set, view, group);
         let replaced = self.replaced(view, group, pending_tasks);
         let mut decisions: Vec<Option<Decision>> = pending_tasks
             .iter()

@@ -33,6 +33,8 @@ pub(super) struct NodeInfo {
     id: Arc<str>,
     /// The sum of the reservations of tasks that may still be running.
     pub(super) reserved: Resources,
+    /// The room that the tasks being placed have to leave for failovers.
+    pub(super) kept: KeptRoom,
     /// How many tasks may still run.
     pub(super) tasks: u32,
     /// The tasks of each revision, sorted.
@@ -41,6 +43,15 @@ pub(super) struct NodeInfo {
     failures: Vec<(Key, Timestamp)>,
     /// How many tasks hold each port.
     ports: BTreeMap<HostPort, u32>,
+}
+
+/// The room that a node keeps for the tasks of volumes that fail over.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct KeptRoom {
+    /// These resources are needed now, and no other task gets them.
+    pub(super) closed: Resources,
+    /// These resources are needed if another node fails, and are given away last.
+    pub(super) spare: Resources,
 }
 
 /// What one node carries of one revision.
@@ -105,6 +116,13 @@ impl NodeSet {
         self.places[place].ranges = node.as_deref().map_or_else(Vec::new, ranges_of);
         self.places[place].node = node;
         self.tidy(place);
+    }
+
+    /// Replaces the room that the nodes keep. `rooms` has it by the ID of the node.
+    pub(super) fn keep_room(&mut self, rooms: &BTreeMap<&str, KeptRoom>) {
+        for info in &mut self.places {
+            info.kept = rooms.get(&*info.id).copied().unwrap_or_default();
+        }
     }
 
     /// The nodes, by id.

@@ -11,7 +11,7 @@ use store::{Change, Transaction, View};
 use super::chooser::Chooser;
 use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
 use super::group::Group;
-use super::{Decision, PendingTask, Scheduler, unallocated};
+use super::{Decision, PendingTask, Scheduler, room, unallocated};
 use crate::data::{self, Locator};
 
 /// The decisions of one plan about tasks with data.
@@ -55,6 +55,7 @@ impl<'a> DataPlacement<'a> {
         let location = locator.locate(&self.ahead, service, spec, task.slot);
         let pending = [PendingTask::of(task)];
         let replaced = scheduler.replaced(view, group, &pending);
+        room::keep(&mut scheduler.node_set, view, group);
         let nodes = &scheduler.node_set;
         let place = Chooser::new(nodes, group, &location, &replaced, now).next(nodes, group);
         let place = place.or_else(|| {

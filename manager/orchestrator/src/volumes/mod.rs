@@ -43,6 +43,7 @@ mod recovery;
 mod report;
 mod request;
 mod restore;
+mod standby;
 mod status;
 mod target;
 #[cfg(test)]
@@ -64,4 +65,5 @@ pub use protection::ended_protection;
 pub use recovery::{DataWithoutBackups, inherit, recover, unreported};
 pub use report::report;
 pub use request::{Refused, backup_access, begin, create};
+pub(crate) use standby::{Standby, standbys};
 pub use status::{VolumeStatus, node_problems, periodic_jobs, service_problems, status};

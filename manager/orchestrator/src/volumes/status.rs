@@ -18,6 +18,7 @@ use super::newest::{Newest, dispute, is_lost, newest};
 use super::obstacle::LEFT_OUT;
 use super::policy::{Policies, of_service};
 use super::recovery;
+use super::standby::{lack_of_room, standbys};
 use super::target::{choose, holders, name_taken};
 use crate::data;
 use crate::service::slots::{has_lease, node_name};
@@ -277,7 +278,8 @@ fn of_policies(
         problems.extend(match failover(view, policies, group, policy, now) {
             Some(Err(why)) => Some(format!("it does not fail over now: {why}")),
             _ if !group.is_available(view) => None,
-            _ => of_replication(view, volume, group, policy, now),
+            _ => of_replication(view, volume, group, policy, now)
+                .or_else(|| of_room(view, policies, group, policy)),
         });
     }
     problems
@@ -346,6 +348,24 @@ fn of_replication(
                 .then(|| format!("its copy on {name} is {} old", rough(now - taken_at))),
         }
     })
+}
+
+/// Returns the problem of a group whose tasks fit on a node with a copy singly, but not together
+/// with all others that would fail over.
+fn of_room(
+    view: &View,
+    policies: &Policies<'_>,
+    group: &Group<'_>,
+    policy: &ReplicationPolicy,
+) -> Option<String> {
+    if policy.failover_age_ms == 0 {
+        return None;
+    }
+
+    let standbys = standbys(view, policies);
+    holders(view, group, policy.copies)
+        .into_iter()
+        .find_map(|node| lack_of_room(view, &standbys, group.node_id, node))
 }
 
 /// Why the tasks of a group could not start on the replicas of a node.
