@@ -1,7 +1,8 @@
 //! The last deployments of a project, and the way back to one of them.
 //!
-//! Each is a file `deployments/PROJECT/NUMBER.json` in the data root. Only a rollback reads them:
-//! what runs is always taken from the containers. They go with the last container of the project.
+//! Each is a file `deployments/PROJECT/NUMBER.json` in the data root. Only a rollback and the
+//! engine's clean-up of images read them: what runs is always taken from the containers. They go
+//! with the last container of the project.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -257,18 +258,6 @@ impl Runner<'_> {
     }
 }
 
-/// Returns the IDs of the images that a rollback of any project may need.
-pub fn images_in_history(engine: &Engine) -> Result<Vec<String>> {
-    let directory = histories(engine);
-    let mut ids = Vec::new();
-    for name in files::names(&directory).map_err(Error::io("list", &directory))? {
-        let history = Runner::new(engine, &name, &|_| {}).history()?;
-        let versions = history.into_iter().flat_map(|known| known.versions);
-        ids.extend(versions.map(|(_, version)| version.image_id));
-    }
-    Ok(ids)
-}
-
 /// Returns the version that new containers of a service run: that of the deployment which has
 /// brought the same image and settings, or else that of the next one. `first_replica` has them.
 pub(crate) fn release_of(
@@ -296,7 +285,7 @@ fn next_number(history: &[Deployment]) -> u64 {
 }
 
 fn histories(engine: &Engine) -> PathBuf {
-    engine.config().data_root.join("deployments")
+    engine.config().deployments()
 }
 
 /// The containers are sorted by service and number.

@@ -38,7 +38,7 @@ mod writers;
 
 pub use desired::{build_order, replicas, select};
 pub use error::{Error, Result};
-pub use history::{Deployment, Rollback, Version, Versions, images_in_history};
+pub use history::{Deployment, Rollback, Version, Versions};
 pub use inherit::own_volumes;
 pub use lifecycle::{DownOptions, is_on};
 pub use runner::{Event, Runner, is_active};

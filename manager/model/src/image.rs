@@ -39,6 +39,9 @@ pub struct ClusterImage {
     /// nobody waits for it.
     #[prost(btree_map = "string, string", tag = "8")]
     pub failures: BTreeMap<String, String>,
+    /// Since when nothing refers to it, while its repository has a newer tag; `None` otherwise.
+    #[prost(message, optional, tag = "9")]
+    pub unused_since: Option<Timestamp>,
 }
 
 /// A file of an image.
@@ -56,6 +59,13 @@ impl ClusterImage {
     /// Returns the image's name without its ID: `cluster.local/web:2`.
     pub fn name(&self) -> &str {
         self.id.split_once('@').map_or(&self.id, |(name, _)| name)
+    }
+
+    /// Returns the image's name without its tag: `cluster.local/web`.
+    pub fn repository(&self) -> &str {
+        let name = self.name();
+        name.split_once(':')
+            .map_or(name, |(repository, _)| repository)
     }
 
     /// The digest of its configuration.

@@ -61,6 +61,7 @@ fn the_images_of_old_deployments_are_removed_and_no_others() {
         "name: p
 services:
   built: {build: image, init: true, command: /bin/sleep 999}
+  tagged: {build: {context: image, labels: [a=b]}, image: 'own:${VERSION}', init: true, command: /bin/sleep 999}
   pulled: {image: '127.0.0.1:5000/app:${VERSION}', init: true, command: /bin/sleep 999}
 ",
     );
@@ -98,6 +99,12 @@ services:
     host.minictl("system jobs --run clean-up")
         .ok()
         .has("Removed the unused image");
-    assert_eq!(images(), "app:1 app:3 p-built:latest");
+    assert_eq!(images(), "app:1 app:3 own:3 p-built:latest");
+
+    // The newest builds may exist nowhere else.
     host.script("VERSION=3 minictl down").ok();
+    host.script("touch -d '1 year ago' data/task-images/*; rm run/job-clean-up.json")
+        .ok();
+    host.minictl("system jobs --run clean-up").ok();
+    assert_eq!(images(), "app:1 own:3 p-built:latest");
 }

@@ -41,6 +41,11 @@ impl Config {
         self.data_root.join("sites/certificates")
     }
 
+    /// Returns the directory with the records of the last deployments of each project.
+    pub fn deployments(&self) -> PathBuf {
+        self.data_root.join("deployments")
+    }
+
     /// Returns the control socket of the host's ingress. The access log is beside it.
     pub fn ingress_socket(&self) -> PathBuf {
         self.run_root.join("ingress/ingress.sock")

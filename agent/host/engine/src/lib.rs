@@ -175,6 +175,7 @@ pub use host::disk::Disk;
 pub use host::headroom::memory_headroom;
 pub use host::socket;
 pub use host::system;
+pub use image::copy::is_cluster_copy;
 pub use image::history::HistoryEntry;
 pub use image::import::NewImage;
 pub use image::task_images::{ImageUses, TaskImage};

@@ -199,12 +199,11 @@ pub(crate) fn build_all(
             }
         };
         tell("Building");
-        build_image(
-            engine,
-            &request(project, service, build, options, caller)?,
-            progress,
-        )?;
-        engine.images().note_built_for_project(image_of(service))?;
+        let request = request(project, service, build, options, caller)?;
+        build_image(engine, &request, progress)?;
+        engine
+            .images()
+            .note_built(&project.name, &service.name, &request.tags)?;
         tell("Built");
     }
     Ok(())

@@ -81,6 +81,11 @@ pub(crate) fn carry_out(
         report.space += prune_build_cache(&engine, &spec.conditions)?;
     }
     print(&summary(&report))?;
+    if spec.all_images && !engine.images().of_cluster()?.is_empty() {
+        console::warn(
+            "images that were pushed to the cluster stay; on a manager, `minictl images --cluster` lists them and `minictl rmi --cluster` removes them",
+        );
+    }
     of_cluster.map(|()| 0)
 }
 

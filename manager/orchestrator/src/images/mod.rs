@@ -108,6 +108,7 @@ pub fn add(view: &View, pushed: &ClusterImage, now: Timestamp) -> Vec<Change> {
     }
     let mut image = ClusterImage {
         superseded_at: None,
+        unused_since: None,
         nodes: vec![pushed.origin.clone()],
         failures: BTreeMap::new(),
         ..pushed.clone()
@@ -181,6 +182,50 @@ pub fn reconcile(
         (image != **known).then(|| Change::update(image))
     });
     changes.collect()
+}
+
+/// Notes which tags are unused, and removes those that have been so for longer than the cluster's
+/// retention, or for an hour while a manager has less than the wanted `free_bytes`. The newest tag
+/// of each repository stays, because it may exist nowhere else.
+pub fn expire_tags(view: &View, free_bytes: Option<u64>, now: Timestamp) -> Vec<Change> {
+    let Some(cluster) = view.cluster().filter(|_| !view.images().is_empty()) else {
+        return Vec::new();
+    };
+    let limits = cluster.spec.effective_retention().cache_limits();
+    let max_age = if free_bytes.is_some_and(|free| free < limits.min_free_bytes) {
+        limits.age.min(SUPERSEDED_GRACE)
+    } else {
+        limits.age
+    };
+
+    let tagged = || {
+        view.images()
+            .iter()
+            .filter(|image| image.superseded_at.is_none())
+    };
+    let mut newest = BTreeMap::<&str, Timestamp>::new();
+    for image in tagged() {
+        let pushed_at = newest.entry(image.repository()).or_default();
+        *pushed_at = image.meta.created_at.max(*pushed_at);
+    }
+    let referenced: BTreeSet<&str> = references(view).map(|(name, _)| name).collect();
+
+    let mut changes = Vec::new();
+    for known in tagged() {
+        let is_unused = known.meta.created_at < newest[known.repository()]
+            && !referenced.iter().any(|name| known.is_meant_by(name));
+        let unused_since = is_unused.then(|| known.unused_since.unwrap_or(now));
+
+        if unused_since != known.unused_since {
+            changes.push(Change::update(ClusterImage {
+                unused_since,
+                ..ClusterImage::clone(known)
+            }));
+        } else if unused_since.is_some_and(|since| now - since >= max_age) {
+            changes.push(Change::remove(&**known));
+        }
+    }
+    changes
 }
 
 fn with_copies(

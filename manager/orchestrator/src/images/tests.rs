@@ -239,3 +239,47 @@ fn the_images_of_the_last_two_deployments_are_needed() {
     ];
     assert_eq!(references(&state).collect::<Vec<_>>(), expected);
 }
+
+#[test]
+fn an_unused_tag_expires_unless_it_is_the_newest_of_its_repository() {
+    let [other, used, unused, newest] =
+        ["db:1", "web:1", "web:2", "web:3"].map(|name| format!("cluster.local/{name}@sha256:aa"));
+    let mut pushed = State::default();
+    commit(
+        &mut pushed,
+        vec![Change::create(model::Cluster {
+            id: "c".to_owned(),
+            ..Default::default()
+        })],
+    );
+    for (second, id) in (1..).zip([&other, &used, &unused, &newest]) {
+        pushed.advance(1, pushed.version() + 1);
+        pushed.apply(Transaction {
+            changes: vec![Change::create(ClusterImage {
+                id: id.clone(),
+                ..ClusterImage::default()
+            })],
+            at: Timestamp::from_secs(second),
+            ..Transaction::default()
+        });
+    }
+    deploy(&mut pushed, "w1", &used, PRIVATE, &[]);
+
+    for (hours, free_bytes, expires) in [
+        (167, None, false),
+        (168, None, true),
+        (1, Some(3 << 30), false),
+        (1, Some(1), true),
+        (0, Some(1), false),
+    ] {
+        let mut state = pushed.clone();
+        for now in [NOW, NOW + Duration::from_hours(hours)] {
+            let changes = expire_tags(&state, free_bytes, now);
+            commit(&mut state, changes);
+        }
+
+        let mut expected = vec![&*other, &*used, &*unused, &*newest];
+        expected.retain(|id| !expires || *id != unused);
+        assert_eq!(ids(&state), expected, "{hours} {free_bytes:?}");
+    }
+}

@@ -1,7 +1,7 @@
 //! Stores which nodes have the images of the cluster, removes unused images, and wakes nodes that
 //! have to fetch or remove one.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use orchestrator::images;
 use store::View;
@@ -16,7 +16,11 @@ const PAUSE: Duration = Duration::from_millis(25);
 
 /// Runs until it is stopped, on the leader.
 pub(super) async fn keep(manager: Manager) {
-    tokio::join!(record_copies(&manager), wake_nodes(&manager));
+    tokio::join!(
+        record_copies(&manager),
+        expire_tags(&manager),
+        wake_nodes(&manager)
+    );
 }
 
 async fn record_copies(manager: &Manager) {
@@ -30,6 +34,32 @@ async fn record_copies(manager: &Manager) {
         // After the timeout, look anyway.
         let _ = tokio::time::timeout(CHECK_INTERVAL, tracker.reported()).await;
     }
+}
+
+async fn expire_tags(manager: &Manager) {
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let changes = |view: &View| {
+            Ok(images::expire_tags(
+                view,
+                least_free_bytes(manager, view),
+                now(),
+            ))
+        };
+        if let Err(status) = manager.change("", changes).await {
+            tracing::debug!(error = status.message(), "can't remove unused images");
+        }
+    }
+}
+
+/// Returns the free space on the fullest disk that keeps all images; `None` if none was measured.
+fn least_free_bytes(manager: &Manager, view: &View) -> Option<u64> {
+    let usages = manager.dispatcher().usages();
+    images::managers(view)
+        .filter_map(|node| usages.of_node(&node.id, Instant::now()))
+        .filter(|usage| usage.disk_total_bytes > 0)
+        .map(|usage| usage.disk_total_bytes.saturating_sub(usage.disk_bytes))
+        .min()
 }
 
 async fn wake_nodes(manager: &Manager) {

@@ -18,7 +18,7 @@ use crate::image::{Images, parse};
 
 /// Whether this is the name under which a node keeps an image of its cluster:
 /// `cluster.local/web:2@ID`.
-pub(crate) fn is_cluster_copy(name: &Reference) -> bool {
+pub fn is_cluster_copy(name: &Reference) -> bool {
     name.is_in_cluster() && name.tag().is_some() && name.digest().is_some()
 }
 

@@ -1,12 +1,12 @@
 //! The images that this host has pulled for tasks and projects, and those that it has built for
-//! projects and that have lost their names. Only these are removed automatically: any other image
-//! may exist nowhere else.
+//! a service that has a newer build. Only these are removed automatically: any other image may
+//! exist nowhere else.
 //!
 //! Each has a record, whose modification time is that of its last use. The lock on their directory
 //! keeps an image from being removed between a task's search for it and the creation of its
 //! container.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -17,7 +17,7 @@ use spec::disk::CacheLimits;
 use sys::files::Durable;
 
 use crate::error::{Error, Result};
-use crate::image::Images;
+use crate::image::{Images, parse, rollbacks};
 use crate::record::records;
 use crate::state::json;
 use crate::state::lock::Lock;
@@ -45,10 +45,13 @@ pub struct ImageUses {
 
 #[derive(Default, Serialize, Deserialize)]
 struct PullRecord {
-    /// The canonical names that pulls have given to the image.
+    /// The canonical names that pulls and outdated builds have given to the image.
     pulled: BTreeSet<String>,
     /// The names in tasks, as they were written.
     requested: BTreeSet<String>,
+    /// The canonical names that it has as the newest build of a service, by `PROJECT/SERVICE`.
+    #[serde(default)]
+    newest_builds: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Images<'_> {
@@ -95,27 +98,54 @@ impl Images<'_> {
         json::write(&path, &record, Durable::Yes)
     }
 
-    /// Notes that an image was built for a project. It may be removed once a newer one has taken
-    /// its name.
-    pub fn note_built_for_project(&self, name: &str) -> Result<()> {
+    /// Notes that an image with these names was built for a service of a project or a stack. The
+    /// service's earlier builds may be removed from now on, also if each has a tag of its own.
+    pub fn note_built(&self, project: &str, service: &str, names: &[String]) -> Result<()> {
+        let Some(first) = names.first() else {
+            return Ok(());
+        };
+        let owner = format!("{project}/{service}");
         let all = self.base.layout.task_images();
         private_directory(&all).map_err(Error::io("make", &all))?;
         let _lock = Lock::wait(&all)?;
-        let path = self.pull_record(&self.get(name)?.id);
-        let record: PullRecord = json::read(&path)?.unwrap_or_default();
+
+        for image in self.list()? {
+            let path = self.pull_record(&image.id);
+            if let Some(mut record) = json::read::<PullRecord>(&path)?
+                && let Some(outdated) = record.newest_builds.remove(&owner)
+            {
+                record.pulled.extend(outdated);
+                json::write(&path, &record, Durable::Yes)?;
+            }
+        }
+
+        let path = self.pull_record(&self.get(first)?.id);
+        let mut record: PullRecord = json::read(&path)?.unwrap_or_default();
+        let canonical = names.iter().map(|name| Ok(parse(name)?.canonical()));
+        record
+            .newest_builds
+            .insert(owner, canonical.collect::<Result<_>>()?);
+        record.requested.extend(names.iter().cloned());
         json::write(&path, &record, Durable::Yes)
     }
 
     /// Removes those of the [unused images](Self::unused_task_images) that are too old, and then
-    /// more while the disk is short of room. Returns those that it has removed.
+    /// more while the disk is short of room. The histories of this host's projects count in
+    /// addition to `uses`. Returns the images that it has removed.
     pub fn remove_old<'a>(
         &self,
         unused: &'a [TaskImage],
         uses: &ImageUses,
         limits: CacheLimits,
     ) -> Result<Vec<&'a TaskImage>> {
+        let mut uses = uses.clone();
+        for history in rollbacks::histories(&self.base.config)? {
+            uses.needed.extend(history.recent_images());
+            uses.in_history.extend(history.images());
+        }
+
         let mut removed = Vec::new();
-        for (removal, image) in plan(unused, uses, limits.oldest(SystemTime::now())) {
+        for (removal, image) in plan(unused, &uses, limits.oldest(SystemTime::now())) {
             let is_due = removal == Removal::Expired || self.missing_space(limits)? > 0;
             if is_due && self.remove_task_image(image)? {
                 removed.push(image);
@@ -180,7 +210,14 @@ impl Images<'_> {
             image
                 .references
                 .iter()
-                .all(|name| record.pulled.contains(&name.canonical()))
+                .map(Reference::canonical)
+                .all(|name| {
+                    record.pulled.contains(&name)
+                        && record
+                            .newest_builds
+                            .values()
+                            .all(|names| !names.contains(&name))
+                })
         };
         let Some(record) = json::read(&path)?.filter(has_all_names) else {
             return Ok(None);

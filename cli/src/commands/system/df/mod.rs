@@ -94,10 +94,14 @@ fn volumes(engine: &Engine, containers: &[Container]) -> Result<Vec<Usage>, Fail
             .into_iter()
             .any(|mount| matches!(&mount.kind, MountKind::Volume { name, .. } if name == volume))
     };
+    // No prune removes the volumes that services wait for, or that stand for a project's folders.
+    let needed = engine::needed_volumes(&engine.config().data_root)?;
     let usage = |volume: &engine::Volume| Usage {
         name: volume.name.clone(),
         bytes: taken(&volume.path),
-        active: used(&volume.name),
+        active: used(&volume.name)
+            || needed.contains(&volume.name)
+            || volume.labels.contains_key(spec::PROJECT_PATH_LABEL),
     };
     Ok(engine.volumes().list()?.iter().map(usage).collect())
 }
@@ -140,14 +144,18 @@ impl Totals {
         }
     }
 
-    /// A layer that several images share counts once.
+    /// A layer that several images share counts once. An image that was pushed to the cluster is
+    /// in use, because no prune removes it.
     fn of_images(images: &[ImageSummary], containers: &[Container], store: &DiskUsage) -> Totals {
         let is_used = |id: &str| {
             containers
                 .iter()
                 .any(|container| container.record.image_id == id)
         };
-        let ids = images.iter().map(|image| image.id.clone());
+        let ids = images
+            .iter()
+            .filter(|image| !image.references.iter().any(engine::is_cluster_copy))
+            .map(|image| image.id.clone());
         let unused: BTreeSet<_> = ids.filter(|id| !is_used(&id.to_string())).collect();
         Totals {
             count: images.len(),

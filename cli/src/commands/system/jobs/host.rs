@@ -162,10 +162,7 @@ fn is_clean_up_due(engine: &Engine) -> Result<bool, Failure> {
 fn clean_up(engine: &Engine) -> Result<(), Failure> {
     let trimmed = builder::trim_cache(engine, limits(), true);
     let unused = engine.images().unused_task_images()?;
-    let uses = ImageUses {
-        in_history: project::images_in_history(engine)?,
-        ..ImageUses::default()
-    };
+    let uses = ImageUses::default();
     for image in engine.images().remove_old(&unused, &uses, limits())? {
         print(&format!(
             "Removed the unused image {:.12}\n",
