@@ -53,6 +53,11 @@ fi
 [ "$1" = 0 ] || exit 0
 @setting@
 @warn-of-removal@
+@kept@
+if [ -n "$(kept "$data")" ]; then
+    echo "mini: this data is kept, and is used again if you install mini again:"
+    kept "$data"
+fi
 if command -v systemctl >/dev/null; then
     systemctl --quiet disable %{units} mini-docker.socket || true
 fi

@@ -4,7 +4,7 @@
 use std::time::{Duration, SystemTime};
 
 /// The advice for a disk that is nearly full.
-pub const MAKE_ROOM: &str = "make room; `minictl system df` shows what uses it, and `minictl image prune -a` deletes all images that no container uses";
+pub const MAKE_ROOM: &str = "make room; `minictl system df` shows what uses it, and `minictl image prune -a` deletes all images that no container uses, including those that were built here and that a rollback needs";
 
 /// The state of a disk that has no room for another container.
 pub const FULL: &str = "full";

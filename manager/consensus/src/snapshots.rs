@@ -38,7 +38,7 @@ pub enum SnapshotError {
     },
     /// The file is damaged.
     #[error(
-        "{name} is damaged at byte {offset}: {reason}; restore this manager from a backup, or remove it from the cluster and let it join again"
+        "{name} is damaged at byte {offset}: {reason}; restore this manager from a backup, or, if other managers work, remove it from the cluster and let it join again"
     )]
     Damaged {
         /// The file.

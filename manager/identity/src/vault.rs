@@ -37,7 +37,7 @@ pub enum VaultError {
         source: io::Error,
     },
     /// The file is damaged.
-    #[error("{} is damaged: {reason}; if there is no backup, remove the directory and join the node again", path.display())]
+    #[error("{} is damaged: {reason}; if there is no backup, move the directory aside and join the node again; keep it if this was the only manager", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,

@@ -17,7 +17,7 @@ pub enum WalError {
     },
     /// Data that was synced is damaged.
     #[error(
-        "the log is damaged: {segment} at byte {offset}: {reason}; nothing was changed; restore this manager from a backup, or remove it from the cluster and let it join again"
+        "the log is damaged: {segment} at byte {offset}: {reason}; nothing was changed; restore this manager from a backup, or, if other managers work, remove it from the cluster and let it join again"
     )]
     Corrupt {
         /// The file.

@@ -84,10 +84,12 @@ fn a_package_is_installed_upgraded_under_running_containers_removed_purged_and_n
     debian.sh(about).ok().prints(&before);
 
     debian.sh("minictl stop -t 0 kept").ok();
+    debian.sh("mkdir -p /var/lib/mini/uploads/shop/files").ok();
     let purged = debian.sh("dpkg --purge mini").ok();
     for words in [
         "/var/lib/mini/volumes",
         "/var/lib/mini/images",
+        "/var/lib/mini/uploads",
         "rm -r /var/lib/mini",
     ] {
         assert!(purged.stdout.contains(words), "{words} in {purged}");

@@ -17,7 +17,7 @@ use crate::{gossip_task, host_state, images, paths, session, work};
 const READY: Duration = Duration::from_secs(3);
 
 /// Why the manager of a clone doesn't start after a restart of its daemon.
-const KNOWN_CLONE: &str = "this host is a clone of another manager: run `minictl cluster leave --force` here and join again, \
+const KNOWN_CLONE: &str = "this host is a clone of another manager: if that one works, run `minictl cluster leave --force` here and join again, \
     or `minictl cluster init --force-new-cluster` if all other managers are lost";
 
 impl Daemon {

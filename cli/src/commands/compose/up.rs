@@ -55,7 +55,7 @@ impl CreateOptions {
                     continue;
                 }
                 return Err(Failure::new(format!(
-                    "the settings of volume {name} have changed, and --yes does not delete data; run `minictl down` and `minictl volume rm {name}`, or leave out --yes to keep it"
+                    "the settings of volume {name} have changed, and --yes does not delete data; save its files and run `minictl down` and `minictl volume rm {name}`, or leave out --yes to keep it"
                 )));
             }
         }

@@ -46,7 +46,7 @@ pub(super) enum Obstacle {
     #[error("{node} has it, with newer data")]
     NewerOriginal { node: String },
     #[error(
-        "{node} has a newer copy; let that node take over, or delete its copy with `minictl volume rm --node {node} {volume}`"
+        "{node} has a newer copy; let that node take over, or give up its newer writes for good with `minictl volume rm --node {node} {volume}`"
     )]
     NewerCopy { node: String, volume: String },
     #[error("{slot} uses it, and as a global or stateless service would not follow it")]
@@ -64,7 +64,7 @@ pub(super) enum Obstacle {
     #[error("no node can run {name}")]
     NoNodeForService { name: String },
     #[error(
-        "that snapshot is of an earlier volume with this name; to go back to it, remove the current one with `minictl volume rm --node {node} {volume}` first"
+        "that snapshot is of an earlier volume with this name; to go back to it, take a snapshot of the current one, and then remove that volume with `minictl volume rm --node {node} {volume}`"
     )]
     EarlierVolume { node: String, volume: String },
     #[error("it can't be restored from itself; leave --from out")]
@@ -138,7 +138,7 @@ pub(super) enum Unsuitable {
     #[error("has it already")]
     IsSource,
     #[error(
-        "has another volume named {name} (`minictl volume rm --node {node} {name}` deletes that)"
+        "has another volume named {name} (save what you need from it, then run `minictl volume rm --node {node} {name}`)"
     )]
     NameTaken { name: String, node: String },
     #[error("can't run {slot} ({why})")]

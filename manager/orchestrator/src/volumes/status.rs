@@ -373,7 +373,7 @@ fn unready(view: &View, group: &Group<'_>, node: &Node) -> Option<String> {
     let host = &node.description.hostname;
     let why = match name_taken(view, group, node) {
         Some(name) => format!(
-            "that node has another volume named {name}; `minictl volume rm --node {host} {name}` deletes that one"
+            "that node has another volume named {name}; save what you need from it, then run `minictl volume rm --node {host} {name}`"
         ),
         None => {
             let mut holdings = group

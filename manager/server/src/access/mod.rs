@@ -273,8 +273,15 @@ fn unknown(node_id: &str, role: Role, view: &View) -> Status {
     if is_restored && role == Role::Worker {
         return refusal::removed(node_id);
     }
+
+    let advice = match role {
+        Role::Worker => "run `minictl cluster leave --force` on that node and join again",
+        Role::Manager => {
+            "that node may have the only newer state: `minictl cluster init --force-new-cluster` there continues with it"
+        }
+    };
     Status::unauthenticated(format!(
-        "the state of this manager is older than node {node_id}; if no other manager is left, run `minictl cluster leave --force` on that node and join again"
+        "the state of this manager is older than node {node_id}; if no other manager is left, {advice}"
     ))
 }
 

@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 use super::Host;
 use crate::daemon::Phase;
 use crate::description::hostname;
-use crate::member::Member;
+use crate::member::{Admission, Member};
 use crate::session::is_answer;
 use crate::work;
 
@@ -36,13 +36,15 @@ impl Host {
         let Phase::Member(member) = self.0.phase() else {
             return Ok(Vec::new());
         };
-        if let Some(manager) = member.manager() {
-            if !request.force {
-                return Err(Status::failed_precondition(self.cost_of_leaving(&member)));
-            } else if manager.status().voters() < 2 {
-                // The cluster ends with its last manager.
-                return Ok(Vec::new());
-            }
+        if has_cluster_state(&member) && !request.force {
+            return Err(Status::failed_precondition(self.cost_of_leaving(&member)));
+        }
+        if member
+            .manager()
+            .is_some_and(|manager| manager.status().voters() < 2)
+        {
+            // The cluster ends with its last manager.
+            return Ok(Vec::new());
         }
         let departure = DepartRequest {
             force: request.force,
@@ -94,14 +96,15 @@ impl Host {
                     "this node is not part of a cluster",
                 ));
             }
-            Phase::Member(member) if member.manager().is_some() && !force => {
+            Phase::Member(member) if has_cluster_state(&member) && !force => {
                 return Err(Status::failed_precondition(self.cost_of_leaving(&member)));
             }
             Phase::Member(member) => self.end_membership(&member).await,
             Phase::Locked(_) | Phase::Failed(_) if !force => {
-                return Err(Status::failed_precondition(
-                    "this node can't reach its managers: use --force to stop its tasks and leave without telling them",
-                ));
+                return Err(Status::failed_precondition(format!(
+                    "this node can't reach its managers: use --force to stop its tasks and leave without telling them. {}",
+                    self.loss_of_state()
+                )));
             }
             Phase::Locked(_) | Phase::Failed(_) => self.0.remove_tasks().await,
         };
@@ -139,17 +142,31 @@ impl Host {
 
     fn cost_of_leaving(&self, member: &Member) -> String {
         let name = hostname(self.0.options());
-        let voters = member
-            .manager()
-            .map_or(0, |manager| manager.status().voters());
-        let cost = match voters {
-            0 | 1 => "it is the last one: the cluster and all its data would be lost".to_owned(),
-            _ => format!("{} of {voters} managers would be left", voters - 1),
-        };
+        match member.manager().map(|manager| manager.status().voters()) {
+            None => format!("this node is a manager that doesn't run now (see `minictl info`), and only leaves with --force. {}", self.loss_of_state()),
+            Some(0 | 1) => "this node is a manager, and it is the last one: the cluster and all its data would be lost; \
+                promote another node and demote this one, or save the cluster with `minictl cluster backup -o FILE` and leave with --force".to_owned(),
+            Some(voters) => format!(
+                "this node is a manager, and {} of {voters} managers would be left; demote it first (`minictl node demote {name}`), or leave with --force if the others work",
+                voters - 1
+            ),
+        }
+    }
+
+    fn loss_of_state(&self) -> String {
         format!(
-            "this node is a manager, and {cost}; demote it first (`minictl node demote {name}`), or leave with --force"
+            "On a manager, that deletes its copy of all stacks and secrets: unless another manager works, first make a copy of {}",
+            self.0.options().data_root.join("cluster").display()
         )
     }
+}
+
+/// Returns whether this node may have the only copy of the cluster's state, even if its manager has
+/// stopped, as on a full disk.
+fn has_cluster_state(member: &Member) -> bool {
+    let state = member.state();
+    let is_dismissed = state.is_clone || member.admission() == Admission::Removed;
+    member.manager().is_some() || (state.raft_id.is_some() && !is_dismissed)
 }
 
 /// Leaves the managers' group, if others can go on; a node that leaves by force leaves even if no

@@ -78,7 +78,7 @@ fn absence(view: &View, node: &Node, live: &NodeView, now: Timestamp) -> Option<
         let cause =
             "was a manager before the cluster was restored or forced to continue without it";
         let advice = remove(
-            "don't let it run with its old state, which would continue the old cluster: run `minictl cluster leave --force` there before it joins again, and when this entry is down, remove it with {}",
+            "don't let it run with its old state, which would continue the old cluster: once you are sure that this cluster lacks none of its stacks and secrets, run `minictl cluster leave --force` there before it joins again, and when this entry is down, remove it with {}",
         );
         return Some(problem(Kind::Membership, cause, advice));
     }
