@@ -46,6 +46,8 @@ macro_rules! kinds {
 kinds! {
     /// A container or the tasks of a service crash, are unhealthy, or can't start.
     Failing = "failing", Problem;
+    /// All replicas of a service run on one node, because the others can't take any.
+    Redundancy = "redundancy", Problem;
     /// An update has paused, or was interrupted.
     Deployment = "deployment", Problem;
     /// The last run of a scheduled job has failed.

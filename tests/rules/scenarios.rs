@@ -46,7 +46,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     (
         "cluster upgrade, node add, system install, system start-containers, \
          system stop-containers, adopt",
-        "they need machines with systemd: see tests/vm",
+        "they need machines with systemd: see tests/servers and tests/vm",
     ),
     (
         "compose adopt",

@@ -120,6 +120,7 @@ requests! {
     init(v1::InitRequest) -> v1::InitReply;
     join(v1::JoinRequest) -> v1::JoinReply;
     leave(v1::LeaveRequest) -> v1::LeaveReply;
+    shut_down(v1::ShutDownRequest) -> v1::ShutDownReply;
     unlock(v1::UnlockRequest) -> v1::UnlockReply;
 }
 

@@ -24,4 +24,8 @@ pub struct Alerting {
     /// Why it is `failing`, without the secret parts of URLs.
     #[prost(string, tag = "6")]
     pub error: String,
+    /// The acknowledged problems, as JSON that only `minictl` reads. They also count while alerts
+    /// are off.
+    #[prost(string, tag = "7")]
+    pub acknowledged: String,
 }

@@ -60,7 +60,7 @@ pub use meta::Meta;
 pub use network::{Network, NetworkSpec, Slice};
 pub use node::{
     AddressRange, Availability, Certificate, ManagerMember, Node, NodeDescription, NodeRole,
-    NodeSpec, NodeState, NodeStatus, Platform, Resources,
+    NodeShutdown, NodeSpec, NodeState, NodeStatus, Platform, Resources, ShutdownPhase,
 };
 pub use periodic::PeriodicJob;
 pub use port::{HostIpError, PortProtocol, PortSpec, PublishMode};

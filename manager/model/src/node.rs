@@ -215,6 +215,9 @@ pub struct NodeStatus {
     /// The host that is this node, and its clones; `None` until one has registered.
     #[prost(message, optional, boxed, tag = "21")]
     pub hosts: Option<Box<NodeHosts>>,
+    /// The shutdown of its host, from its beginning until the node is back.
+    #[prost(message, optional, tag = "30")]
+    pub shutdown: Option<NodeShutdown>,
 }
 
 impl NodeStatus {
@@ -222,6 +225,33 @@ impl NodeStatus {
     pub fn gets_traffic(&self) -> bool {
         !self.state().is_away() && !self.unreachable
     }
+}
+
+/// How far the shutdown of a node's host is.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
+pub struct NodeShutdown {
+    /// When the leader learned of it.
+    #[prost(message, required, tag = "1")]
+    pub since: Timestamp,
+    /// The IDs of the services whose tasks on the node stop without waiting for a successor.
+    #[prost(string, repeated, tag = "2")]
+    pub stopped_services: Vec<String>,
+    /// Whether the node has reported [`ShutdownPhase::Finished`].
+    #[prost(bool, tag = "3")]
+    pub is_finished: bool,
+}
+
+/// The phase of its host's shutdown, as a node reports it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum ShutdownPhase {
+    /// The host is not shutting down.
+    Running = 0,
+    /// Its tasks have to move or stop.
+    Stopping = 1,
+    /// Its containers have stopped, and it has nothing more to send to replicas.
+    Finished = 2,
 }
 
 /// The certificate that a node was last given.

@@ -111,6 +111,7 @@ pub mod reaper;
 pub mod rollout;
 pub mod scheduler;
 pub mod service;
+pub mod shutdown;
 pub mod stability;
 pub mod stack;
 pub mod status;

@@ -10,6 +10,7 @@ use tonic::Status;
 use crate::files::Files;
 use crate::member::Member;
 use crate::options::Options;
+use crate::shutdown::HostShutdown;
 
 /// The daemon; clones share its state.
 #[derive(Clone)]
@@ -19,6 +20,7 @@ struct Inner {
     options: Options,
     files: Files,
     boot_id: u64,
+    host_shutdown: HostShutdown,
     phase: RwLock<Phase>,
     /// Held while the phase changes, or the manager starts or stops.
     changing: Mutex<()>,
@@ -42,6 +44,7 @@ impl Daemon {
         Daemon(Arc::new(Inner {
             files: Files::under(&options.data_root),
             boot_id: crate::boot_id::of(&options.run_root),
+            host_shutdown: HostShutdown::default(),
             options,
             phase: RwLock::new(Phase::Inactive),
             changing: Mutex::default(),
@@ -59,6 +62,10 @@ impl Daemon {
     /// Returns the number that tells this host from a clone of its disk.
     pub(crate) fn boot_id(&self) -> u64 {
         self.0.boot_id
+    }
+
+    pub(crate) fn host_shutdown(&self) -> &HostShutdown {
+        &self.0.host_shutdown
     }
 
     pub(crate) fn phase(&self) -> Phase {

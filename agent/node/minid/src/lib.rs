@@ -9,6 +9,7 @@
 //! |---|---|
 //! | What does a manager do when its disk is full? | `repair.rs` |
 //! | How does a node notice that its host has changed? | `host_state.rs` |
+//! | What does a node do before a reboot? | `shutdown.rs` |
 
 mod addresses;
 mod alerts;
@@ -34,6 +35,7 @@ mod paths;
 mod renewal;
 mod repair;
 mod session;
+mod shutdown;
 mod socket;
 mod storage;
 mod ui;

@@ -283,13 +283,16 @@ async fn run_one(
                     storage: storage_report.take(),
                     paths: paths.borrow_and_update().clone(),
                     downloads,
+                    shutdown: daemon.host_shutdown().phase().into(),
                 };
                 // Another manager can still be found before the leader has missed too many.
                 let timeout = heartbeat.unwrap_or(BEGIN_TIMEOUT);
-                let next = match answer_within(timeout, dispatcher.heartbeat(request)).await {
-                    Ok(reply) => period(reply.into_inner().next_ms),
+                let reply = match answer_within(timeout, dispatcher.heartbeat(request)).await {
+                    Ok(reply) => reply.into_inner(),
                     Err(status) => return status,
                 };
+                daemon.host_shutdown().note(reply.shutdown);
+                let next = period(reply.next_ms);
                 if has_changed {
                     reported = now;
                 }
@@ -303,6 +306,7 @@ async fn run_one(
                 heartbeats.reset_immediately();
             }
             Ok(()) = paths.changed() => heartbeats.reset_immediately(),
+            () = daemon.host_shutdown().heartbeat_due() => heartbeats.reset_immediately(),
             _ = progress.tick() => if has_downloads || !member.worker().downloads().is_empty() {
                 heartbeats.reset_immediately();
             },

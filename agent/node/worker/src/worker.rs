@@ -158,6 +158,11 @@ impl Worker {
         served.map(|served| served.prometheus()).unwrap_or_default()
     }
 
+    /// Returns how long the worker has had no session with a manager.
+    pub fn time_without_managers(&self) -> Duration {
+        self.0.state.time_without_managers()
+    }
+
     /// The containers of tasks that live on this node, by task.
     pub fn living(&self) -> BTreeMap<String, String> {
         self.0.state.living()

@@ -150,6 +150,7 @@ fn row(view: &NodeView, node: &Node, own: bool, plain: bool) -> Value {
         "Hostname": node.description.hostname,
         "Status": match (view.suspected, node.status.state()) {
             (true, _) => "Suspected".to_owned(),
+            (false, NodeState::Ready) if node.status.shutdown.is_some() => "Stopping".to_owned(),
             // As Docker has it.
             (false, NodeState::Disconnected) => "Down".to_owned(),
             (false, state) => capital(&state.to_string()),

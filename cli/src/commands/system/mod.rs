@@ -7,6 +7,7 @@ pub(crate) mod doctor;
 pub(crate) mod info;
 mod jobs;
 pub(crate) mod prune;
+mod shutdown;
 pub(crate) mod start_containers;
 pub(crate) mod stop_containers;
 pub(crate) mod version;

@@ -5,6 +5,7 @@
 //! - If a task ended sooner, the delay doubles each time, up to 5 minutes.
 //! - Restarts are counted within the policy's window. The first restart after the window starts a
 //!   new one.
+//! - A task that its host has ended is always restarted, like one whose node is lost.
 
 #[cfg(test)]
 mod tests;
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 use spec::Timestamp;
 
-use crate::{RestartCondition, RestartPolicy, Task, TaskState};
+use crate::{Cause, RestartCondition, RestartPolicy, Task, TaskState};
 
 /// The default delay before a restart.
 pub const DEFAULT_DELAY: Duration = Duration::from_secs(5);
@@ -63,6 +64,7 @@ pub fn of_job(policy: RestartPolicy) -> RestartPolicy {
 /// The values of `attempt` and `window_start` for the successor of a task that has ended.
 pub fn history(policy: &RestartPolicy, task: &Task, now: Timestamp) -> (u32, Timestamp) {
     match counted(policy, task) {
+        attempts if task.status.was_interrupted() => (attempts, task.window_start),
         0 => (1, now),
         attempts => (attempts.saturating_add(1), task.window_start),
     }
@@ -76,6 +78,10 @@ pub fn is_retried(task: &Task, retry_version: u64, now: Timestamp) -> bool {
 }
 
 fn refusal(policy: &RestartPolicy, task: &Task) -> Option<String> {
+    if task.status.cause() == Cause::Interrupted {
+        return None;
+    }
+
     match policy.condition() {
         RestartCondition::None => return Some("its restart condition is none".to_owned()),
         RestartCondition::OnFailure if task.status.state() == TaskState::Complete => {

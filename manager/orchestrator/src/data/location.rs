@@ -365,7 +365,8 @@ impl Location {
     pub(crate) fn last_resort(&self, view: &View, task: &TaskSpec) -> Option<&str> {
         let is_only_drained = |id| {
             let (condition, node) = condition_and_node(view, id);
-            condition == NodeCondition::Draining && node.is_some_and(|node| suits(task, node))
+            condition == NodeCondition::Draining
+                && node.is_some_and(|node| suits(task, node) && node.status.shutdown.is_none())
         };
         let found = self.places().find(|(source, node)| {
             stays(view, source, node) && is_only_drained(*node) && self.allows(node)
@@ -410,6 +411,7 @@ impl Location {
                 NodeCondition::Gone if node.is_none() => "was removed from the cluster",
                 NodeCondition::Gone => "has left the cluster",
                 NodeCondition::Leaving => "is leaving the cluster",
+                _ if node.is_some_and(|node| node.status.shutdown.is_some()) => "was shut down",
                 NodeCondition::Draining => "is drained",
                 NodeCondition::Paused => match node.and_then(|node| node.disk_fault()) {
                     Some(fault) => return Some(format!("has a {fault} disk")),

@@ -8,7 +8,7 @@ use spec::Timestamp;
 use store::View;
 
 use super::chooser::{Chooser, is_last_resort};
-use super::filter::{STATIC_FILTERS, leaves_room, passes};
+use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, leaves_room, passes};
 use super::group::Group;
 use super::node_set::{NodeInfo, NodeSet};
 use super::{Scheduler, room};
@@ -51,6 +51,17 @@ pub(crate) fn crowded_node(view: &View, revision: &Revision, now: Timestamp) -> 
             (crowd, info.tasks, Reverse(*place))
         })
         .map(|(_, node, _)| node.id.clone())
+}
+
+impl Scheduler {
+    /// Whether a node could take another task of a revision, beside all that it runs.
+    pub(crate) fn has_room(&self, view: &View, revision: &Revision, node_id: &str) -> bool {
+        let group = Group::known(view, revision);
+        self.node_set.find(node_id).is_some_and(|place| {
+            let info = self.node_set.at(place);
+            passes(STATIC_FILTERS, &group, info) && passes(CAPACITY_FILTERS, &group, info)
+        })
+    }
 }
 
 /// Whether moving a task improves the spread, at the first level at which the nodes differ.

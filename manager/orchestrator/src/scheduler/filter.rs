@@ -61,6 +61,7 @@ impl Filter for ReadyFilter {
             node.status.state() == NodeState::Ready
                 && node.spec.availability() == Availability::Active
                 && !node.pending
+                && node.status.shutdown.is_none()
                 && !node.status.unreachable
                 && node.disk_fault().is_none()
         })
@@ -73,6 +74,7 @@ impl Filter for ReadyFilter {
             Some(node) if node.status.state() != NodeState::Ready => {
                 node.status.state().to_string()
             }
+            Some(node) if node.status.shutdown.is_some() => "shutting down".to_owned(),
             Some(node) if node.status.unreachable => "unreachable".to_owned(),
             Some(node) if node.pending => "waiting for approval".to_owned(),
             Some(node) => match node.disk_fault() {

@@ -11,7 +11,7 @@ use super::rules::Rules;
 use super::slot::{NODE_LEAVES, initial_state, reconcile_slot};
 use super::slots::{NodeCondition, SlotTasks, Slots, condition_of, node_condition, node_name};
 use crate::rollout::Gate;
-use crate::scheduler;
+use crate::{scheduler, shutdown};
 
 /// How soon to check again whether a full node has room.
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(15);
@@ -80,6 +80,12 @@ pub(super) fn slot_action<'a>(
 ) -> SlotAction {
     let node_id = &slot[0].node_id;
     let current = SlotTasks::of(slot);
+    for task in current.tasks() {
+        if let Some(reason) = shutdown::reason_to_stop(draft.view, task) {
+            draft.take_out(task, None, TaskState::Shutdown, &reason);
+        }
+    }
+
     let reason = match node_condition(draft.view, node_id) {
         NodeCondition::Down | NodeCondition::Paused => return SlotAction::Leave,
         NodeCondition::Gone => {

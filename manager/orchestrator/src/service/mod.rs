@@ -12,7 +12,7 @@
 //!   but computed each time. If it no longer applies, the task stays.
 //! - `overtime` says which tasks may run on after they were told to stop.
 //! - [`one_off`] has the jobs of `compose run`.
-//! - `rebalance` moves tasks to new nodes, if that is requested.
+//! - `rebalance` moves tasks to new nodes, if that is requested or they all share one.
 //! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier
 //!   revision. `proof` has what a release must show before it replaces the old one.
 //! - `draft` collects the changes.
@@ -60,6 +60,7 @@ pub(crate) use apply_spec::matches_spec;
 pub use apply_spec::{AppliedSpec, apply_spec, remove};
 pub use approve::{ApproveError, approve, holding};
 pub use details::{command_line, of_change as changes, resources};
+pub use rebalance::lack_of_redundancy;
 pub(crate) use replicated::remaining_slots;
 pub(crate) use revision::is_of;
 pub use rollback::{RollbackError, cancel, roll_back, unfinished};

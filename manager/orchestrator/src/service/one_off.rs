@@ -142,12 +142,15 @@ pub(super) fn reconcile<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
     }
 }
 
-/// Stops a command whose node is lost or drained, so that its data can go elsewhere.
+/// Stops a command whose node is lost, drained or shut down, so that its data can go elsewhere.
 fn end_with_node<'a>(draft: &mut Draft<'a, '_>, task: &'a Task) {
     let view = draft.view;
     match node_condition(view, &task.node_id) {
         NodeCondition::Down | NodeCondition::Gone if task.is_wanted() => draft.give_up(task),
         NodeCondition::Down | NodeCondition::Gone => draft.wait_for_end(task),
+        _ if let Some(reason) = crate::shutdown::reason_to_stop(view, task) => {
+            draft.end(task, TaskState::Shutdown, &reason);
+        }
         NodeCondition::Draining if data::ignores_drain(view, &draft.service, task) => {}
         NodeCondition::Draining | NodeCondition::Leaving => {
             let reason = format!("node {} is drained", node_name(view, &task.node_id));

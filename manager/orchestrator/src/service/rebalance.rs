@@ -1,30 +1,31 @@
-//! Moves tasks to nodes that have joined, if the service requests it: one task at a time, while
-//! nothing else changes.
+//! Moves tasks to nodes that have joined or returned, if the service requests it or has all its
+//! replicas on one node: one task at a time, while nothing else changes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{RolloutState, Task};
+use model::{RolloutState, Service, Task};
 use spec::Timestamp;
+use store::View;
 
 use super::draft::Draft;
 use super::rolling::KeptSlot;
 use super::rules::Rules;
 use super::slot::{REBALANCED, replace};
-use super::slots::{NodeCondition, SlotTasks, condition_of, serves};
+use super::slots::{NodeCondition, SlotTasks, Slots, condition_of, node_name, serves};
+use crate::data::{self, Locator};
 use crate::scheduler;
 
 /// How long a service must be unchanged before a task is moved, and how often to check.
 pub(super) const STABLE_AFTER: Duration = Duration::from_mins(1);
 
-/// Moves one task, if the service requests it and nothing else is in progress. `kept` has all
-/// slots.
+/// Moves one task, if that is wanted and nothing else is in progress. `kept` has all slots.
 pub(super) fn rebalance<'a>(
     draft: &mut Draft<'a, '_>,
     rules: &Rules<'a>,
     kept: &[KeptSlot<'_, 'a>],
 ) {
-    if !draft.service.spec.task.placement.rebalance
+    if !(rules.rebalances() || rules.is_on_one_node)
         || !draft.is_empty()
         || !has_no_rollout(draft)
         || !rules.may_start(rules.goal)
@@ -40,7 +41,9 @@ pub(super) fn rebalance<'a>(
     if !may_be_uneven(draft, rules, &tasks) {
         return;
     }
-    let started_at = tasks.iter().map(|task| task.meta.created_at).max();
+    // Tasks that have ended count too, so that a move that has failed is not repeated at once.
+    let all_tasks = kept.iter().flat_map(|kept| kept.slot);
+    let started_at = all_tasks.map(|task| task.meta.created_at).max();
     let due_at = started_at.unwrap_or(Timestamp::EPOCH) + STABLE_AFTER;
     if due_at > draft.now {
         draft.recheck_at(due_at);
@@ -55,6 +58,36 @@ pub(super) fn rebalance<'a>(
     if let Some((kept, task)) = last {
         replace(draft, rules, kept.slot, task, rules.goal, REBALANCED);
     }
+}
+
+/// Explains why all replicas of a service have to share one node, although its constraints and its
+/// data allow others. Returns `None` if they don't, or if one of them can move.
+pub fn lack_of_redundancy(view: &View, service: &Service) -> Option<String> {
+    if service.spec.is_job() || data::slot_count(service) < 2 {
+        return None;
+    }
+    let home = Slots::of(view, &service.id).only_node()?;
+    let revision = view.revision(&service.id, service.revision)?;
+    let location = Locator::new(view).locate(view, service, &revision.task, 1);
+
+    let others = view.nodes().iter().filter(|node| {
+        node.id != home
+            && condition_of(node) == NodeCondition::Active
+            && node.status.gets_traffic()
+            && data::suits(&revision.task, node)
+            && location.allows(&node.id)
+    });
+    let mut example = None;
+    for node in others {
+        let why = scheduler::fits(view, revision, node).err()?;
+        example = Some(format!("{}: {why}", node_name(view, &node.id)));
+    }
+
+    let home = node_name(view, home);
+    Some(format!(
+        "all its replicas run on {home}, and no other node can take one ({})",
+        example?
+    ))
 }
 
 /// Whether no rollout is in progress or paused.

@@ -26,6 +26,8 @@ pub(super) struct Rules<'a> {
     pub(super) per_node: bool,
     /// Whether tasks are to end by themselves.
     pub(super) is_job: bool,
+    /// Whether it has several replicas, and one node runs them all.
+    pub(super) is_on_one_node: bool,
     /// Whether the gate is open for the newest revision.
     open: bool,
     /// Whether tasks of older revisions also wait at the gate.
@@ -90,6 +92,7 @@ impl<'a> Rules<'a> {
             retry_version: service.retry_version,
             per_node: service.spec.is_global(),
             is_job: service.spec.is_job(),
+            is_on_one_node: slots.only_node().is_some(),
             open,
             always: service.spec.gate.always,
             rolls_back,

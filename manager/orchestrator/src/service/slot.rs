@@ -19,8 +19,8 @@ use super::slots::{
     NodeCondition, SlotTasks, condition_and_node, has_ended, is_runnable, may_live, node_condition,
     node_name, serves,
 };
-use crate::data;
 use crate::restart::{self, RestartDecision};
+use crate::{data, shutdown};
 
 /// Why tasks of a node that is leaving the cluster stop.
 pub(super) const NODE_LEAVES: &str = "is leaving the cluster";
@@ -88,8 +88,8 @@ fn retry<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, slot: &[&'a Task], ta
     draft.end(task, TaskState::Shutdown, "");
 }
 
-/// Stops tasks whose node leaves the cluster, or whose volumes are outdated or being replaced.
-/// Returns whether there were any.
+/// Stops tasks whose node leaves the cluster or shuts down, or whose volumes are outdated or being
+/// replaced. Returns whether there were any.
 fn stop_at_once<'a>(draft: &mut Draft<'a, '_>, current: &SlotTasks<'a>) -> bool {
     let mut found = false;
     for task in current.tasks() {
@@ -109,6 +109,8 @@ fn stop_at_once<'a>(draft: &mut Draft<'a, '_>, current: &SlotTasks<'a>) -> bool 
             let drains =
                 data::is_relocated(draft.view, task) || data::slot_count(&draft.service) > 1;
             (reason.to_owned(), drains)
+        } else if let Some(reason) = shutdown::reason_to_stop(draft.view, task) {
+            (reason, true)
         } else {
             continue;
         };
@@ -359,7 +361,9 @@ fn take_over<'a>(
     }
     if serving || (first && can_follow) {
         let reason = match newest.revision == older.revision {
-            true if rules.rebalances() && is_active(draft, rules, older) => REBALANCED.to_owned(),
+            true if spreads(rules, older, newest) && is_active(draft, rules, older) => {
+                REBALANCED.to_owned()
+            }
             true => "moved to another node".to_owned(),
             false => format!("replaced by a task of revision {}", newest.revision),
         };
@@ -442,7 +446,17 @@ fn never_started(rules: &Rules<'_>, task: &Task) -> bool {
 /// Whether the reason to move the older task is gone. Its successor is then neither started nor
 /// replaced.
 fn can_stay(draft: &Draft<'_, '_>, rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
-    newest.revision == older.revision && !rules.rebalances() && is_active(draft, rules, older)
+    newest.revision == older.revision
+        && !spreads(rules, older, newest)
+        && is_active(draft, rules, older)
+}
+
+/// Whether a move is worth finishing only to spread the service.
+fn spreads(rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
+    let leaves_node = newest.is_wanted()
+        && newest.status.state() != TaskState::Pending
+        && newest.node_id != older.node_id;
+    rules.rebalances() || (rules.is_on_one_node && leaves_node)
 }
 
 fn is_active(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> bool {
@@ -468,6 +482,9 @@ fn task_condition(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> Task
         NodeCondition::Down | NodeCondition::Gone => TaskCondition::Lost,
         _ if data::is_displaced(view, &draft.service, task) => {
             TaskCondition::MustMove("its slot was moved to another node".to_owned())
+        }
+        _ if node.is_some_and(|node| node.status.shutdown.is_some()) => {
+            TaskCondition::MustMove(shutdown::reason(view, &task.node_id))
         }
         NodeCondition::Draining | NodeCondition::Leaving => {
             let node = node_name(view, &task.node_id);

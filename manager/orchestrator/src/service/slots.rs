@@ -33,6 +33,20 @@ impl<'a> Slots<'a> {
         Slots(tasks.filter(|task| !numbers.contains(&task.slot)).collect())
     }
 
+    /// Returns the ID of the node, if several slots run and all do so on the same one. A successor
+    /// doesn't count until it has taken over.
+    pub(crate) fn only_node(&self) -> Option<&'a str> {
+        let mut nodes = self.iter().filter_map(|slot| {
+            let task = slot
+                .iter()
+                .find(|task| task.is_wanted() && task.is_live())?;
+            Some(task.node_id.as_str())
+        });
+
+        let first = nodes.next()?;
+        (nodes.next()? == first && nodes.all(|node| node == first)).then_some(first)
+    }
+
     /// The tasks of each slot, oldest first. There are no empty slots.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &[&'a Task]> {
         self.0.chunk_by(|one, other| key(one) == key(other))
@@ -142,6 +156,7 @@ pub(crate) fn condition_of(node: &Node) -> NodeCondition {
         (_, Availability::Drain) if node.leaving_since.is_some() => NodeCondition::Leaving,
         (_, Availability::Drain) => NodeCondition::Draining,
         (_, Availability::Pause) => NodeCondition::Paused,
+        _ if node.status.shutdown.is_some() => NodeCondition::Paused,
         _ if node.disk_fault().is_some() => NodeCondition::Paused,
         (_, Availability::Active) => NodeCondition::Active,
     }

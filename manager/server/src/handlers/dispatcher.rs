@@ -117,8 +117,9 @@ impl Service for Dispatcher {
             leader::note_memory(&self.0, &node_id, host).await?;
         }
         leader::set_unreachable(&self.0, &node_id, false).await?;
+        let shutdown = super::shutdown::advance(&self.0, &node_id, info.shutdown()).await?;
         let next_ms = u32::try_from(period.as_millis()).unwrap_or(u32::MAX);
-        Ok(Response::new(HeartbeatReply { next_ms }))
+        Ok(Response::new(HeartbeatReply { next_ms, shutdown }))
     }
 
     async fn depart(

@@ -34,6 +34,7 @@ mod request;
 mod run;
 mod secrets;
 mod services;
+mod shutdown;
 mod stacks;
 mod storage;
 mod strip;

@@ -35,14 +35,12 @@ pub(super) fn live(node: &Node, problems: &Problems, manager: &Manager) -> NodeV
     NodeView {
         usage,
         paths,
-        untested: Vec::new(),
         node: Some(node.clone()),
         leader,
         reachable,
         catches_up: place.is_some_and(|place| place.catches_up),
         suspected: is_suspected(node, manager),
         problems: problems.of_node(&node.id),
-        data: Vec::new(),
-        alerts: Vec::new(),
+        ..NodeView::default()
     }
 }

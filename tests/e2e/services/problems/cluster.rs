@@ -24,6 +24,15 @@ pub(super) fn case(kind: Kind) -> Plan {
             by_hand: "",
             has_command: true,
         }),
+        Kind::Redundancy => Together(Case {
+            subject: "service pair",
+            why: "pair",
+            words: "all its replicas run on node1",
+            plant: "minictl service create -q --init --update-monitor 100ms --name greedy --constraint node.hostname==node2 --reserve-cpu $(nproc) $IMAGE sleep 999
+                minictl service create -q --init --update-monitor 100ms --name pair --replicas 2 --constraint node.hostname!=node3 --constraint node.hostname!=node4 --reserve-cpu 0.1 $IMAGE sleep 999",
+            by_hand: "minictl service rm greedy",
+            has_command: false,
+        }),
         Kind::Job => Together(Case {
             subject: "service nightly",
             why: "nightly",

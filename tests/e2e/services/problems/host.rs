@@ -149,6 +149,7 @@ pub(super) fn case(kind: Kind) -> Plan {
         Kind::ClusterBackup
         | Kind::ExposedKey
         | Kind::Job
+        | Kind::Redundancy
         | Kind::Unreachable
         | Kind::Membership
         | Kind::RolledBack => Excused("only a cluster has these"),

@@ -173,6 +173,19 @@ impl Service for HostService {
             .ok_or_else(|| Status::failed_precondition("no manager answers"))?
     }
 
+    async fn shut_down(&self, request: Request<ShutDownRequest>) -> RpcResult<ShutDownReply> {
+        let daemon = &self.host.0;
+        let Phase::Member(member) = daemon.phase() else {
+            return Err(Status::failed_precondition(
+                "this node is not connected to its cluster",
+            ));
+        };
+
+        let phase = request.get_ref().phase();
+        let warnings = daemon.host_shutdown().enter(phase, member.worker()).await;
+        Ok(Response::new(ShutDownReply { warnings }))
+    }
+
     async fn create_ui_token(
         &self,
         request: Request<CreateUiTokenRequest>,

@@ -10,10 +10,11 @@ use engine::{Engine, ErrorKind};
 use futures_util::future::join_all;
 use model::volume::ReplicationOrder;
 use tokio::sync::OwnedMutexGuard;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::state::{SharedCapture, Volumes, local};
 use super::transfer::Outgoing;
+use crate::distribution::lock;
 use crate::failure::Failure;
 
 /// The longest wait after a transfer that has failed.
@@ -45,20 +46,64 @@ impl Drop for Memory {
 }
 
 impl Volumes {
+    /// Sends the present state of all replicated volumes to their peers at once, without a limit on
+    /// the bandwidth. Returns a message for each volume for which that has failed.
+    pub async fn flush_replicas(&self, limit: Duration) -> Vec<String> {
+        let requested_at = Instant::now();
+        self.flush_requested_at.send_replace(Some(requested_at));
+
+        let mut flushed = self.flushed.subscribe();
+        let mut orders = self.orders.subscribe();
+        let mut failures = Vec::new();
+        for order in &self.current_orders().replications {
+            for volume in &order.volumes {
+                let has_ended = flushed.wait_for(|all| all.get(&volume.id) >= Some(&requested_at));
+                let is_called_off = orders.wait_for(|orders| {
+                    let mut replications = orders.iter().flat_map(|orders| &orders.replications);
+                    !replications.any(|other| other.volumes.contains(volume))
+                });
+
+                let error = tokio::select! {
+                    _ = has_ended => lock(&self.news).errors.get(&volume.id).cloned(),
+                    _ = is_called_off => None,
+                    () = sleep_until(requested_at + limit) => Some("that took too long".to_owned()),
+                };
+                let error = match error {
+                    Some(error) if !error.is_empty() => error,
+                    _ if order.peers.is_empty() => "no other node can take them".to_owned(),
+                    _ => continue,
+                };
+                let name = &volume.name;
+                failures.push(format!(
+                    "the last changes of volume {name} were not replicated: {error}"
+                ));
+            }
+        }
+        failures
+    }
+
     pub(super) async fn replicate(self: Arc<Self>, volumes: Vec<model::Volume>) {
         let mut changes = self.orders.subscribe();
+        let mut flush_requests = self.flush_requested_at.subscribe();
+        let mut last_request = None;
         let mut memory = Memory::default();
         loop {
+            let request = *flush_requests.borrow_and_update();
+            let is_flush = std::mem::replace(&mut last_request, request) != request;
             let orders = self.current_orders();
             let order = orders
                 .replications
                 .iter()
                 .find(|replication| replication.volumes == volumes);
-            let wait = match order.filter(|replication| !replication.peers.is_empty()) {
-                Some(order) => {
-                    let mut place = self.reclaim_capture(order, &mut memory).await;
+
+            let wait = match order.filter(|order| !order.peers.is_empty()).cloned() {
+                Some(mut order) => {
+                    if is_flush {
+                        order.policy.bandwidth = 0;
+                    }
+                    let mut place = self.reclaim_capture(&order, &mut memory).await;
                     memory.capture = place.take();
-                    let wait = self.round(order, &mut memory).await;
+                    let wait = self.round(&order, &mut memory).await;
                     *place = memory.capture.take();
                     wait
                 }
@@ -67,6 +112,13 @@ impl Volumes {
                     Duration::MAX
                 }
             };
+            if let Some(requested_at) = request {
+                let done = volumes
+                    .iter()
+                    .map(|volume| (volume.id.clone(), requested_at));
+                self.flushed.send_modify(|all| all.extend(done));
+            }
+
             let changed = changes.wait_for(|now| {
                 now.iter()
                     .flat_map(|orders| &orders.replications)
@@ -74,7 +126,10 @@ impl Volumes {
                     != order
             });
             // A new peer or policy ends the wait.
-            let _ = timeout(wait, changed).await.map(drop);
+            tokio::select! {
+                _ = timeout(wait, changed) => {}
+                _ = flush_requests.changed() => {}
+            }
         }
     }
 

@@ -10,6 +10,7 @@ use engine::copies::{Capture, Sender};
 use model::{StepReport, VolumeOrders};
 use spec::volume::VolumeSpec;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -32,6 +33,10 @@ pub struct Volumes {
     pub(super) senders: Mutex<BTreeMap<String, Sender>>,
     /// The captures that replication sends from, by the IDs of their volumes.
     pub(super) captures: Mutex<BTreeMap<Vec<String>, Weak<SharedCapture>>>,
+    /// When a round of replication was last asked for ahead of its time.
+    pub(super) flush_requested_at: watch::Sender<Option<Instant>>,
+    /// For each replicated volume, by ID, the last such request that a round has followed.
+    pub(super) flushed: watch::Sender<BTreeMap<String, Instant>>,
 }
 
 /// A capture that replication lends to backups, so that the disk needs no room for another one.
@@ -68,6 +73,8 @@ impl Volumes {
             changed: Notify::new(),
             senders: Mutex::default(),
             captures: Mutex::default(),
+            flush_requested_at: watch::Sender::default(),
+            flushed: watch::Sender::default(),
         }
     }
 

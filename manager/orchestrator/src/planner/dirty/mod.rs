@@ -23,6 +23,8 @@ pub(super) struct Dirty {
     global: BTreeSet<String>,
     /// Services to rebalance when nodes join.
     rebalanced: BTreeSet<String>,
+    /// Services with several replicas, which are spread if they all share one node.
+    redundant: BTreeSet<String>,
     /// Services that scale by themselves.
     scaled: BTreeSet<String>,
     /// The services that depend on each service name.
@@ -211,6 +213,8 @@ impl Dirty {
                 .extend(owners.map(|service| service.id.clone()));
             let everywhere = self.global.iter().chain(&self.rebalanced);
             self.services.extend(everywhere.cloned());
+            let crowded = self.redundant.iter().filter(|id| is_on_one_node(view, id));
+            self.services.extend(crowded.cloned());
         }
     }
 
@@ -221,6 +225,9 @@ impl Dirty {
         }
         if service.spec.task.placement.rebalance {
             self.rebalanced.insert(id.clone());
+        }
+        if crate::data::slot_count(service) > 1 {
+            self.redundant.insert(id.clone());
         }
         if service.spec.autoscale.is_some() {
             self.scaled.insert(id.clone());
@@ -243,6 +250,7 @@ impl Dirty {
     fn forget(&mut self, id: &str) {
         self.global.remove(id);
         self.rebalanced.remove(id);
+        self.redundant.remove(id);
         self.scaled.remove(id);
         for name in self.depends.remove(id).unwrap_or_default() {
             if let Some(dependents) = self.dependents.get_mut(&name) {
@@ -253,6 +261,15 @@ impl Dirty {
             }
         }
     }
+}
+
+/// For most services, the first two tasks give the answer.
+fn is_on_one_node(view: &View, service_id: &str) -> bool {
+    let mut tasks = view
+        .tasks_of(service_id)
+        .filter(|task| task.is_wanted() && task.is_live());
+    let first = tasks.next();
+    first.is_some_and(|first| tasks.all(|task| task.node_id == first.node_id))
 }
 
 fn is_rolling_out(service: &Service) -> bool {
@@ -282,6 +299,7 @@ fn digest_node(node: &Node) -> u64 {
     storage.map(Message::encode_to_vec).hash(&mut hasher);
     (
         node.pending,
+        &node.status.shutdown,
         node.status.unreachable,
         node.status.fenced,
         node.status.cut_off,

@@ -13,6 +13,7 @@ mod reaping;
 mod rebalancing;
 mod replicated;
 mod rollbacks;
+mod shutdowns;
 mod specified;
 mod updates;
 mod world;

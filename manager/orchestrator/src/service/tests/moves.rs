@@ -226,7 +226,10 @@ fn a_node_that_was_down_for_five_minutes_is_not_waited_for() {
     assert_eq!(on(&world, &id, "n1"), [lost], "nobody knows that it ended");
     world.seen("n1", NodeState::Ready);
     world.run();
-    assert_eq!(on(&world, &id, "n1"), [], "its node ends it, and tells");
+    let [spread] = on(&world, &id, "n1")
+        .try_into()
+        .expect("its node ends the lost one");
+    assert!(spread.is_wanted());
 }
 
 #[test]

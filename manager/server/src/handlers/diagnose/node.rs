@@ -92,6 +92,9 @@ fn absence(view: &View, node: &Node, live: &NodeView, now: Timestamp) -> Option<
             &format!("is down, and {why}"),
             Advice::text(advice),
         )
+    } else if status.shutdown.is_some() {
+        let advice = "wait for its reboot, or switch it on; if it runs, run `minictl system start-containers` there";
+        problem(Kind::Unreachable, "was shut down", Advice::text(advice))
     } else if is_down {
         let advice = format!(
             "start its minid, or remove it with `minictl node rm {id}` if it is gone for good"
@@ -212,6 +215,11 @@ mod tests {
             Some((Membership, "has left the cluster")),
         );
         expect(Down, |_, _| {}, Some((Unreachable, "if it is gone")));
+        expect(
+            Ready,
+            |node, _| node.status.shutdown = Some(Default::default()),
+            Some((Unreachable, "was shut down")),
+        );
         expect(
             Down,
             |node, _| node.status.address = "taken".to_owned(),

@@ -54,6 +54,9 @@ pub(super) fn check(
             Kind::Starting,
             &format!("is not ready yet: {reasons}"),
         ));
+    } else if let Some(cause) = orchestrator::service::lack_of_redundancy(view, service) {
+        let advice = "make room on another node, or give the service a constraint for this one";
+        problems.push(entry(Kind::Redundancy, &cause).with_advice(Advice::text(advice)));
     }
     if let Some(rollout) = rollback {
         let cause = format!("its last update was rolled back: {}", rollout.reason);

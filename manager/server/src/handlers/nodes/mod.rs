@@ -43,6 +43,9 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<NodeReply
         node: Some(NodeView {
             data: data::on_node(&view, &node.id),
             untested,
+            immovable_tasks: orchestrator::shutdown::immovable_tasks(&view, node)
+                .into_iter()
+                .collect(),
             ..show(node, &Problems::of(&view, manager), manager)
         }),
     })

@@ -27,6 +27,7 @@ pub(super) fn node(
     let reachable = node.status.gets_traffic() && (live.reachable || !is_manager);
     let condition = match node.spec.availability() {
         _ if !reachable => "unreachable",
+        _ if node.status.shutdown.is_some() => "draining",
         Availability::Drain if view.tasks_on(&node.id).any(|task| task.is_live()) => "draining",
         Availability::Drain => "drained",
         Availability::Pause => "paused",
