@@ -10,11 +10,33 @@ use crate::arguments::reach::Reach;
 /// services, otherwise this host's
 #[derive(Debug, Subcommand)]
 pub(crate) enum AlertCommand {
+    Ack(AckArgs),
     Check(CheckArgs),
     Off(OffArgs),
     Set(SetArgs),
     Status(StatusArgs),
     Test(TestArgs),
+}
+
+/// Acknowledge a problem for a time, so that it sends no alert and does not stop an upgrade
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  minictl alert ack node2 disk --for 3d
+  minictl alert ack shop_worker
+  minictl alert ack node2 --for 0
+
+It is still a problem for 'doctor' and the dashboard. This also works while alerts are off.")]
+pub(crate) struct AckArgs {
+    /// The name of a node, a service or a container, or the word 'host' or 'cluster'
+    pub(crate) subject: String,
+    /// The kind of the problem, as in 'doctor --format json' [default: all that it has now]
+    pub(crate) kind: Option<String>,
+    /// Acknowledge it for this long; 0 withdraws an acknowledgement
+    #[arg(long = "for", value_name = "DURATION", default_value = "24h", value_parser = spec::duration::milliseconds)]
+    pub(crate) duration_ms: u64,
+    #[command(flatten)]
+    pub(crate) scope: ScopeArgs,
 }
 
 /// Check this host once, and send the alerts that are due; mini-jobs.timer does that every minute
@@ -104,6 +126,12 @@ impl AlertCommand {
     /// Declares where the verb runs, and which files it names.
     pub(crate) fn reach(&self) -> Reach {
         match self {
+            Self::Ack(AckArgs {
+                subject: _,
+                kind: _,
+                duration_ms: _,
+                scope: ScopeArgs { local: _ },
+            }) => Reach::host_or_cluster(),
             Self::Check(CheckArgs { cluster: _ }) => Reach::host_or_cluster(),
             Self::Off(OffArgs {
                 scope: ScopeArgs { local: _ },

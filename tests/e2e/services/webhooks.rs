@@ -163,6 +163,37 @@ fn a_host_keeps_its_alerts_until_the_webhook_accepts_them() {
     host.minictl("alert off").ok();
 }
 
+#[testkit::settings(tier = release)]
+#[test]
+fn an_acknowledged_problem_is_shown_but_neither_sent_nor_called_resolved() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let hooks = [webhook(&host, host.command("python3"))];
+    for name in ["aa", "bb"] {
+        host.minictl(format!("run --name {name} {image} false"))
+            .code(1);
+    }
+    host.minictl("alert ack aa disk")
+        .refused(1, &["`aa failing`"]);
+
+    host.minictl("alert ack aa").ok();
+    host.minictl(format!("{SET} --after 0")).ok();
+    host.minictl("alert check").ok();
+    expect(&hooks, &["firing container bb"]);
+    host.minictl("doctor")
+        .code(1)
+        .has("acknowledged for another");
+
+    host.minictl("alert ack bb failing --for 3d").ok();
+    host.minictl("alert ack aa --for 0").ok();
+    host.minictl("alert check").ok();
+    expect(&hooks, &["firing container bb", "firing container aa"]);
+
+    host.minictl("alert ack bb --for 0").ok();
+    host.minictl("rm aa bb").ok();
+    host.minictl("alert off").ok();
+}
+
 #[test]
 fn a_host_reports_its_full_disk_once() {
     let host = tests::host!();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use diagnosis::{Problem, Subject};
+use diagnosis::Subject;
 use jiff::Timestamp;
 
 use super::delivery::send_queue;
@@ -12,7 +12,6 @@ use crate::arguments::alert::CheckArgs;
 use crate::commands::why::Report;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
-use crate::problems;
 
 pub(crate) fn check(args: &CheckArgs, invocation: &Invocation) -> Outcome {
     if args.cluster {
@@ -29,17 +28,19 @@ pub(crate) fn check_host(invocation: &Invocation) -> Result<(), Failure> {
 }
 
 fn check_with(store: Store, invocation: &Invocation) -> Result<(), Failure> {
-    let mut list = match &store {
-        Store::Cluster(client) => problems::of_cluster(client, false)?,
-        // Nodes and services of a cluster are left to its leader.
-        Store::Host { .. } => problems::of_host(invocation)?.problems,
-    };
-    list.retain(Problem::needs_action);
+    let list = store.problems(invocation)?;
+    let acknowledged = store.acknowledged()?;
     let explain = |subject: &Subject| Report::of(subject.clone(), &list).to_string();
     let now = Timestamp::now().into();
     let document = store.record(|document| {
+        // One that was reported already stays, or the webhook would hear that it is resolved.
+        let mut tracked = list.clone();
+        tracked.retain(|problem| {
+            acknowledged.until(problem).is_none() || document.tracker.is_firing(problem)
+        });
+
         document.tracker.observe(
-            &list,
+            &tracked,
             Duration::from_millis(document.after_ms),
             now,
             explain,

@@ -4,6 +4,7 @@
 //! It gives the findings of `doctor` to the [`tracker`], which queues notices. These are put into
 //! the [`store`] before they are sent, and removed after the [`webhook`] has accepted them.
 
+mod ack;
 mod check;
 mod delivery;
 mod message;
@@ -24,6 +25,7 @@ pub(crate) use set::copy_to_cluster;
 
 pub(crate) fn perform(command: AlertCommand, invocation: &Invocation) -> Outcome {
     match command {
+        AlertCommand::Ack(args) => ack::ack(&args, invocation),
         AlertCommand::Check(args) => check::check(&args, invocation),
         AlertCommand::Off(args) => off::off(&args, invocation),
         AlertCommand::Set(args) => set::set(&args, invocation),

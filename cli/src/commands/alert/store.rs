@@ -6,6 +6,7 @@ use std::{fs, io};
 use api::v1::GetAlertingRequest;
 use client::Client;
 use console::warn;
+use diagnosis::Problem;
 use model::Alerting;
 use serde::{Deserialize, Serialize};
 use sys::files::{self, Durable, if_there};
@@ -13,9 +14,11 @@ use sys::lock::{self, Lock};
 
 use super::tracker::Tracker;
 use super::webhook::SecretUrl;
+use crate::acknowledged::{Acknowledged, Acknowledgement};
 use crate::arguments::alert::{Format, ScopeArgs};
 use crate::failure::Failure;
 use crate::invocation::Invocation;
+use crate::problems;
 
 pub(super) const OFF: &str = "alerts are off; set them up with `minictl alert set --webhook URL`";
 
@@ -71,6 +74,54 @@ impl Store {
         })
     }
 
+    /// Returns the problems that these alerts are for.
+    pub(super) fn problems(&self, invocation: &Invocation) -> Result<Vec<Problem>, Failure> {
+        let mut list = match self {
+            Store::Cluster(client) => problems::of_cluster(client, false)?,
+            // Nodes and services of a cluster are left to its leader.
+            Store::Host { .. } => problems::of_host(invocation)?.problems,
+        };
+        list.retain(Problem::needs_action);
+        Ok(list)
+    }
+
+    pub(super) fn acknowledged(&self) -> Result<Acknowledged, Failure> {
+        match self {
+            Store::Cluster(client) => Acknowledged::of_cluster(client),
+            Store::Host { files, .. } => files.acknowledged(),
+        }
+    }
+
+    /// Changes the acknowledgements. `change` is called again if another change came between.
+    pub(super) fn change_acknowledged(
+        &self,
+        change: impl Fn(&mut Vec<Acknowledgement>),
+    ) -> Result<(), Failure> {
+        match self {
+            Store::Cluster(client) => {
+                let prepare = || {
+                    let mut stored = client.get_alerting(GetAlertingRequest {})?;
+                    let now = jiff::Timestamp::now().into();
+                    let mut all = Acknowledged::parse(&stored.acknowledged, now)?;
+                    change(&mut all.0);
+                    stored.acknowledged =
+                        serde_json::to_string(&all).map_err(|error| Failure::of(&error))?;
+                    Ok(stored)
+                };
+                client.update(prepare, Client::update_alerting).map(drop)
+            }
+            Store::Host { files, .. } => {
+                let mut all = files.acknowledged()?;
+                change(&mut all.0);
+                if all.0.is_empty() {
+                    files.of_acknowledgements().remove()
+                } else {
+                    files.of_acknowledgements().record(&all)
+                }
+            }
+        }
+    }
+
     /// `None` if alerts are off.
     pub(super) fn load(&self) -> Result<Option<Document>, Failure> {
         match self {
@@ -113,15 +164,7 @@ impl Store {
                 }
                 Ok(Some(new.clone()))
             })?,
-            Store::Host { files, .. } => {
-                write(&files.current, &new)?;
-                if let Err(failure) = write(&files.durable, &new) {
-                    warn(&format!(
-                        "a reboot may repeat or lose alerts: {}",
-                        failure.into_message()
-                    ));
-                }
-            }
+            Store::Host { files, .. } => files.record(&new)?,
         }
         Ok(new)
     }
@@ -130,15 +173,13 @@ impl Store {
     pub(super) fn remove(&self) -> Result<(), Failure> {
         match self {
             Store::Cluster(client) => update(client, |_| Ok(None)),
-            Store::Host { files, .. } => [&files.current, &files.durable]
-                .into_iter()
-                .try_for_each(|path| files::remove_durably(path).map_err(failed("remove", path))),
+            Store::Host { files, .. } => files.remove(),
         }
     }
 }
 
 /// The two copies of a host's document.
-pub(super) struct Files {
+pub(crate) struct Files {
     /// In the run root, which is in memory, so that a full disk can be reported.
     current: PathBuf,
     /// In the data root. It is read after a reboot.
@@ -146,22 +187,59 @@ pub(super) struct Files {
 }
 
 impl Files {
-    fn of(config: &engine::Config) -> Files {
+    pub(crate) fn of(config: &engine::Config) -> Files {
         let [current, durable] = checkup::alert_files(config);
         Files { current, durable }
     }
 
+    /// Returns the acknowledged problems of the host.
+    pub(crate) fn acknowledged(&self) -> Result<Acknowledged, Failure> {
+        let json = self.of_acknowledgements().read()?;
+        Acknowledged::parse(&json, jiff::Timestamp::now().into())
+    }
+
+    fn of_acknowledgements(&self) -> Files {
+        const NAME: &str = "acknowledged.json";
+        Files {
+            current: self.current.with_file_name(NAME),
+            durable: self.durable.with_file_name(NAME),
+        }
+    }
+
     fn load(&self) -> Result<Option<Document>, Failure> {
+        parse(&self.read()?)
+    }
+
+    /// Returns the text of the newer copy; it is empty if there is none.
+    fn read(&self) -> Result<String, Failure> {
         for path in [&self.current, &self.durable] {
             if let Some(text) = if_there(fs::read_to_string(path)).map_err(failed("read", path))? {
-                return parse(&text);
+                return Ok(text);
             }
         }
-        Ok(None)
+        Ok(String::new())
+    }
+
+    fn remove(&self) -> Result<(), Failure> {
+        [&self.current, &self.durable]
+            .into_iter()
+            .try_for_each(|path| files::remove_durably(path).map_err(failed("remove", path)))
+    }
+
+    /// Writes both copies, or only the one in memory if the disk fails.
+    fn record(&self, state: &impl Serialize) -> Result<(), Failure> {
+        write(&self.current, state)?;
+        if let Err(failure) = write(&self.durable, state) {
+            warn(&format!(
+                "a reboot may repeat or lose alerts: {}",
+                failure.into_message()
+            ));
+        }
+        Ok(())
     }
 }
 
-fn write(path: &Path, document: &Document) -> Result<(), Failure> {
+fn write(path: &Path, document: &impl Serialize) -> Result<(), Failure> {
     let json = serde_json::to_vec(document).map_err(|error| Failure::of(&error))?;
     files::replace(path, &json, Durable::Yes).map_err(failed("write", path))
 }

@@ -146,6 +146,13 @@ impl Tracker {
         }
     }
 
+    /// Whether a problem was reported, and its end was not.
+    pub(super) fn is_firing(&self, problem: &Problem) -> bool {
+        let of_subject = self.problems.get(&problem.subject.to_string());
+        let course = of_subject.and_then(|kinds| kinds.get(problem.kind.name()));
+        course.is_some_and(|course| course.is_firing)
+    }
+
     /// Queues a notice, and returns its ID.
     pub(super) fn push(&mut self, notice: Notice, now: Timestamp) -> i64 {
         // With the time, IDs are not used again after alerts were switched off and on.

@@ -4,7 +4,9 @@ use checkup::Daemon;
 use diagnosis::{Kind, Problem, Subject};
 use serde_json::{Value, json};
 
+use crate::acknowledged::Acknowledged;
 use crate::arguments::system::DoctorArgs;
+use crate::commands::alert::store::Files;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::problems;
@@ -45,7 +47,12 @@ pub(crate) fn doctor(args: &DoctorArgs, invocation: &Invocation) -> Outcome {
 
 fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
     let (mut list, daemon) = if invocation.is_local() {
-        let host = problems::of_host(invocation)?;
+        let mut host = problems::of_host(invocation)?;
+        if let Ok(engine) = &host.engine {
+            mark_acknowledged(&mut host.problems, || {
+                Files::of(engine.config()).acknowledged()
+            });
+        }
         (host.problems, host.daemon)
     } else {
         let client = invocation.client()?;
@@ -55,8 +62,12 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
         }
     };
     if matches!(daemon, Daemon::Manager) {
-        match problems::of_cluster(&invocation.client()?, true) {
-            Ok(of_cluster) => list.extend(of_cluster),
+        let client = invocation.client()?;
+        match problems::of_cluster(&client, true) {
+            Ok(mut of_cluster) => {
+                mark_acknowledged(&mut of_cluster, || Acknowledged::of_cluster(&client));
+                list.extend(of_cluster);
+            }
             Err(failure) => list.push(Problem::new(
                 Subject::Cluster,
                 Kind::Unchecked,
@@ -65,6 +76,25 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
         }
     }
     Ok((list, daemon))
+}
+
+/// Adds to the cause of each acknowledged problem for how long it still is.
+fn mark_acknowledged(list: &mut [Problem], load: impl FnOnce() -> Result<Acknowledged, Failure>) {
+    if !list.iter().any(Problem::needs_action) {
+        return;
+    }
+    let acknowledged = match load() {
+        Ok(acknowledged) => acknowledged,
+        Err(failure) => return console::warn(failure.message()),
+    };
+
+    let now = spec::Timestamp::from(jiff::Timestamp::now());
+    for problem in list {
+        if let Some(until) = acknowledged.until(problem) {
+            let left = spec::duration::rough(until - now);
+            problem.cause += &format!(" (acknowledged for another {left})");
+        }
+    }
 }
 
 /// Returns whether a notice is worth a line for someone who has not asked about its subject.
