@@ -193,6 +193,14 @@ impl Server {
         .map(drop)
     }
 
+    /// Fails if a reboot would not stop the containers in order, or would not start `minid` again.
+    pub fn check_units(&self) -> Result<(), Error> {
+        let script = r#"for unit; do systemctl -q is-active $unit && systemctl -q is-enabled $unit || {
+            echo "$unit is off; run \`systemctl enable --now $unit\` there" >&2; exit 1; }; done"#;
+        let units = ["minid.service", "mini-containers.service"];
+        self.run(script, &units, Stdio::null()).map(drop)
+    }
+
     /// Schedules a reboot, unless the boot with this ID has ended already.
     pub fn reboot(&self, boot_id: &str) -> Result<(), Error> {
         let script = r#"[ "$(cat /proc/sys/kernel/random/boot_id)" != "$1" ] ||

@@ -39,7 +39,7 @@ enum SlotState {
 }
 
 /// The slots that have a task on a node.
-pub(crate) fn slots(client: &Client, node: &Node) -> Result<BTreeSet<Slot>, Failure> {
+pub(super) fn slots(client: &Client, node: &Node) -> Result<BTreeSet<Slot>, Failure> {
     let there = tasks(client, &node.id, "", "")?;
     let there = there.iter().filter_map(|view| view.task.as_ref());
     let running = there.filter(|task| !task.status.state().is_final());
@@ -50,7 +50,7 @@ pub(crate) fn slots(client: &Client, node: &Node) -> Result<BTreeSet<Slot>, Fail
 
 /// Follows the moves of a drained node's volumes, and names what stays there. `node` is as it was
 /// before this command: if it was drained already, moves that have failed are tried again.
-pub(crate) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> {
+pub(super) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> {
     let name = &node.description.hostname;
     let mut handled = BTreeSet::new();
     let began = Instant::now();
@@ -118,7 +118,7 @@ pub(crate) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> 
 
 /// Warns about tasks that can't leave the node. With `wait`, returns when the node is empty, or
 /// when it is clear that it won't be.
-pub(crate) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait: bool) -> Outcome {
+pub(super) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait: bool) -> Outcome {
     if slots.is_empty() {
         return Ok(0);
     }

@@ -4,7 +4,7 @@ mod add;
 mod approve;
 mod demote;
 mod drain;
-pub(crate) mod evacuation;
+mod evacuation;
 pub(crate) mod inspect;
 mod ls;
 mod promote;

@@ -1,262 +1,256 @@
-//! The decisions of an upgrade. Pure.
+//! The plan of an upgrade: the order of the nodes, and what happens to their tasks. Pure.
+//!
+//! A reboot moves the tasks without data by itself. A volume only moves if it has `failover`: its
+//! service is meant to outlast its node, and a replica makes the move short. All others stay.
 
-use api::v1::{NodeView, ServiceView};
-use model::{Availability, Node, NodeRole, NodeState};
+use std::collections::BTreeMap;
+use std::fmt;
 
-use crate::failure::Failure;
+use api::v1::{ServiceView, VolumeSummary};
+use model::{Availability, Node, NodeRole, VolumePolicy};
 
 /// The label of a node that records its reboot, so that an upgrade can continue from any machine.
+/// Its value is the ID of the boot that is to end, and then [`REBOOTED`].
 pub(super) const REBOOT_LABEL: &str = "mini.upgrade";
+pub(super) const REBOOTED: &str = "rebooted";
 
-/// How far the reboot of a node is.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Reboot {
-    /// It was drained during this boot, and had this availability before.
-    Begun {
-        boot_id: String,
-        availability: Availability,
-    },
-    Done,
+/// The work on one node.
+#[derive(Default)]
+pub(super) struct Step {
+    pub(super) node: Node,
+    pub(super) is_leader: bool,
+    pub(super) installs: bool,
+    pub(super) reboots: bool,
+    /// Whether the upgrade itself runs on this node, and so can't outlast its reboot.
+    pub(super) ends_command: bool,
+    /// The volumes that leave before the reboot, each with the name of its new node.
+    pub(super) moves: BTreeMap<String, String>,
+    /// The tasks that are down during the reboot, each with the reason.
+    pub(super) outages: BTreeMap<String, String>,
 }
 
-impl Reboot {
-    pub(super) fn of(node: &Node) -> Option<Reboot> {
-        match node.spec.labels.get(REBOOT_LABEL)?.as_str() {
-            "rebooted" => Some(Reboot::Done),
-            text => {
-                let (availability, boot_id) = text.split_once(' ')?;
-                Some(Reboot::Begun {
-                    boot_id: boot_id.to_owned(),
-                    availability: availability.parse().ok()?,
-                })
-            }
-        }
-    }
-
-    pub(super) fn label(&self) -> String {
-        match self {
-            Reboot::Begun {
-                boot_id,
-                availability,
-            } => format!("{availability} {boot_id}"),
-            Reboot::Done => "rebooted".to_owned(),
-        }
+impl Step {
+    pub(super) fn name(&self) -> &str {
+        &self.node.description.hostname
     }
 }
 
-/// Whether an upgrade has drained a node, and not yet taken it back into use.
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let work = match (self.installs, self.reboots) {
+            (true, true) => "install the package, and reboot",
+            (true, false) => "install the package",
+            (false, true) => "reboot",
+            (false, false) => "done already",
+        };
+        writeln!(f, "  {}: {work}", self.name())?;
+
+        for (volume, to) in &self.moves {
+            writeln!(
+                f,
+                "    volume {volume} moves to {to} first, with a short stop of its tasks"
+            )?;
+        }
+        for (task, reason) in &self.outages {
+            writeln!(f, "    {task} is down until the node is back: {reason}")?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the ID of the boot that an upgrade has begun to end.
+pub(super) fn ending_boot(node: &Node) -> Option<&str> {
+    let label = node.spec.labels.get(REBOOT_LABEL)?;
+    (label != REBOOTED).then_some(label)
+}
+
+/// Whether an upgrade has begun to reboot a node, and has not seen it return.
 pub(super) fn is_interrupted(node: &Node) -> bool {
-    matches!(Reboot::of(node), Some(Reboot::Begun { .. }))
+    ending_boot(node).is_some()
 }
 
-/// Fails if the label of a node can't be read: then its earlier availability is unknown.
-pub(super) fn check_label(node: &Node) -> Result<(), Failure> {
-    let name = &node.description.hostname;
-    match node.spec.labels.get(REBOOT_LABEL) {
-        Some(text) if Reboot::of(node).is_none() => Err(Failure::new(format!(
-            "node {name} has the invalid label {REBOOT_LABEL}={text}; check its availability, and run `minictl node update --label-rm {REBOOT_LABEL} {name}`"
-        ))),
-        _ => Ok(()),
-    }
-}
-
-/// The nodes in the order of their upgrade: an interrupted one, workers, managers, the leader.
-pub(super) fn order(views: Vec<NodeView>) -> Vec<Node> {
-    let mut nodes: Vec<_> = views
-        .into_iter()
-        .filter_map(|view| Some((view.node?, view.leader)))
-        .collect();
-    nodes.sort_by_key(|(node, leads)| {
-        (
-            !is_interrupted(node),
-            node.spec.role() == NodeRole::Manager,
-            *leads,
-            node.description.hostname.clone(),
-        )
-    });
-    nodes.into_iter().map(|(node, _)| node).collect()
-}
-
-/// The first reason not to touch another node.
-pub(super) fn doubt(nodes: &[NodeView], services: &[ServiceView]) -> Option<String> {
-    let of_node = |view: &NodeView| {
-        let node = view.node.as_ref()?;
-        let is_ready =
-            node.status.state() == NodeState::Ready && !view.suspected && !node.status.unreachable;
-        let why = view
-            .alerts
-            .first()
-            .map(String::as_str)
-            .or((!is_ready).then_some("is not ready"))?;
-        Some(format!("node {}: {why}", node.description.hostname))
-    };
-    let of_service = |view: &ServiceView| {
-        let spec = &view.service.as_ref()?.spec;
-        let name = &spec.name;
-        // One whose update was rolled back never converges, but it runs.
-        let is_steady =
-            view.running >= view.wanted && !view.failing && (view.converged || view.failed);
-        (!spec.is_job() && !is_steady).then(|| format!("service {name} is changing or failing, with {} of {} tasks; see `minictl why {name}`", view.running, view.wanted))
-    };
-    nodes
-        .iter()
-        .find_map(of_node)
-        .or_else(|| services.iter().find_map(of_service))
-}
-
-/// Why reboots would stop services, however carefully they are done.
-pub(super) fn against_reboots(nodes: &[Node], services: &[ServiceView]) -> Option<String> {
-    let usable = nodes
-        .iter()
-        .filter(|node| node.spec.availability() == Availability::Active || is_interrupted(node));
-    if usable.count() < 2 && !services.is_empty() {
-        return Some(
-            "tasks have no second active node to move to; add one, or reboot by hand".to_owned(),
-        );
-    }
-    let managers = nodes
-        .iter()
-        .filter(|node| node.spec.role() == NodeRole::Manager)
-        .count();
-    let mut specs = services
+/// Returns the volumes whose services have asked for a failover.
+pub(super) fn with_failover(
+    mut volumes: Vec<VolumeSummary>,
+    services: &[ServiceView],
+) -> Vec<VolumeSummary> {
+    let protected: Vec<&str> = services
         .iter()
         .flat_map(|view| &view.service)
-        .map(|service| &service.spec);
-    let leased = specs.find(|spec| managers < 3 && spec.task.placement.at_most_one)?;
-    Some(format!(
-        "service {} would lose its lease while a manager reboots; use three managers",
-        leased.name
-    ))
+        .filter(|service| service.spec.volumes.iter().any(VolumePolicy::fails_over))
+        .map(|service| service.spec.name.as_str())
+        .collect();
+
+    volumes.retain(|volume| {
+        let mut users = volume.users.iter().filter_map(|slot| slot.rsplit_once('.'));
+        users.any(|(service, _)| protected.contains(&service))
+    });
+    volumes
+}
+
+/// Puts the steps in order, and adds the moves of the `volumes`. Among workers, and then among
+/// managers, nodes without such a volume come first, so that most volumes move only once.
+pub(super) fn arrange(steps: &mut [Step], volumes: &[VolumeSummary]) {
+    steps.sort_by_key(|step| {
+        (
+            step.ends_command,
+            !is_interrupted(&step.node),
+            step.reboots,
+            step.node.spec.role() == NodeRole::Manager,
+            step.reboots && volumes.iter().any(|volume| volume.node == step.name()),
+            step.is_leader,
+            step.name().to_owned(),
+        )
+    });
+
+    for volume in volumes {
+        let home = steps
+            .iter()
+            .position(|step| step.reboots && step.name() == volume.node);
+        let target = steps.iter().position(|step| can_take_over(step, volume));
+        let Some((home, target)) = home.zip(target) else {
+            continue;
+        };
+
+        let to = steps[target].name().to_owned();
+        steps[home].moves.insert(volume.name.clone(), to);
+        steps[home]
+            .outages
+            .retain(|task, _| !volume.users.contains(task));
+        if target > home {
+            steps[target]
+                .moves
+                .insert(volume.name.clone(), volume.node.clone());
+        }
+    }
+}
+
+fn can_take_over(step: &Step, volume: &VolumeSummary) -> bool {
+    let mut copies = volume.copies.iter();
+    step.node.spec.availability() == Availability::Active
+        && step.name() != volume.node
+        && copies.any(|copy| copy.node == step.name() && copy.taken_ms != 0)
+}
+
+/// Returns the reasons why these reboots would do more harm than the plan shows.
+pub(super) fn refusals(steps: &[Step], services: &[ServiceView]) -> Vec<String> {
+    let mut refusals = Vec::new();
+    for step in steps {
+        let availability = step.node.spec.availability();
+        if let Some(task) = step.outages.keys().next()
+            && availability != Availability::Active
+        {
+            let name = step.name();
+            refusals.push(format!(
+                "{task} would not start again, because the availability of {name} is {availability}; run `minictl node update --availability active {name}`"
+            ));
+        }
+    }
+
+    let managers = steps
+        .iter()
+        .filter(|step| step.node.spec.role() == NodeRole::Manager);
+    let loses_quorum = steps.len() > 1
+        && managers.clone().count() < 3
+        && managers.clone().any(|step| step.reboots);
+    for service in services.iter().flat_map(|view| &view.service) {
+        if loses_quorum && service.spec.task.placement.at_most_one {
+            refusals.push(format!(
+                "service {} would lose its lease while a manager reboots; use three managers",
+                service.spec.name
+            ));
+        }
+    }
+    refusals
 }
 
 #[cfg(test)]
 mod tests {
+    use api::v1::CopySummary;
+
     use super::*;
 
-    fn node(name: &str, change: impl FnOnce(&mut Node)) -> NodeView {
-        let mut node = Node::default();
-        (node.description.hostname, node.status.state) = (name.to_owned(), NodeState::Ready.into());
-        change(&mut node);
-        NodeView {
-            leader: name == "leader",
-            node: Some(node),
-            ..NodeView::default()
-        }
-    }
-
-    fn service(change: impl FnOnce(&mut ServiceView)) -> [ServiceView; 1] {
-        let mut view = ServiceView {
-            service: Some(model::Service::default()),
-            running: 2,
-            wanted: 2,
-            converged: true,
-            ..ServiceView::default()
+    fn manager(name: &str) -> Step {
+        let mut step = Step {
+            reboots: true,
+            is_leader: name == "leader",
+            ..Step::default()
         };
-        change(&mut view);
-        [view]
+        step.node.description.hostname = name.to_owned();
+        step.node.spec.set_role(NodeRole::Manager);
+        step
     }
 
-    fn manager(node: &mut Node) {
-        node.spec.role = NodeRole::Manager.into();
+    fn volume(name: &str, node: &str, replica: &str) -> VolumeSummary {
+        VolumeSummary {
+            name: name.to_owned(),
+            node: node.to_owned(),
+            users: vec![format!("{name}.1")],
+            copies: vec![CopySummary {
+                node: replica.to_owned(),
+                taken_ms: 1,
+                ..CopySummary::default()
+            }],
+            ..VolumeSummary::default()
+        }
     }
 
     #[test]
     fn an_interrupted_node_is_first_and_the_leader_last() {
-        let begun = Reboot::Begun {
-            boot_id: "1".to_owned(),
-            availability: Availability::Pause,
-        };
-        let stopped = |node: &mut Node| {
-            manager(node);
-            node.spec
-                .labels
-                .insert(REBOOT_LABEL.to_owned(), begun.label());
-        };
-        let nodes = order(vec![
-            node("leader", manager),
-            node("manager", manager),
-            node("stopped", stopped),
-            node("worker", |_| {}),
-        ]);
-        assert_eq!(
-            nodes
-                .iter()
-                .map(|node| &*node.description.hostname)
-                .collect::<Vec<_>>(),
-            ["stopped", "worker", "manager", "leader"]
+        let mut steps = ["leader", "manager", "stopped", "worker"].map(manager);
+        steps[2]
+            .node
+            .spec
+            .labels
+            .insert(REBOOT_LABEL.to_owned(), "1f".to_owned());
+        steps[3].node.spec.set_role(NodeRole::Worker);
+
+        arrange(&mut steps, &[]);
+
+        let names = steps.each_ref().map(Step::name);
+        assert_eq!(names, ["stopped", "worker", "manager", "leader"]);
+    }
+
+    #[test]
+    fn a_volume_moves_once_if_its_replica_can_reboot_first_and_otherwise_returns() {
+        let mut steps = ["a", "b", "c"].map(manager);
+        for task in ["cache.1", "db.1"] {
+            steps[1].outages.insert(task.to_owned(), "data".to_owned());
+        }
+
+        arrange(
+            &mut steps,
+            &[volume("db", "b", "c"), volume("mail", "a", "b")],
         );
-        assert_eq!(Reboot::of(&nodes[0]), Some(begun));
-    }
 
-    #[test]
-    fn only_a_steady_cluster_leaves_no_doubt() {
-        let ready = [node("a", |_| {})];
-        assert_eq!(doubt(&ready, &service(|_| {})), None);
         assert_eq!(
-            doubt(
-                &ready,
-                &service(|view| (view.converged, view.failed) = (false, true))
-            ),
-            None
+            steps.map(|step| step.to_string()).concat(),
+            "  c: reboot
+  a: reboot
+    volume mail moves to b first, with a short stop of its tasks
+  b: reboot
+    volume db moves to c first, with a short stop of its tasks
+    volume mail moves to a first, with a short stop of its tasks
+    cache.1 is down until the node is back: data
+"
         );
-        for services in [
-            service(|view| view.running = 1),
-            service(|view| view.converged = false),
-            service(|view| view.failing = true),
-        ] {
-            assert!(doubt(&ready, &services).is_some());
-        }
-        for view in [
-            node("a", |node| node.status.state = NodeState::Unknown.into()),
-            node("a", |node| node.status.unreachable = true),
-            NodeView {
-                alerts: vec!["full".to_owned()],
-                ..node("a", |_| {})
-            },
-        ] {
-            assert!(doubt(&[view], &[]).is_some());
-        }
     }
 
     #[test]
-    fn reboots_need_a_second_node_and_leases_three_managers() {
-        let nodes = order(["a", "b", "c"].map(|name| node(name, manager)).to_vec());
-        let leased = service(|view| {
-            view.service
-                .as_mut()
-                .unwrap()
-                .spec
-                .task
-                .placement
-                .at_most_one = true
-        });
-        for (count, services, is_refused) in [
-            (1, &service(|_| {}), true),
-            (2, &service(|_| {}), false),
-            (2, &leased, true),
-            (3, &leased, false),
-        ] {
-            assert_eq!(
-                against_reboots(&nodes[..count], services).is_some(),
-                is_refused,
-                "{count}"
-            );
-        }
-    }
+    fn leases_need_a_quorum_and_tasks_an_active_node_to_return_to() {
+        let mut steps = ["a", "b", "c"].map(manager);
+        let mut service = model::Service::default();
+        service.spec.task.placement.at_most_one = true;
+        let leased = [ServiceView {
+            service: Some(service),
+            ..ServiceView::default()
+        }];
+        let counts = [1, 2, 3].map(|nodes| refusals(&steps[..nodes], &leased).len());
+        assert_eq!(counts, [0, 1, 0]);
 
-    #[test]
-    fn a_label_that_no_upgrade_has_written_is_refused() {
-        for (label, is_valid) in [
-            ("rebooted", true),
-            ("active 1f", true),
-            ("yes", false),
-            ("busy 1f", false),
-        ] {
-            let mut node = Node::default();
-            node.spec
-                .labels
-                .insert(REBOOT_LABEL.to_owned(), label.to_owned());
-            assert_eq!(check_label(&node).is_ok(), is_valid, "{label}");
-        }
+        steps[0].node.spec.set_availability(Availability::Pause);
+        assert!(refusals(&steps, &[]).is_empty());
+        steps[0].outages.insert("db.1".to_owned(), String::new());
+        assert_eq!(refusals(&steps, &[]).len(), 1);
     }
 }
