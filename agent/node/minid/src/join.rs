@@ -179,7 +179,7 @@ async fn keep_asking(
         };
         if tokio::time::Instant::now() > deadline {
             return Err(Status::unavailable(format!(
-                "no manager accepted this node: {}",
+                "no manager accepted this node: {}; if the managers have a firewall, open their port on each, for example with `ufw allow 2377/tcp`",
                 reasons.join("; ")
             )));
         }
