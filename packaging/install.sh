@@ -50,6 +50,8 @@ checksum() {
     if has sha256sum; then sha256sum "$1"; else shasum -a 256 "$1"; fi
 }
 
+@wait-for-apt@
+
 # A function, so that a script that was cut off does nothing.
 main() {
     case $source in '' | -*) fail 'name the URL or the folder of the release: sh install.sh SOURCE, or sh install.sh . for this folder' ;; esac
@@ -63,7 +65,7 @@ main() {
     cd "$work"
     [ "$(checksum "$file")" = "$expected" ] || fail "$file from $source has the wrong checksum; nothing was installed"
     case $file in
-    *.deb) DEBIAN_FRONTEND=noninteractive dpkg --force-confold --refuse-downgrade --install "$file" ;;
+    *.deb) dpkg_after_apt --force-confold --refuse-downgrade --install "$file" ;;
     *.rpm) rpm --upgrade --replacepkgs "$file" ;;
     *-linux-*)
         tar -xJf "$file"

@@ -1,5 +1,5 @@
 # Installs the Debian package on standard input, whose SHA-256 is $1, and starts its minid.
-# After the upload, it goes on even if the connection is lost.
+# After the upload, it goes on even if the connection is lost. It follows packaging/scripts/wait-for-apt.
 if ! command -v dpkg >/dev/null || [ ! -d /run/systemd/system ]; then
     echo 'the package needs Debian or a distribution based on it, with systemd; install mini there by hand' >&2
     exit 1
@@ -25,7 +25,7 @@ runs_new_daemon() {
 
 # A policy-rc.d may keep the package from starting its units. A daemon that is disabled stays off.
 install() {
-    DEBIAN_FRONTEND=noninteractive dpkg --force-confold --install mini.deb || return
+    dpkg_after_apt --force-confold --install mini.deb || return
     for unit in $(dpkg --listfiles mini | sed -n 's|^/lib/systemd/system/||p'); do
         [ "$(systemctl is-enabled "$unit")" != enabled ] || systemctl start "$unit" || return
     done

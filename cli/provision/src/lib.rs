@@ -183,10 +183,21 @@ impl Server {
 
     /// Installs a package, and returns when its daemon runs.
     pub fn install(&self, package: &Package) -> Result<(), Error> {
+        let apt = include_str!("../../../packaging/scripts/wait-for-apt");
+        let state = self.run(
+            &format!("{apt}\n! apt_is_busy || echo busy"),
+            &[],
+            Stdio::null(),
+        )?;
+        if state.trim_end().ends_with("busy") {
+            self.report("waiting for apt, which is installing other packages");
+            self.run(&format!("{apt}\nwait_for_apt"), &[], Stdio::null())?;
+        }
+
         self.report(&format!("installing {}", package.path.display()));
         let file = File::open(&package.path).map_err(at(&package.path))?;
         self.run(
-            include_str!("install.sh"),
+            &[apt, include_str!("install.sh")].concat(),
             &[&package.checksum],
             file.into(),
         )
