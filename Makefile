@@ -364,7 +364,9 @@ UNITS := minid.service mini-containers.* mini-jobs.* mini-docker.*
 uninstall:
 	cd $(DESTDIR)$(PREFIX) && rm -rf $(foreach name,minictl minid minirun mini-ingress mini-docker-api,bin/$(name) share/man/man?/$(name).?.gz) \
 	    $(addprefix lib/systemd/*/,$(UNITS)) lib/modules-load.d/mini.conf lib/sysctl.d/60-mini.conf share/doc/mini share/man/man1/minictl-*.1.gz \
+	    lib/systemd/network/00-mini.network lib/NetworkManager/conf.d/60-mini.conf lib/tmpfiles.d/mini.conf \
 	    share/bash-completion/completions/minictl share/zsh/site-functions/_minictl share/fish/vendor_completions.d/minictl.fish
+	[ -n "$(DESTDIR)" ] || [ ! -w /etc/firewalld ] || sh packaging/scripts/undo-firewalld
 
 clean:
 	$(CARGO) clean

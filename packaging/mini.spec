@@ -23,6 +23,7 @@ services and stacks of compose files.
 %config(noreplace) /etc/mini/minid.toml
 /usr/bin/*
 /usr/lib/*.d/*
+/usr/lib/NetworkManager/conf.d/*
 /usr/lib/systemd/*/*
 /usr/share/bash-completion/*/*
 /usr/share/doc/mini
@@ -63,3 +64,7 @@ if command -v systemctl >/dev/null; then
 fi
 [ -d /run/systemd/system ] || exit 0
 systemctl stop minid.service mini-jobs.timer mini-docker.socket mini-docker.service || true
+
+%postun
+[ "$1" = 0 ] || exit 0
+@undo-firewalld@

@@ -47,6 +47,8 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
         "/lib/systemd/system/mini-docker.service",
         "/lib/systemd/system/mini-docker.socket",
         "/lib/systemd/system/minid.service",
+        "/usr/lib/NetworkManager/conf.d/60-mini.conf",
+        "/usr/lib/systemd/network/00-mini.network",
         "/usr/lib/modules-load.d/mini.conf",
         "/usr/lib/sysctl.d/60-mini.conf",
         "/usr/lib/systemd/user/mini-containers.service",
