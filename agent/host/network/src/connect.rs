@@ -36,6 +36,8 @@ impl Networks {
         let mut warnings = Vec::new();
 
         let (network, bridge, mut endpoint) = self.admit(spec, &mut route, &mut warnings)?;
+        // The limits must be in place before a port answers.
+        warnings.extend(self.pass_firewalls_or_warn());
         let plugged = plug(spec, &network, &bridge, &endpoint, &mut route)
             .and_then(|()| self.allow_metadata(spec, &mut endpoint))
             .and_then(|()| self.publish(&endpoint))
@@ -49,7 +51,6 @@ impl Networks {
             let _ = self.sweep();
             return Err(error);
         }
-        warnings.extend(self.pass_firewalls_or_warn());
         warnings.extend(self.invalid_names(&network, &endpoint));
         Ok(Attachment {
             endpoint,
@@ -358,8 +359,11 @@ impl Networks {
             return rootless.inside(Networks::mend);
         }
         let changed = self.mend_table()?;
-        self.pass_firewalls()?;
         let endpoints = self.state.endpoints()?;
+        if Networks::seems_cut_off(&endpoints)? {
+            self.mend_links()?;
+        }
+        self.pass_firewalls()?;
         for network in self.list()? {
             if let Some(endpoint) = endpoints.iter().find(|e| e.network_id == network.id) {
                 // Such an endpoint can block queries in its namespace, which must not hold up

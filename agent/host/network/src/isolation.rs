@@ -49,7 +49,13 @@ pub(crate) fn pin_alone(
     })
 }
 
-fn pin_addresses(route: &mut Route, bridge: &Link, port: &Link, endpoint: &Endpoint) -> Result<()> {
+/// Tells the host and its bridge where the addresses of an endpoint are.
+pub(crate) fn pin_addresses(
+    route: &mut Route,
+    bridge: &Link,
+    port: &Link,
+    endpoint: &Endpoint,
+) -> Result<()> {
     let mac = MacAddr::parse(&endpoint.mac).unwrap_or_else(|| names::mac_of(endpoint.ip));
     let addresses = [Some(IpAddr::V4(endpoint.ip)), endpoint.ipv6.map(IpAddr::V6)];
     let neighbours = addresses.into_iter().flatten();

@@ -14,13 +14,13 @@
 //! Invariants:
 //! - The crate knows neither containers nor clusters: an endpoint is an ID, a namespace and a list
 //!   of ports.
-//! - The crate owns the tables `ip mini` and `ip6 mini` (a [`Switch`] has `bridge mini` in its own
-//!   namespace). Other programs' chains that would drop our packets get rules with a comment that
-//!   marks them as ours; nothing else in their tables is changed.
+//! - The crate owns the tables `mini` and `mini-limits` of `ip` and `ip6` (a [`Switch`] has
+//!   `bridge mini` in its own namespace). Other programs' chains that would drop our packets get
+//!   rules with a comment that marks them as ours; nothing else in their tables is changed.
 //! - In the namespace of an endpoint, it owns the tables `mini` (DNS) and `mini-services`.
 //! - Everything is a netlink message. No program is started except the resolver's command, which
-//!   the caller gives, and `iptables-legacy` on hosts that have tables of it. An ordinary user's
-//!   networks also need an uplink ([`Networks::rootless`]).
+//!   the caller gives, and `iptables-legacy` and `firewall-cmd` on hosts that have tables of them.
+//!   An ordinary user's networks also need an uplink ([`Networks::rootless`]).
 //! - An address is a lease file, a network a definition file: each is created by one system call
 //!   that only one process can win. A lock is held only while a bridge comes or goes.
 
@@ -50,6 +50,7 @@ mod plug;
 mod ports;
 mod protocol;
 mod release;
+mod repair;
 pub mod resolver;
 mod reuse;
 mod rootless;

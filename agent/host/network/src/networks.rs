@@ -256,8 +256,9 @@ impl Networks {
             return rootless.problems();
         }
         self.mend_table()?;
+        self.mend_links()?;
         let mut problems = self.pass_firewalls()?.blocking;
-        problems.extend(self.forwarding_problem()?);
+        problems.extend(self.firewalld_problem()?);
         let mut route = Route::open()?;
         let used = used_by_host(&mut route, &[])?;
         let local = self.local(&mut route)?;

@@ -137,6 +137,7 @@ impl Networks {
         // Check without the lock first: usually there is nothing to do.
         if !self.idle_bridges(&mut route)?.is_empty() || self.occupied()?.1.is_empty() {
             self.sweep_locked(&mut route)?;
+            self.pass_firewalls()?;
         }
         Ok(())
     }
@@ -180,7 +181,6 @@ impl Networks {
         if self.occupied()?.1.is_empty() {
             self.mend_ipv6_table()?;
             self.nft(|nft| if nft.exists()? { nft.remove() } else { Ok(()) })?;
-            self.pass_firewalls_locked()?;
             // Packets of the cluster's networks are forwarded without endpoints, too.
             if transport::is_up(route)? {
                 Ok(())
@@ -190,8 +190,7 @@ impl Networks {
         } else if idle.is_empty() {
             Ok(())
         } else {
-            self.rewrite()?;
-            self.pass_firewalls_locked().map(drop)
+            self.rewrite()
         }
     }
 

@@ -139,8 +139,17 @@ impl State {
 
     /// Takes the lock under which bridges, records and the table change together.
     pub(crate) fn lock(&self) -> Result<Lock> {
+        self.lock_file("lock")
+    }
+
+    /// Takes the lock under which firewalld is configured.
+    pub(crate) fn lock_firewalld(&self) -> Result<Lock> {
+        self.lock_file("firewalld.lock")
+    }
+
+    fn lock_file(&self, name: &str) -> Result<Lock> {
         make_dir(&self.run)?;
-        let path = self.run.join("lock");
+        let path = self.run.join(name);
         lock::open(&path)
             .and_then(Lock::wait)
             .map_err(Error::system("lock", path.display()))

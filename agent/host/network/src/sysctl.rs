@@ -1,12 +1,14 @@
 //! Kernel settings, changed on demand. The old values of host-wide settings are saved, so that they
 //! can be restored.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
 use crate::error::{Error, Result};
+use crate::nft::wire::Family;
 use crate::state::{entries, make_dir};
 
 /// `net.ipv4.ip_forward`: the host passes packets on between its links.
@@ -51,6 +53,74 @@ pub fn answer_loopback(link: &str) -> Result<()> {
 /// Whether this host passes IPv4 packets on between its links.
 pub(crate) fn forwards() -> bool {
     !read(IP_FORWARD).is_ok_and(|value| value == "0")
+}
+
+/// Restores the settings of one of this host's own bridges. Writing a value that is set already
+/// would notify those who watch for changes.
+pub(crate) fn mend_bridge(link: &str) -> Result<()> {
+    for name in ["forwarding", "route_localnet"] {
+        let setting = format!("net/ipv4/conf/{link}/{name}");
+        if read(&setting).map_err(Error::system("read sysctl", &setting))? != "1" {
+            write(&setting, "1")?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the versions of IP whose forwarding we have turned on, unless the administrator has
+/// asked for it in a file since.
+pub(crate) fn own_forwarding(marks: &Path) -> Result<Vec<Family>> {
+    let mut families = Vec::new();
+    for (family, setting) in [(Family::Ip, IP_FORWARD), (Family::Ip6, FORWARD_IPV6)] {
+        if marks.join(name_of_mark(setting)).exists() && !is_configured_on(setting)? {
+            families.push(family);
+        }
+    }
+    Ok(families)
+}
+
+/// Returns whether the files of sysctl.d(5) set a setting to 1.
+fn is_configured_on(setting: &str) -> Result<bool> {
+    let mut files = BTreeMap::new();
+    for directory in ["/usr/lib", "/usr/local/lib", "/run", "/etc"] {
+        for path in entries(&Path::new(directory).join("sysctl.d"))? {
+            if path
+                .extension()
+                .is_some_and(|extension| extension == "conf")
+            {
+                files.insert(path.file_name().map(ToOwned::to_owned), path);
+            }
+        }
+    }
+
+    for path in files.into_values().chain(["/etc/sysctl.conf".into()]).rev() {
+        let bytes = match fs::read(&path) {
+            Ok(bytes) => bytes,
+            // The networks of an ordinary user don't depend on files that only root can read.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied
+                ) =>
+            {
+                continue;
+            }
+            Err(error) => return Err(Error::system("read", path.display())(error)),
+        };
+        if let Some(value) = last_value(&String::from_utf8_lossy(&bytes), setting) {
+            return Ok(value == "1");
+        }
+    }
+    Ok(false)
+}
+
+fn last_value<'a>(text: &'a str, setting: &str) -> Option<&'a str> {
+    text.lines().rev().find_map(|line| {
+        let (name, value) = line.split_once('=')?;
+        let name = name.trim().trim_start_matches('-').replace('.', "/");
+        let is_alias = setting == IP_FORWARD && name == "net/ipv4/conf/all/forwarding";
+        (name == setting || is_alias).then(|| value.trim())
+    })
 }
 
 /// Whether this host has IPv6.
@@ -126,13 +196,15 @@ pub(crate) fn is_changed(marks: &Path) -> bool {
     entries(marks).is_ok_and(|marks| !marks.is_empty())
 }
 
-/// Restores what [`change`] changed, unless another program has changed it since.
+/// Restores what [`change`] changed, unless another program has changed it since, or the
+/// administrator has asked for it.
 pub(crate) fn restore(marks: &Path) -> Result<()> {
     for mark in entries(marks)? {
         let setting = setting_of_mark(&mark.file_name().unwrap_or_default().to_string_lossy());
         let text = fs::read_to_string(&mark).map_err(Error::system("read", mark.display()))?;
         if let Some((ours, before)) = text.split_once('\n')
             && read(&setting).is_ok_and(|now| now == ours)
+            && !(ours == "1" && is_configured_on(&setting)?)
         {
             write(&setting, before)?;
         }

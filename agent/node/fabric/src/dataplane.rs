@@ -156,11 +156,10 @@ impl Dataplane {
         Ok(warnings)
     }
 
-    /// What is missing in the kernel, or blocked by firewalls, while everything else works.
+    /// What is missing in the kernel while everything else works. A firewall that can't be changed
+    /// is only a warning, because it may well let our packets pass.
     pub fn problems(&self) -> Vec<Problem> {
-        let blocking = self.firewalls.blocking.iter().map(String::as_str);
-        let reasons = self.tables.refused().chain(blocking);
-        let problems = reasons.map(|reason| Problem {
+        let problems = self.tables.refused().map(|reason| Problem {
             network: None,
             reason: reason.to_owned(),
         });

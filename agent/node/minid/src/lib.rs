@@ -126,6 +126,8 @@ async fn run(options: Options) -> Result<()> {
     tokio::spawn(metrics.serve(daemon.clone()));
     tokio::spawn(alerts::check_while_leading(daemon.clone()));
     let serving = tokio::spawn(socket.serve(daemon.clone(), ui));
+    work::keep_networks_repaired(daemon.options())
+        .map_err(Error::io("start", "the repair of networks"))?;
     docker_socket::keep_serving(daemon.options());
     notify::ready();
     tokio::select! {

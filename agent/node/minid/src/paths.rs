@@ -77,7 +77,11 @@ pub(crate) async fn keep_ports_open(options: Options) {
 /// Opens the firewalls of this host for other nodes, or closes them again. If that fails, the tests
 /// of the other nodes name the ports.
 pub(crate) fn open_ports(options: &Options, is_node: bool) {
-    if let Err(failure) = worker::open_node_ports(&options.data_root, &options.run_root, is_node) {
-        tracing::debug!(%failure, "can't change the firewalls of this host");
-    }
+    // With firewalld, this takes seconds.
+    tokio::task::block_in_place(|| {
+        let opened = worker::open_node_ports(&options.data_root, &options.run_root, is_node);
+        if let Err(failure) = opened {
+            tracing::debug!(%failure, "can't change the firewalls of this host");
+        }
+    });
 }

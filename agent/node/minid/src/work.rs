@@ -33,6 +33,20 @@ pub(crate) fn config(options: &Options) -> Config {
     }
 }
 
+/// Starts the thread that repairs this host's networks, in a cluster and outside of one.
+pub(crate) fn keep_networks_repaired(options: &Options) -> std::io::Result<()> {
+    let options = options.clone();
+    let repair = move || {
+        if let Err(failure) = worker::keep_repaired(&options.data_root, &options.run_root) {
+            tracing::info!(%failure, "changes of this host's networks are not watched");
+        }
+    };
+    std::thread::Builder::new()
+        .name("networks".to_owned())
+        .spawn(repair)
+        .map(drop)
+}
+
 /// Warns when tasks of a cluster run on a host that belongs to none any more: others have taken
 /// their place.
 pub(crate) fn warn_of_stray_tasks(options: &Options) {

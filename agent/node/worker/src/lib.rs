@@ -70,7 +70,8 @@ pub use executor::{
 pub use failure::Failure;
 pub use history_reader::HistoryReader;
 pub use local::{
-    AddressChanges, EngineExecutor, NodeInfo, Tunnel, open_node_ports, running_tasks, used_ranges,
+    AddressChanges, EngineExecutor, NodeInfo, Tunnel, keep_repaired, open_node_ports,
+    running_tasks, used_ranges,
 };
 pub use unavailable::UnavailableExecutor;
 

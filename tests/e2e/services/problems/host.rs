@@ -77,9 +77,9 @@ pub(super) fn case(kind: Kind) -> Plan {
         Kind::Network => Alone(Case {
             subject: "this host",
             why: "deaf",
-            words: "ip_forward",
-            plant: "echo 0 >/proc/sys/net/ipv4/ip_forward",
-            by_hand: "echo 1 >/proc/sys/net/ipv4/ip_forward",
+            words: "overlaps",
+            plant: "ip route add $(ip route show dev mini0 | cut -d ' ' -f 1) dev lo table 77",
+            by_hand: "ip route flush table 77",
             has_command: false,
         }),
         Kind::Memory => Alone(Case {

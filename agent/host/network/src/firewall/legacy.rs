@@ -7,11 +7,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use ipnet::IpNet;
 use sys::debug_log::Logged;
 
-use super::opening::{self, OURS};
-use super::{Change, Edit, Hook, Needs, Outcome, Place, Rule, plan};
+use super::opening::OURS;
+use super::rule::{TCP, UDP};
+use super::survey::{Entry, OtherTable, Survey};
+use super::{Condition, Edit, Field, Hook, Outcome, Place, Ranges, Rule};
 use crate::error::{Error, Result};
+use crate::nft::clause::Is;
 use crate::nft::wire::Family;
 
 /// The program for each family, and where the kernel lists the tables that it has.
@@ -33,42 +37,39 @@ const DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/local/sbin", "/usr/b
 /// gets a network.
 const PATIENCE: &str = "5";
 
-/// What is to be changed, and a sentence for each family whose tables can't be looked at.
-pub(super) fn changes(needs: &Needs) -> (Vec<Change>, Vec<String>) {
-    let mut changes = Vec::new();
-    let mut warnings = Vec::new();
+/// Reads the tables that the kernel has.
+pub(super) fn add_to(survey: &mut Survey) {
     for (family, program, names) in PROGRAMS {
         let tables = fs::read_to_string(names).unwrap_or_default();
         if !tables.lines().any(|table| table == "filter") {
             continue;
         }
-        let hooks = [(Hook::Input, "INPUT"), (Hook::Forward, "FORWARD")];
-        let wanted = hooks.map(|(hook, chain)| (hook, chain, opening::wanted(hook, family, needs)));
-        let listing = match run(program, &["-S".to_owned()]) {
-            Ok(listing) => listing,
-            Err(error) if wanted.iter().any(|(.., wanted)| !wanted.is_empty()) => {
+        match run(program, &["-S".to_owned()]) {
+            Ok(listing) => survey.tables.push(table(family, program, &listing)),
+            Err(error) => {
                 let cause = super::cause(&error);
-                warnings.push(format!(
-                    "this host has rules of {program} that can't be read ({cause}): if they drop forwarded packets, containers reach nothing outside; install {program}, or accept what comes and leaves by mini+"
+                survey.unreadable.push(format!(
+                    "this host has rules of {program} that can't be read ({cause}): if they drop forwarded packets, containers reach nothing outside; install {program}"
                 ));
-                continue;
-            }
-            Err(_) => continue,
-        };
-        let (rules, dropping) = read(&listing);
-        for (hook, chain, wanted) in wanted {
-            let drops = dropping.iter().any(|name| name == chain);
-            if let Some(edit) = plan::edit(&rules, chain, drops, wanted) {
-                changes.push(Change {
-                    place: Place::Legacy(program),
-                    hook,
-                    chain: chain.to_owned(),
-                    edit,
-                });
             }
         }
     }
-    (changes, warnings)
+}
+
+/// Reads the output of `iptables -S`.
+pub(super) fn table(family: Family, program: &'static str, listing: &str) -> OtherTable {
+    let (rules, dropping) = read(listing);
+    let entries = [(Hook::Input, "INPUT"), (Hook::Forward, "FORWARD")].map(|(hook, chain)| Entry {
+        hook,
+        chain: chain.to_owned(),
+        drops: dropping.iter().any(|name| name == chain),
+    });
+    OtherTable {
+        place: Place::Legacy(program),
+        family,
+        entries: entries.into(),
+        rules,
+    }
 }
 
 /// Changes a chain, rule by rule.
@@ -121,7 +122,8 @@ fn run(program: &str, arguments: &[String]) -> Result<String> {
     }
 }
 
-fn find(program: &str) -> io::Result<PathBuf> {
+/// Finds a program of the system, even without `PATH`.
+pub(super) fn find(program: &str) -> io::Result<PathBuf> {
     let mut places = DIRECTORIES
         .iter()
         .map(|directory| Path::new(directory).join(program));
@@ -148,11 +150,13 @@ fn read(listing: &str) -> (Vec<Rule>, Vec<String>) {
         };
         let length = lengths.entry(chain).or_default();
         *length += 1;
+        let (conditions, outcome) = decode(rule);
         rules.push(Rule {
             chain: chain.to_owned(),
             handle: *length,
             note: note(rule),
-            outcome: outcome(rule),
+            conditions,
+            outcome,
         });
     }
     (rules, dropping)
@@ -165,11 +169,68 @@ fn note(rule: &str) -> String {
     ours.unwrap_or_default().to_owned()
 }
 
-fn outcome(rule: &str) -> Outcome {
-    let mut words = rule.split(' ');
-    let (Some("-j" | "-g"), Some(target)) = (words.next(), words.next()) else {
-        return Outcome::Undecided;
-    };
+fn decode(rule: &str) -> (Vec<Condition>, Outcome) {
+    // A quoted comment may contain anything.
+    let unquoted: Vec<&str> = rule.split('"').step_by(2).collect();
+    let unquoted = unquoted.join("text");
+    let mut words = unquoted.split(' ').peekable();
+
+    let mut conditions = Vec::new();
+    loop {
+        let is = words.next_if_eq(&"!").map_or(Is::Same, |_| Is::Other);
+        let Some(option) = words.next() else {
+            return (conditions, Outcome::Undecided);
+        };
+        let value = words
+            .next_if(|word| !word.starts_with(['-', '!']))
+            .unwrap_or_default();
+        match option {
+            "-j" | "-g" => return (conditions, outcome(value)),
+            "-m" | "--comment" => {}
+            _ => conditions.push(condition(option, is, value).unwrap_or(Condition::Unknown)),
+        }
+    }
+}
+
+fn condition(option: &str, is: Is, value: &str) -> Option<Condition> {
+    Some(match (option, value) {
+        ("-i", _) => Condition::InLink(is, value.replace('+', "*")),
+        ("-o", _) => Condition::OutLink(is, value.replace('+', "*")),
+        ("-s", _) => Condition::Value(Field::Source, is, addresses(value)?),
+        ("-d", _) => Condition::Value(Field::Destination, is, addresses(value)?),
+        ("-p", "tcp") => Condition::Value(Field::Protocol, is, Ranges::only(TCP)),
+        ("-p", "udp") => Condition::Value(Field::Protocol, is, Ranges::only(UDP)),
+        ("-p", _) => Condition::Value(Field::Protocol, is, Ranges::default()),
+        ("--sport" | "--sports", _) => Condition::Value(Field::SourcePort, is, ports(value)?),
+        ("--dport" | "--dports", _) => Condition::Value(Field::Port, is, ports(value)?),
+        ("--ctstate" | "--state", _) if value.contains("NEW") != (is == Is::Same) => {
+            Condition::Never
+        }
+        ("--ctstate" | "--state" | "--limit" | "--limit-burst", _) => Condition::Usually,
+        _ => return None,
+    })
+}
+
+fn addresses(subnet: &str) -> Option<Ranges> {
+    Some(match subnet.parse().ok()? {
+        IpNet::V4(net) => Ranges::between(
+            net.network().to_bits().into(),
+            net.broadcast().to_bits().into(),
+        ),
+        IpNet::V6(net) => Ranges::between(net.network().to_bits(), net.broadcast().to_bits()),
+    })
+}
+
+fn ports(list: &str) -> Option<Ranges> {
+    list.split(',')
+        .map(|range| {
+            let (first, last) = range.split_once(':').unwrap_or((range, range));
+            Some((first.parse().ok()?, last.parse().ok()?))
+        })
+        .collect()
+}
+
+fn outcome(target: &str) -> Outcome {
     match target {
         "DROP" | "REJECT" => Outcome::Drops,
         "ACCEPT" => Outcome::Accepts,
@@ -181,6 +242,7 @@ fn outcome(rule: &str) -> Outcome {
 
 #[cfg(test)]
 mod tests {
+    use super::super::{Needs, opening};
     use super::*;
 
     #[test]
@@ -204,8 +266,8 @@ mod tests {
         let user = Outcome::JumpsTo("DOCKER-USER".to_owned());
         let expected = [
             (1, "", &user),
-            (2, "", &Outcome::Undecided),
-            (3, "mini: from containers", &Outcome::Undecided),
+            (2, "", &Outcome::Accepts),
+            (3, "mini: from containers", &Outcome::Accepts),
             (4, "", &Outcome::Drops),
             (1, "", &Outcome::Returns),
         ];
@@ -215,12 +277,8 @@ mod tests {
     #[test]
     fn numbers_follow_what_is_removed() {
         let needs = Needs {
-            bridges: Vec::new(),
             endpoints: true,
-            transport: false,
-            node: false,
-            ipv6: false,
-            ports: Default::default(),
+            ..Needs::default()
         };
         let check = |remove: &[u64], before: Option<u64>, expected: &[&str]| {
             let edit = Edit {

@@ -6,13 +6,23 @@
 //! address stays blocked for containers. Each is identified by its comment. They are removed with
 //! the last endpoint, or when this host no longer shares networks.
 //!
-//! [`plan`] decides. nftables, which `iptables` writes to as well on current systems, is changed
-//! over netlink; the tables of `iptables-legacy` are changed by that program, since the kernel
-//! offers no other way.
+//! A port that a rule of the administrator names is never opened ([`policy`]). Translated ports
+//! pass no input chain, so [`limits`] repeats for them what ufw and firewalld say there.
+//!
+//! [`survey`] reads and [`changes`] decides. nftables, which `iptables` writes to as well on
+//! current systems, is changed over netlink. The tables of `iptables-legacy` and of [`firewalld`]
+//! are changed by their own programs.
 
+mod changes;
+mod firewalld;
 mod legacy;
+mod limits;
 mod opening;
 mod plan;
+mod policy;
+mod ranges;
+mod rule;
+mod survey;
 
 use std::collections::BTreeSet;
 
@@ -21,14 +31,19 @@ use crate::model::Ingress;
 use crate::netlink::Route;
 use crate::networks::Networks;
 use crate::nft::Nft;
-use crate::nft::table::{CLUSTER_TABLE, NAME};
+use crate::nft::table::{CLUSTER_TABLE, NAME, Table};
 use crate::nft::wire::Family;
-use crate::{names, sysctl, transport};
+use crate::{names, owner, sysctl, transport};
+use firewalld::Update;
 pub(crate) use opening::Opening;
-pub(crate) use plan::{Edit, Outcome, Rule};
+pub(crate) use plan::Edit;
+pub(crate) use ranges::Ranges;
+pub use rule::Field;
+pub(crate) use rule::{Condition, Outcome, Rule};
+use survey::Survey;
 
 /// What has to pass.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Needs {
     /// There are endpoints, or some that still deliver.
     endpoints: bool,
@@ -42,6 +57,27 @@ struct Needs {
     bridges: Vec<String>,
     /// Published TCP ports that a process of this host answers on.
     ports: BTreeSet<u16>,
+    /// The versions of IP that this host forwards only because we have turned that on.
+    own_forwarding: Vec<Family>,
+    /// The link of the default route, if it is a bridge and we have turned forwarding on.
+    uplink: Option<String>,
+}
+
+impl Needs {
+    /// Returns whether we have links, or may get them at any moment.
+    fn has_links(&self) -> bool {
+        self.endpoints || self.transport || self.node
+    }
+}
+
+/// The difference between the firewalls and what is needed.
+#[derive(Default)]
+struct Pending {
+    survey: Survey,
+    edits: Vec<Change>,
+    /// The tables of limits to write. One without chains is removed.
+    limits: Vec<Table>,
+    firewalld: Option<Update>,
 }
 
 /// Where a chain sees packets.
@@ -64,7 +100,7 @@ enum Place {
 /// What is wrong with other firewalls, one sentence each.
 #[derive(Debug, Default)]
 pub struct FirewallProblems {
-    /// Chains that drop our packets and can't be changed.
+    /// Firewalls that seem to drop our packets and can't be changed.
     pub blocking: Vec<String>,
     /// Tables that can't be read, so they may drop our packets.
     pub unreadable: Vec<String>,
@@ -80,41 +116,116 @@ struct Change {
 }
 
 impl Networks {
-    /// Adds the accept rules that are needed now to other firewalls, and removes our rules that are
-    /// no longer needed. The lock must not be held.
+    /// Opens other firewalls as far as it is needed now, closes what is no longer needed, and
+    /// follows the administrator's limits. The lock must not be held.
     pub fn pass_firewalls(&self) -> Result<FirewallProblems> {
         // Check without the lock first: usually there is nothing to do.
-        let needs = self.needs()?;
-        let (changes, unreadable) = self.nft(|nft| changes(nft, &needs))?;
-        if changes.is_empty() {
-            return Ok(FirewallProblems {
-                blocking: Vec::new(),
-                unreadable,
-            });
+        let pending = self.pending()?;
+        let mut blocking = Vec::new();
+        if !pending.edits.is_empty() || !pending.limits.is_empty() {
+            blocking = self.change_rules(pending.survey.has_ufw())?;
         }
-        let _lock = self.state.lock()?;
-        self.pass_firewalls_locked()
+
+        if pending.firewalld.is_some() {
+            if let Err(error) = self.configure_firewalld() {
+                blocking.push(format!(
+                    "firewalld can't be configured ({}), so it may block containers and the ingress; make sure that `firewall-cmd --state` and `firewall-cmd --check-config` succeed",
+                    error.in_full()
+                ));
+            }
+            self.change_rules(pending.survey.has_ufw())?;
+        }
+        let unreadable = pending.survey.unreadable;
+        Ok(FirewallProblems {
+            blocking,
+            unreadable,
+        })
     }
 
-    /// Adds the needed accept rules to other firewalls, and removes our rules that are no longer
-    /// needed. The caller must hold the lock.
-    pub(crate) fn pass_firewalls_locked(&self) -> Result<FirewallProblems> {
-        let needs = self.needs()?;
+    /// Changes the rules in the kernel. Returns a sentence for each chain that stays closed.
+    fn change_rules(&self, has_ufw: bool) -> Result<Vec<String>> {
+        let _ufw = has_ufw.then(survey::hold_ufw).transpose()?;
+        let _lock = self.state.lock()?;
+        let pending = self.pending()?;
+
         self.nft(|nft| {
-            let (changes, unreadable) = changes(nft, &needs)?;
-            let mut blocking = Vec::new();
-            for change in &changes {
-                // A leftover accept rule blocks nothing.
-                if let Err(error) = change.carry_out(nft)
-                    && !change.edit.add.is_empty()
-                {
-                    blocking.push(change.failure(&error));
+            for table in &pending.limits {
+                if table.chains.is_empty() {
+                    nft.remove_table(table.family, table.name)?;
+                } else if pending.survey.limited.contains(&table.family) || !table.sets.is_empty() {
+                    nft.replace(table)?;
+                } else {
+                    nft.refill(table)?;
                 }
             }
-            Ok(FirewallProblems {
-                blocking,
-                unreadable,
-            })
+
+            let mut blocking = Vec::new();
+            for change in &pending.edits {
+                if let Err(error) = change.carry_out(nft) {
+                    let lacking = changes::lacking(&pending.survey, change);
+                    blocking
+                        .extend((!lacking.is_empty()).then(|| change.failure(&lacking, &error)));
+                }
+            }
+            Ok(blocking)
+        })
+    }
+
+    /// Runs `firewall-cmd`. That takes seconds, so it has a lock of its own.
+    fn configure_firewalld(&self) -> Result<()> {
+        let _lock = self.state.lock_firewalld()?;
+        if self
+            .pending()?
+            .firewalld
+            .is_some_and(|update| update.creates_zone)
+        {
+            firewalld::create_zone()?;
+        }
+        match self.pending()?.firewalld {
+            Some(update) => firewalld::carry_out(&update),
+            None => Ok(()),
+        }
+    }
+
+    fn pending(&self) -> Result<Pending> {
+        let needs = self.needs()?;
+        let mut survey = self.nft(Survey::take)?;
+        if survey.is_reloading {
+            return Ok(Pending::default());
+        }
+        if !needs.has_links() && needs.ports.is_empty() {
+            survey.unreadable.clear();
+        }
+
+        let zones = changes::zones(&survey);
+        let mut limits = Vec::new();
+        for family in [Family::Ip, Family::Ip6] {
+            let table = changes::limits(&survey, zones.as_ref(), &needs, family);
+            let is_current = if survey.limited.contains(&family) {
+                !table.chains.is_empty() && self.nft(|nft| nft.holds(&table))?
+            } else {
+                table.chains.is_empty()
+            };
+            limits.extend((!is_current).then_some(table));
+        }
+        let edits = changes::edits(&survey, &needs);
+        let firewalld = zones
+            .map(|zones| zones.update(&needs))
+            .filter(|update| *update != Update::default());
+
+        // The rules may be those of another run root, whose containers need them.
+        let differs = !edits.is_empty() || !limits.is_empty() || firewalld.is_some();
+        if differs
+            && !needs.endpoints
+            && owner::check(&Route::open()?.links()?, &self.state).is_err()
+        {
+            return Ok(Pending::default());
+        }
+        Ok(Pending {
+            survey,
+            edits,
+            limits,
+            firewalld,
         })
     }
 
@@ -124,36 +235,31 @@ impl Networks {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(Networks::dropping_chains);
         }
+        let survey = self.nft(Survey::take)?;
         let mut chains = BTreeSet::new();
         // Such a chain would have to be changed either for endpoints or for none, depending on
         // whether it has our rules now.
         for endpoints in [true, false] {
             let needs = Needs {
-                bridges: Vec::new(),
                 endpoints,
-                transport: false,
-                node: false,
-                ipv6: false,
-                ports: BTreeSet::new(),
+                ..Needs::default()
             };
-            let (changes, _) = self.nft(|nft| changes(nft, &needs))?;
+            let changes = changes::edits(&survey, &needs);
             let forwarding = changes.iter().filter(|change| change.hook == Hook::Forward);
             chains.extend(forwarding.map(Change::chain_in_words));
         }
         Ok(chains.into_iter().collect())
     }
 
-    /// The problem if another program has turned off IP forwarding while endpoints need it.
-    pub(crate) fn forwarding_problem(&self) -> Result<Option<String>> {
-        let is_needed = self
-            .state
-            .endpoints()?
-            .iter()
-            .any(|endpoint| endpoint.publishes());
-        Ok((is_needed && !sysctl::forwards()).then(|| {
-            "IP forwarding was turned off, so containers and other hosts can't reach each other: run `sysctl net.ipv4.ip_forward=1`"
-                .to_owned()
-        }))
+    /// Returns the problem if firewalld needs a reload that only the administrator can decide on.
+    pub(crate) fn firewalld_problem(&self) -> Result<Option<String>> {
+        let Some(zones) = changes::zones(&self.nft(Survey::take)?) else {
+            return Ok(None);
+        };
+        let endpoints = self.state.endpoints()?;
+        let routed = endpoints.iter().filter(|endpoint| endpoint.publishes());
+        let addresses: Vec<u32> = routed.map(|endpoint| endpoint.ip.to_bits()).collect();
+        Ok(zones.reload_problem(&self.needs()?, &addresses))
     }
 
     fn needs(&self) -> Result<Needs> {
@@ -168,8 +274,19 @@ impl Networks {
             let ours = route.link(name)?.filter(names::is_our_bridge);
             bridges.extend(ours.map(|link| link.name));
         }
+
+        let own_forwarding = sysctl::own_forwarding(&self.state.marks_dir())?;
+        let mut uplink = None;
+        if !own_forwarding.is_empty()
+            && let Some(index) = route.default_route()?.and_then(|default| default.link)
+        {
+            uplink = route.link_at(index)?.filter(|link| link.kind == "bridge");
+        }
+
         let has_ipv6 = |table| self.nft(|nft| nft.has_table(Family::Ip6, table));
         Ok(Needs {
+            own_forwarding,
+            uplink: uplink.map(|link| link.name),
             bridges,
             endpoints: self.state.has_endpoints()? || !self.state.lingering()?.is_empty(),
             transport,
@@ -200,46 +317,6 @@ impl Networks {
     }
 }
 
-/// What is to be changed, and a sentence for each table that can't be looked at.
-fn changes(nft: &mut Nft, needs: &Needs) -> Result<(Vec<Change>, Vec<String>)> {
-    let mut changes = Vec::new();
-    // Caches the rules of the last table: the chains of a table are listed together.
-    let mut rules = Vec::new();
-    let mut read = None;
-    for chain in nft.base_chains()? {
-        let hook = match chain.hook {
-            NF_INET_LOCAL_IN => Hook::Input,
-            NF_INET_FORWARD => Hook::Forward,
-            _ => continue,
-        };
-        let Some(family) = Family::routed(chain.family) else {
-            continue;
-        };
-        if !chain.filters || [NAME, CLUSTER_TABLE].contains(&chain.table.as_str()) {
-            continue;
-        }
-        if read.as_ref() != Some(&(family, chain.table.clone())) {
-            rules = nft.rules_of(family, &chain.table)?;
-            read = Some((family, chain.table.clone()));
-        }
-        let wanted = opening::wanted(hook, family, needs);
-        if let Some(edit) = plan::edit(&rules, &chain.name, chain.drops, wanted) {
-            changes.push(Change {
-                place: Place::Nftables(family, chain.table),
-                hook,
-                chain: chain.name,
-                edit,
-            });
-        }
-    }
-    let (legacy, warnings) = legacy::changes(needs);
-    changes.extend(legacy);
-    Ok((changes, warnings))
-}
-
-const NF_INET_LOCAL_IN: u32 = 1;
-const NF_INET_FORWARD: u32 = 2;
-
 impl Change {
     fn carry_out(&self, nft: &mut Nft) -> Result<()> {
         match &self.place {
@@ -255,35 +332,22 @@ impl Change {
         }
     }
 
-    /// Explains to a person that the change was refused. Newer versions of firewalld don't let
-    /// other programs change their table.
-    fn failure(&self, error: &Error) -> String {
+    /// Explains to a person that these openings were refused.
+    fn failure(&self, openings: &[Opening], error: &Error) -> String {
         let chain = &self.chain;
-        let openings = &self.edit.add;
         let (what, then) = match self.hook {
             Hook::Forward => (
                 "forwarded packets",
-                "containers reach nothing outside, and published ports are not reached from other hosts".to_owned(),
+                "containers may reach nothing outside, and published ports may not be reached from other hosts".to_owned(),
             ),
             Hook::Input => {
                 let mut closed: Vec<&str> = openings.iter().map(Opening::purpose).collect();
                 closed.dedup();
-                let then = format!("this is blocked: {}", closed.join("; "));
+                let then = format!("this may be blocked: {}", closed.join("; "));
                 ("packets to this host", then)
             }
         };
         let remedy = match &self.place {
-            Place::Nftables(_, table) if table == "firewalld" => {
-                let ports: Vec<String> = openings.iter().filter_map(Opening::added_port).collect();
-                let ports = if ports.is_empty() {
-                    String::new()
-                } else {
-                    format!("firewall-cmd --permanent {} && ", ports.join(" "))
-                };
-                format!(
-                    "run: firewall-cmd --permanent --zone=trusted --add-interface=mini+ && {ports}firewall-cmd --reload"
-                )
-            }
             Place::Nftables(family, table) => {
                 let rules = openings.iter().map(|opening| {
                     format!(
@@ -293,10 +357,13 @@ impl Change {
                     )
                 });
                 let rules: Vec<String> = rules.collect();
-                format!("let them pass with: nft '{}'", rules.join("; "))
+                format!(
+                    "add these rules with the program that owns the table: `{}`",
+                    rules.join("; ")
+                )
             }
             Place::Legacy(program) => {
-                format!("let them pass with: {program} -I {chain} -i mini+ -j ACCEPT")
+                format!("make sure that `{program} -w` can change it")
             }
         };
         format!(

@@ -4,7 +4,9 @@ use std::borrow::Cow;
 
 use spec::own_ports::{GOSSIP_PORT, IMAGE_PORT, RESOLVER_PORT};
 
-use super::{Hook, Needs};
+use super::policy::NamedPorts;
+use super::rule::{Connections, TCP, UDP};
+use super::{Field, Hook, Needs, Ranges};
 use crate::names::OUR_LINKS;
 use crate::nft::clause::{Clause, Is};
 use crate::nft::wire::Family;
@@ -121,11 +123,41 @@ impl Opening {
         self.note.strip_prefix(OURS).unwrap_or(&self.note)
     }
 
-    /// The option for `firewall-cmd`. None for openings on our links, which are trusted as
-    /// interfaces.
-    pub(super) fn added_port(&self) -> Option<String> {
-        let (protocol, port) = self.port.filter(|_| self.link == Link::Any)?;
-        Some(format!("--add-port={port}/{protocol}"))
+    /// Returns the number of the protocol and the port, if it is opened for other hosts.
+    pub(super) fn public_port(&self) -> Option<(u8, u16)> {
+        self.numbers().filter(|_| self.link == Link::Any)
+    }
+
+    /// Returns whether the administrator has said who may reach its port.
+    pub(super) fn is_among(&self, named: &NamedPorts) -> bool {
+        self.public_port()
+            .is_some_and(|(protocol, port)| named.of_protocol(protocol).contains(port))
+    }
+
+    /// Returns the connections that it accepts.
+    pub(super) fn connections(&self) -> Connections {
+        let mut connections = Connections::default();
+        let ours = (Is::Same, self.name.to_string());
+        match self.link {
+            Link::In => connections.in_links.push(ours),
+            Link::Out => connections.out_links.push(ours),
+            Link::Any => {}
+        }
+        if let Some((protocol, port)) = self.numbers() {
+            connections.values = [
+                (Field::Protocol, Ranges::only(protocol)),
+                (Field::Port, Ranges::only(port)),
+            ]
+            .into();
+        }
+        connections
+    }
+
+    fn numbers(&self) -> Option<(u8, u16)> {
+        self.port.map(|(protocol, port)| match protocol {
+            Protocol::Tcp => (TCP, port),
+            Protocol::Udp => (UDP, port),
+        })
     }
 
     /// Returns the rule in the syntax of `nft`.
@@ -160,19 +192,15 @@ mod tests {
     #[test]
     fn ports_that_this_host_answers_itself_are_opened_by_every_family() {
         let needs = Needs {
-            bridges: Vec::new(),
-            endpoints: false,
-            transport: false,
-            node: false,
-            ipv6: false,
             ports: [80, 443].into(),
+            ..Needs::default()
         };
         for family in [Family::Inet, Family::Ip, Family::Ip6] {
             let wanted = wanted(Hook::Input, family, &needs);
             let words: Vec<String> = wanted.iter().map(Opening::words).collect();
             assert_eq!(words, ["tcp dport 80 accept", "tcp dport 443 accept"]);
             assert_eq!(wanted[0].purpose(), "published port 80");
-            assert_eq!(wanted[0].added_port().as_deref(), Some("--add-port=80/tcp"));
+            assert_eq!(wanted[0].public_port(), Some((TCP, 80)));
         }
         assert_eq!(wanted(Hook::Forward, Family::Ip, &needs), []);
     }

@@ -1,33 +1,8 @@
 //! Decides where our rules belong in another firewall's chain, and what to change. Pure.
 
-use super::Opening;
 use super::opening::OURS;
-
-/// A rule, as far as it matters here.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Rule {
-    pub(crate) chain: String,
-    /// Identifies it in its table.
-    pub(crate) handle: u64,
-    /// The comment of the rule.
-    pub(crate) note: String,
-    pub(crate) outcome: Outcome,
-}
-
-/// What a rule does with every packet that comes to it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    /// Nothing, or it depends on the packet.
-    Undecided,
-    /// The packet has passed this firewall.
-    Accepts,
-    /// The packet leaves the chain, for the one that it came from or for the policy.
-    Returns,
-    /// The packet is dropped or rejected.
-    Drops,
-    /// The packet goes on in this chain.
-    JumpsTo(String),
-}
+use super::policy::DEPTH;
+use super::{Opening, Outcome, Rule};
 
 /// A change of a chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,19 +14,11 @@ pub(crate) struct Edit {
     pub(crate) add: Vec<Opening>,
 }
 
-/// How deep chains may lead into each other: more than the kernel allows.
-const DEPTH: usize = 16;
-
 /// The edit after which a chain accepts what is wanted and has none of our other rules; `None` if
 /// it already does. `rules` are those of the whole table. `drops` is the chain's policy.
 pub(super) fn edit(rules: &[Rule], chain: &str, drops: bool, wanted: Vec<Opening>) -> Option<Edit> {
     let own: Vec<&Rule> = rules.iter().filter(|rule| rule.chain == chain).collect();
-    let place = match end(rules, chain, DEPTH) {
-        ChainEnd::Accepts => None,
-        ChainEnd::Drops(place) => Some(place),
-        ChainEnd::Returns(place) => drops.then_some(place),
-    };
-    let (place, add) = match place {
+    let (place, add) = match dropping_place(rules, chain, drops) {
         Some(place) => (before_it_is_logged(&own, place), wanted),
         None => (0, Vec::new()),
     };
@@ -69,6 +36,15 @@ pub(super) fn edit(rules: &[Rule], chain: &str, drops: bool, wanted: Vec<Opening
     })
 }
 
+/// Returns the position at which a chain drops the packets that no rule allows, if it does.
+pub(super) fn dropping_place(rules: &[Rule], chain: &str, drops: bool) -> Option<usize> {
+    match end(rules, chain, DEPTH) {
+        ChainEnd::Accepts => None,
+        ChainEnd::Drops(place) => Some(place),
+        ChainEnd::Returns(place) => drops.then_some(place),
+    }
+}
+
 /// What a chain does with packets that no rule matches, and the position of the rule that does it.
 #[derive(Debug, PartialEq, Eq)]
 enum ChainEnd {
@@ -81,6 +57,9 @@ fn end(rules: &[Rule], chain: &str, depth: usize) -> ChainEnd {
     let mut length = 0;
     for (place, rule) in rules.iter().filter(|rule| rule.chain == chain).enumerate() {
         match &rule.outcome {
+            // Even if this chain ends in a drop, the rules of its caller still get packets.
+            Outcome::Returns if depth < DEPTH => return ChainEnd::Returns(place),
+            _ if !rule.conditions.is_empty() => {}
             Outcome::Undecided => {}
             Outcome::Accepts => return ChainEnd::Accepts,
             Outcome::Drops => return ChainEnd::Drops(place),
@@ -100,7 +79,7 @@ fn end(rules: &[Rule], chain: &str, depth: usize) -> ChainEnd {
 /// ufw logs packets just before it drops them. Our rules go first, so that accepted packets aren't
 /// logged.
 fn before_it_is_logged(own: &[&Rule], place: usize) -> usize {
-    let logs = |rule: &&Rule| matches!(&rule.outcome, Outcome::JumpsTo(chain) if chain.starts_with("ufw-after-logging-"));
+    let logs = |rule: &&Rule| matches!(&rule.outcome, Outcome::JumpsTo(chain) if chain.contains("-after-logging-"));
     own[..place].iter().position(logs).unwrap_or(place)
 }
 
@@ -129,6 +108,7 @@ mod tests {
                 chain: chain.to_owned(),
                 handle: 100 + index as u64,
                 note: words.to_owned(),
+                conditions: Vec::new(),
                 outcome,
             }
         };
@@ -137,12 +117,8 @@ mod tests {
 
     fn needed(endpoints: bool) -> Vec<Opening> {
         let needs = Needs {
-            bridges: Vec::new(),
             endpoints,
-            transport: false,
-            node: false,
-            ipv6: false,
-            ports: Default::default(),
+            ..Needs::default()
         };
         wanted(Hook::Forward, Family::Ip, &needs)
     }

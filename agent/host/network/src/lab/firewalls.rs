@@ -162,6 +162,75 @@ fn what_others_change_is_mended() {
 }
 
 #[test]
+fn links_and_forwarding_are_mended() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    let (web, attachment) = host.connect("web", "bridge", &[port("", 8080, 80, Protocol::Tcp)]);
+    let _server = Server::tcp(&web, "web", 80);
+    let veth = &attachment.endpoint.host_ifname;
+    for change in [
+        "ip address flush dev mini0",
+        "ip route flush dev mini0",
+        "ip link set mini0 down",
+        "ip link delete mini0",
+        &format!("ip link set {veth} nomaster down"),
+        "echo 0 >/proc/sys/net/ipv4/ip_forward",
+    ] {
+        assert!(sh(&host.netns, change));
+        host.on(|networks| networks.mend_links()).unwrap();
+        assert!(
+            ask_tcp(&host.outside, "192.0.2.10:8080", wait::timeout()).is_some(),
+            "{change}"
+        );
+    }
+    host.on(|networks| networks.disconnect("web")).unwrap();
+    host.assert_clean();
+}
+
+#[testkit::settings(tier = ci)]
+#[test]
+fn the_rules_of_ufw_hold_for_translated_ports() {
+    if !testkit::has(testkit::Need::Program("iptables-legacy")) {
+        return;
+    }
+    let Some(host) = Host::new() else {
+        return;
+    };
+    let (web, _) = host.connect("web", "bridge", &[port("", 8080, 80, Protocol::Tcp)]);
+    let _server = Server::tcp(&web, "web", 80);
+    // This covers the two encodings of iptables. `tests/servers` runs ufw itself.
+    for program in ["iptables-nft", "iptables-legacy"] {
+        let run = |arguments: &str| assert!(sh(&host.netns, &format!("{program} {arguments}")));
+        run("-P INPUT DROP");
+        run("-N ufw-before-input");
+        run("-A INPUT -j ufw-before-input");
+        for (rule, is_open) in [
+            ("-s 192.0.2.16/28 -j DROP", false),
+            ("-p tcp -m multiport --dports 1,8000:8090 -j REJECT", false),
+            ("-s 10.0.0.0/8 -p tcp --dport 8080 -j ACCEPT", false),
+            (
+                "-s 192.0.2.0/24 -d 192.0.2.10 -p tcp --dport 8000:8080 -j ACCEPT",
+                true,
+            ),
+            ("-m conntrack --ctstate INVALID -j DROP", true),
+            ("-p tcp --dport 80 -j DROP", true),
+        ] {
+            run("-F ufw-before-input");
+            run(&format!("-A ufw-before-input {rule}"));
+            host.on(|networks| networks.mend()).unwrap();
+
+            let patience = if is_open { wait::timeout() } else { IMPATIENCE };
+            let answer = ask_tcp(&host.outside, "192.0.2.10:8080", patience);
+            assert_eq!(answer.is_some(), is_open, "{program} {rule}");
+        }
+        run("-F");
+    }
+    host.on(|networks| networks.disconnect("web")).unwrap();
+    host.assert_clean();
+}
+
+#[test]
 fn a_connection_outlives_the_last_other_published_port() {
     let Some(host) = Host::new() else {
         return;

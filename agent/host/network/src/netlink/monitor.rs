@@ -14,6 +14,9 @@ const TABLES: u32 = 7;
 /// `RTNLGRP_LINK` and `RTNLGRP_IPV4_IFADDR` of linux/rtnetlink.h.
 const LINKS: u32 = 1;
 const ADDRESSES: u32 = 5;
+/// These two, and the groups of IPv4 routes, of IPv6 addresses and routes, and of the settings of
+/// both (`RTNLGRP_*_NETCONF`).
+const ROUTING: [u32; 7] = [LINKS, ADDRESSES, 7, 9, 11, 24, 25];
 
 /// Watches one kind of object in the network namespace that it was opened in. Its descriptor is
 /// readable if there were changes since the last [`drain`](Monitor::drain), including our own.
@@ -22,25 +25,34 @@ pub struct Monitor(Socket);
 impl Monitor {
     /// Watches nftables.
     pub fn tables() -> Result<Monitor> {
-        Monitor::open(NETLINK_NETFILTER, TABLES)
+        Monitor::open(NETLINK_NETFILTER, &[TABLES])
     }
 
     /// Watches links.
     pub fn links() -> Result<Monitor> {
-        Monitor::open(NETLINK_ROUTE, LINKS)
+        Monitor::open(NETLINK_ROUTE, &[LINKS])
     }
 
     /// Watches IPv4 addresses.
     pub fn addresses() -> Result<Monitor> {
-        Monitor::open(NETLINK_ROUTE, ADDRESSES)
+        Monitor::open(NETLINK_ROUTE, &[ADDRESSES])
     }
 
-    fn open(protocol: isize, group: u32) -> Result<Monitor> {
+    /// Watches links, addresses, routes and forwarding.
+    pub(crate) fn routing() -> Result<Monitor> {
+        Monitor::open(NETLINK_ROUTE, &ROUTING)
+    }
+
+    fn open(protocol: isize, groups: &[u32]) -> Result<Monitor> {
         const WHAT: &str = "changes of the network";
         let mut socket = Socket::new(protocol).map_err(Error::system("watch", WHAT))?;
         socket
             .bind_auto()
-            .and_then(|_| socket.add_membership(group))
+            .and_then(|_| {
+                groups
+                    .iter()
+                    .try_for_each(|group| socket.add_membership(*group))
+            })
             .and_then(|()| socket.set_non_blocking(true))
             .map_err(Error::system("watch", WHAT))?;
         Ok(Monitor(socket))

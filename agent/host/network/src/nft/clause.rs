@@ -8,6 +8,7 @@ use ipnet::IpNet;
 
 use super::expression::*;
 use super::table::octets;
+pub use crate::firewall::Field;
 
 /// One part of a rule, in the order they are tried.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +17,10 @@ pub enum Clause {
     InLink(Is, String),
     /// The output link has (or doesn't have) this name. A final `*` matches any suffix.
     OutLink(Is, String),
+    /// A field is in a range, whose ends are included and in network byte order.
+    Between(Field, Box<[u8]>, Box<[u8]>),
+    /// The input link is of this kind, such as `bridge`.
+    InLinkKind(&'static str),
     /// The output link is of this kind, such as `vxlan`.
     OutLinkKind(&'static str),
     /// The input link is in a set of names.
@@ -173,6 +178,13 @@ impl fmt::Display for Clause {
         match self {
             Clause::InLink(is, name) => write!(f, "iifname {is}{name:?}"),
             Clause::OutLink(is, name) => write!(f, "oifname {is}{name:?}"),
+            Clause::Between(field, first, last) if first == last => {
+                write!(f, "{field} {}", value_text(first))
+            }
+            Clause::Between(field, first, last) => {
+                write!(f, "{field} {}-{}", value_text(first), value_text(last))
+            }
+            Clause::InLinkKind(kind) => write!(f, "meta iifkind {kind:?}"),
             Clause::OutLinkKind(kind) => write!(f, "meta oifkind {kind:?}"),
             Clause::InLinkIn(set) => write!(f, "iifname @{set}"),
             Clause::InLinkNotIn(set) => write!(f, "iifname != @{set}"),
@@ -262,6 +274,31 @@ impl fmt::Display for Clause {
     }
 }
 
+impl fmt::Display for Field {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Field::Family => "meta nfproto",
+            Field::Protocol => "meta l4proto",
+            Field::Source => "ip saddr",
+            Field::Destination => "ip daddr",
+            Field::OriginalDestination => "ct original ip daddr",
+            Field::SourcePort => "th sport",
+            Field::Port => "th dport",
+            Field::OriginalPort => "ct original proto-dst",
+        })
+    }
+}
+
+/// Shows the value of a field as an address or a number, depending on its size.
+fn value_text(bytes: &[u8]) -> String {
+    let number = super::decode::big_endian(bytes);
+    match bytes.len() {
+        4 => IpAddr::V4((number as u32).into()).to_string(),
+        16 => IpAddr::V6(number.into()).to_string(),
+        _ => number.to_string(),
+    }
+}
+
 /// Displays a range, without the prefix length if it is a single address.
 struct Range<'a>(&'a IpNet);
 
@@ -292,6 +329,10 @@ impl Clause {
         match self {
             Clause::InLink(is, name) => rule.meta(META_IIFNAME, 0).compare(*is, &beginning(name)),
             Clause::OutLink(is, name) => rule.meta(META_OIFNAME, 0).compare(*is, &beginning(name)),
+            Clause::Between(field, first, last) => rule.field(*field).between(first, last),
+            Clause::InLinkKind(kind) => rule
+                .meta(META_IIFKIND, 0)
+                .compare(Is::Same, &link_name(kind)),
             Clause::OutLinkKind(kind) => rule
                 .meta(META_OIFKIND, 0)
                 .compare(Is::Same, &link_name(kind)),

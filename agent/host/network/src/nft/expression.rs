@@ -3,7 +3,7 @@
 
 use ipnet::IpNet;
 
-use super::clause::Is;
+use super::clause::{Field, Is};
 use super::table::octets;
 use super::wire::{Attributes, Family};
 
@@ -14,22 +14,27 @@ pub(super) const META_IIFNAME: u32 = 6;
 pub(super) const META_OIFNAME: u32 = 7;
 const META_IIFTYPE: u32 = 8;
 pub(super) const META_SKUID: u32 = 10;
+pub(super) const META_NFPROTO: u32 = 15;
 pub(super) const META_L4PROTO: u32 = 16;
+pub(super) const META_IIFKIND: u32 = 26;
 pub(super) const META_OIFKIND: u32 = 27;
 const LINK_HEADER: u32 = 0;
-const NETWORK_HEADER: u32 = 1;
-const TRANSPORT_HEADER: u32 = 2;
+pub(super) const NETWORK_HEADER: u32 = 1;
+pub(super) const TRANSPORT_HEADER: u32 = 2;
 pub(super) const CT_STATE: u32 = 0;
 pub(super) const CT_STATUS: u32 = 2;
 pub(super) const CT_MARK: u32 = 3;
+const CT_PROTO_DST: u32 = 12;
 const CT_ZONE: u32 = 17;
+const CT_DST_IP: u32 = 20;
+const CT_DST_IP6: u32 = 22;
 const CT_ORIGINAL: u8 = 0;
 const FIB_RESULT_ADDRTYPE: u32 = 3;
 const FIB_F_DADDR: u32 = 2;
 const NAT_SNAT: u32 = 0;
 const NAT_DNAT: u32 = 1;
 const NUMGEN_RANDOM: u32 = 1;
-const LOOKUP_INVERTED: u32 = 1;
+pub(super) const LOOKUP_INVERTED: u32 = 1;
 const DYNSET_ADD: u32 = 0;
 const REJECT_ICMP_UNREACHABLE: u32 = 0;
 const REJECT_TCP_RESET: u32 = 1;
@@ -214,6 +219,42 @@ impl Expressions {
                 .nest(3, |data| {
                     data.put(DATA_VALUE, value);
                 });
+        })
+    }
+
+    /// Loads a field into the first registers.
+    pub(super) fn field(&mut self, field: Field) -> &mut Self {
+        match field {
+            Field::Family => self.meta(META_NFPROTO, 0),
+            Field::Protocol => self.meta(META_L4PROTO, 0),
+            Field::Source => self.source(0),
+            Field::Destination => self.destination(0),
+            Field::OriginalDestination if self.family == Family::Ip6 => self.original(CT_DST_IP6),
+            Field::OriginalDestination => self.original(CT_DST_IP),
+            Field::SourcePort => self.source_port(0),
+            Field::Port => self.destination_port(0),
+            Field::OriginalPort => self.original(CT_PROTO_DST),
+        }
+    }
+
+    fn original(&mut self, key: u32) -> &mut Self {
+        self.add("ct", |a| {
+            a.put_u32(2, key).put_u32(1, REGISTERS);
+            a.put(3, &[CT_ORIGINAL]);
+        })
+    }
+
+    pub(super) fn between(&mut self, first: &[u8], last: &[u8]) -> &mut Self {
+        if first == last {
+            return self.compare(Is::Same, first);
+        }
+        self.add("range", |a| {
+            a.put_u32(1, REGISTERS).put_u32(2, Is::Same as u32);
+            for (kind, end) in [(3, first), (4, last)] {
+                a.nest(kind, |data| {
+                    data.put(DATA_VALUE, end);
+                });
+            }
         })
     }
 

@@ -76,7 +76,12 @@ impl Nft {
         Ok(rules)
     }
 
-    fn elements(&mut self, family: Family, table: &str, set: &str) -> io::Result<BTreeSet<Held>> {
+    pub(super) fn elements(
+        &mut self,
+        family: Family,
+        table: &str,
+        set: &str,
+    ) -> io::Result<BTreeSet<Held>> {
         let mut question = Attributes::default();
         question.put_str(1, table).put_str(2, set);
         let request = wire::request(Kind::GetSetElem, DUMP, Some(family), &question.bytes);
@@ -93,9 +98,9 @@ const NLM_F_ACK: u16 = 4;
 
 /// An element as it is on the wire.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Held {
-    key: Vec<u8>,
-    flags: u32,
+pub(super) struct Held {
+    pub(super) key: Vec<u8>,
+    pub(super) flags: u32,
     value: Vec<u8>,
     /// Number and chain of a verdict.
     verdict: Option<(Vec<u8>, String)>,

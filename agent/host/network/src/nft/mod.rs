@@ -7,9 +7,10 @@
 //! - `delta` is what changes one table into another, in one batch.
 //! - [`wire`] packs attributes and messages, `kernel` sends them in one atomic batch, `inspect`
 //!   reads back whether the kernel still holds what it was sent, `others` reads and changes other
-//!   programs' tables.
+//!   programs' tables, whose rules `decode` understands.
 
 pub mod clause;
+mod decode;
 mod delta;
 mod expression;
 mod inspect;

@@ -1,11 +1,14 @@
 //! Reads the rules in other programs' tables, and inserts ours among them.
 
-use super::expression::{Expressions, NF_ACCEPT, NF_DROP, NFT_GOTO, NFT_JUMP, NFT_RETURN};
+use std::collections::BTreeMap;
+
+use super::decode;
+use super::expression::Expressions;
 use super::inspect::find;
 use super::kernel::Nft;
 use super::wire::{self, APPEND, Attributes, Batch, CREATE, DUMP, Family, Kind, attributes};
 use crate::error::{Error, Result};
-use crate::firewall::{Edit, Opening, Outcome, Rule};
+use crate::firewall::{Condition, Edit, Field, Opening, Ranges, Rule};
 
 /// `NFTNL_UDATA_RULE_COMMENT`: what `nft` and `iptables` show as a rule's comment.
 const COMMENT: u8 = 0;
@@ -18,8 +21,58 @@ impl Nft {
         let request = wire::request(Kind::GetRule, DUMP, Some(family), &question.bytes);
         let object = format_args!("rules of table {} {table}", family.name());
         let answers = self.ask(&request).map_err(Error::system("list", object))?;
-        let rules = answers.iter().filter_map(|answer| read(answer, table));
+        let rules = answers
+            .iter()
+            .filter_map(|answer| read(answer, family, table));
         Ok(rules.collect())
+    }
+
+    /// Replaces the names of sets in the conditions of rules by their values. Sets of addresses
+    /// are read only `with_addresses`.
+    pub(crate) fn resolve_sets(
+        &mut self,
+        family: Family,
+        table: &str,
+        rules: &mut [Rule],
+        with_addresses: bool,
+    ) -> Result<()> {
+        let mut sets = BTreeMap::new();
+        for condition in rules.iter_mut().flat_map(|rule| &mut rule.conditions) {
+            if let Condition::InSet(field, is, name) = condition
+                && (with_addresses || !matches!(field, Field::Source | Field::Destination))
+            {
+                if !sets.contains_key(name) {
+                    sets.insert(name.clone(), self.values_of(family, table, name)?);
+                }
+                *condition = Condition::Value(*field, *is, sets[name].clone());
+            }
+        }
+        Ok(())
+    }
+
+    fn values_of(&mut self, family: Family, table: &str, set: &str) -> Result<Ranges> {
+        let object = format_args!("set {set} of table {} {table}", family.name());
+        let elements = self
+            .elements(family, table, set)
+            .map_err(Error::system("read", object))?;
+
+        // In a set of ranges, an element with a flag is the first number after a range.
+        let keys = |is_end: bool| {
+            let chosen = elements
+                .iter()
+                .filter(move |element| (element.flags != 0) == is_end);
+            chosen.map(|element| decode::big_endian(&element.key))
+        };
+        let ends: Vec<u128> = keys(true).collect();
+        let ranges =
+            keys(false).map(
+                |first| match ends.get(ends.partition_point(|end| *end <= first)) {
+                    Some(end) => (first, end - 1),
+                    None if ends.is_empty() => (first, first),
+                    None => (first, u128::MAX),
+                },
+            );
+        Ok(ranges.collect())
     }
 
     /// Changes a chain atomically.
@@ -70,16 +123,18 @@ fn comment(note: &str) -> Vec<u8> {
     bytes
 }
 
-fn read(message: &[u8], table: &str) -> Option<Rule> {
+fn read(message: &[u8], family: Family, table: &str) -> Option<Rule> {
     let payload = message.get(wire::PAYLOAD.start..)?;
     if text(find(payload, 1)?) != table {
         return None;
     }
+    let (conditions, outcome) = decode::rule(find(payload, 4).unwrap_or_default(), family);
     Some(Rule {
         chain: text(find(payload, 2)?),
         handle: u64::from_be_bytes(find(payload, 3)?.try_into().ok()?),
         note: note(payload).unwrap_or_default(),
-        outcome: outcome(find(payload, 4).unwrap_or_default()),
+        conditions,
+        outcome,
     })
 }
 
@@ -101,44 +156,8 @@ fn note(payload: &[u8]) -> Option<String> {
     })
 }
 
-/// What becomes of every packet that comes to a rule with these expressions.
-fn outcome(expressions: &[u8]) -> Outcome {
-    for (_, expression) in attributes(expressions) {
-        let name = find(expression, 1).map(text).unwrap_or_default();
-        let data = find(expression, 2).unwrap_or_default();
-        match name.as_str() {
-            "counter" | "log" => {}
-            "reject" => return Outcome::Drops,
-            "immediate" => return verdict(data),
-            // An iptables target.
-            "target" => match find(data, 1).map(text).as_deref() {
-                Some("REJECT" | "DROP") => return Outcome::Drops,
-                Some("LOG" | "NFLOG") => {}
-                _ => return Outcome::Undecided,
-            },
-            _ => return Outcome::Undecided,
-        }
-    }
-    Outcome::Undecided
-}
-
-fn verdict(immediate: &[u8]) -> Outcome {
-    let verdict = find(immediate, 2).and_then(|data| find(data, 2));
-    let verdict = verdict.unwrap_or_default();
-    let code = find(verdict, 1).and_then(|code| code.try_into().ok());
-    match code.map(i32::from_be_bytes) {
-        Some(NF_DROP) => Outcome::Drops,
-        Some(NF_ACCEPT) => Outcome::Accepts,
-        Some(NFT_RETURN) => Outcome::Returns,
-        Some(NFT_JUMP | NFT_GOTO) => {
-            Outcome::JumpsTo(find(verdict, 2).map(text).unwrap_or_default())
-        }
-        _ => Outcome::Undecided,
-    }
-}
-
 /// Up to its first zero.
-fn text(bytes: &[u8]) -> String {
+pub(super) fn text(bytes: &[u8]) -> String {
     let end = bytes.iter().position(|byte| *byte == 0);
     String::from_utf8_lossy(&bytes[..end.unwrap_or(bytes.len())]).into_owned()
 }

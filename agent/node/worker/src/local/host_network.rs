@@ -24,6 +24,11 @@ pub fn open_node_ports(data_root: &Path, run_root: &Path, is_node: bool) -> Resu
     Ok(networks(data_root, run_root)?.open_node_ports(is_node)?)
 }
 
+/// Repairs this host's own networks after each change. It returns only if it can't watch them.
+pub fn keep_repaired(data_root: &Path, run_root: &Path) -> Result<(), Failure> {
+    Ok(networks(data_root, run_root)?.keep_repaired()?)
+}
+
 fn networks(data_root: &Path, run_root: &Path) -> Result<Networks, Failure> {
     Ok(Networks::open(Options {
         data_root: data_root.to_owned(),

@@ -65,7 +65,7 @@ use pull::Pulls;
 use streams::{Streams, WaitingStreams};
 use watch::{Process, Replacements};
 
-pub use host_network::{open_node_ports, used_ranges};
+pub use host_network::{keep_repaired, open_node_ports, used_ranges};
 pub use network_changes::AddressChanges;
 pub use node_info::NodeInfo;
 pub use tunnel::Tunnel;
