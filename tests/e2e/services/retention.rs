@@ -143,3 +143,49 @@ fn a_node_removes_only_images_that_it_can_pull_again_and_no_rollback_needs() {
     run("volume rm --force data");
     run("service rm web");
 }
+
+#[testkit::settings(tier = release)]
+#[test]
+fn images_with_a_tag_for_each_commit_are_removed() {
+    let Some(cluster) = cluster(1, 0) else { return };
+    let directory = cluster.host().directory().display();
+    let run = |script: &str| {
+        cluster
+            .sh("node1", &format!("cd {directory}; {script}"))
+            .ok()
+    };
+    let wait_for_tags = |scope: &str, expected: &str| {
+        let list = format!("minictl images {scope} | awk '/web/ {{print $2}}' | sort -u | xargs");
+        cluster.eventually(expected, || (run(&list).text() == expected).then_some(()));
+    };
+    cluster
+        .host()
+        .write_file("web/Dockerfile", format!("FROM {BUSYBOX}\nCOPY commit /\n"));
+    cluster.host().write_file(
+        "compose.yaml",
+        "services: {web: {build: web, image: 'web:${COMMIT}', init: true, command: sleep 999, deploy: {update_config: {monitor: 100ms}}}}",
+    );
+
+    run("minictl cluster update --image-retention 1s");
+    for commit in ["a", "b", "c"] {
+        run(&format!(
+            "echo {commit} >web/commit; export COMMIT={commit}; minictl compose -p shop build; minictl push --cluster web:{commit}; minictl stack up -c compose.yaml shop"
+        ));
+    }
+    // Once this tag has gone, the leader has decided to keep those of the history.
+    run(&format!(
+        "for tag in x y; do minictl tag {BUSYBOX} web:$tag; minictl push --cluster web:$tag; minictl rmi web:$tag; done"
+    ));
+    wait_for_tags("--cluster", "a b c y");
+
+    run("minictl stack down shop");
+    wait_for_tags("--cluster", "y");
+    cluster.eventually("the node has dropped its copies and its old builds", || {
+        // A change of the limits starts a clean-up.
+        run("for age in 0s 1s; do minictl cluster update --image-retention $age; sleep 1; done");
+        (run("minictl images | grep -cE 'web +[ab] ' || true").text() == "0").then_some(())
+    });
+
+    run("minictl system prune -af");
+    run("minictl system df --format '{{.Type}} {{.Reclaimable}}'").has("Images 0B");
+}
