@@ -10,6 +10,7 @@
 mod balance;
 mod chooser;
 mod filter;
+mod fit;
 mod group;
 mod node_set;
 mod room;
@@ -21,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Node, Resources, Revision, Task, TaskState};
+use model::{Revision, Task, TaskState};
 use spec::Timestamp;
 use store::change::Action;
 use store::{Change, Event, EventObject, Kind, Object, Stored, View};
@@ -34,8 +35,9 @@ pub(crate) use balance::crowded_node;
 use chooser::Chooser;
 pub(crate) use filter::shortage;
 use filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
+pub(crate) use fit::fits;
 use group::Group;
-use node_set::{NodeInfo, NodeSet};
+use node_set::NodeSet;
 use with_data::DataPlacement;
 
 /// How long a pending task keeps its message before it is updated.
@@ -400,41 +402,6 @@ impl Scheduler {
             }
             None => Arc::new(Group::unknown(service_id, number)),
         }
-    }
-}
-
-/// Whether a global service may have a task on this node: the node is available, matches the
-/// constraints, can run the image, and has enough resources left by other services. The error says
-/// why not.
-pub(crate) fn fits(view: &View, revision: &Revision, node: &Node) -> Result<(), String> {
-    if !data::global_job_fits(view, revision, node) {
-        return Err("its data is on another node".to_owned());
-    }
-    let service = view.services().get(&revision.service_id);
-    if let Some(why) = service.and_then(|service| data::global_restore_wait(view, service)) {
-        return Err(why);
-    }
-    let group = Group::known(view, revision);
-    let mut reserved = Resources::default();
-    if group.needs != Resources::default() {
-        for task in view.tasks_on(&node.id) {
-            if task.service_id == revision.service_id || task.status.state().is_final() {
-                continue;
-            }
-            if let Some(other) = view.revision(&task.service_id, task.revision) {
-                let needs = &other.task.resources.reservations;
-                reserved.nano_cpus = reserved.nano_cpus.saturating_add(needs.nano_cpus);
-                reserved.memory_bytes = reserved.memory_bytes.saturating_add(needs.memory_bytes);
-            }
-        }
-    }
-    let info = NodeInfo::with_reserved(Arc::new(node.clone()), reserved);
-    // Only other services' resources are known here.
-    match refusal(STATIC_FILTERS, &group, &info)
-        .or_else(|| refusal(CAPACITY_FILTERS, &group, &info))
-    {
-        None => Ok(()),
-        Some((_, why)) => Err(why),
     }
 }
 

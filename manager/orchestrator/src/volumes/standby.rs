@@ -6,7 +6,7 @@ use store::View;
 use super::policy::Policies;
 use super::target::holders;
 use crate::data::User;
-use crate::scheduler;
+use crate::scheduler::shortage;
 
 /// The reservation of a slot on a node that has its volume, or a copy of it.
 pub(crate) struct Standby<'a> {
@@ -70,7 +70,7 @@ pub(super) fn lack_of_room(
         .map(|revision| revision.task.resources.reservations)
         .fold(Resources::default(), Resources::plus);
 
-    let why = scheduler::shortage(needs, reserved, node.description.resources)?;
+    let why = shortage(needs, reserved, node.description.resources)?;
     Some(format!(
         "{} has no room for all tasks that would fail over to it ({why}); lower their reservations, or move other tasks away from it",
         node.description.hostname

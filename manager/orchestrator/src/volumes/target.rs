@@ -8,7 +8,7 @@ use store::View;
 
 use super::group::{Group, is_up};
 use super::newest::{former, has_unknown_volume};
-use crate::scheduler;
+use crate::scheduler::fits;
 use crate::service::slots::{NodeCondition, condition_of, node_name};
 
 /// Fails if a node can't take over a group now. The error continues a sentence about the node.
@@ -57,7 +57,7 @@ fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), Unsuitable
     let arrived = with_volumes(node, group);
     for user in group.users.iter().filter(|user| user.slot > 0) {
         if let Some(revision) = view.revision(&user.service.id, user.service.revision) {
-            scheduler::fits(view, revision, &arrived).map_err(|why| Unsuitable::CannotRun {
+            fits(view, revision, &arrived).map_err(|why| Unsuitable::CannotRun {
                 slot: user.name(),
                 why,
             })?;
