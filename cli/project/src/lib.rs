@@ -12,6 +12,7 @@
 //! the pace of an update (`rollout`), and what a new container has to prove (`proof`).
 
 mod desired;
+mod downtime;
 mod dry_run;
 mod error;
 mod handover;
@@ -37,11 +38,12 @@ mod up;
 mod writers;
 
 pub use desired::{build_order, replicas, select};
+pub use downtime::end_downtime;
 pub use error::{Error, Result};
 pub use history::{Deployment, Rollback, Version, Versions};
 pub use inherit::own_volumes;
 pub use lifecycle::{DownOptions, is_on};
 pub use runner::{Event, Runner, is_active};
 pub use scope::{RemoveImages, Selection, Verb};
-pub use stopping::finish_retirement;
+pub use stopping::{finish_retirement, run_stop_hooks};
 pub use up::{Recreate, UpOptions};

@@ -139,7 +139,11 @@ impl Runner<'_> {
             |container| {
                 match self.engine.containers().get(container.id())?.state.status {
                     Status::Paused => return Err(Error::Paused(container.name().to_owned())),
-                    Status::Running => return Ok(()),
+                    Status::Running
+                        if !self.engine.containers().is_terminating(container.id())? =>
+                    {
+                        return Ok(());
+                    }
                     _ => hooks[labels::service(container)].start(self, container)?,
                 }
                 self.tell("Container", container.name(), "Started");

@@ -22,6 +22,9 @@ pub(crate) fn of_condition(condition: DependencyCondition, state: &State) -> Ver
         (_, Status::Created) => Verdict::Failed("was not started".to_owned()),
         (_, Status::Paused) => Verdict::Failed("is paused".to_owned()),
         (Started, _) if state.started_at.is_some() => Verdict::Ready,
+        (_, Status::Exited) if state.stopped_by_host => {
+            Verdict::Failed("was interrupted by a shutdown or reboot".to_owned())
+        }
         (CompletedSuccessfully, Status::Exited) if state.exit_code == Some(0) => Verdict::Ready,
         (_, Status::Exited) => Verdict::Failed(exit(state)),
         (_, Status::Restarting) if state.restart_count() >= MAX_RESTARTS => {
@@ -41,7 +44,7 @@ pub(crate) fn of_result(state: &State, age: Duration) -> Verdict {
         (Status::Exited, _) if state.stopped => {
             Verdict::Failed("was stopped or replaced by a later command".to_owned())
         }
-        (Status::Exited, Some(0)) => Verdict::Ready,
+        (Status::Exited, Some(0)) if !state.stopped_by_host => Verdict::Ready,
         (Status::Running, _) if state.health.is_none() && age < SETTLING => {
             Verdict::Waiting("has only just started".to_owned())
         }

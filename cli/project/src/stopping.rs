@@ -18,7 +18,7 @@ use spec::stop::{AWAITS_TRANSFERS, Drain, DrainStep, Loss, OVERTIME};
 use crate::error::{Error, Result};
 use crate::labels;
 use crate::readiness::{self, Verdict};
-use crate::runner::{Runner, is_active};
+use crate::runner::{Event, Runner, is_active};
 
 /// The time in which a connection that was begun just before the switch reaches the old container.
 const IN_FLIGHT: Duration = Duration::from_millis(50);
@@ -73,6 +73,20 @@ pub fn finish_retirement(engine: &Engine, id: &str) -> Result<()> {
                 return Ok(());
             }
         }
+    }
+}
+
+/// Runs the `pre_stop` hooks of a container that the host stops. A failure is passed to `warn`.
+pub fn run_stop_hooks(engine: &Engine, container: &Container, warn: fn(&str)) {
+    let report = |event: Event<'_>| {
+        if let Event::Warning(text) = event {
+            warn(text);
+        }
+    };
+    // Whoever may deploy a task chooses its labels, but must not get a privileged hook.
+    if !container.record.spec.of_cluster {
+        Runner::new(engine, labels::get(container, labels::PROJECT), &report)
+            .before_stop(container);
     }
 }
 
@@ -174,6 +188,7 @@ impl Runner<'_> {
             **last = Some(container.clone());
         }
         self.await_transfers(container, timeout)?;
+        let _downtime = self.begin_downtime(container, None)?;
         self.stop_for(Occasion::Restart, container, timeout)?;
         self.start_container(container.id())
     }

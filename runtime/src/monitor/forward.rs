@@ -42,6 +42,7 @@ pub(super) fn finish(mut proxy: Proxy, lock: &OwnedFd, cgroup_parent: &str) {
     unsafe { descriptors::close_all_but(kept.map(|fd| fd.as_raw_fd()).collect()) };
     // SAFETY: it is open, and its owner is never returned to either.
     unsafe { libc::close(lock.as_raw_fd()) };
+    super::signals::end_at_shutdown();
     proxy.drain();
     drop(proxy);
     detach::end(cgroup_parent);

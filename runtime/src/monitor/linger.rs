@@ -73,6 +73,7 @@ impl Network {
                 // Nothing is ever written. The read ends when the monitor has executed another
                 // program or has died.
                 let _ = File::from(reader).read(&mut [0]);
+                super::signals::end_at_shutdown();
                 self.keep_until_delivered(linger_lock)
             }
             Ok(ForkResult::Parent { .. }) => {

@@ -36,6 +36,11 @@ pub(super) fn wake_on_child_exit() {
     let _ = sigprocmask(SigmaskHow::SIG_BLOCK, Some(&children), None);
 }
 
+/// Lets SIGTERM end a fork that outlives the container, so that a shutdown doesn't wait for it.
+pub(super) fn end_at_shutdown() {
+    handle(Signal::SIGTERM, SigHandler::SigDfl);
+}
+
 /// Restores the defaults that a program expects.
 pub(super) fn restore() {
     for signal in IGNORED.into_iter().chain([Signal::SIGCHLD]) {

@@ -217,7 +217,7 @@ fn a_version_whose_requests_fail_replaces_nothing() {
         sites.host.script("minictl ps -aq | wc -l").prints("1");
     }
 
-    // An `up` that is killed before it has seen them fail leaves the rollback to the next one.
+    // An `up` that is killed before it has seen them fail is undone.
     let stop_first = keys("monitor: 1h, order: stop-first");
     let file = site(&sites.image, "broken", &stop_first);
     sites.host.write_file("compose.yml", file);
@@ -227,9 +227,6 @@ fn a_version_whose_requests_fail_replaces_nothing() {
     sites.until("minictl ps --format '{{.Names}}' | grep _a-");
     killed.kill9();
     visitor.signal(libc::SIGCONT);
-    sites
-        .up("a", "broken", &stop_first)
-        .refused(1, &["its replacement failed"]);
     sites.until("curl -f localhost:8080 | grep one");
 
     // An `up` that is killed during the comparison leaves the requests to the old container.

@@ -23,6 +23,7 @@ mod https;
 mod image_archives;
 mod image_store;
 mod images;
+mod interrupted;
 mod jobs;
 mod kills;
 mod kit;

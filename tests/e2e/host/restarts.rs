@@ -33,8 +33,10 @@ fn in_long_backoff(host: &Host, image: &str, name: &str) {
         "due": "2026-01-01T00:00:00Z",
         "exit": { "exit_code": 1 },
     });
-    let path = format!("data/containers/{}/restart.json", id.ok().text());
-    host.write_file(&path, backoff.to_string());
+    // These are the files of an earlier version, which are easier to forge than the stored state.
+    let directory = format!("data/containers/{}", id.ok().text());
+    host.write_file(&format!("{directory}/restart.json"), backoff.to_string());
+    host.write_file(&format!("{directory}/started"), "");
     host.write_file(&format!("flags/{name}"), "");
     wait_for_restarts(host, name, 21);
 }

@@ -221,6 +221,8 @@ pub(crate) fn files(resources: &HostResources<'_>) -> Vec<String> {
     }
     let run = [
         "containers",
+        "operations",
+        "unsaved-states",
         "restarts",
         "runtime",
         "network/endpoints",

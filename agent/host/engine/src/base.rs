@@ -5,12 +5,15 @@ use std::ffi::OsString;
 use std::fs::{self, DirBuilder};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 
 use images::{CredentialSource, Store};
 use network::Networks;
 use runtime::Runtime;
+use sys::debug_log::Logged;
 
 use crate::config::Config;
 use crate::error::{Error, Result};
@@ -139,6 +142,34 @@ impl Base {
     /// `minictl internal` with this verb.
     pub(crate) fn internal_command(&self, verb: &str) -> Vec<OsString> {
         internal(&self.config, &[verb])
+    }
+
+    /// Starts `minictl internal VERB ARGUMENT` in the background.
+    pub(crate) fn start_internal(&self, verb: &str, argument: &str) -> Result<()> {
+        let waited = self.spawn_internal(verb, argument)?.wait();
+        let status = waited.map_err(Error::io("wait for", &self.config.minirun))?;
+        if status.success() {
+            Ok(())
+        } else {
+            Err(Error::Environment(format!(
+                "can't start the background process `minictl internal {verb}` ({status})"
+            )))
+        }
+    }
+
+    /// Works like [`start_internal`](Self::start_internal), but the caller reaps the launcher.
+    pub(crate) fn spawn_internal(&self, verb: &str, argument: &str) -> Result<Child> {
+        Command::new(self.minirun())
+            .args(&self.launcher()[1..])
+            .args(internal(&self.config, &[verb, argument]))
+            .current_dir("/")
+            .process_group(0)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .logged()
+            .spawn()
+            .map_err(Error::io("execute", &self.config.minirun))
     }
 
     /// The command that runs if a monitor is killed.

@@ -7,20 +7,17 @@ use sys::error::chain;
 use sys::files::Durable;
 
 use crate::base::Base;
-use crate::container::lifecycle::{change, remove};
+use crate::container::lifecycle::{change, operation, remove};
 use crate::container::{Containers, Logs, commit};
 use crate::error::{Error, Result};
 use crate::host;
-use crate::record::records::UNKNOWN_EXIT_CODE;
+use crate::record::lifecycle::{Phase, stored};
 use crate::record::{id, orphan, records, restart};
 use crate::sites::Sites;
 use crate::state::lock::Lock;
 use crate::state::{json, lock};
 use crate::volume;
 use crate::workspace;
-
-/// Exit code of a container whose monitor was killed: the kernel kills its processes too.
-const KILLED: i32 = 137;
 
 /// The result of a cleanup.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -57,6 +54,9 @@ pub(crate) fn heal(base: &Base) -> Result<HealReport> {
         }
     }
     restarts(base, &mut report)?;
+    if let Err(error) = operation::attend_abandoned(base) {
+        report.problems.push(chain(&error));
+    }
     report.problems.extend(
         Logs::new(base)
             .revive_forwarders()
@@ -134,12 +134,7 @@ fn dead(base: &Base, report: &mut HealReport) -> Result<()> {
             }
             Some(_lock) if layout.run_container(&id).exists() => {
                 if !lock::is_held(&layout.monitor_lock(&id))? {
-                    let result = remove::mark_dead(
-                        base,
-                        &id,
-                        KILLED,
-                        "the monitor of the container was killed",
-                    );
+                    let result = remove::settle(base, &id);
                     note(report, id, result);
                 } else if layout.change(&id).exists() {
                     let result = change::resume(base, &id);
@@ -191,28 +186,9 @@ fn full_check(base: &Base, after_boot: bool, report: &mut HealReport) -> Result<
     let layout = &base.layout;
     if after_boot {
         for id in records::ids(layout)? {
-            if !layout.started_mark(&id).exists() || layout.run_container(&id).exists() {
-                continue;
-            }
-            let refusal = match orphan::find(layout, &id) {
-                Ok(found) => found.map(|_| Error::Environment(orphan::PROBLEM.to_owned())),
-                Err(error) => Some(error),
-            };
-            if let Some(refusal) = refusal {
-                note(report, id, Err(refusal));
-                continue;
-            }
-            if let Some(_lock) = Lock::attempt(&layout.container(&id))?
-                && layout.started_mark(&id).exists()
-                && !layout.run_container(&id).exists()
-            {
-                let result = remove::mark_dead(
-                    base,
-                    &id,
-                    UNKNOWN_EXIT_CODE,
-                    "the host went down while the container was running",
-                );
-                note(report, id, result);
+            match recover_from_boot(base, &id) {
+                Ok(false) => {}
+                result => note(report, id, result.map(drop)),
             }
         }
         volume::sweep(&layout.volumes())?;
@@ -226,6 +202,34 @@ fn full_check(base: &Base, after_boot: bool, report: &mut HealReport) -> Result<
         Err(error) => report.problems.push(format!("network: {}", chain(&error))),
     }
     Ok(())
+}
+
+/// Deals with a container that was not at rest when the host went down. Returns whether it was one.
+fn recover_from_boot(base: &Base, id: &str) -> Result<bool> {
+    if !was_interrupted(base, id)? {
+        return Ok(false);
+    }
+    if orphan::find(&base.layout, id)?.is_some() {
+        return Err(Error::Environment(orphan::PROBLEM.to_owned()));
+    }
+
+    // Several commands heal at once during a boot, and none may go on with the old state.
+    let lock = Lock::wait(&base.layout.container(id))?;
+    if lock.is_none() || !was_interrupted(base, id)? {
+        return Ok(false);
+    }
+    remove::settle_after_boot(base, id).map(|()| true)
+}
+
+/// Whether a container's state needs a process, and the run root has no trace of one.
+fn was_interrupted(base: &Base, id: &str) -> Result<bool> {
+    let layout = &base.layout;
+    let state = stored::read(layout, id)?;
+    let is_busy = state.phase != Phase::Idle || state.is_restarting() || state.is_being_removed();
+    Ok(is_busy
+        && !layout.run_container(id).exists()
+        && !restart::is_pending(layout, id)
+        && !operation::exists(layout, id)?)
 }
 
 fn note(report: &mut HealReport, id: String, result: Result<()>) {

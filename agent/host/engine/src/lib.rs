@@ -64,7 +64,7 @@
 //!   images/                           blobs, refs, lists, layers/<chainID>/{fs,meta}, active/<container>/{upper,work}
 //!   build-cache/                      cache mounts, and checksums of files; the cached steps are in images/steps
 //!   workspaces/<id>/                  temporary files of a running build; its secrets are below /run/mini/workspaces
-//!   containers/<id>/                  container.json (record), config.json (OCI bundle), health-check.json, log, exit.json, restart.json, addresses.json, hosts, resolv.conf
+//!   containers/<id>/                  container.json (record), config.json (OCI bundle), health-check.json, log, state, exit.json (the monitor's report), addresses.json, hosts, resolv.conf
 //!   events/                           the journal of events: current, previous
 //!   forwarded-logs/<id>/              the log of a container with the driver journald or syslog, and how far it was sent
 //!   task-logs/<service>/<task>/       the logs of removed tasks
@@ -83,6 +83,9 @@
 //! /run/mini/                          until the next boot  (--run-root, MINI_RUN_ROOT)
 //!   containers/<id>/                  monitor.lock, attach.sock, health.json (status and last results)
 //!   restarts/<id>                     a pending restart: a named pipe that the waiting process keeps open
+//!   operations/<id>.<random>          locked by the process that stops, restarts or removes a container
+//!   unsaved-states/<id>               the state of a container while the disk takes no writes
+//!   shutting-down                     exists from `system stop-containers` on
 //!   runtime/<id>/                     the runtime's state
 //!   apparmor-profile                  the AppArmor profile of containers, as it was loaded last
 //!   network/                          endpoints, leases, the addresses of services; lingering: endpoints of ended containers whose connections still deliver data
@@ -114,6 +117,7 @@
 //! | How does a published port move to a new container? | `container/lifecycle/handover.rs`, `agent/host/network/src/handover.rs` |
 //! | What if the image has a link or a file where something is mounted? | `rootfs/mount_points.rs`, `runtime/src/safefs.rs` |
 //! | Who completes a change of a running container whose command was killed? | `container/lifecycle/change.rs` |
+//! | What is the state of a container, and who finishes a stop whose command was killed? | `record/lifecycle/`, `container/lifecycle/operation.rs` |
 //! | Who may write to a volume? | `volume/writers.rs`, `spec/src/writer.rs` |
 //! | Which fields do `inspect` and Docker's API show? | `docker/` |
 //! | What does AppArmor forbid? | `isolation/mini-default.apparmor`, loaded by `isolation/apparmor.rs` |
@@ -157,6 +161,7 @@ pub use container::files::{
     ContainerFiles, CopyOptions, FileInfo, archive_directory, extract_directory,
 };
 pub use container::lifecycle::drain::Withdrawal;
+pub use container::lifecycle::operation::{Downtime, Operation};
 pub use container::lifecycle::start::Started;
 pub use container::lifecycle::stop::Stopped;
 pub use container::logs::{LogCursor, LogEntry, LogProgress, LogStream};
@@ -201,6 +206,7 @@ pub use prune::{PruneReport, PruneSpec};
 pub use prune_condition::PruneCondition;
 pub use record::health::{Health, HealthLog, HealthStatus};
 pub use record::id::random_id;
+pub use record::lifecycle::UNKNOWN_EXIT_CODE;
 pub use record::request::{
     DockerOptions, ExecSpec, HttpSite, LogOptions, Release, Retirement, RunSpec, Stdio,
 };

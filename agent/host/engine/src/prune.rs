@@ -12,7 +12,7 @@ use crate::events::{self, Event, EventKind};
 use crate::image::Images;
 use crate::image::upkeep::ImagePrune;
 use crate::prune_condition::PruneCondition;
-use crate::record::{Status, records};
+use crate::record::{Status, observe, records};
 use crate::state::layout::Layout;
 use crate::volume::{self, Volumes};
 use crate::{COMPOSE_PROJECT_LABEL, STACK_LABEL, journal};
@@ -90,7 +90,7 @@ pub(crate) fn prune(base: &Base, spec: &PruneSpec) -> Result<PruneReport> {
 fn containers(base: &Base, spec: &PruneSpec, report: &mut PruneReport) -> Result<()> {
     let layout = &base.layout;
     for record in records::all(layout)? {
-        let state = records::observe(layout, &base.runtime, &record.id)?;
+        let state = observe::state(layout, &base.runtime, &record)?;
         if !matches!(state.status, Status::Created | Status::Exited)
             || record.spec.build_step
             || spec.keeps(record.created, &record.labels)

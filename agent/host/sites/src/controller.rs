@@ -65,6 +65,7 @@ pub fn serve(engine: &Engine) -> Result<(), Error> {
             is_stale: true,
             last_read: Instant::now(),
             last_active: None,
+            was_started_after_shutdown: engine.containers().is_shutting_down(),
             requests: SiteRequests::new(),
         };
         tokio::select! {
@@ -131,6 +132,8 @@ struct Controller<'a> {
     last_read: Instant,
     /// When a container was last seen running.
     last_active: Option<Instant>,
+    /// Whether a person has started a site since `system stop-containers`, without a reboot.
+    was_started_after_shutdown: bool,
     requests: SiteRequests,
 }
 
@@ -214,6 +217,10 @@ impl Controller<'_> {
             self.last_active = None;
         } else if containers.iter().any(Container::is_active) {
             self.last_active = Some(Instant::now());
+        } else if self.shared.engine.containers().is_shutting_down()
+            && !self.was_started_after_shutdown
+        {
+            self.last_active = None;
         }
         Ok(())
     }

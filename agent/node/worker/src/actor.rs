@@ -29,6 +29,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 const DEROUTE: Duration = Duration::from_millis(500);
 /// How often to check whether a task that has ended is to be restarted in place.
 const RESTART_INTERVAL: Duration = Duration::from_millis(500);
+const SHUTTING_DOWN: &str =
+    "its node is shutting down; if it is to stay up, run `minictl system start-containers` there";
 
 /// Reacts to events, one after the other.
 pub(crate) struct Actor {
@@ -76,14 +78,16 @@ impl Actor {
         let mut restart_at = Instant::now();
         loop {
             let has_crashes = self.unreported_crashes().next().is_some();
+            let has_held_back = self.entries.values().any(|entry| entry.is_held_back);
             let event = tokio::select! {
                 // What a job has reported comes before its end.
                 biased;
                 event = events.recv() => event,
                 Some(done) = self.jobs.join_next() => done.ok(),
-                () = sleep_until(restart_at), if has_crashes => {
+                () = sleep_until(restart_at), if has_crashes || has_held_back => {
                     restart_at = Instant::now() + RESTART_INTERVAL;
                     self.restart_in_place();
+                    self.retry_held_back();
                     None
                 }
             };
@@ -265,7 +269,8 @@ impl Actor {
     }
 
     fn restart_in_place(&mut self) {
-        if self.state.time_without_managers() < in_place::GRACE {
+        if self.state.time_without_managers() < in_place::GRACE || self.executor.is_shutting_down()
+        {
             return;
         }
         let now = jiff::Timestamp::now().into();
@@ -405,7 +410,7 @@ impl Actor {
 
     /// Delays the start of a task while a task that is to stop still writes to the same data.
     /// Returns whether it does. The managers can't see this if that task was stopped while this
-    /// node was down, or if its service was removed.
+    /// node was down, or if its service was removed. During a shutdown, every task is delayed.
     fn hold_back(&mut self, task: &str) -> bool {
         let Some(entry) = self.entries.get(task) else {
             return false;
@@ -417,6 +422,11 @@ impl Actor {
         let message = shared.map(|source| {
             format!("waiting until the previous task that writes to {source} has stopped")
         });
+        let of_shutdown = self
+            .executor
+            .is_shutting_down()
+            .then(|| SHUTTING_DOWN.to_owned());
+        let message = of_shutdown.or(message);
         let Some((entry, message)) = self.entries.get_mut(task).zip(message) else {
             return false;
         };

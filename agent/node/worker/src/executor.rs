@@ -61,6 +61,11 @@ pub trait Executor: Send + Sync + 'static {
     /// Finds all task containers on this node, by task, including those of an earlier daemon.
     async fn find(&self) -> Result<BTreeMap<String, Container>, Failure>;
 
+    /// Whether the host has begun to stop all containers. No task is started then.
+    fn is_shutting_down(&self) -> bool {
+        false
+    }
+
     /// Gets the image of a task, as its pull policy says. Dropping the future cancels the pull.
     async fn pull(&self, _assigned: &AssignedTask) -> Result<(), Failure> {
         Ok(())

@@ -162,9 +162,14 @@ impl<'a> Replica<'a> {
             // As in a stack, a new drain timeout applies to the old container too.
             container.record.spec.drain_timeout = self.spec.drain_timeout;
         }
+        // A stop whose command was killed still ends the container, so `up` has to start it again.
+        let is_terminating = match self.containers.as_slice() {
+            [only] => self.runner.engine.containers().is_terminating(only.id())?,
+            _ => false,
+        };
         let observe = |container: &Container| Observed {
             is_current: self.is_current(container),
-            is_active: is_active(container),
+            is_active: is_active(container) && !is_terminating,
             has_run: container.state.started_at.is_some(),
             is_on_standby: container.record.spec.replaces.is_some(),
             is_misnamed: container.name() != self.name,

@@ -156,6 +156,10 @@ impl<'a> Replica<'a> {
             None
         };
 
+        let mut _downtime = None;
+        if labels::get(&new, labels::REPLACES_ACTIVE) == "true" {
+            _downtime = Some(self.runner.begin_downtime(&old, Some(&new))?);
+        }
         if is_active(&old) {
             let reason = self.why_stop_first().map(|why| format!(", because {why}"));
             let reason = reason.unwrap_or_default();

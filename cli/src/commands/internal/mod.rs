@@ -3,6 +3,7 @@
 mod backup;
 mod cleanup;
 mod dial_stdio;
+mod finish;
 mod firewall;
 mod forward_log;
 mod forwarded;
@@ -26,6 +27,7 @@ use crate::invocation::Invocation;
 #[derive(Debug, Subcommand)]
 pub(crate) enum InternalCommand {
     Cleanup(cleanup::Args),
+    Finish(finish::Args),
     Heal(heal::Args),
     Backup(backup::Args),
     GuardPause(guard_pause::Args),
@@ -51,6 +53,7 @@ pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outc
         InternalCommand::Cleanup(args) => cleanup::cleanup(args, invocation),
         InternalCommand::Backup(_) => backup::work(),
         InternalCommand::GuardPause(args) => guard_pause::guard(&args, invocation),
+        InternalCommand::Finish(args) => finish::finish(&args, invocation),
         InternalCommand::Heal(args) => heal::heal(args, invocation),
         InternalCommand::Resolver(args) => resolver::resolver(args, invocation),
         InternalCommand::Retire(args) => retire::retire(&args, invocation),

@@ -12,7 +12,9 @@ pub(crate) fn stop(invocation: &Invocation) -> Outcome {
 
     // The engine also stops the tasks that the managers could not.
     shutdown::enter(ShutdownPhase::Stopping, invocation);
-    let stopped = engine.containers().stop_at_shutdown();
+    let stopped = engine.containers().stop_at_shutdown(|container| {
+        project::run_stop_hooks(&engine, container, console::warn);
+    });
     let is_replicated = shutdown::enter(ShutdownPhase::Finished, invocation);
 
     let code = report(stopped?)?;

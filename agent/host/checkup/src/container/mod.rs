@@ -14,6 +14,7 @@ use engine::{
     ExitStatus, HealthStatus, Protocol, Status,
 };
 use jiff::Timestamp;
+use spec::restart::RestartPolicy;
 use spec::units::binary;
 
 /// After so many restarts, a container is failing until it has run for [`SETTLED`].
@@ -174,7 +175,7 @@ fn exited(facts: &Facts<'_>) -> Problem {
         };
         return stopped(&cause, "start it with {}");
     }
-    if code == 0 && is_awaited_job(container, facts.all) {
+    if code == 0 && !state.stopped_by_host && is_awaited_job(container, facts.all) {
         let cause = "it has completed, as the services that depend on it expect";
         return entry(container, Kind::Detail, cause);
     }
@@ -182,7 +183,17 @@ fn exited(facts: &Facts<'_>) -> Problem {
     let is_shell = container.record.process.stdin && state.restart_count() == 0;
     let policy = container.record.spec.restart;
     let is_due = policy.restarts_after_exit(code, state.restart_count());
-    if code != 0 && !is_shell {
+    if state.stopped_by_host {
+        let cause = format!("is down since a shutdown or reboot: {reason}");
+        let sentence = "start it with {}; only containers with a restart policy start at boot";
+        match policy {
+            RestartPolicy::No if is_shell => stopped(&cause, sentence),
+            RestartPolicy::No => {
+                entry(container, Kind::Failing, cause).with_advice(start(sentence, container))
+            }
+            _ => entry(container, Kind::Failing, cause).with_advice(start_all()),
+        }
+    } else if code != 0 && !is_shell {
         let advice = if is_due && exit.error.is_none() {
             start_all()
         } else {
@@ -360,6 +371,7 @@ fn last_exit(container: &Container) -> ExitStatus {
         exit_code: state.exit_code.unwrap_or_default(),
         signal: state.signal,
         oom_killed: state.oom_killed,
+        host_out_of_memory: state.host_out_of_memory,
         pid: None,
         started_at: state.started_at,
         finished_at: state.finished_at,

@@ -114,6 +114,17 @@ fn an_exit_is_a_problem_unless_it_was_meant() {
         &["since a shutdown", "start-containers"],
     );
 
+    for (policy, advice) in [
+        ("on-failure", "start-containers"),
+        ("no", "minictl start web"),
+    ] {
+        let shut_down = |web: &mut Container| {
+            exit(web, 0, policy, 0);
+            web.state.stopped_by_host = true;
+        };
+        check(shut_down, Failing, &["since a shutdown", advice]);
+    }
+
     let after_exit = |change: fn(&mut Container), kind, parts: &[&str]| {
         let both = |container: &mut Container| {
             exit(container, 137, "always", 4);

@@ -12,8 +12,8 @@ use runtime::log::{self, LogReader, Stream};
 
 use crate::base::Base;
 use crate::container::Logs;
+use crate::container::lifecycle::process::{self, Process};
 use crate::container::lifecycle::stop;
-use crate::container::lifecycle::stop::Process;
 use crate::error::{Error, Result};
 use crate::record::request::LogOptions;
 use crate::record::{Record, records};
@@ -243,7 +243,7 @@ struct Watch {
 impl Watch {
     /// `None` if the container doesn't run, and nothing more will be written.
     fn new(base: &Base, record: &Record) -> Result<Option<Watch>> {
-        let Some(process) = stop::process(base, record)? else {
+        let Some(process) = process::process(base, record)? else {
             return Ok(None);
         };
         let mut directory = base

@@ -12,14 +12,15 @@ use spec::stop::Loss;
 
 use crate::container::attach::AttachClient;
 use crate::container::exec::TrackedExec;
+use crate::container::lifecycle::operation::Operation;
 use crate::container::lifecycle::start::Started;
-use crate::container::lifecycle::{connect, create, remove, start, stop, update};
+use crate::container::lifecycle::{connect, create, process, remove, start, stop, update};
 use crate::container::stats::{Meter, ProcessTable, Stats};
 use crate::container::{Containers, exec, stats};
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
+use crate::record::lifecycle::{StartedBy, Wanted};
 use crate::record::request::{ExecSpec, RunSpec, Stdio};
-use crate::record::restart::StoppedBy;
 use crate::record::{Container, ExitStatus, Record, Status, records, running};
 use crate::run;
 
@@ -100,7 +101,8 @@ impl Containers<'_> {
     /// ever, `None` is the container's own. Nothing to do for one that doesn't run.
     /// A replica of a project is drained first. Returns what the stop has cut short.
     pub fn stop(&self, name: &str, timeout: Option<i64>) -> Result<Vec<Loss>> {
-        stop::stop(self.base, name, timeout)
+        let record = records::find(&self.base.layout, name)?;
+        stop::stop(self.base, &record, timeout, stop::BY_PERSON)
     }
 
     /// Stops a container like [`stop`](Self::stop), but with `signal` in place of its stop signal.
@@ -108,7 +110,7 @@ impl Containers<'_> {
         spec::signal::parse(signal)?;
         let mut record = records::find(&self.base.layout, name)?;
         signal.clone_into(&mut record.process.stop_signal);
-        stop::stop_by(self.base, &record, timeout, StoppedBy::Person)
+        stop::stop(self.base, &record, timeout, stop::BY_PERSON)
     }
 
     /// Stops and starts again, even a container with `--rm`. `signal` replaces its stop signal. On
@@ -119,16 +121,17 @@ impl Containers<'_> {
         signal: Option<&str>,
         timeout: Option<i64>,
     ) -> Result<Vec<Loss>> {
-        let record = records::find(&self.base.layout, name)?;
+        let mut record = records::find(&self.base.layout, name)?;
+        if let Some(signal) = signal {
+            spec::signal::parse(signal)?;
+            signal.clone_into(&mut record.process.stop_signal);
+        }
+
         let room = start::reserve_space(self.base, &record)?;
-        let kept = remove::keep_after_exit(self.base, &record)?;
-        let losses = match signal {
-            Some(signal) => self.stop_with(&record.id, signal, timeout)?,
-            None => self.stop(&record.id, timeout)?,
-        };
-        drop((room, kept));
-        start::start(self.base, &record.id, Stdio::Detached)?;
-        events::record(self.base, Event::container("restart", &record));
+        let _operation = Operation::begin(self.base, &record.id, None)?;
+        let losses = stop::stop(self.base, &record, timeout, Wanted::Restarted)?;
+        drop(room);
+        start::after_restart(self.base, &record, StartedBy::Person)?;
         Ok(losses)
     }
 
@@ -202,7 +205,7 @@ impl Containers<'_> {
     /// it doesn't run.
     pub fn process(&self, name: &str) -> Result<Option<OwnedFd>> {
         let record = records::find(&self.base.layout, name)?;
-        Ok(stop::process(self.base, &record)?.map(stop::Process::into_descriptor))
+        Ok(process::process(self.base, &record)?.map(process::Process::into_descriptor))
     }
 
     /// The command that starts a process in a running container: run it, or exec into it.

@@ -20,7 +20,7 @@ use crate::container::Containers;
 use crate::copies::handle::Copies;
 use crate::error::{Error, Result};
 use crate::record::request::ExecSpec;
-use crate::record::{Record, Status, records, running};
+use crate::record::{Record, Status, observe, records, running};
 use crate::state::json;
 use crate::state::lock::Lock;
 use crate::volume::Volume;
@@ -42,7 +42,7 @@ impl Copies<'_> {
         let mut running = Vec::new();
         for record in records::all(&self.base.layout)? {
             if volumes.iter().any(|volume| volume.is_used_by(&record)) {
-                let state = records::observe(&self.base.layout, &self.base.runtime, &record.id)?;
+                let state = observe::state(&self.base.layout, &self.base.runtime, &record)?;
                 running.extend(
                     matches!(state.status, Status::Running | Status::Paused).then_some(record),
                 );

@@ -7,10 +7,12 @@ pub mod socket;
 pub mod system;
 
 use std::path::Path;
+use std::time::Duration;
 use std::{fs, io};
 
 use nix::sys::resource::{Resource, getrlimit};
 use nix::sys::utsname::uname;
+use nix::time::ClockId;
 use nix::unistd::{SysconfVar, sysconf};
 use oci_spec::runtime::Capability;
 use spec::limit::CpuList;
@@ -140,4 +142,11 @@ pub(crate) fn ensure_bind_source(source: &Path, create: bool) -> Result<()> {
 /// Changes with every boot.
 pub(crate) fn boot_id() -> String {
     fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default()
+}
+
+/// Returns the time since the boot, which setting the clock doesn't change.
+pub(crate) fn uptime() -> Result<Duration> {
+    let now = ClockId::CLOCK_MONOTONIC.now();
+    now.map(Duration::from)
+        .map_err(Error::errno("read", "the clock"))
 }

@@ -3,8 +3,11 @@
 
 pub(crate) mod compose;
 pub(crate) mod env_file;
+pub(crate) mod exit_file;
 pub(crate) mod health;
 pub(crate) mod id;
+pub(crate) mod lifecycle;
+pub(crate) mod observe;
 pub(crate) mod orphan;
 pub(crate) mod records;
 pub(crate) mod request;
@@ -215,6 +218,9 @@ pub struct State {
     pub signal: Option<i32>,
     /// Whether the OOM killer killed one of its processes.
     pub oom_killed: bool,
+    /// Whether that was because the host lacked memory, and not at the container's own limit.
+    #[serde(default)]
+    pub host_out_of_memory: bool,
     /// Why it could not be started or went lost.
     pub error: Option<String>,
     /// When it was started last.
@@ -230,6 +236,9 @@ pub struct State {
     /// Whether a person has stopped or killed it since its last start.
     #[serde(default)]
     pub stopped: bool,
+    /// Whether it is down because of a shutdown or a power cut. Its exit code is no result then.
+    #[serde(default)]
+    pub stopped_by_host: bool,
 }
 
 impl State {
@@ -245,12 +254,14 @@ impl State {
             exit_code: None,
             signal: None,
             oom_killed: false,
+            host_out_of_memory: false,
             error: None,
             started_at: None,
             finished_at: None,
             health: None,
             backoff: None,
             stopped: false,
+            stopped_by_host: false,
         }
     }
 }
@@ -265,7 +276,7 @@ pub enum Status {
     Running,
     /// The container's processes are frozen.
     Paused,
-    /// Its first process has ended, and its restart policy will start it again.
+    /// Its first process has ended, and its restart policy or `restart` will start it again.
     Restarting,
     /// Its first process has ended.
     Exited,
@@ -284,7 +295,7 @@ impl fmt::Display for Status {
 }
 
 /// How a container exited: `exit.json`, written by the monitor.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExitStatus {
     /// The exit code, as a shell reports it: 137 after SIGKILL.
     pub exit_code: i32,
@@ -294,6 +305,9 @@ pub struct ExitStatus {
     /// Whether the OOM killer killed one of its processes.
     #[serde(default)]
     pub oom_killed: bool,
+    /// Whether that was because the host lacked memory, and not at the container's own limit.
+    #[serde(default)]
+    pub host_out_of_memory: bool,
     /// The ID of the container's first process.
     #[serde(default)]
     pub pid: Option<i32>,
@@ -303,7 +317,7 @@ pub struct ExitStatus {
     /// The time when the container ended.
     #[serde(default)]
     pub finished_at: Option<Timestamp>,
-    /// Why the exit was not observed.
+    /// Why the exit was not observed, or is not the program's own result.
     #[serde(default)]
     pub error: Option<String>,
 }
@@ -317,7 +331,7 @@ impl ExitStatus {
     }
 }
 
-/// The restarts of a container since a person or a boot has started it: `restart.json`.
+/// The restarts of a container since a person or a boot has started it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backoff {
     /// The number of restarts, including one that is still waited for.

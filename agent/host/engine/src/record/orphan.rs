@@ -1,16 +1,15 @@
 //! Containers that still run although their files below the run root were deleted, as systemd does
-//! when a user logs out. The runtime no longer knows them. They are recognised by the mark of their
-//! start, so that they can be stopped and are never started twice.
+//! when a user logs out. The runtime no longer knows them. They are recognised by their stored
+//! state, so that they can be stopped and are never started twice.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
 
 use sys::files::if_there;
 
 use crate::error::{Error, Result};
 use crate::host;
 use crate::record::Record;
-use crate::state::json;
+use crate::record::lifecycle::{ProcessIdentity, stored};
 use crate::state::layout::Layout;
 
 /// The explanation for people.
@@ -23,46 +22,31 @@ pub(crate) struct Orphan {
     pub(crate) monitor: i32,
 }
 
-/// Adds the first process to the mark of the start, which has the boot ID.
-pub(crate) fn note_process(layout: &Layout, id: &str, pid: i32) -> Result<()> {
-    let Some((_, start)) = parent_and_start(pid)? else {
-        return Ok(());
-    };
-    let path = layout.started_mark(id);
-    let append = || -> io::Result<()> {
-        let mut mark = File::options().append(true).open(&path)?;
-        let started_at = mark.metadata()?.modified()?;
-        mark.write_all(format!(" {pid} {start}").as_bytes())?;
-        mark.set_modified(started_at)
-    };
-    append().map_err(Error::io("write", &path))
+/// Returns the identity of a process; `None` if it has ended.
+pub(crate) fn identify(pid: i32) -> Result<Option<ProcessIdentity>> {
+    Ok(
+        parent_and_start(pid)?.map(|(_, start_time)| ProcessIdentity {
+            boot_id: host::boot_id().trim().to_owned(),
+            pid,
+            start_time,
+        }),
+    )
 }
 
 /// The processes of a container, if it is such an orphan.
 pub(crate) fn find(layout: &Layout, id: &str) -> Result<Option<Orphan>> {
-    let process = noted_process(layout, id)?.unwrap_or_default();
-    let Some((Ok(pid), noted)) = process
-        .split_once(' ')
-        .map(|(pid, start)| (pid.parse(), start))
-    else {
-        return Ok(None);
-    };
-    let same = parent_and_start(pid)?.filter(|(_, start)| start == noted);
-    Ok(same.map(|(monitor, _)| Orphan { pid, monitor }))
-}
-
-/// Whether a container was started since the last boot, and has lost its files since.
-pub(crate) fn has_lost_its_files(layout: &Layout, id: &str) -> Result<bool> {
-    Ok(noted_process(layout, id)?.is_some())
-}
-
-/// What [`note_process`] wrote since the last boot; `None` if the container still has its files.
-fn noted_process(layout: &Layout, id: &str) -> Result<Option<String>> {
     if layout.run_container(id).exists() {
         return Ok(None);
     }
-    let mark = json::read_text(&layout.started_mark(id))?;
-    Ok(mark.and_then(|mark| Some(mark.strip_prefix(&*host::boot_id())?.trim().to_owned())))
+    let state = stored::read(layout, id)?;
+    let process = state.run().and_then(|run| run.process.as_ref());
+    let Some(process) = process.filter(|process| process.boot_id == host::boot_id().trim()) else {
+        return Ok(None);
+    };
+
+    let pid = process.pid;
+    let same = parent_and_start(pid)?.filter(|(_, start)| *start == process.start_time);
+    Ok(same.map(|(monitor, _)| Orphan { pid, monitor }))
 }
 
 /// Refuses an operation that would take the container for one that doesn't run.

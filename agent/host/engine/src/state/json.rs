@@ -65,3 +65,11 @@ pub(crate) fn names(path: &Path) -> Result<Vec<String>> {
 pub(crate) fn exists(path: &Path) -> Result<bool> {
     path.try_exists().map_err(Error::io("look for", path))
 }
+
+/// Returns when a file was last written; `None` if it doesn't exist.
+pub(crate) fn modified(path: &Path) -> Result<Option<jiff::Timestamp>> {
+    let time = fs::metadata(path)
+        .and_then(|metadata| metadata.modified())
+        .and_then(|time| time.try_into().map_err(std::io::Error::other));
+    if_there(time).map_err(Error::io("look up", path))
+}

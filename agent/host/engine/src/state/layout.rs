@@ -95,8 +95,26 @@ impl Layout {
         self.container(id).join("removed.json")
     }
 
-    /// Exists from the start to the cleanup. If it exists after a reboot, the container was
-    /// running.
+    /// The stored state of a container, from its first start.
+    pub(crate) fn state(&self, id: &str) -> PathBuf {
+        self.container(id).join("state")
+    }
+
+    pub(crate) fn unsaved_states(&self) -> PathBuf {
+        self.run.join("unsaved-states")
+    }
+
+    /// Takes the place of [`Layout::state`] while the disk takes no writes.
+    pub(crate) fn unsaved_state(&self, id: &str) -> PathBuf {
+        self.unsaved_states().join(id)
+    }
+
+    /// Has a locked file for each stop, restart or removal that is under way.
+    pub(crate) fn operations(&self) -> PathBuf {
+        self.run.join("operations")
+    }
+
+    /// Earlier versions kept this file from the start to the cleanup.
     pub(crate) fn started_mark(&self, id: &str) -> PathBuf {
         self.container(id).join("started")
     }
@@ -106,22 +124,17 @@ impl Layout {
         self.container(id).join("temporary")
     }
 
-    /// Locked while `restart` stops a container that would otherwise be removed when it exits.
-    pub(crate) fn keep_lock(&self, id: &str) -> PathBuf {
-        self.container(id).join("keep.lock")
-    }
-
     /// Exists while the container must not be removed, and contains the reason.
     pub(crate) fn protected_mark(&self, id: &str) -> PathBuf {
         self.container(id).join("protected")
     }
 
-    /// Exists from a stop by a person to the next start.
+    /// Earlier versions kept this file from a stop by a person to the next start.
     pub(crate) fn stopped_mark(&self, id: &str) -> PathBuf {
         self.container(id).join("stopped")
     }
 
-    /// The number of restarts, and the latest delay.
+    /// Earlier versions kept the number of restarts and the latest delay here.
     pub(crate) fn backoff(&self, id: &str) -> PathBuf {
         self.container(id).join("restart.json")
     }
@@ -199,15 +212,14 @@ impl Layout {
         self.run.join("restarts")
     }
 
-    /// Exists from the exit of a container until its restart has succeeded or is cancelled.
+    /// Exists from the exit of a container until its restart begins or is cancelled.
     pub(crate) fn pending_restart(&self, id: &str) -> PathBuf {
         self.pending_restarts().join(id)
     }
 
-    /// Exists while a container is being stopped because the host shuts down, or if the disk didn't
-    /// take the mark of a stop.
-    pub(crate) fn shutdown_mark(&self, id: &str) -> PathBuf {
-        self.run_container(id).join("shutdown")
+    /// Exists from `system stop-containers` until the boot or `system start-containers`.
+    pub(crate) fn shutdown_mark(&self) -> PathBuf {
+        self.run.join("shutting-down")
     }
 
     pub(crate) fn workspaces(&self) -> PathBuf {
@@ -240,11 +252,6 @@ impl Layout {
     /// Shared by the processes that are stopping a container.
     pub(crate) fn stop_lock(&self, id: &str) -> PathBuf {
         self.run_container(id).join("stop.lock")
-    }
-
-    /// When a worker that is still finishing a job got its stop signal.
-    pub(crate) fn overtime(&self, id: &str) -> PathBuf {
-        self.run_container(id).join("overtime.json")
     }
 
     /// Held by the process that will stop a retired container.

@@ -9,7 +9,7 @@ use sys::files::Durable;
 
 use crate::base::Base;
 use crate::error::{Error, Result};
-use crate::record::{MountKind, Record, orphan, records, running};
+use crate::record::{MountKind, Record, exit_file, orphan, records, running};
 use crate::state::lock::Lock;
 use crate::state::{json, lock};
 use crate::volume::{self, Volumes};
@@ -184,7 +184,7 @@ fn may_run(base: &Base, id: &str) -> Result<bool> {
     if !layout.run_container(id).exists() {
         return Ok(orphan::find(layout, id)?.is_some());
     }
-    Ok(records::exit(layout, id)?.is_none()
+    Ok(exit_file::read(layout, id)?.is_none()
         && (lock::is_held(&layout.monitor_lock(id))?
             || running::status(&base.runtime, id).is_some()))
 }

@@ -38,7 +38,7 @@ use std::time::Duration;
 
 use api::v1::task_access::What;
 use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec};
-use engine::{Config, Engine, Stdio, TASK_LABEL};
+use engine::{Config, Engine, TASK_LABEL};
 use spec::mode::PullPolicy;
 use spec::stop::Traffic;
 use tokio::sync::{Semaphore, mpsc};
@@ -259,22 +259,14 @@ impl EngineExecutor {
     }
 }
 
-/// Returns what a task's streams are connected to at its start.
-fn stdio(assigned: &AssignedTask) -> Stdio {
-    let size = |number: u32| u16::try_from(number).unwrap_or(u16::MAX);
-    match &assigned.revision.task.one_off {
-        Some(one_off) if one_off.attached => Stdio::Attached {
-            rows: size(one_off.rows),
-            columns: size(one_off.columns),
-        },
-        _ => Stdio::Detached,
-    }
-}
-
 #[tonic::async_trait]
 impl Executor for EngineExecutor {
     async fn find(&self) -> Result<BTreeMap<String, Container>, Failure> {
         self.blocking("looking for containers", Inner::find).await
+    }
+
+    fn is_shutting_down(&self) -> bool {
+        self.0.engine.containers().is_shutting_down()
     }
 
     fn distribution(&self) -> Option<Arc<Distribution>> {
@@ -334,7 +326,10 @@ impl Executor for EngineExecutor {
             inner.stopping().remove(&id);
             // They are gone after a reboot.
             inner.files.write(&assigned)?;
-            let started = inner.engine.containers().start(&id, stdio(&assigned))?;
+            let started = inner
+                .engine
+                .containers()
+                .start(&id, run_spec::stdio(&assigned))?;
             for warning in started.warnings {
                 tracing::warn!(task = assigned.task.id, warning, "a task was started");
             }

@@ -25,7 +25,11 @@ pub(super) fn observed(found: &engine::Container) -> Container {
             Status::Created => Observed::Created,
             Status::Running | Status::Paused => health::of(state),
             Status::Restarting | Status::Exited => Observed::Exited {
-                exit_code: state.exit_code.unwrap_or_default(),
+                exit_code: if state.stopped_by_host {
+                    engine::UNKNOWN_EXIT_CODE
+                } else {
+                    state.exit_code.unwrap_or_default()
+                },
                 out_of_memory: state.oom_killed,
                 error: state.error.clone().unwrap_or_default(),
             },

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::{RESTART_LABEL, Release, RunSpec, SERVICE_NAME_LABEL, TASK_LABEL};
+use engine::{RESTART_LABEL, Release, RunSpec, SERVICE_NAME_LABEL, Stdio, TASK_LABEL};
 use jiff::Timestamp;
 use model::template::TemplateValues;
 use model::{
@@ -55,6 +55,18 @@ pub(super) fn run_spec(
         ports: ports(assigned)?,
         ..RunSpec::default()
     })
+}
+
+/// Returns what a task's streams are connected to at its start.
+pub(super) fn stdio(assigned: &AssignedTask) -> Stdio {
+    let size = |number: u32| u16::try_from(number).unwrap_or(u16::MAX);
+    match &assigned.revision.task.one_off {
+        Some(one_off) if one_off.attached => Stdio::Attached {
+            rows: size(one_off.rows),
+            columns: size(one_off.columns),
+        },
+        _ => Stdio::Detached,
+    }
 }
 
 /// What the managers have noted about the task as a writer of volumes.

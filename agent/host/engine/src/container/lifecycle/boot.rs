@@ -1,82 +1,174 @@
 //! Starting containers when the host boots, and stopping them when it shuts down.
 
-use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::{Duration, Instant};
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use spec::mode::Sharing;
 use spec::network::NetworkAttach;
+use sys::files::Durable;
 use sys::parallel;
 
+use crate::base::Base;
 use crate::container::Containers;
+use crate::container::lifecycle::process::Process;
 use crate::container::lifecycle::{start, stop};
 use crate::error::Result;
-use crate::record::restart::StoppedBy;
-use crate::record::{Container, Record, Status};
+use crate::record::lifecycle::{StoppedBy, Wanted, stored};
+use crate::record::{Container, MountKind, Record, records};
+use crate::state::json;
+use crate::{COMPOSE_DEPENDS_ON_LABEL, COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL};
 
 /// How many containers are started at once.
 const PARALLEL_STARTS: usize = 8;
 /// How many are stopped at once. Most of a stop is waiting.
 const PARALLEL_STOPS: usize = 256;
+/// How often a shutdown looks for containers, since a command may start one meanwhile.
+const SHUTDOWN_PASSES: usize = 3;
+/// How long the last log lines and responses may take after the last container has stopped.
+const HELPER_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Containers<'_> {
     /// Starts the containers whose restart policy asks for it after a boot. Returns the name of
     /// each, and its result. A start that fails is tried again in the background.
     pub fn start_at_boot(&self) -> Result<Vec<(String, Result<()>)>> {
-        let mut containers = self.list(true)?;
-        containers.retain(starts_at_boot);
-        let waves = waves(
-            containers
-                .into_iter()
-                .map(|container| container.record)
-                .collect(),
-        );
+        let layout = &self.base.layout;
+        json::remove(&layout.shutdown_mark())?;
+
+        let mut results = Vec::new();
+        let mut due = Vec::new();
+        for record in records::readable(layout)?.0 {
+            match stored::read(layout, &record.id) {
+                Ok(state) if state.starts_at_boot(record.spec.restart) => due.push(record),
+                Ok(_) => {}
+                Err(error) => results.push((record.name, Err(error))),
+            }
+        }
+
         let start = |record: &Record| (record.name.clone(), start::at_boot(self.base, &record.id));
-        Ok(waves
-            .iter()
-            .flat_map(|wave| parallel::at_most(PARALLEL_STARTS, wave, start))
-            .collect())
+        for wave in waves(due) {
+            results.extend(parallel::at_most(PARALLEL_STARTS, &wave, start));
+        }
+        Ok(results)
     }
 
-    /// Stops all containers except the tasks of a cluster, so that the next boot starts them as
-    /// their policies say. Returns the name of each, and its result.
-    pub fn stop_at_shutdown(&self) -> Result<Vec<(String, Result<()>)>> {
-        let mut containers = self.list(false)?;
-        containers.retain(|container| !container.record.spec.of_cluster);
-        let waves = waves(
-            containers
-                .into_iter()
-                .map(|container| container.record)
-                .collect(),
-        );
+    /// Stops all containers, each before those that it needs, and records that the host has done
+    /// so. `before_signal` is called for each after its drain. Returns their names and results.
+    pub fn stop_at_shutdown(
+        &self,
+        before_signal: impl Fn(&Container) + Sync,
+    ) -> Result<Vec<(String, Result<()>)>> {
+        let layout = &self.base.layout;
+        // The containers must stop even if the run root is full.
+        let marked = json::write_bytes(&layout.shutdown_mark(), b"", Durable::No);
+
         let stop = |record: &Record| {
-            let stopped = stop::stop_by(self.base, record, None, StoppedBy::Shutdown);
-            (record.name.clone(), stopped.map(drop))
+            (
+                record.name.clone(),
+                self.stop_for_host(record, &before_signal),
+            )
         };
-        Ok(waves
-            .iter()
-            .rev()
-            .flat_map(|wave| parallel::at_most(PARALLEL_STOPS, wave, stop))
-            .collect())
+        let mut results: Vec<(String, Result<()>)> = Vec::new();
+        for _ in 0..SHUTDOWN_PASSES {
+            let mut active = records::readable(layout)?.0;
+            active.retain(|record| {
+                let has_failed = results
+                    .iter()
+                    .any(|(name, result)| *name == record.name && result.is_err());
+                // The stop reports a state that can't be read.
+                let is_down = stored::read(layout, &record.id)
+                    .is_ok_and(|state| state.run().is_none() && !state.is_restarting());
+                !has_failed && !is_down
+            });
+            for wave in waves(active).iter().rev() {
+                results.extend(parallel::at_most(PARALLEL_STOPS, wave, stop));
+            }
+        }
+
+        end_helpers(self.base)?;
+        marked.map(|()| results)
+    }
+
+    /// Whether [`stop_at_shutdown`](Self::stop_at_shutdown) has begun. No task can be started until
+    /// the next boot, or until [`start_at_boot`](Self::start_at_boot).
+    pub fn is_shutting_down(&self) -> bool {
+        self.base.layout.shutdown_mark().exists()
+    }
+
+    fn stop_for_host(&self, record: &Record, before_signal: &impl Fn(&Container)) -> Result<()> {
+        let _withdrawal = self.drain(record, None);
+        // The stop itself reports a container that can't be read.
+        if let Ok(container) = self.get(&record.id) {
+            before_signal(&container);
+        }
+
+        let mut record = record.clone();
+        if record.spec.build_step {
+            // If it exited with 0 on a signal, half a step would get into the build cache.
+            "SIGKILL".clone_into(&mut record.process.stop_signal);
+        }
+        let goal = Wanted::Stopped(StoppedBy::Host);
+        stop::stop_now(self.base, &record, None, goal, false).map(drop)
     }
 }
 
-fn starts_at_boot(container: &Container) -> bool {
-    let state = &container.state;
-    let exit_code = state.exit_code.unwrap_or_default();
-    let policy = container.record.spec.restart;
-    // A container whose restart was interrupted has no exit status.
-    let has_run = state.status == Status::Exited
-        || (state.status == Status::Created && state.backoff.is_some());
-    has_run && policy.starts_at_boot(exit_code, state.restart_count(), state.stopped)
+/// Waits for the background processes that keep files of the data root open, and kills those that
+/// take too long, such as a log forwarder without a receiver. They resume after the boot.
+fn end_helpers(base: &Base) -> Result<()> {
+    let deadline = Instant::now() + HELPER_TIMEOUT;
+    for name in json::names(Path::new("/proc"))? {
+        // Most entries are other processes, and any process may end meanwhile.
+        if let Ok(pid) = name.parse()
+            && let Ok(process) = sys::process::pidfd(pid)
+            && is_helper(base, pid)
+        {
+            let left = deadline.saturating_duration_since(Instant::now());
+            if !Process::wait_for(&process, Some(left))? {
+                let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+                Process::wait_for(&process, Some(HELPER_TIMEOUT))?;
+            }
+        }
+    }
+    Ok(())
 }
 
-/// Groups containers so that each comes after those whose namespaces it joins.
+/// Whether a process is a log forwarder or the controller of sites, for this very data root.
+fn is_helper(base: &Base, pid: i32) -> bool {
+    let Ok(line) = fs::read(format!("/proc/{pid}/cmdline")) else {
+        return false;
+    };
+    let words: Vec<&[u8]> = line.split(|byte| *byte == 0).collect();
+    let has = |first: &str, second: &[u8]| {
+        words
+            .windows(2)
+            .any(|pair| pair == [first.as_bytes(), second])
+    };
+    let data_root = &base.config.data_root;
+    if !has("--data-root", data_root.as_os_str().as_bytes())
+        || !(has("internal", b"sites") || has("internal", b"forward-log"))
+    {
+        return false;
+    }
+
+    // In a system container, the same path is another directory.
+    let theirs = fs::metadata(format!("/proc/{pid}/root{}", data_root.display()));
+    match (theirs, fs::metadata(data_root)) {
+        (Ok(theirs), Ok(ours)) => theirs.dev() == ours.dev() && theirs.ino() == ours.ino(),
+        _ => false,
+    }
+}
+
+/// Groups containers so that each comes after those that it needs.
 fn waves(mut left: Vec<Record>) -> Vec<Vec<Record>> {
     let mut waves = Vec::new();
     while !left.is_empty() {
-        let ids: BTreeSet<String> = left.iter().map(|record| record.id.clone()).collect();
-        let is_ready = |record: &Record| joined(record).all(|other| !ids.contains(other));
-        let (ready, later): (Vec<_>, Vec<_>) = left.into_iter().partition(is_ready);
-        // A container can only join older ones, so only edited records can form a circle.
+        let is_ready = |record: &Record| !left.iter().any(|other| needs(record, other));
+        let (ready, later): (Vec<_>, Vec<_>) = left.iter().cloned().partition(is_ready);
+        // Labels of different deployments can form a circle.
         if ready.is_empty() {
             waves.push(later);
             break;
@@ -85,6 +177,36 @@ fn waves(mut left: Vec<Record>) -> Vec<Vec<Record>> {
         left = later;
     }
     waves
+}
+
+/// Whether a container needs another one while it runs. A node doesn't know the dependencies of
+/// its tasks, so those without data are taken to need those with data.
+fn needs(record: &Record, other: &Record) -> bool {
+    if joined(record).any(|id| *id == other.id) {
+        return true;
+    }
+    if record.spec.of_cluster {
+        return other.spec.of_cluster && has_data(other) && !has_data(record);
+    }
+
+    let own = &record.spec.container.labels;
+    let theirs = &other.spec.container.labels;
+    let (Some(dependencies), Some(service)) = (
+        own.get(COMPOSE_DEPENDS_ON_LABEL),
+        theirs.get(COMPOSE_SERVICE_LABEL),
+    ) else {
+        return false;
+    };
+    let mut names = dependencies
+        .split(',')
+        .filter_map(|dependency| dependency.split(':').next());
+    own.get(COMPOSE_PROJECT_LABEL) == theirs.get(COMPOSE_PROJECT_LABEL)
+        && names.any(|name| name == service)
+}
+
+fn has_data(record: &Record) -> bool {
+    let mut writable = record.mounts.iter().filter(|mount| !mount.read_only);
+    writable.any(|mount| !matches!(mount.kind, MountKind::Tmpfs { .. }))
 }
 
 /// The IDs of the containers whose namespaces this one joins.

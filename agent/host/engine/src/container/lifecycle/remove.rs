@@ -7,14 +7,16 @@ use images::StoreError;
 use sys::files::{Durable, if_there};
 
 use crate::base::Base;
+use crate::container::lifecycle::operation::Operation;
 use crate::container::lifecycle::stop;
 use crate::container::log_forwarding;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
 use crate::networking::services;
-use crate::record::restart::StoppedBy;
+use crate::record::lifecycle::stored::{self, StoredState};
+use crate::record::lifecycle::{Input, Phase, Step, Wanted};
 use crate::record::{
-    ExitStatus, MountKind, Record, Status, id, orphan, records, restart, running, short,
+    ExitStatus, MountKind, Record, Status, id, observe, orphan, records, running, short,
 };
 use crate::run;
 use crate::sites::Sites;
@@ -22,8 +24,6 @@ use crate::state::lock::Lock;
 use crate::state::{json, lock};
 use crate::volume::{self, Volumes};
 
-/// How long a start that is under way is waited for.
-pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a removal that is under way is waited for.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -63,58 +63,39 @@ fn find_and_remove(base: &Base, name: &str, force: bool, volumes: bool) -> Resul
         Err(Error::DamagedContainer { .. }) if force => return damaged(base, &id, volumes),
         other => other?.ok_or_else(|| Error::container(name))?,
     };
-    let object = || format!("container {}", record.name);
-    let in_use = |status: Status| Error::State {
+    let refusal = |why: String| Error::State {
         operation: "remove",
-        object: object(),
-        why: format!("it is {status}; stop it first, or remove it with --force"),
+        object: format!("container {}", record.name),
+        why,
     };
-    let mark = layout.protected_mark(&record.id);
-    let check_protection = || match json::read_text(&mark)? {
-        Some(why) => Err(Error::State {
-            operation: "remove",
-            object: object(),
-            why: format!("{why}, or delete {}", mark.display()),
-        }),
-        None => Ok(()),
+    let Some(_lock) = Lock::wait(&layout.container(&id))? else {
+        // It was run with --rm, or another command has removed it.
+        return Ok(());
     };
-    // It is checked again with the lock. A protected container is not killed either.
-    check_protection()?;
-    let deadline = Instant::now() + START_TIMEOUT;
-    loop {
-        let state = records::observe(layout, &base.runtime, &record.id)?;
-        if matches!(state.status, Status::Running | Status::Paused) {
-            if !force {
-                return Err(in_use(state.status));
-            }
-            restart::prevent(layout, &record, StoppedBy::Person)?;
-            stop::end(base, &record)?;
-        }
-        let Some(lock) = Lock::wait(&layout.container(&record.id))? else {
-            // It was run with --rm, or another command has removed it.
-            return Ok(());
-        };
-        // Another command is starting it, or the monitor of a client that was killed.
-        if lock::is_held(&layout.monitor_lock(&record.id))? && !layout.exit(&record.id).exists() {
-            if Instant::now() < deadline {
-                drop(lock);
-                thread::sleep(Duration::from_millis(2));
-                continue;
-            }
-            return Err(Error::State {
-                operation: "remove",
-                object: object(),
-                why: "something keeps restarting it; stop that first".to_owned(),
-            });
-        }
-        // This includes the moment between an exit and the decision to restart.
-        let now = || records::container(layout, &base.runtime, record.clone(), &[]);
-        if !force && now()?.state.status == Status::Restarting {
-            return Err(in_use(Status::Restarting));
-        }
-        check_protection()?;
-        return locked(base, &record, volumes);
+    let mark = layout.protected_mark(&id);
+    if let Some(why) = json::read_text(&mark)? {
+        return Err(refusal(format!("{why}, or delete {}", mark.display())));
     }
+
+    stop::wait_while_starting(base, &record)?;
+    let status = observe::state(layout, &base.runtime, &record)?.status;
+    if !force && !matches!(status, Status::Created | Status::Exited) {
+        return Err(refusal(format!(
+            "it is {status}; stop it first, or remove it with --force"
+        )));
+    }
+
+    let mut _operation = None;
+    if matches!(status, Status::Running | Status::Paused) {
+        _operation = stop::if_possible(Operation::begin_kill(base, &id));
+        stop::kill_for_removal(base, &record, volumes)?;
+    }
+    let has_ended_with_rm = record.spec.remove && status != Status::Created;
+    locked(
+        base,
+        &mut open_state(base, &record)?,
+        volumes || has_ended_with_rm,
+    )
 }
 
 pub(crate) fn set_protected(base: &Base, name: &str, why: Option<&str>) -> Result<()> {
@@ -123,6 +104,9 @@ pub(crate) fn set_protected(base: &Base, name: &str, why: Option<&str>) -> Resul
     let _lock = Lock::wait(&layout.container(&id))?.ok_or_else(|| Error::container(name))?;
     // A removal may have been interrupted.
     records::read(layout, &id)?.ok_or_else(|| Error::container(name))?;
+    if stored::read(layout, &id)?.is_being_removed() {
+        return Err(Error::container(name));
+    }
     let mark = layout.protected_mark(&id);
     match why {
         Some(why) => json::write_bytes(&mark, why.as_bytes(), Durable::Yes),
@@ -141,11 +125,12 @@ fn damaged(base: &Base, id: &str, volumes: bool) -> Result<()> {
 }
 
 /// Removes a container that doesn't run; the caller holds its lock.
-pub(crate) fn locked(base: &Base, record: &Record, volumes: bool) -> Result<()> {
+fn locked(base: &Base, state: &mut StoredState<'_>, volumes: bool) -> Result<()> {
     let layout = &base.layout;
+    let record = state.record;
     begin_removal(base, &record.id)?;
-    restart::cancel(layout, &record.id)?;
-    end_run(base, record)?;
+    end_run(base, state)?;
+    stored::forget(layout, &record.id)?;
     base.store()?.remove_snapshot(&record.id)?;
     if volumes {
         remove_anonymous_volumes(base, record)?;
@@ -190,18 +175,24 @@ pub(crate) fn remove_if_torn(base: &Base, id: &str) -> Result<()> {
 
 /// Cleans up after the last run of a container and records its exit as an event, unless that was
 /// done. The caller holds its lock.
-pub(crate) fn end_run(base: &Base, record: &Record) -> Result<()> {
-    let layout = &base.layout;
-    let exit = if layout.started_mark(&record.id).exists() {
-        records::exit(layout, &record.id)?
-    } else {
-        None
-    };
-    if orphan::has_lost_its_files(layout, &record.id)? {
+pub(crate) fn end_run(base: &Base, state: &mut StoredState<'_>) -> Result<()> {
+    let record = state.record;
+    let has_ended = state.get().phase == Phase::Ended;
+    let exit = state.get().last_exit.clone().filter(|_| has_ended);
+    if let Some(exit) = &exit {
+        record_exit(base, &record.id, exit);
+    }
+
+    if base.layout.run_container(&record.id).exists() {
+        tear_down(base, &record.id)?;
+    } else if has_ended {
+        // The runtime has lost its files too, and no longer knows the cgroup.
         runtime::cgroup::destroy(&record.cgroup_path())
             .map_err(running::failed("clean up", &record.name))?;
+        tear_down(base, &record.id)?;
     }
-    tear_down(base, &record.id)?;
+    state.apply(Input::TornDown)?;
+
     if let Some(exit) = exit {
         events::record_mounts(base, "unmount", record);
         if exit.oom_killed {
@@ -216,17 +207,6 @@ pub(crate) fn end_run(base: &Base, record: &Record) -> Result<()> {
 /// Removes everything that a run of the container has created: network, runtime state, cgroup,
 /// files below /run.
 pub(crate) fn tear_down(base: &Base, id: &str) -> Result<()> {
-    let layout = &base.layout;
-    if is_torn_down(base, id) {
-        return Ok(());
-    }
-    release(base, id)?;
-    json::remove_tree(&layout.run_container(id))?;
-    json::remove(&layout.started_mark(id))
-}
-
-/// Ends the processes of a container, and frees its cgroup and its network.
-fn release(base: &Base, id: &str) -> Result<()> {
     run::delete(&base.runtime, id)?;
     let endpoints = base.networks.endpoints_of(id)?;
     base.networks.release(id)?;
@@ -234,13 +214,7 @@ fn release(base: &Base, id: &str) -> Result<()> {
     for endpoint in &endpoints {
         events::record(base, Event::endpoint("disconnect", endpoint));
     }
-    Ok(())
-}
-
-/// Whether nothing is left of the last run of a container.
-fn is_torn_down(base: &Base, id: &str) -> bool {
-    let layout = &base.layout;
-    !layout.run_container(id).exists() && !layout.started_mark(id).exists()
+    json::remove_tree(&base.layout.run_container(id))
 }
 
 fn remove_anonymous_volumes(base: &Base, record: &Record) -> Result<()> {
@@ -262,11 +236,14 @@ fn remove_anonymous_volumes(base: &Base, record: &Record) -> Result<()> {
 pub(crate) fn remove_incomplete(base: &Base, id: &str) -> Result<()> {
     let layout = &base.layout;
     if let Some(record) = json::read::<Record>(&layout.removed_record(id)).unwrap_or(None) {
-        return locked(base, &record, record.spec.remove);
+        let mut state = open_state(base, &record)?;
+        let volumes = record.spec.remove || state.get().wanted == Wanted::Removed { volumes: true };
+        return locked(base, &mut state, volumes);
     }
     // If it has only lost its record, its volumes may have data.
     let traces = [
         layout.removed_record(id),
+        layout.state(id),
         layout.started_mark(id),
         layout.exit(id),
     ];
@@ -275,8 +252,10 @@ pub(crate) fn remove_incomplete(base: &Base, id: &str) -> Result<()> {
 
 fn remove_without_record(base: &Base, id: &str, volumes: bool) -> Result<()> {
     let layout = &base.layout;
-    restart::cancel(layout, id)?;
-    tear_down(base, id)?;
+    stored::forget(layout, id)?;
+    if layout.run_container(id).exists() {
+        tear_down(base, id)?;
+    }
     base.store()?.remove_snapshot(id)?;
     for volume in volume::readable(&layout.volumes())?.0 {
         if volumes && volume.anonymous_of.as_deref() == Some(id) {
@@ -335,60 +314,67 @@ pub(crate) fn cleanup(base: &Base, id: &str) -> Result<()> {
     if !id::is_id(id) {
         return Err(Error::container(id));
     }
+    match Lock::wait(&base.layout.container(id))? {
+        Some(_lock) => settle(base, id),
+        None => Ok(()),
+    }
+}
+
+/// Cleans up after a container unless it runs. The caller holds its lock.
+pub(crate) fn settle(base: &Base, id: &str) -> Result<()> {
+    match records::read(&base.layout, id)? {
+        Some(record) => clean_up(base, &mut open_state(base, &record)?),
+        None => remove_incomplete(base, id),
+    }
+}
+
+/// Records that the host has gone down under a container, and cleans up. The caller holds its lock.
+pub(crate) fn settle_after_boot(base: &Base, id: &str) -> Result<()> {
+    if let Some(record) = records::read(&base.layout, id)? {
+        StoredState::open(&base.layout, &record)?.apply(Input::HostWentDown)?;
+    }
+    settle(base, id)
+}
+
+/// Opens the state of a container, and ends a run that has lost its monitor. The caller holds the
+/// container's lock.
+pub(crate) fn open_state<'a>(base: &'a Base, record: &'a Record) -> Result<StoredState<'a>> {
     let layout = &base.layout;
-    if let Some(_lock) = Lock::wait(&layout.container(id))?
-        && let Some(exit) = records::exit(layout, id)?
-    {
-        match records::read(layout, id)? {
-            // Deciding again would remove a container with `--rm` that `restart` has kept and is
-            // about to start.
-            Some(_) if is_torn_down(base, id) => {}
-            Some(record) => after_exit(base, &record, &exit)?,
-            None => remove_incomplete(base, id)?,
+    let id = &record.id;
+    // A monitor reports the exit before it ends, so this comes first.
+    let has_monitor = lock::is_held(&layout.monitor_lock(id))?;
+    let mut state = StoredState::open(layout, record)?;
+    if state.get().run().is_some() && !has_monitor {
+        if layout.run_container(id).exists() {
+            state.apply(Input::MonitorKilled)?;
+        } else if orphan::find(layout, id)?.is_none() {
+            state.apply(Input::HostWentDown)?;
         }
+    }
+    // The starter may have been killed before it could do this.
+    note_process(base, &mut state)?;
+    Ok(state)
+}
+
+/// Stores the first process of a run, if it has one and that is not known yet.
+pub(crate) fn note_process(base: &Base, state: &mut StoredState<'_>) -> Result<()> {
+    if state.get().run().is_some_and(|run| run.process.is_none())
+        && let Some(status) = running::status(&base.runtime, &state.record.id)
+        && let Some(process) = orphan::identify(status.pid)?
+    {
+        state.apply(Input::Launched(process))?;
     }
     Ok(())
 }
 
-/// Keeps a container with `--rm` from being removed when it exits, until the result is dropped.
-pub(crate) fn keep_after_exit(base: &Base, record: &Record) -> Result<Option<Lock>> {
-    if !record.spec.remove {
-        return Ok(None);
+/// Removes the rest of a run that has ended, or the whole container if that is wanted.
+pub(crate) fn clean_up(base: &Base, state: &mut StoredState<'_>) -> Result<()> {
+    match state.next_step()? {
+        Step::Remove { volumes } => locked(base, state, volumes),
+        _ if state.get().run().is_some() => Ok(()),
+        // A start that has failed or was killed leaves files too.
+        _ => end_run(base, state),
     }
-    let path = base.layout.keep_lock(&record.id);
-    fs::write(&path, "").map_err(Error::io("create", &path))?;
-    Lock::wait(&path)
-}
-
-/// Removes a container with `--rm`. Cleans up after any other, and schedules its restart if its
-/// policy asks for one. The caller holds its lock.
-fn after_exit(base: &Base, record: &Record, exit: &ExitStatus) -> Result<()> {
-    record_exit(base, &record.id, exit);
-    if record.spec.remove && !lock::is_held(&base.layout.keep_lock(&record.id))? {
-        return locked(base, record, true);
-    }
-    // The cleanup goes on even if the disk fails.
-    let synced = sync_exit(base, record);
-    // Without the directory, the exit was handled already, or the host has booted since: then
-    // `start_at_boot` decides.
-    if base.layout.run_container(&record.id).exists() {
-        restart::schedule_after_run(&base.layout, record, exit)?;
-    }
-    end_run(base, record).and(synced)
-}
-
-/// Makes the exit status durable: a job that has succeeded must not run again after a power
-/// failure.
-fn sync_exit(base: &Base, record: &Record) -> Result<()> {
-    if record.spec.is_temporary() {
-        return Ok(());
-    }
-    let path = base.layout.exit(&record.id);
-    // There is no file if the disk was full.
-    let synced = if_there(fs::File::open(&path).and_then(|file| file.sync_all()));
-    synced
-        .map_err(Error::io("sync", &path))?
-        .map_or(Ok(()), |()| json::sync_parent(&path))
 }
 
 /// Writes the exit status to the monitor's lock file. Clients that wait for the exit keep it open,
@@ -402,42 +388,6 @@ fn record_exit(base: &Base, id: &str, exit: &ExitStatus) {
         // Only a client that waits for a container with --rm needs it, and it reports an error if
         // the file is empty.
         let _ = io::Write::write_all(&mut &file, &bytes);
-    }
-}
-
-/// Cleans up a container whose monitor was killed or that was running at a reboot. The caller holds
-/// its lock.
-pub(crate) fn mark_dead(base: &Base, id: &str, exit_code: i32, why: &str) -> Result<()> {
-    let layout = &base.layout;
-    let Some(record) = records::read(layout, id)? else {
-        return remove_incomplete(base, id);
-    };
-    let exit = records::exit(layout, id)?.unwrap_or_else(|| unknown_exit(base, id, exit_code, why));
-    if !layout.exit(id).exists()
-        && let Err(error) = json::write(&layout.exit(id), &exit, Durable::No)
-    {
-        // Its clients, its ports and its address must not wait for the disk.
-        record_exit(base, id, &exit);
-        release(base, id)?;
-        return Err(error);
-    }
-    after_exit(base, &record, &exit)
-}
-
-/// The exit status of a container whose exit was not observed.
-fn unknown_exit(base: &Base, id: &str, exit_code: i32, why: &str) -> ExitStatus {
-    let started_at = fs::metadata(base.layout.started_mark(id))
-        .and_then(|meta| meta.modified())
-        .ok()
-        .and_then(|time| jiff::Timestamp::try_from(time).ok());
-    ExitStatus {
-        exit_code,
-        signal: None,
-        oom_killed: false,
-        pid: None,
-        started_at,
-        finished_at: Some(jiff::Timestamp::now()),
-        error: Some(why.to_owned()),
     }
 }
 

@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
+use jiff::Timestamp;
 use spec::mount::MountSource;
 use spec::security::SecurityOption;
 use sys::files::Durable;
@@ -13,6 +14,7 @@ use sys::files::Durable;
 use crate::base::Base;
 use crate::container::attach::AttachClient;
 use crate::container::lifecycle::launch::Launch;
+use crate::container::lifecycle::operation::Operation;
 use crate::container::lifecycle::{launch, remove, stop};
 use crate::container::log_forwarding;
 use crate::error::{Error, Result};
@@ -22,16 +24,16 @@ use crate::isolation::{apparmor, cdi, devices, namespaces, userns};
 use crate::networking::attachment::ContainerNetwork;
 use crate::networking::etc_files::Resolver;
 use crate::networking::{self, etc_files, links};
-use crate::oci::{self, Input, Namespaces, RootSource};
+use crate::oci::{self, Namespaces, RootSource};
+use crate::record::lifecycle::stored::{self, StoredState};
+use crate::record::lifecycle::{Input, Lifecycle, StartedBy, Wanted};
 use crate::record::request::{RunSpec, Stdio};
-use crate::record::{
-    Container, ExitStatus, MountKind, Record, health, orphan, records, restart, running,
-};
+use crate::record::{Container, MountKind, Record, exit_file, health, orphan, records, restart};
 use crate::rootfs::{self, mount_points};
 use crate::run;
 use crate::sites::Sites;
+use crate::state::json;
 use crate::state::lock::Lock;
-use crate::state::{json, lock};
 use crate::volume::mounted::PreparedVolumes;
 use crate::volume::{mounted, writers};
 
@@ -46,10 +48,12 @@ pub struct Started {
     pub warnings: Vec<String>,
 }
 
-/// Starts a container; one that runs already stays as it is.
+/// Starts a container; one that runs already stays as it is. If a stop has begun, that is
+/// finished first.
 pub(crate) fn start(base: &Base, name: &str, stdio: Stdio) -> Result<Started> {
     let layout = &base.layout;
     let found = records::find(layout, name)?;
+    let _operation = turn_stop_into_restart(base, &found)?;
     let volumes = mounted::mount_all(base, &found);
     let id = found.id;
     let Some(lock) = Lock::wait(&layout.container(&id))? else {
@@ -57,7 +61,14 @@ pub(crate) fn start(base: &Base, name: &str, stdio: Stdio) -> Result<Started> {
     };
     let record = records::read(layout, &id)?.ok_or_else(|| Error::container(name))?;
     stop::wait_while_starting(base, &record)?;
-    if lock::is_held(&layout.monitor_lock(&id))? && !layout.exit(&id).exists() {
+    let mut state = remove::open_state(base, &record)?;
+    if state.get().is_being_removed() {
+        return Err(Error::container(name));
+    }
+
+    if state.get().run().is_some() {
+        orphan::refuse(layout, &record, "start")?;
+        state.apply(Input::KeepRunning)?;
         drop((lock, volumes));
         let attach = match stdio {
             Stdio::Detached => None,
@@ -65,47 +76,95 @@ pub(crate) fn start(base: &Base, name: &str, stdio: Stdio) -> Result<Started> {
         };
         return started(base, record, attach, Vec::new());
     }
-    restart::reset(layout, &id)?;
-    let (attach, warnings) = start_locked(base, &record, stdio, volumes)?;
+
+    let (attach, warnings) = start_locked(base, &mut state, StartedBy::Person, stdio, volumes)?;
     drop(lock);
     started(base, record, attach, warnings)
 }
 
+fn turn_stop_into_restart<'a>(base: &'a Base, record: &Record) -> Result<Option<Operation<'a>>> {
+    let layout = &base.layout;
+    if stored::read(layout, &record.id)?.stop().is_none() {
+        return Ok(None);
+    }
+
+    let operation = Operation::begin(base, &record.id, None)?;
+    if let Some(_lock) = Lock::wait(&layout.container(&record.id))? {
+        StoredState::open(layout, record)?.apply(Input::KeepRunning)?;
+    }
+    let is_restart = stored::read(layout, &record.id)?.wanted == Wanted::Restarted;
+    stop::finish(base, record)?;
+    if is_restart {
+        refuse_if_overruled(&stored::read(layout, &record.id)?, record)?;
+    }
+    Ok(Some(operation))
+}
+
+/// Takes the second half of a restart, unless another process has done so.
+pub(crate) fn after_restart(base: &Base, record: &Record, by: StartedBy) -> Result<()> {
+    let mut exists = false;
+    start_if(base, &record.id, by, |state| {
+        exists = true;
+        refuse_if_overruled(state.get(), record)?;
+        Ok(state.get().is_restarting())
+    })?;
+    if !exists {
+        return Err(Error::container(&record.name));
+    }
+    events::record(base, Event::container("restart", record));
+    Ok(())
+}
+
+fn refuse_if_overruled(state: &Lifecycle, record: &Record) -> Result<()> {
+    match state.wanted {
+        Wanted::Stopped(_) | Wanted::Removed { .. } => Err(Error::State {
+            operation: "start",
+            object: format!("container {}", record.name),
+            why: "a later command has stopped it".to_owned(),
+        }),
+        Wanted::Nothing | Wanted::Running | Wanted::Restarted => Ok(()),
+    }
+}
+
 /// Starts a container after a boot. If that fails, its restart policy tries again.
 pub(crate) fn at_boot(base: &Base, id: &str) -> Result<()> {
-    by_policy(base, id, || {
-        if base.layout.run_container(id).exists() {
-            return Ok(false);
-        }
-        restart::reset(&base.layout, id).map(|()| true)
+    start_if(base, id, StartedBy::Host, |state| {
+        Ok(state.get().starts_at_boot(state.record.spec.restart))
     })
 }
 
 /// Waits for the pending restart of a container, if there is one, and carries it out.
 pub(crate) fn when_due(base: &Base, id: &str) -> Result<()> {
-    let pending = restart::sleep_until_due(&base.layout, id)?;
-    let Some(pending) = pending.filter(restart::Pending::is_current) else {
+    let layout = &base.layout;
+    let Some(pending) = restart::Pending::open(&layout.pending_restart(id))? else {
         return Ok(());
     };
-    by_policy(base, id, || {
-        if !pending.is_current() {
-            return Ok(false);
+    if let Some(backoff) = stored::read(layout, id)?.backoff {
+        pending.sleep(backoff.remaining(Timestamp::now()))?;
+    }
+    if !pending.is_current() {
+        return Ok(());
+    }
+
+    start_if(base, id, StartedBy::Policy, |state| {
+        if !state.get().awaits_backoff() {
+            // A process that was killed may have left the mark.
+            restart::cancel(layout, id)?;
         }
-        if base.layout.run_container(id).exists() {
-            // Another process has started it, and was killed. The end of that run decides about the
-            // next restart.
-            return restart::cancel(&base.layout, id).map(|_| false);
-        }
-        Ok(true)
+        Ok(pending.is_current())
     })
 }
 
-/// Starts a container if `is_wanted`, which is called under its lock. A failure counts as an exit,
-/// so another attempt may follow.
-fn by_policy(base: &Base, id: &str, is_wanted: impl FnOnce() -> Result<bool>) -> Result<()> {
+/// Starts a container if `is_wanted`, which is called under its lock.
+fn start_if(
+    base: &Base,
+    id: &str,
+    by: StartedBy,
+    is_wanted: impl FnOnce(&StoredState<'_>) -> Result<bool>,
+) -> Result<()> {
     let layout = &base.layout;
     let Ok(Some(found)) = records::read(layout, id) else {
-        return restart::cancel(layout, id).map(drop);
+        return restart::cancel(layout, id);
     };
     let volumes = mounted::mount_all(base, &found);
     let (Some(_lock), Some(record)) = (
@@ -114,30 +173,29 @@ fn by_policy(base: &Base, id: &str, is_wanted: impl FnOnce() -> Result<bool>) ->
     ) else {
         return Ok(());
     };
-    if !is_wanted()? {
-        return Ok(());
+
+    let mut state = remove::open_state(base, &record)?;
+    let mut result = Ok(());
+    if is_wanted(&state)? {
+        result = start_locked(base, &mut state, by, Stdio::Detached, volumes).map(drop);
     }
-    let former = records::exit(layout, id)?;
-    let Err(error) = start_locked(base, &record, Stdio::Detached, volumes) else {
-        return restart::cancel(layout, id).map(drop);
-    };
-    restart::schedule_after_failed_start(layout, &record, &failure(&error, former))?;
     restart::attend(base, id)?;
-    Err(error)
+    result
 }
 
 /// Starts a container that doesn't run. The caller holds its lock.
 fn start_locked(
     base: &Base,
-    record: &Record,
+    state: &mut StoredState<'_>,
+    by: StartedBy,
     stdio: Stdio,
     volumes: Result<PreparedVolumes>,
 ) -> Result<(Option<AttachClient>, Vec<String>)> {
-    orphan::refuse(&base.layout, record, "start")?;
+    let record = state.record;
     // The end of the last run may still be tidied up, or its tidying was killed.
-    remove::end_run(base, record)?;
-    let former = records::exit(&base.layout, &record.id)?;
-    let started = volumes.and_then(|volumes| run_once(base, record, stdio, volumes));
+    let started = remove::end_run(base, state)
+        .and(volumes)
+        .and_then(|volumes| run_once(base, state, by, stdio, volumes));
     match &started {
         Ok((client, _)) => {
             if client.is_some() {
@@ -146,7 +204,7 @@ fn start_locked(
             events::record_mounts(base, "mount", record);
             events::record(base, Event::container("start", record));
         }
-        Err(error) => give_up(base, record, error, former)?,
+        Err(error) => give_up(base, state, by, error)?,
     }
     started
 }
@@ -184,45 +242,26 @@ fn started(
     })
 }
 
-/// Cleans up after a failed start and records the reason. Removes a container with `--rm`. A
-/// container that ran before keeps its exit status.
-fn give_up(base: &Base, record: &Record, error: &Error, former: Option<ExitStatus>) -> Result<()> {
-    if record.spec.remove {
-        remove::locked(base, record, true)?;
-        return Ok(base.networks.sweep()?);
-    }
-    remove::tear_down(base, &record.id)?;
-    let exit = failure(error, former);
-    json::write(&base.layout.exit(&record.id), &exit, Durable::No)?;
-    base.networks.sweep()?;
-    Ok(())
-}
-
-/// The exit status after a failed start.
-fn failure(error: &Error, former: Option<ExitStatus>) -> ExitStatus {
-    let never_ran = ExitStatus {
+/// Records why a start has failed, and cleans up. Removes a container with `--rm`.
+fn give_up(base: &Base, state: &mut StoredState<'_>, by: StartedBy, error: &Error) -> Result<()> {
+    state.apply(Input::StartFailed {
+        by,
         exit_code: error.exit_code(),
-        signal: None,
-        oom_killed: false,
-        pid: None,
-        started_at: None,
-        finished_at: None,
-        error: None,
-    };
-    let former = former.filter(|exit| exit.started_at.is_some());
-    ExitStatus {
-        error: Some(sys::error::chain(error)),
-        ..former.unwrap_or(never_ran)
-    }
+        error: sys::error::chain(error),
+    })?;
+    let cleaned = remove::clean_up(base, state);
+    cleaned.and_then(|()| Ok(base.networks.sweep()?))
 }
 
 fn run_once(
     base: &Base,
-    record: &Record,
+    state: &mut StoredState<'_>,
+    by: StartedBy,
     stdio: Stdio,
     mut volumes: PreparedVolumes,
 ) -> Result<(Option<AttachClient>, Vec<String>)> {
     let layout = &base.layout;
+    let record = state.record;
     let id = &record.id;
     let admission = writers::admit(base, record)?;
     // If this process is killed from here on, `heal` cleans up: the directory exists, and its locks
@@ -233,13 +272,13 @@ fn run_once(
     let path = layout.monitor_lock(id);
     let lock = File::create(&path).map_err(Error::io("make", &path))?;
     lock.lock().map_err(Error::io("lock", &path))?;
-    let mark = layout.started_mark(id);
-    fs::write(&mark, host::boot_id()).map_err(Error::io("write", &mark))?;
-    json::remove(&layout.exit(id))?;
+    exit_file::remove(layout, id)?;
     // Other writers of its volumes see it from here on.
     drop(admission.turn);
-    if !record.spec.is_temporary() {
-        json::sync_parent(&mark)?;
+    state.apply(Input::Launching(by))?;
+    // A shutdown sets its mark before it reads the states, so it misses no task.
+    if record.spec.of_cluster && json::exists(&layout.shutdown_mark())? {
+        return Err(Error::Environment("the host is shutting down".to_owned()));
     }
 
     let emptied = check_sources(record)?;
@@ -269,9 +308,7 @@ fn run_once(
         inherited,
     })?;
     drop(volumes.locks);
-    if let Some(status) = running::status(&base.runtime, id) {
-        orphan::note_process(layout, id, status.pid)?;
-    }
+    remove::note_process(base, state)?;
     let limits = &record.spec.container.resources;
     let ignored = run::ignored_limit(&base.runtime, &record.id, limits);
     network.warnings.extend(ignored);
@@ -418,7 +455,7 @@ fn write_spec(
         devices.extend(own);
     }
     let seccomp_file = seccomp_filter(&request.container.security_opt)?;
-    let mut config = oci::generate(&Input {
+    let mut config = oci::generate(&oci::Input {
         record,
         identity: &identity,
         root: RootSource {

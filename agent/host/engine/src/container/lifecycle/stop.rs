@@ -7,33 +7,33 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
-use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use jiff::Timestamp;
-use nix::errno::Errno;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::signal::Signal;
-use nix::unistd::Pid;
+use spec::restart::RestartPolicy;
 use spec::stop::{GRACE_PERIOD, Loss, Program};
-use sys::files::Durable;
+use sys::files::if_there;
 use sys::lock::wait_until_free;
-use sys::process::pidfd;
 
 use crate::base::Base;
 use crate::container::Containers;
+use crate::container::lifecycle::operation::Operation;
+use crate::container::lifecycle::process::{KILL_TIMEOUT, process, send};
 use crate::container::lifecycle::remove;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
-use crate::record::restart::StoppedBy;
-use crate::record::{ExitStatus, Record, Status, orphan, records, restart, running};
+use crate::host;
+use crate::record::lifecycle::stored::{self, StoredState};
+use crate::record::lifecycle::{Input, Step, StoppedBy, Termination, Wanted};
+use crate::record::{ExitStatus, Record, orphan, records, restart, running};
 use crate::run;
+use crate::state::lock;
 use crate::state::lock::Lock;
-use crate::state::{json, lock};
 
-/// How long after SIGKILL a process may stay; only one that hangs in the kernel does.
-const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a start that is under way is waited for.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
+/// The goal of a stop by a person.
+pub(crate) const BY_PERSON: Wanted = Wanted::Stopped(StoppedBy::Person);
 
 /// The result of a stop signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,73 +54,114 @@ impl Containers<'_> {
         allows_overtime: bool,
     ) -> Result<Stopped> {
         let record = records::find(&self.base.layout, id)?;
-        stop_now(
-            self.base,
-            &record,
-            timeout,
-            StoppedBy::Person,
-            allows_overtime,
-        )
+        stop_now(self.base, &record, timeout, BY_PERSON, allows_overtime)
     }
 
     /// Returns the time since a worker in overtime got its signal; `None` for any other container.
     pub fn overtime(&self, id: &str) -> Result<Option<Duration>> {
-        let signalled: Option<Timestamp> = json::read(&self.base.layout.overtime(id))?;
-        Ok(signalled
-            .filter(|_| running::status(&self.base.runtime, id).is_some())
-            .map(|at| Timestamp::now().duration_since(at).unsigned_abs()))
+        let uptime = host::uptime()?;
+        let stop = stored::read(&self.base.layout, id)?.stop();
+        Ok(stop
+            .filter(|stop| stop.is_in_overtime && running::status(&self.base.runtime, id).is_some())
+            .and_then(|stop| stop.signalled_at)
+            .map(|signalled_at| uptime.saturating_sub(signalled_at)))
     }
 }
 
-pub(crate) fn stop(base: &Base, name: &str, timeout: Option<i64>) -> Result<Vec<Loss>> {
-    let record = records::find(&base.layout, name)?;
-    stop_by(base, &record, timeout, StoppedBy::Person)
-}
-
-/// Drains and stops a container. Returns what that has cut short.
-pub(crate) fn stop_by(
+/// Drains and stops a container, on the way to `goal`. Returns what that has cut short.
+pub(crate) fn stop(
     base: &Base,
     record: &Record,
     timeout: Option<i64>,
-    by: StoppedBy,
+    goal: Wanted,
 ) -> Result<Vec<Loss>> {
     let (_withdrawal, of_drain) = Containers::new(base).drain(record, timeout).unzip();
     let mut losses: Vec<Loss> = of_drain.into_iter().flatten().collect();
-    if let Stopped::Ended(of_kill) = stop_now(base, record, timeout, by, false)? {
+    if let Stopped::Ended(of_kill) = stop_now(base, record, timeout, goal, false)? {
         losses.extend(of_kill);
     }
     Ok(losses)
 }
 
-/// Stops a container, and keeps its restart policy from starting it again.
-fn stop_now(
+/// Stores that a container is to stop, and stops it.
+pub(crate) fn stop_now(
     base: &Base,
     record: &Record,
     timeout: Option<i64>,
-    by: StoppedBy,
+    goal: Wanted,
     allows_overtime: bool,
 ) -> Result<Stopped> {
-    let was_restarting = restart::prevent(&base.layout, record, by)?;
-    if running::status(&base.runtime, &record.id).is_none()
-        && let Some(_lock) = Lock::wait(&base.layout.container(&record.id))?
-    {
-        wait_while_starting(base, record)?;
-    }
-    let process = process(base, record)?;
-    let stopped = match &process {
-        Some(process) => terminate(base, record, process, timeout, allows_overtime)?,
-        None => {
-            wait_for_cleanup(base, record)?;
-            Stopped::Ended(None)
-        }
+    let Some(lock) = Lock::wait(&base.layout.container(&record.id))? else {
+        return Ok(Stopped::Ended(None));
     };
-    if was_restarting || process.is_some() {
+    wait_while_starting(base, record)?;
+    let termination = termination(base, record, timeout, allows_overtime)?;
+    let mut state = remove::open_state(base, record)?;
+    let was_running = state.get().run().is_some();
+    let was_active = was_running || state.get().is_restarting();
+
+    // A restart has begun its own operation, which lasts longer.
+    let mut _operation = None;
+    if was_running && goal != Wanted::Restarted {
+        _operation = if_possible(Operation::begin(base, &record.id, None));
+    }
+    state.apply(Input::End(goal, Some(termination)))?;
+    let is_on_disk = state.is_on_disk();
+    let stopped = take_steps(base, record, lock)?;
+    if was_active {
         events::record(base, Event::container("stop", record));
     }
-    if by == StoppedBy::Person {
-        restart::check_recorded(&base.layout, record)?;
+
+    if goal == BY_PERSON && !is_on_disk && record.spec.restart != RestartPolicy::No {
+        return Err(Error::Environment(format!(
+            "container {} has stopped, but the next boot may start it: the disk is full or read-only; stop it again when that is repaired",
+            record.name
+        )));
     }
     Ok(stopped)
+}
+
+/// A host that has no room for another file or process must still be able to stop a container.
+pub(crate) fn if_possible(operation: Result<Operation<'_>>) -> Option<Operation<'_>> {
+    if let Err(error) = &operation {
+        tracing::debug!(%error, "no process will finish this stop if its caller dies");
+    }
+    operation.ok()
+}
+
+/// Takes the remaining steps of a stop that has begun, including any overtime.
+pub(crate) fn finish(base: &Base, record: &Record) -> Result<()> {
+    while let Some(lock) = Lock::wait(&base.layout.container(&record.id))? {
+        wait_while_starting(base, record)?;
+        remove::open_state(base, record)?;
+        if take_steps(base, record, lock)? != Stopped::InOvertime {
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn termination(
+    base: &Base,
+    record: &Record,
+    timeout: Option<i64>,
+    allows_overtime: bool,
+) -> Result<Termination> {
+    let timeout = timeout.or(record.spec.container.stop_timeout);
+    let program = Program {
+        // A server closes its ports when it gets the signal, so this can't be asked later.
+        is_worker: allows_overtime && Containers::new(base).get(&record.id)?.is_worker(),
+        // This is checked when the grace period is over.
+        handles_signal: true,
+    };
+    Ok(Termination {
+        signal: spec::signal::parse(&record.process.stop_signal)?,
+        grace: match timeout {
+            Some(seconds) => u64::try_from(seconds).ok().map(Duration::from_secs),
+            None => Some(GRACE_PERIOD),
+        },
+        allows_overtime: program.gets_overtime(timeout.is_some()),
+    })
 }
 
 /// Waits for a monitor that is still starting the container, although its client was killed. The
@@ -128,7 +169,7 @@ fn stop_now(
 pub(crate) fn wait_while_starting(base: &Base, record: &Record) -> Result<()> {
     let layout = &base.layout;
     let id = &record.id;
-    let deadline = Instant::now() + remove::START_TIMEOUT;
+    let deadline = Instant::now() + START_TIMEOUT;
     while lock::is_held(&layout.monitor_lock(id))?
         && !layout.exit(id).exists()
         && running::status(&base.runtime, id).is_none()
@@ -146,65 +187,82 @@ pub(crate) fn wait_while_starting(base: &Base, record: &Record) -> Result<()> {
     Ok(())
 }
 
-/// Sends the stop signal, and SIGKILL after the timeout.
-fn terminate(
-    base: &Base,
-    record: &Record,
-    process: &Process,
-    timeout: Option<i64>,
-    allows_overtime: bool,
-) -> Result<Stopped> {
-    let containers = Containers::new(base);
-    let timeout = timeout.or(record.spec.container.stop_timeout);
-    let grace = match timeout {
-        Some(seconds) => u64::try_from(seconds).ok().map(Duration::from_secs),
-        None => Some(GRACE_PERIOD),
-    };
-    // A server closes its ports when it gets the signal.
-    let is_worker = allows_overtime && containers.get(&record.id)?.is_worker();
+/// Signals, awaits and kills the current run as its stored state says, and cleans up. The
+/// container's lock is released while the process is waited for.
+fn take_steps(base: &Base, record: &Record, lock: Lock) -> Result<Stopped> {
+    let process = process(base, record)?;
+    let mut lock = Some(lock);
+    let mut loss = None;
+    while let Some(process) = &process
+        && lock.is_some()
+        && !process.wait(Some(Duration::ZERO))?
+    {
+        let mut state = StoredState::open(&base.layout, record)?;
+        match state.next_step()? {
+            Step::Signal(signal) => {
+                send(base, record, signal)?;
+                if process.paused && signal != libc::SIGKILL {
+                    // A frozen process can't heed the signal.
+                    run::resume(base, record)?;
+                }
+                state.apply(Input::Signalled(host::uptime()?))?;
+            }
+            Step::AwaitExit(timeout) => {
+                drop(lock.take());
+                if !process.wait(timeout)? {
+                    lock = Lock::wait(&base.layout.container(&record.id))?;
+                }
+            }
+            Step::Kill(termination) => {
+                let containers = Containers::new(base);
+                let now = containers.get(&record.id);
+                let program = Program {
+                    is_worker: termination.allows_overtime,
+                    handles_signal: now.is_ok_and(|now| containers.handles_stop_signal(&now)),
+                };
+                if program.is_worker && program.handles_signal {
+                    state.apply(Input::OvertimeGranted)?;
+                    return Ok(Stopped::InOvertime);
+                }
 
-    let signal = spec::signal::parse(&record.process.stop_signal)?;
-    let signalled = Timestamp::now();
-    send(base, record, signal)?;
-    if process.paused && signal != libc::SIGKILL {
-        // A frozen process can't heed the signal.
-        run::resume(base, record)?;
-    }
-    if process.wait(grace)? {
-        wait_for_cleanup(base, record)?;
-        return Ok(Stopped::Ended(None));
-    }
-
-    let program = Program {
-        is_worker,
-        handles_signal: containers
-            .get(&record.id)
-            .is_ok_and(|now| containers.handles_stop_signal(&now)),
-    };
-    if program.gets_overtime(timeout.is_some()) {
-        json::write(&base.layout.overtime(&record.id), &signalled, Durable::No)?;
-        return Ok(Stopped::InOvertime);
-    }
-    end(base, record)?;
-    Ok(Stopped::Ended(
-        grace.and_then(|after| Loss::of_kill(after, program)),
-    ))
-}
-
-/// Ends a container with SIGKILL and waits until it is tidied up.
-pub(crate) fn end(base: &Base, record: &Record) -> Result<()> {
-    if let Some(process) = process(base, record)? {
-        send(base, record, libc::SIGKILL)?;
-        if !process.wait(Some(KILL_TIMEOUT))? {
-            return Err(Error::State {
-                operation: "stop",
-                object: format!("container {}", record.name),
-                why: "its process is stuck in the kernel and can't be killed; check for a disk or network file system that does not respond"
-                    .to_owned(),
-            });
+                send(base, record, libc::SIGKILL)?;
+                drop(lock.take());
+                process.wait_after_kill(record)?;
+                loss = termination
+                    .grace
+                    .and_then(|after| Loss::of_kill(after, program));
+            }
+            _ => break,
         }
     }
-    wait_for_cleanup(base, record)
+
+    drop(lock);
+    wait_for_monitor(base, record)?;
+    tidy(base, record)?;
+    Ok(Stopped::Ended(loss))
+}
+
+/// Stores that a container is to be removed, kills it, and waits for its monitor. The caller holds
+/// its lock, so the exit command removes it only if the caller dies.
+pub(crate) fn kill_for_removal(base: &Base, record: &Record, volumes: bool) -> Result<()> {
+    let at_once = Termination {
+        signal: libc::SIGKILL,
+        grace: Some(Duration::ZERO),
+        allows_overtime: false,
+    };
+    let process = process(base, record)?;
+    let removal = Input::End(Wanted::Removed { volumes }, Some(at_once));
+    StoredState::open(&base.layout, record)?.apply(removal)?;
+    if let Some(process) = process {
+        send(base, record, libc::SIGKILL)?;
+        process.wait_after_kill(record)?;
+    }
+
+    let path = base.layout.monitor_lock(&record.id);
+    let waited = File::open(&path).and_then(|file| wait_until_free(&file));
+    if_there(waited)
+        .map(drop)
+        .map_err(Error::io("wait for the lock on", &path))
 }
 
 /// Sends a signal to the first process. SIGKILL and the stop signal count as a stop; others, such
@@ -213,9 +271,14 @@ pub(crate) fn kill(base: &Base, name: &str, signal: i32) -> Result<()> {
     let record = records::find(&base.layout, name)?;
     let stop_signal = spec::signal::parse(&record.process.stop_signal)?;
     if [libc::SIGKILL, stop_signal].contains(&signal)
-        && restart::prevent(&base.layout, &record, StoppedBy::Person)?
+        && let Some(_lock) = Lock::wait(&base.layout.container(&record.id))?
     {
-        return Ok(());
+        let mut state = StoredState::open(&base.layout, &record)?;
+        let was_restarting = state.get().is_restarting();
+        state.apply(Input::End(BY_PERSON, None))?;
+        if was_restarting {
+            return remove::clean_up(base, &mut state);
+        }
     }
     let Some(process) = process(base, &record)? else {
         return Err(not_running("kill", &record));
@@ -254,20 +317,19 @@ fn wait_for(base: &Base, record: &Record) -> Result<ExitStatus> {
             }
         }
     }
-    match records::exit(layout, &record.id)? {
+    let state = stored::read(layout, &record.id)?;
+    if state.run().is_some() {
+        // It was restarted at this moment, or has lost its files.
+        orphan::refuse(layout, record, "wait for")?;
+        tidy(base, record)?;
+        if layout.record(&record.id).exists() {
+            return wait_for(base, record);
+        }
+    }
+    match state.last_exit {
         Some(exit) => Ok(exit),
-        // It was restarted at this moment.
-        None if layout.run_container(&record.id).exists() => wait_for(base, record),
         // Made and never started: nothing to wait for, as in Docker.
-        None if layout.record(&record.id).exists() => Ok(ExitStatus {
-            exit_code: 0,
-            signal: None,
-            oom_killed: false,
-            pid: None,
-            started_at: None,
-            finished_at: None,
-            error: None,
-        }),
+        None if layout.record(&record.id).exists() => Ok(ExitStatus::default()),
         None => Err(Error::container(&record.name)),
     }
 }
@@ -275,13 +337,21 @@ fn wait_for(base: &Base, record: &Record) -> Result<ExitStatus> {
 /// Waits until the monitor is done, and cleans up unless its exit command has done so. Doesn't wait
 /// for a container that runs again.
 pub(crate) fn wait_for_cleanup(base: &Base, record: &Record) -> Result<()> {
-    if let Some((file, path)) = monitor_lock(base, record)?
-        && running::status(&base.runtime, &record.id).is_none()
-    {
-        wait_until_free(&file).map_err(Error::io("wait for the lock on", &path))?;
+    if wait_for_monitor(base, record)? {
         tidy(base, record)?;
     }
     Ok(())
+}
+
+/// Waits for the monitor of a container whose process has ended. Returns whether there was one.
+fn wait_for_monitor(base: &Base, record: &Record) -> Result<bool> {
+    match monitor_lock(base, record)? {
+        Some((file, path)) if running::status(&base.runtime, &record.id).is_none() => {
+            wait_until_free(&file).map_err(Error::io("wait for the lock on", &path))?;
+            Ok(true)
+        }
+        _ => Ok(false),
+    }
 }
 
 /// Opens the file that the monitor has locked; `None` if the container doesn't run. Takes the
@@ -302,126 +372,13 @@ fn monitor_lock(base: &Base, record: &Record) -> Result<Option<(File, PathBuf)>>
 fn tidy(base: &Base, record: &Record) -> Result<()> {
     let layout = &base.layout;
     if let Some(_lock) = Lock::wait(&layout.container(&record.id))?
-        && layout.run_container(&record.id).exists()
         && !lock::is_held(&layout.monitor_lock(&record.id))?
     {
-        remove::mark_dead(
-            base,
-            &record.id,
-            137,
-            "the monitor of the container was killed",
-        )?;
+        remove::settle(base, &record.id)?;
         runtime::detach::tidy(&base.config.cgroup_parent);
         restart::attend(base, &record.id)?;
     }
     Ok(())
-}
-
-/// The first process of a running container.
-pub(crate) struct Process {
-    descriptor: OwnedFd,
-    pub(crate) paused: bool,
-    /// The monitor of an [orphan](crate::record::orphan), which has no lock to wait for.
-    monitor: Option<OwnedFd>,
-}
-
-impl Process {
-    /// Polls readable once the process has ended.
-    pub(crate) fn descriptor(&self) -> &OwnedFd {
-        &self.descriptor
-    }
-
-    pub(crate) fn into_descriptor(self) -> OwnedFd {
-        self.descriptor
-    }
-
-    /// Waits for the exit. Returns false after the timeout.
-    fn wait(&self, timeout: Option<Duration>) -> Result<bool> {
-        let has_exited = Self::wait_for(&self.descriptor, timeout)?;
-        if has_exited && let Some(monitor) = &self.monitor {
-            Self::wait_for(monitor, Some(KILL_TIMEOUT))?;
-        }
-        Ok(has_exited)
-    }
-
-    fn wait_for(process: &OwnedFd, timeout: Option<Duration>) -> Result<bool> {
-        let deadline = timeout.map(|timeout| Instant::now() + timeout);
-        loop {
-            let left = match deadline {
-                None => PollTimeout::NONE,
-                Some(deadline) => {
-                    let left = deadline.saturating_duration_since(Instant::now());
-                    // Rounded up, so that the last millisecond is not spent in a loop.
-                    PollTimeout::try_from(left + Duration::from_micros(999))
-                        .unwrap_or(PollTimeout::MAX)
-                }
-            };
-            let mut descriptors = [PollFd::new(process.as_fd(), PollFlags::POLLIN)];
-            match poll(&mut descriptors, left) {
-                Ok(0) if deadline.is_some_and(|deadline| Instant::now() >= deadline) => {
-                    return Ok(false);
-                }
-                Ok(0) | Err(Errno::EINTR) => {}
-                Ok(_) => return Ok(true),
-                Err(errno) => {
-                    return Err(Error::errno("wait for", "the container's process")(errno));
-                }
-            }
-        }
-    }
-}
-
-/// `None` when the container doesn't run.
-pub(crate) fn process(base: &Base, record: &Record) -> Result<Option<Process>> {
-    let look = || -> Result<_> {
-        if let Some(status) = running::status(&base.runtime, &record.id) {
-            return Ok(Some(status));
-        }
-        let orphan = orphan::find(&base.layout, &record.id)?;
-        Ok(orphan.map(|orphan| running::RunStatus {
-            pid: orphan.pid,
-            status: Status::Running,
-        }))
-    };
-    let Some(status) = look()? else {
-        return Ok(None);
-    };
-    let descriptor = match pidfd(status.pid) {
-        Ok(descriptor) => descriptor,
-        Err(error) if error.raw_os_error() == Some(libc::ESRCH) => return Ok(None),
-        Err(error) => return Err(Error::io("open", "the container's process")(error)),
-    };
-    // The same still, so the descriptor is not that of a later process with the same number.
-    let same = look()?.is_some_and(|again| again.pid == status.pid);
-    Ok(same.then_some(Process {
-        descriptor,
-        paused: status.status == Status::Paused,
-        monitor: orphan::find(&base.layout, &record.id)?
-            .and_then(|orphan| pidfd(orphan.monitor).ok()),
-    }))
-}
-
-/// `SIGKILL` thaws a paused container too.
-fn send(base: &Base, record: &Record, signal: i32) -> Result<()> {
-    // First, so that it comes before the event of the exit.
-    events::record(
-        base,
-        Event::container("kill", record).with("signal", signal),
-    );
-    if let Some(orphan) = orphan::find(&base.layout, &record.id)? {
-        let sent = Signal::try_from(signal)
-            .and_then(|signal| nix::sys::signal::kill(Pid::from_raw(orphan.pid), signal));
-        sent.map_err(Error::errno("signal", "the container's process"))?;
-        return runtime::cgroup::thaw(&record.cgroup_path())
-            .map_err(running::failed("unpause", &record.name));
-    }
-    match run::kill(base, record, signal) {
-        // It has exited meanwhile.
-        Err(Error::Runtime { .. }) if running::status(&base.runtime, &record.id).is_none() => {
-            Ok(())
-        }
-        other => other,
-    }
 }
 
 pub(crate) fn not_running(operation: &'static str, record: &Record) -> Error {

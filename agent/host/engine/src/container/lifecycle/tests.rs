@@ -11,7 +11,9 @@ use serde_json::json;
 use spec::mount::MountSpec;
 use spec::volume::VolumeSpec;
 
-use crate::container::lifecycle::remove;
+use crate::container::lifecycle::{remove, stop};
+use crate::record::lifecycle::stored::StoredState;
+use crate::record::lifecycle::{Input, StartedBy, Wanted};
 use crate::{Config, Engine, ErrorKind, MountKind, RunSpec, Status};
 
 struct Fixture {
@@ -294,7 +296,6 @@ fn what_a_death_leaves_is_healed() {
 
     // The host went down while it ran.
     fs::write(engine.base.layout.started_mark(made.id()), "").unwrap();
-    fs::remove_file(engine.base.layout.exit(made.id())).unwrap();
     fs::write(engine.base.layout.boot_mark(), "another boot").unwrap();
     assert_eq!(engine.heal().unwrap().healed, [made.id()]);
     assert_eq!(
@@ -321,18 +322,15 @@ fn a_late_exit_command_leaves_a_container_that_restart_has_kept() {
     fs::write(engine.base.layout.monitor_lock(id), "").unwrap();
     fs::write(engine.base.layout.started_mark(id), "").unwrap();
 
-    let kept = remove::keep_after_exit(&engine.base, &record).unwrap();
-    engine.containers().stop(id, Some(0)).unwrap();
-    drop(kept);
+    stop::stop(&engine.base, &record, Some(0), Wanted::Restarted).unwrap();
     remove::cleanup(&engine.base, id).unwrap();
     assert_eq!(
         engine.containers().get(id).unwrap().state.status,
-        Status::Exited
+        Status::Restarting
     );
 
-    // The next run ends without a restart.
-    fs::create_dir(&run).unwrap();
-    remove::cleanup(&engine.base, id).unwrap();
+    // A stop overrules the restart.
+    engine.containers().stop(id, Some(0)).unwrap();
     assert_eq!(
         engine.containers().get(id).unwrap_err().kind(),
         ErrorKind::NotFound
@@ -426,11 +424,19 @@ fn a_missing_runtime_is_told_and_undone() {
     );
     assert!(state.error.is_some());
     // One that ran before stays as it ended.
-    let path = engine.base.layout.exit(made.id());
-    let mut exit: crate::ExitStatus = crate::state::json::read(&path).unwrap().unwrap();
-    (exit.exit_code, exit.error) = (3, None);
-    exit.started_at = Some(jiff::Timestamp::UNIX_EPOCH);
-    crate::state::json::write(&path, &exit, sys::files::Durable::No).unwrap();
+    let exit = crate::ExitStatus {
+        exit_code: 3,
+        started_at: Some(jiff::Timestamp::UNIX_EPOCH),
+        ..Default::default()
+    };
+    let mut stored = StoredState::open(&engine.base.layout, &made.record).unwrap();
+    for input in [
+        Input::Launching(StartedBy::Person),
+        Input::Exited(exit),
+        Input::TornDown,
+    ] {
+        stored.apply(input).unwrap();
+    }
     engine
         .containers()
         .start("web", crate::Stdio::Detached)

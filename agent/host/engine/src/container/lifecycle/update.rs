@@ -13,6 +13,8 @@ use crate::error::{Error, Result};
 use crate::events::{self, Event};
 use crate::host;
 use crate::oci::resources::{BlockDevices, CPU_PERIOD, resources};
+use crate::record::lifecycle::Input;
+use crate::record::lifecycle::stored::StoredState;
 use crate::record::request::RunSpec;
 use crate::record::{Record, restart, running};
 use crate::run;
@@ -36,7 +38,7 @@ pub(crate) fn update(
         record.spec.restart = policy;
         json::write(&base.layout.record(&record.id), &record, Durable::Yes)?;
         if policy == RestartPolicy::No {
-            restart::cancel(&base.layout, &record.id)?;
+            StoredState::open(&base.layout, &record)?.apply(Input::PolicyRemoved)?;
         }
     }
     events::record(base, Event::container("update", &record));

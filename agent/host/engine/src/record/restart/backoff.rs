@@ -8,14 +8,14 @@ use crate::record::{Backoff, ExitStatus};
 
 /// The delay before the first restart. Each further one is twice as long.
 const FIRST_DELAY: Duration = Duration::from_millis(100);
-pub(super) const MAX_DELAY: Duration = Duration::from_secs(60);
+const MAX_DELAY: Duration = Duration::from_secs(60);
 /// After a run of this length, the delays begin again.
 const STABLE_RUN: Duration = Duration::from_secs(10);
 
 impl Backoff {
     /// The restart after `exit`. `ran` is how long the container has run; zero if it could not be
     /// started.
-    pub(super) fn next(
+    pub(crate) fn next(
         previous: Option<&Backoff>,
         exit: &ExitStatus,
         ran: Duration,
@@ -31,16 +31,6 @@ impl Backoff {
             due: now.checked_add(delay).unwrap_or(now),
             exit: exit.clone(),
         }
-    }
-
-    /// Whether the latest restart is the one after the run that ended at `finished_at`.
-    pub(super) fn was_caused_by(&self, finished_at: Option<Timestamp>) -> bool {
-        finished_at.is_some() && self.exit.finished_at == finished_at
-    }
-
-    /// The number of restarts before the latest one.
-    pub(super) fn earlier_restarts(&self) -> u32 {
-        self.count.saturating_sub(1)
     }
 
     /// The time until the restart. It is never longer than the delay, even if the clock was set

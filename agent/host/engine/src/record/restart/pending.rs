@@ -47,7 +47,7 @@ pub(crate) struct Pending(File);
 
 impl Pending {
     /// `None` if no restart is pending.
-    pub(super) fn open(path: &Path) -> Result<Option<Pending>> {
+    pub(crate) fn open(path: &Path) -> Result<Option<Pending>> {
         // Also for writing: otherwise poll(2) would report a hang-up whenever a `Watch` is closed.
         let pipe = if_there(open(path, true)).map_err(Error::io("open", path))?;
         Ok(pipe.map(Pending).filter(Pending::is_current))
@@ -64,7 +64,7 @@ impl Pending {
     }
 
     /// Sleeps for `delay`, or until the restart is cancelled.
-    pub(super) fn sleep(&self, delay: Duration) -> Result<()> {
+    pub(crate) fn sleep(&self, delay: Duration) -> Result<()> {
         let timeout = PollTimeout::try_from(delay).unwrap_or(PollTimeout::MAX);
         wait(&self.0, PollFlags::POLLIN, timeout)
     }
