@@ -9,7 +9,8 @@
 //! | standard streams, open files, working directory, environment | `/dev/null`, only those for this process, `/`, only `PATH`: its caller has to do this |
 //! | signal actions and mask | the defaults, nothing blocked |
 //! | scheduling policy, nice value, processors, timer slack, NUMA policy | the defaults of a new process |
-//! | I/O priority, OOM score, resource limits, umask | the same |
+//! | I/O priority, resource limits, umask | the same |
+//! | OOM score | so low that it is killed last, if we may lower it; a container gets the default |
 //! | session keyring | a new one |
 //! | execution domain, core dump filter, huge pages, I/O flusher, memory merging | as after boot |
 //! | ambient and inheritable capabilities, securebits | none |
@@ -31,6 +32,8 @@ pub use monitors::tidy;
 /// The `PATH` of processes without another environment.
 pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+const OOM_SCORE: &str = "/proc/self/oom_score_adj";
+
 /// The settings to reset, in this order.
 const SETTINGS: [fn() -> Result<(), Errno>; 16] = [
     process::reset_signals,
@@ -41,7 +44,7 @@ const SETTINGS: [fn() -> Result<(), Errno>; 16] = [
     process::reset_timer_slack,
     || process::set_memory_policy(0, &[]),
     || process::set_io_priority(0, 0),
-    || write("/proc/self/oom_score_adj", "0"),
+    || write(OOM_SCORE, "0"),
     || write("/proc/self/coredump_filter", "0x33"),
     rlimits::reset,
     process::leave_session_keyring,
@@ -70,6 +73,17 @@ pub(crate) fn reset_for_container() {
     let _ = rlimits::reset_open_files();
 }
 
+/// Makes the kernel kill this process and its later children after almost all others. Without
+/// CAP_SYS_RESOURCE the score stays, and only the limit on all containers protects the process.
+pub(crate) fn lower_oom_score() {
+    let _ = write(OOM_SCORE, "-900");
+}
+
+/// Gives up an inherited protection from the OOM killer. This only fails if there is none.
+pub fn reset_oom_score() {
+    let _ = write(OOM_SCORE, "0");
+}
+
 fn write(path: &str, value: &str) -> Result<(), Errno> {
     let failed = |error: std::io::Error| Errno::from_raw(error.raw_os_error().unwrap_or(libc::EIO));
     std::fs::write(path, value).map_err(failed)
@@ -95,7 +109,10 @@ pub(crate) fn fork(cgroup_parent: &str) -> Result<Cloned> {
 /// If the cgroup or the process can't be created.
 pub(crate) fn detach(cgroup_parent: &str) -> Result<()> {
     match fork(cgroup_parent)? {
-        Cloned::Child => Ok(()),
+        Cloned::Child => {
+            lower_oom_score();
+            Ok(())
+        }
         Cloned::Parent(..) => process::exit_now(0),
     }
 }

@@ -100,6 +100,7 @@ fn health(state: &State) -> Option<Verdict> {
 fn exit(state: &State) -> String {
     match (&state.error, state.exit_code) {
         (Some(error), _) => format!("failed: {error}"),
+        _ if state.host_out_of_memory => "was killed because the host ran out of memory".to_owned(),
         _ if state.oom_killed => "ran out of memory".to_owned(),
         (None, Some(code)) => format!("exited with code {code}"),
         (None, None) => "exited".to_owned(),

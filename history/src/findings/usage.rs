@@ -60,7 +60,7 @@ pub(super) fn oom_kills(service: &str, reply: &Reply, now: Timestamp) -> Option<
         kind: Kind::Incident,
         cause,
         advice: format!(
-            "look for a leak, or give it more memory; `minictl stats --since 1m {}` shows what it uses now",
+            "look for a leak; if it was at its limit, give it more memory, and otherwise free some on its host; `minictl stats --since 1m {}` shows what it uses now",
             quoted(service.trim_start_matches('/'))
         ),
     })

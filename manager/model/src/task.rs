@@ -188,6 +188,8 @@ pub enum Cause {
     NotListening = 6,
     /// A planned stop has killed it, or has not waited for all its requests.
     CutShort = 7,
+    /// The kernel killed its process because its node lacked memory, and not at its own limit.
+    NodeOutOfMemory = 8,
 }
 
 /// The address of a task on a network.

@@ -15,6 +15,7 @@ pub(crate) mod monitors;
 mod processes;
 mod program;
 mod scope;
+mod shared_memory;
 mod stats;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ use std::path::{Path, PathBuf};
 
 use oci_spec::runtime::LinuxResources;
 
+pub use shared_memory::limit_memory;
 pub use stats::{Counters, CpuStats, HugepageStats, IoStats, MemoryStats, PidsStats, Stats};
 
 pub(crate) use scope::Scope;

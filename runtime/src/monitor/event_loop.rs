@@ -10,6 +10,7 @@ use proxy::Proxy;
 use super::firewall::HostWatcher;
 use super::health::{Prober, Wait};
 use super::lease::Lease;
+use super::oom_score::OomScore;
 use super::relay::{Relay, Source};
 use super::signals;
 
@@ -21,6 +22,7 @@ pub(super) fn run_until_exit(
     mut firewall: Option<&mut HostWatcher>,
     mut proxy: Option<&mut Proxy>,
     lease: &mut Lease<'_>,
+    mut oom_score: OomScore<'_>,
     pid: i32,
 ) -> Option<i32> {
     signals::wake_on_child_exit();
@@ -33,6 +35,7 @@ pub(super) fn run_until_exit(
         let now = Instant::now();
         let (mut interests, mut timeout) = relay.poll_fds(now);
         timeout = earlier(timeout, lease.enforce(now));
+        timeout = earlier(timeout, oom_score.update(now));
         match prober.as_ref().map(|prober| prober.next_wait(now)) {
             Some(Wait::Result(fd)) => interests.push((Source::Probe, fd, PollFlags::POLLIN)),
             Some(Wait::Time(left)) => timeout = earlier(timeout, Some(left)),

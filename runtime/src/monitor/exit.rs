@@ -17,7 +17,10 @@ pub(super) struct Exit {
     /// The program's exit code, or 128 plus the signal.
     pub(super) exit_code: i32,
     signal: Option<i32>,
-    oom_killed: bool,
+    pub(super) oom_killed: bool,
+    /// Whether that kill was not at the container's own limit.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) host_out_of_memory: bool,
     pid: i32,
     started_at: String,
     finished_at: String,
@@ -51,6 +54,7 @@ impl Exit {
             exit_code,
             signal,
             oom_killed,
+            host_out_of_memory: false,
             pid,
             started_at,
             finished_at,

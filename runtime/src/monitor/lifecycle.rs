@@ -1,9 +1,10 @@
 //! The steps of a monitor, from its fork to the exit command.
 
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use super::exit::{Exit, exec_command};
 use super::lease::{self, Lease};
+use super::oom_score::OomScore;
 use super::options::Options;
 use super::start::{self, Started};
 use super::watchdog::Watchdog;
@@ -39,6 +40,8 @@ fn run_monitor(options: Options) -> ! {
             std::process::exit(1);
         }
     };
+    // The container exists already, and doesn't inherit this.
+    detach::lower_oom_score();
     let watchdog = Watchdog::start(&options, &started.lock);
     report.started(started.pid);
     let Started {
@@ -61,6 +64,7 @@ fn run_monitor(options: Options) -> ! {
         firewall.as_mut(),
         proxy.as_mut(),
         &mut lease,
+        OomScore::new(&options, Instant::now()),
         pid,
     );
     drop((prober, firewall));
@@ -72,6 +76,7 @@ fn run_monitor(options: Options) -> ! {
         SystemTime::now(),
         start::oom_killed(&runtime, &id),
     );
+    exit.host_out_of_memory = exit.oom_killed && !start::has_reached_memory_limit(&runtime, &id);
     if lease.has_expired {
         exit.error = Some(lease::EXPIRED.to_owned());
     }

@@ -18,6 +18,7 @@ mod lease;
 mod lifecycle;
 mod linger;
 mod memory;
+mod oom_score;
 mod options;
 mod relay;
 mod report;

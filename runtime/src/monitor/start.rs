@@ -105,6 +105,13 @@ pub(super) fn oom_killed(runtime: &Runtime, id: &ContainerId) -> bool {
         .is_ok_and(|state| Cgroups::from_paths(&state.cgroup_paths).oom_killed())
 }
 
+/// Whether the container has run out of memory at its own limit.
+pub(super) fn has_reached_memory_limit(runtime: &Runtime, id: &ContainerId) -> bool {
+    runtime
+        .state(id)
+        .is_ok_and(|state| Cgroups::from_paths(&state.cgroup_paths).has_reached_memory_limit())
+}
+
 /// Detaches this process from its caller.
 fn detach_from_caller() -> Result<()> {
     // Neither the container nor the exit command may inherit other descriptors.

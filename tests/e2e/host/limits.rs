@@ -313,3 +313,41 @@ fn limits_of_a_running_container_can_be_changed() {
         .refused(1, &["999"]);
     host.minictl("rm -f limited").ok();
 }
+
+#[test]
+fn the_largest_container_pays_when_all_together_run_out_of_memory() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let probe = tests::host::binary("probe");
+    let run = format!("run --network none -v {}:/probe:ro", probe.display());
+    host.minictl(format!("{run} -d --name db {image} /probe consume 40 0"))
+        .ok();
+    host.wait_for_log("db", "consumed");
+
+    // The shared limit is below the host's memory, and stays as an administrator sets it.
+    let shared = |files: &[&str]| host.cgroup_file(".", "memory", files);
+    let limit = shared(&["memory.max", "memory.limit_in_bytes"]).expect("a shared cgroup");
+    let total = "$(awk '/^MemTotal/ {print $2}' /proc/meminfo)";
+    host.script(&format!(
+        "test $(($(cat {}) / 1024)) -lt {total}",
+        limit.display()
+    ))
+    .ok();
+    std::fs::write(limit, "200M").expect("a lower limit");
+    if let Some(swap) = shared(&["memory.swap.max", "memory.swappiness"]) {
+        std::fs::write(swap, "0").expect("no swap");
+    }
+
+    let grow = "for n in $(seq 20); do /probe consume 5 0 & done";
+    let script = format!(
+        "{grow}; until [ $(cat /proc/1/oom_score_adj) -ge 400 ]; do sleep 0.1; done; {grow}; /probe memory 300"
+    );
+    host.minictl(format!(
+        "{run} --name greedy -m 1g {image} sh -c '{script}'"
+    ))
+    .code(137);
+    assert_eq!(host.inspect("db", "/State/Status"), "running");
+    let why = host.minictl("why greedy").has("the host ran out of memory");
+    assert!(!why.stdout.contains("raise the limit"), "{why}");
+    host.minictl("rm -f db greedy").ok();
+}

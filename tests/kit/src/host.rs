@@ -292,7 +292,9 @@ impl Host {
         controller: &str,
         files: &[&str],
     ) -> Option<PathBuf> {
-        let group = format!("{}/{container_id}", self.cgroup_parent);
+        // The engine's containers share a cgroup, and those of the bare runtime don't.
+        let groups = ["/containers", ""]
+            .map(|shared| format!("{}{shared}/{container_id}", self.cgroup_parent));
         let roots = [
             "/sys/fs/cgroup".into(),
             format!("/sys/fs/cgroup/{controller}"),
@@ -302,7 +304,11 @@ impl Host {
             .iter()
             .flat_map(|root| files.iter().map(move |file| (root, file)));
         candidates
-            .map(|(root, file)| PathBuf::from(format!("{root}{group}/{file}")))
+            .flat_map(|(root, file)| {
+                groups
+                    .iter()
+                    .map(move |group| PathBuf::from(format!("{root}{group}/{file}")))
+            })
             .find(|path| path.exists())
     }
 

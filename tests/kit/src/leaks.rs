@@ -89,6 +89,8 @@ impl HostResources<'_> {
                 &mut found,
             );
         }
+        // Like the parent, the cgroup with the limit on all containers stays.
+        found.retain(|path| !path.ends_with("containers"));
         found
     }
 

@@ -101,7 +101,8 @@
 //! everything directly below the two roots has mode 0700 or 0600. The roots themselves keep their
 //! mode, since a root may be a directory that also holds other files (`--data-root /srv`).
 //!
-//! A container's cgroup is `/<parent>/<id>` in each hierarchy; the parent is `mini`
+//! A container's cgroup is `/<parent>/containers/<id>` in each hierarchy, and a limit on the
+//! directory `containers` keeps memory for the host (`host/memory.rs`). The parent is `mini`
 //! (`--cgroup-parent`). cgroup v2, v1 and hosts with both are supported: for each version, a pure
 //! function turns limits into `(file, value)` pairs. Monitors and the resolver are in `/<parent>`
 //! on v1. On v2 they are in `/<parent>/monitors`, because a directory that has others below it
@@ -215,7 +216,7 @@ pub use record::{
     Backoff, Container, ExitStatus, IdRange, Mount, MountKind, ProcessConfig, Record, State, Status,
 };
 pub use rootfs::in_root::resolve as resolve_in_root;
-pub use runtime::detach::reset_inherited;
+pub use runtime::detach::{reset_inherited, reset_oom_score};
 pub use runtime::monitor::attach as attach_packet;
 pub use sites::{Sites, site_subject};
 pub use state::private::private_directory;

@@ -49,7 +49,7 @@ impl Default for FakeExecutor {
 pub(crate) fn ended(exit_code: i32) -> Observed {
     Observed::Exited {
         exit_code,
-        out_of_memory: false,
+        out_of_memory: None,
         error: String::new(),
     }
 }

@@ -11,6 +11,9 @@ use crate::failure::{Outcome, print};
 pub(crate) struct Args {}
 
 pub(crate) fn work() -> Outcome {
+    // A backup can need much memory, and must not be spared like the daemon that has started it.
+    engine::reset_oom_score();
+
     let mut line = String::new();
     io::stdin().read_line(&mut line)?;
     let job = serde_json::from_str(&line).map_err(io::Error::from)?;

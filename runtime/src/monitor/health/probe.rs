@@ -86,6 +86,7 @@ fn probe(config: &ProbeConfig, report: BorrowedFd<'_>) -> Option<Entry> {
         return None;
     }
     let cgroups = Cgroups::from_paths(&record.cgroups);
+    crate::detach::reset_oom_score();
     let end = run_probe(config, &cgroups, report);
     let stopped = SystemTime::now();
     let (exit_code, output) = match end {

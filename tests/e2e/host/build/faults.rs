@@ -9,7 +9,7 @@ fn a_step_that_runs_out_of_memory_says_so() {
     let path = context(
         &mut host,
         "FROM BASE
-RUN --mount=type=cache,target=/c echo wait''ing; until [ -e /c/go ]; do sleep 0.05; done; dd if=/dev/zero of=/dev/null bs=256M count=1
+RUN --mount=type=cache,target=/c grep -qx 1000 /proc/1/oom_score_adj || exit; echo wait''ing; until [ -e /c/go ]; do sleep 0.05; done; dd if=/dev/zero of=/dev/null bs=256M count=1
 ",
     );
     let build = super::cache::start_and_wait(&host, &path);

@@ -388,10 +388,10 @@ fn memory_limit(container: &Container) -> Option<String> {
 pub(crate) fn exit_reason(container: &Container, exit: &ExitStatus) -> String {
     match (&exit.error, memory_limit(container)) {
         (Some(error), _) => error.clone(),
-        (None, Some(limit)) if exit.oom_killed => {
+        (None, Some(limit)) if exit.oom_killed && !exit.host_out_of_memory => {
             format!("it ran out of memory at its limit of {limit}")
         }
-        (None, None) if exit.oom_killed => {
+        (None, _) if exit.oom_killed => {
             "it was killed because the host ran out of memory".to_owned()
         }
         (None, _) => exit_meaning(exit.exit_code).to_owned(),
@@ -402,7 +402,7 @@ pub(crate) fn exit_reason(container: &Container, exit: &ExitStatus) -> String {
 fn exit_advice(container: &Container, exit: &ExitStatus) -> String {
     let name = container.name();
     match exit.exit_code {
-        _ if exit.oom_killed && memory_limit(container).is_some() => {
+        _ if exit.oom_killed && !exit.host_out_of_memory && memory_limit(container).is_some() => {
             format!("raise the limit with `minictl update --memory SIZE {name}`")
         }
         _ if exit.oom_killed => {

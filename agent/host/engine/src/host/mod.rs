@@ -3,6 +3,7 @@
 pub(crate) mod capabilities;
 pub(crate) mod disk;
 pub(crate) mod headroom;
+pub(crate) mod memory;
 pub mod socket;
 pub mod system;
 

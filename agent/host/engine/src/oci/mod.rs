@@ -139,7 +139,9 @@ fn process(input: &Input<'_>) -> Result<Process> {
     process.set_rlimits(Some(rlimits(input.record, input.host)?));
     process.set_no_new_privileges(Some(no_new_privileges(&spec.container.security_opt)));
     process.set_apparmor_profile(input.apparmor_profile.clone());
-    process.set_oom_score_adj(spec.container.oom_score_adj);
+    // A build can be repeated, so the kernel kills it before anything that serves.
+    let of_build = spec.build_step.then_some(1000);
+    process.set_oom_score_adj(spec.container.oom_score_adj.or(of_build));
     Ok(process)
 }
 

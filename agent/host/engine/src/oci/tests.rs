@@ -117,7 +117,7 @@ fn a_plain_container() {
     assert_eq!(kinds.len(), 6);
     assert_eq!(
         linux.cgroups_path().as_deref(),
-        Some(Path::new("/mini/c0ffee"))
+        Some(Path::new("/mini/containers/c0ffee"))
     );
     assert!(linux.seccomp().is_some());
     assert_eq!(linux.masked_paths().as_ref().unwrap(), &["/proc/kcore"]);

@@ -128,7 +128,17 @@ impl Record {
 
     /// The path of its cgroup, the same in every hierarchy.
     pub fn cgroup_path(&self) -> String {
-        format!("/{}/{}", self.cgroup_parent, self.id)
+        match self.shared_cgroup() {
+            Some(shared) => format!("{shared}/{}", self.id),
+            None => format!("/{}/{}", self.cgroup_parent, self.id),
+        }
+    }
+
+    /// Returns the cgroup that limits all containers together; `None` if this container has asked
+    /// for another parent.
+    pub(crate) fn shared_cgroup(&self) -> Option<String> {
+        let has_own_parent = self.spec.container.cgroup_parent.is_some();
+        (!has_own_parent).then(|| format!("/{}/containers", self.cgroup_parent))
     }
 }
 

@@ -153,8 +153,10 @@ impl Drop for Bench {
             .flatten()
         {
             // The last test removes them: others may be at work below.
+            let _ = std::fs::remove_dir(hierarchy.path().join(PARENT).join("containers"));
             let _ = std::fs::remove_dir(hierarchy.path().join(PARENT));
         }
+        let _ = std::fs::remove_dir(Path::new("/sys/fs/cgroup").join(PARENT).join("containers"));
         let _ = std::fs::remove_dir(Path::new("/sys/fs/cgroup").join(PARENT));
     }
 }

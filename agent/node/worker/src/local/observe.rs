@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use engine::Status;
-use model::TaskAddress;
+use model::{Cause, TaskAddress};
 
 use super::{data, health};
 use crate::executor::Container;
@@ -30,7 +30,11 @@ pub(super) fn observed(found: &engine::Container) -> Container {
                 } else {
                     state.exit_code.unwrap_or_default()
                 },
-                out_of_memory: state.oom_killed,
+                out_of_memory: state.oom_killed.then_some(if state.host_out_of_memory {
+                    Cause::NodeOutOfMemory
+                } else {
+                    Cause::OutOfMemory
+                }),
                 error: state.error.clone().unwrap_or_default(),
             },
         },

@@ -40,8 +40,8 @@ pub enum Observed {
     Exited {
         /// The exit code as a shell reports it: 137 after SIGKILL.
         exit_code: i32,
-        /// Whether it was OOM-killed.
-        out_of_memory: bool,
+        /// If it was OOM-killed, whether that was at its own limit or for its node's lack.
+        out_of_memory: Option<Cause>,
         /// Why its end was not seen; empty otherwise.
         error: String,
     },
@@ -241,10 +241,10 @@ fn ended(next: &mut TaskStatus, observed: &Observed) {
     } else if *exit_code == 0 {
         become_state(next, TaskState::Complete, "finished");
     } else {
-        let (cause, memory) = if *out_of_memory {
-            (Cause::OutOfMemory, ": out of memory")
-        } else {
-            (Cause::ExitCode, "")
+        let (cause, memory) = match *out_of_memory {
+            Some(cause @ Cause::NodeOutOfMemory) => (cause, ": its node ran out of memory"),
+            Some(cause) => (cause, ": out of memory"),
+            None => (Cause::ExitCode, ""),
         };
         let why = format!("task: non-zero exit ({exit_code}){memory}");
         fail(next, TaskState::Failed, cause, &why);

@@ -39,7 +39,7 @@ fn at(state: TaskState) -> TaskStatus {
 fn ended(exit_code: i32) -> Observed {
     Observed::Exited {
         exit_code,
-        out_of_memory: false,
+        out_of_memory: None,
         error: String::new(),
     }
 }
@@ -141,7 +141,7 @@ fn what_the_kernel_killed_and_what_was_lost_is_told() {
     check(
         &Observed::Exited {
             exit_code: 137,
-            out_of_memory: true,
+            out_of_memory: Some(Cause::OutOfMemory),
             error: String::new(),
         },
         Cause::OutOfMemory,
@@ -150,7 +150,7 @@ fn what_the_kernel_killed_and_what_was_lost_is_told() {
     check(
         &Observed::Exited {
             exit_code: 255,
-            out_of_memory: false,
+            out_of_memory: None,
             error: "the host went down while the container was running".to_owned(),
         },
         Cause::Interrupted,

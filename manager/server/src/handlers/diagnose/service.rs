@@ -208,6 +208,7 @@ fn hint_for_failure(service: &str, task: &Task) -> String {
         Cause::OutOfMemory => {
             format!("raise the limit with `minictl service update --limit-memory SIZE {service}`")
         }
+        Cause::NodeOutOfMemory => "see what uses the memory with `minictl stats` on its node, then limit or move that, or add memory".to_owned(),
         Cause::ExitCode => format!("read its log with `minictl service logs {service}`"),
         Cause::Disk => "check the disk of its node with `minictl doctor` there".to_owned(),
         _ if task.status.state() == TaskState::Rejected => format!(
@@ -344,6 +345,11 @@ mod tests {
                 "was not found); read its log",
             ),
             (TaskState::Failed, Cause::OutOfMemory, "--limit-memory"),
+            (
+                TaskState::Failed,
+                Cause::NodeOutOfMemory,
+                "what uses the memory",
+            ),
             (TaskState::Rejected, Cause::Unspecified, "registry login"),
         ] {
             let found = diagnose(|_, task| fail(task, state, cause));

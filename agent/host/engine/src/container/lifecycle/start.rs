@@ -296,6 +296,11 @@ fn run_once(
         &volumes,
     )?;
     let probed = write_health_check(base, record, &mut network.warnings)?;
+    if let Some(cgroup) = record.shared_cgroup()
+        && let Err(error) = host::memory::keep_for_host(&cgroup)
+    {
+        network.warnings.push(error.to_string());
+    }
     log_forwarding::start(base, record)?;
     let attach = launch::launch(Launch {
         base,
