@@ -315,3 +315,56 @@ fn removing_a_node_continues_when_the_leader_dies() {
     assert_eq!(cluster.node_field(other, "node4", "Status"), "");
     assert_eq!(containers(&cluster, "node4"), [""; 0]);
 }
+
+#[testkit::settings(tier = release)]
+#[test]
+fn a_task_that_a_shutdown_stops_is_not_complete_and_returns_after_the_boot() {
+    let Some(cluster) = cluster(1, 0) else {
+        return;
+    };
+    let on = |words: &str| cluster.on("node1", words);
+    let script = "trap 'echo saved; exit 0' INT; echo ready; sleep 1000 & wait";
+    let flags = "--restart-condition on-failure --restart-delay 100ms --stop-signal SIGINT";
+    create(
+        &cluster,
+        "db",
+        flags,
+        &[tests::cluster_registry::BUSYBOX, "sh", "-c", script],
+    )
+    .ok();
+    let shows = |command: &str, text: &str| {
+        cluster.eventually(text, || on(command).stdout.contains(text).then_some(()));
+    };
+    shows("service logs db", "ready");
+
+    // Without the daemon's socket, nothing is handed over before.
+    cluster
+        .sh(
+            "node1",
+            "mv $MINI_RUN_ROOT/minid.sock $MINI_RUN_ROOT/hidden",
+        )
+        .ok();
+    on("system stop-containers").has("db.1");
+    cluster
+        .sh(
+            "node1",
+            "mv $MINI_RUN_ROOT/hidden $MINI_RUN_ROOT/minid.sock",
+        )
+        .ok();
+    shows("service logs db", "saved");
+    shows("service ps --no-trunc db", "the host shut down");
+    cluster.eventually("the next task is held back", || {
+        let events = cluster.sh(
+            "node1",
+            "timeout 2 minictl events --since 1 --filter type=task",
+        );
+        events
+            .stdout
+            .contains("its node is shutting down")
+            .then_some(())
+    });
+    on("ps -q").ok().prints("");
+
+    on("system start-containers").ok();
+    wait_for_spread(&cluster, "db", "node1=1");
+}
