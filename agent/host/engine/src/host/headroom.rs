@@ -36,8 +36,11 @@ pub fn memory_headroom(config: &Config) -> Result<u64> {
     let mut headroom = system::available_memory();
     for controller in [V2, V1] {
         let parent = config.cgroup_parent.trim_start_matches('/');
-        if let Some(bytes) = controller.headroom(&Path::new(controller.mount_point).join(parent))? {
-            headroom = headroom.min(bytes);
+        let parent = Path::new(controller.mount_point).join(parent);
+        for cgroup in [parent.join("containers"), parent] {
+            if let Some(bytes) = controller.headroom(&cgroup)? {
+                headroom = headroom.min(bytes);
+            }
         }
     }
     Ok(headroom)
