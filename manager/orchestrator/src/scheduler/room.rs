@@ -34,7 +34,8 @@ pub(super) fn keep(node_set: &mut NodeSet, view: &View, group: &Group) {
     for ((node_id, home_id), needs) in by_node_and_home {
         let room = rooms.entry(node_id).or_default();
         let home = node_set.find(home_id).map(|place| node_set.at(place));
-        if node_id != home_id && home.is_some_and(|home| ReadyFilter.check(group, home)) {
+        let is_well = home.is_some_and(|home| ReadyFilter.check(group, home));
+        if node_id != home_id && is_well && !is_freeing_room(view, home_id) {
             // One node is expected to fail at a time.
             room.spare = room.spare.at_least(needs);
         } else {
@@ -42,6 +43,13 @@ pub(super) fn keep(node_set: &mut NodeSet, view: &View, group: &Group) {
         }
     }
     node_set.keep_room(&rooms);
+}
+
+/// Returns whether tasks are ending on a node, as when it has just come back. Their successors can
+/// wait for that room.
+fn is_freeing_room(view: &View, node_id: &str) -> bool {
+    view.tasks_on(node_id)
+        .any(|task| !task.is_wanted() && !task.status.state().is_final())
 }
 
 /// Returns the reservations that come before a group's tasks. None does if these have no choice of

@@ -31,6 +31,14 @@ fn a_replaced_replica_does_not_take_the_room_of_a_failover() {
     world.run_for(LONG);
     assert_eq!(problems(&world), "");
 
+    // The node returns before its volume has failed over, and still runs its old replica.
+    world.partition("n1");
+    world.run_for(Duration::from_secs(35));
+    world.heal("n1");
+    world.run_for(LONG);
+    assert_eq!(nodes_of(&world, "db"), ["n1"]);
+    assert_eq!(problems(&world), "");
+
     world.crash_node("n1");
     world.run_for(2 * LONG);
     assert_eq!(nodes_of(&world, "db"), ["n2"]);
