@@ -126,7 +126,7 @@ pub(crate) struct StartContainersArgs {}
 /// Stop all containers for a shutdown; those with a restart policy start again at the next boot
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-mini-containers.service runs this command at shutdown. On a node, tasks without data first start elsewhere, and replicas get the last changes of its volumes. The node gets no tasks until 'system start-containers' or the next boot.
+mini-containers.service runs this command at shutdown. On a node, tasks without data first start elsewhere, and replicas get the last changes of its volumes. The node gets no tasks until 'system start-containers' or the next start of minid.
 
 Example: minictl --context default system stop-containers")]
 pub(crate) struct StopContainersArgs {}

@@ -122,6 +122,8 @@ impl EngineExecutor {
         let docker_socket = config.run_root.join(api::DOCKER_SOCKET);
         let copies = config.data_root.join("project-files");
         let engine = Engine::open(config)?;
+        // A daemon that starts also tells the leader that any shutdown is over.
+        engine.containers().end_shutdown()?;
         match engine.heal() {
             Ok(report) => report
                 .problems

@@ -37,7 +37,7 @@ impl Containers<'_> {
     /// each, and its result. A start that fails is tried again in the background.
     pub fn start_at_boot(&self) -> Result<Vec<(String, Result<()>)>> {
         let layout = &self.base.layout;
-        json::remove(&layout.shutdown_mark())?;
+        self.end_shutdown()?;
 
         let mut results = Vec::new();
         let mut due = Vec::new();
@@ -94,9 +94,14 @@ impl Containers<'_> {
     }
 
     /// Whether [`stop_at_shutdown`](Self::stop_at_shutdown) has begun. No task can be started until
-    /// the next boot, or until [`start_at_boot`](Self::start_at_boot).
+    /// the next boot, or until [`end_shutdown`](Self::end_shutdown).
     pub fn is_shutting_down(&self) -> bool {
         self.base.layout.shutdown_mark().exists()
+    }
+
+    /// Lets tasks start again, because the host stays up after all.
+    pub fn end_shutdown(&self) -> Result<()> {
+        json::remove(&self.base.layout.shutdown_mark())
     }
 
     fn stop_for_host(&self, record: &Record, before_signal: &impl Fn(&Container)) -> Result<()> {
