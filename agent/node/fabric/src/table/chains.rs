@@ -522,6 +522,30 @@ pub(super) fn masquerade_forwarded(fabric: &Fabric) -> Vec<Vec<Clause>> {
     rules
 }
 
+/// IPv6 only: firewalld drops a packet unless the route to its source, for its mark, leads back to
+/// its link. So during that check, at priority 10, requests from other hosts have the mark of the
+/// way back, and replies don't.
+pub(super) fn around_reverse_path_filter(fabric: &Fabric) -> [Chain; 2] {
+    let chain = |name, priority, links: Vec<Clause>| {
+        let mask = RETURN_MASK;
+        let value = RETURN_MARK;
+        let mut rules = vec![vec![Clause::Mark { mask, value }, Clause::Unmark]];
+        for link in links {
+            rules.push(vec![
+                link,
+                Clause::FlowMark { mask, value },
+                Clause::MarkOfFlow,
+            ]);
+        }
+        base_chain(name, "filter", Point::Prerouting, priority, rules)
+    };
+    let requests = transports(fabric).map(from_hosts).collect();
+    [
+        chain("mark-requests", -20, requests),
+        chain("mark-replies", 20, vec![Clause::InLinkIn(BRIDGES)]),
+    ]
+}
+
 fn sources(bridge: &str, network: &Overlay, own: u32) -> Chain {
     let returned = Clause::FlowMark {
         mask: RETURN_MASK,

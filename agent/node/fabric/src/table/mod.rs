@@ -175,6 +175,9 @@ pub(crate) fn of_ipv6(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Option<
             _ => {}
         }
     }
+    table
+        .chains
+        .extend(chains::around_reverse_path_filter(&part));
     Some(table)
 }
 
