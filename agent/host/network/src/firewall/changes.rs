@@ -1,8 +1,11 @@
 //! Decides what has to change so that our packets pass all firewalls, and no others do. Pure.
 
+use spec::own_ports::VXLAN_PORT;
+
 use super::firewalld::{self, Zones};
 use super::limits::Limits;
 use super::policy::{self, NamedPorts, Statement, Verdict};
+use super::rule::UDP;
 use super::survey::{OtherTable, Survey};
 use super::{Change, Hook, Needs, Opening, opening, plan};
 use crate::nft::table::Table;
@@ -19,7 +22,12 @@ pub(super) fn edits(survey: &Survey, needs: &Needs) -> Vec<Change> {
             }
             if wanted.iter().any(|opening| opening.public_port().is_some()) {
                 let named = named_ports(survey, table.name());
-                wanted.retain(|opening| !opening.is_among(&named));
+                // Rules written by hand often ask for a new connection, which our untracked VXLAN
+                // packets never are. Our own table takes those only from nodes.
+                let is_exempt = |opening: &Opening| {
+                    !table.is_ufw() && opening.public_port() == Some((UDP, VXLAN_PORT))
+                };
+                wanted.retain(|opening| is_exempt(opening) || !opening.is_among(&named));
             }
 
             let edit = plan::edit(&table.rules, &entry.chain, entry.drops, wanted);

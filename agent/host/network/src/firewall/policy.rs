@@ -87,6 +87,9 @@ impl Walk<'_> {
                 chain: chain.to_owned(),
                 zone: self.zone.map(str::to_owned),
             });
+            if rule.conditions.is_empty() {
+                return;
+            }
         }
     }
 }
