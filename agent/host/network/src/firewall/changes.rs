@@ -4,12 +4,22 @@ use spec::own_ports::VXLAN_PORT;
 
 use super::firewalld::{self, Zones};
 use super::limits::Limits;
+use super::needs::{Hook, Needs};
 use super::policy::{self, NamedPorts, Statement, Verdict};
 use super::rule::UDP;
-use super::survey::{OtherTable, Survey};
-use super::{Change, Hook, Needs, Opening, opening, plan};
+use super::survey::{OtherTable, Place, Survey};
+use super::{Edit, Opening, opening, plan};
 use crate::nft::table::Table;
 use crate::nft::wire::Family;
+
+/// The edit of one chain.
+#[derive(Debug)]
+pub(super) struct Change {
+    pub(super) place: Place,
+    pub(super) hook: Hook,
+    pub(super) chain: String,
+    pub(super) edit: Edit,
+}
 
 /// Returns the edits of other programs' chains.
 pub(super) fn edits(survey: &Survey, needs: &Needs) -> Vec<Change> {

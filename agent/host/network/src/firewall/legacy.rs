@@ -10,12 +10,14 @@ use std::process::Command;
 use ipnet::IpNet;
 use sys::debug_log::Logged;
 
+use super::needs::Hook;
 use super::opening::OURS;
 use super::rule::{TCP, UDP};
-use super::survey::{Entry, OtherTable, Survey};
-use super::{Condition, Edit, Field, Hook, Outcome, Place, Ranges, Rule};
+use super::survey::{Entry, OtherTable, Place, Survey};
+use super::{Condition, Edit, Outcome, Ranges, Rule};
 use crate::error::{Error, Result};
 use crate::nft::clause::Is;
+use crate::nft::field::Field;
 use crate::nft::wire::Family;
 
 /// The program for each family, and where the kernel lists the tables that it has.
@@ -47,7 +49,7 @@ pub(super) fn add_to(survey: &mut Survey) {
         match run(program, &["-S".to_owned()]) {
             Ok(listing) => survey.tables.push(table(family, program, &listing)),
             Err(error) => {
-                let cause = super::cause(&error);
+                let cause = super::survey::cause(&error);
                 survey.unreadable.push(format!(
                     "this host has rules of {program} that can't be read ({cause}): if they drop forwarded packets, containers reach nothing outside; install {program}"
                 ));

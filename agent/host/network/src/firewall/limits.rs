@@ -14,11 +14,12 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use ipnet::{IpSubnets, Ipv4Subnets, Ipv6Subnets};
 use spec::own_ports::RESOLVER_PORT;
 
+use super::Ranges;
 use super::policy::{NamedPorts, Statement, Verdict};
 use super::rule::{Connections, TCP, UDP};
-use super::{Field, Ranges};
 use crate::names::OUR_LINKS;
 use crate::nft::clause::{Clause, Is};
+use crate::nft::field::Field;
 use crate::nft::table::{Chain, Datum, Element, Hook, Point, Set, Table, Type};
 use crate::nft::wire::Family;
 use crate::transport::TUNNEL_LINK;

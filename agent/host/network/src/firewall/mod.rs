@@ -17,6 +17,7 @@ mod changes;
 mod firewalld;
 mod legacy;
 mod limits;
+mod needs;
 mod opening;
 mod plan;
 mod policy;
@@ -34,41 +35,14 @@ use crate::nft::Nft;
 use crate::nft::table::{CLUSTER_TABLE, NAME, Table};
 use crate::nft::wire::Family;
 use crate::{names, owner, sysctl, transport};
+use changes::Change;
 use firewalld::Update;
+use needs::{Hook, Needs};
 pub(crate) use opening::Opening;
 pub(crate) use plan::Edit;
 pub(crate) use ranges::Ranges;
-pub use rule::Field;
 pub(crate) use rule::{Condition, Outcome, Rule};
-use survey::Survey;
-
-/// What has to pass.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Needs {
-    /// There are endpoints, or some that still deliver.
-    endpoints: bool,
-    /// This host shares networks with others.
-    transport: bool,
-    /// This host is a node, which other nodes have to reach even before it shares networks.
-    node: bool,
-    /// Some networks have IPv6.
-    ipv6: bool,
-    /// Our bridges whose names people have chosen.
-    bridges: Vec<String>,
-    /// Published TCP ports that a process of this host answers on.
-    ports: BTreeSet<u16>,
-    /// The versions of IP that this host forwards only because we have turned that on.
-    own_forwarding: Vec<Family>,
-    /// The link of the default route, if it is a bridge and we have turned forwarding on.
-    uplink: Option<String>,
-}
-
-impl Needs {
-    /// Returns whether we have links, or may get them at any moment.
-    fn has_links(&self) -> bool {
-        self.endpoints || self.transport || self.node
-    }
-}
+use survey::{Place, Survey, cause};
 
 /// The difference between the firewalls and what is needed.
 #[derive(Default)]
@@ -80,23 +54,6 @@ struct Pending {
     firewalld: Option<Update>,
 }
 
-/// Where a chain sees packets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Hook {
-    /// The chain sees packets that are addressed to this host.
-    Input,
-    /// The chain sees packets that pass through this host.
-    Forward,
-}
-
-/// How a table is changed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Place {
-    Nftables(Family, String),
-    /// The table is changed by running the named program.
-    Legacy(&'static str),
-}
-
 /// What is wrong with other firewalls, one sentence each.
 #[derive(Debug, Default)]
 pub struct FirewallProblems {
@@ -104,15 +61,6 @@ pub struct FirewallProblems {
     pub blocking: Vec<String>,
     /// Tables that can't be read, so they may drop our packets.
     pub unreadable: Vec<String>,
-}
-
-/// What is to be changed in one chain.
-#[derive(Debug)]
-struct Change {
-    place: Place,
-    hook: Hook,
-    chain: String,
-    edit: Edit,
 }
 
 impl Networks {
@@ -371,12 +319,5 @@ impl Change {
             self.chain_in_words(),
             cause(error)
         )
-    }
-}
-
-fn cause(error: &Error) -> String {
-    match error {
-        Error::System { source, .. } => source.to_string(),
-        other => other.to_string(),
     }
 }

@@ -4,11 +4,13 @@ use std::borrow::Cow;
 
 use spec::own_ports::{GOSSIP_PORT, IMAGE_PORT, RESOLVER_PORT};
 
+use super::Ranges;
+use super::needs::{Hook, Needs};
 use super::policy::NamedPorts;
 use super::rule::{Connections, TCP, UDP};
-use super::{Field, Hook, Needs, Ranges};
 use crate::names::OUR_LINKS;
 use crate::nft::clause::{Clause, Is};
+use crate::nft::field::Field;
 use crate::nft::wire::Family;
 use crate::protocol::Protocol;
 use crate::transport::{INNER_PORT, TUNNEL_PORT, Transport};

@@ -4,7 +4,8 @@
 //! rule allows somebody to reach a port by its number, the default applies to everybody else.
 
 use super::rule::{Connections, TCP};
-use super::{Condition, Field, Outcome, Ranges, Rule};
+use super::{Condition, Outcome, Ranges, Rule};
+use crate::nft::field::Field;
 use crate::nft::wire::Family;
 
 /// How deep chains may lead into each other: more than the kernel allows.

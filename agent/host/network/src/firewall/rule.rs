@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Ranges;
 use crate::nft::clause::Is;
+use crate::nft::field::Field;
 use crate::nft::wire::Family;
 
 /// A rule of another firewall.
@@ -52,38 +53,7 @@ pub(crate) enum Condition {
     Unknown,
 }
 
-/// A numeric property of a packet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Field {
-    /// The version of IP (`NFPROTO_*`).
-    Family,
-    /// The transport protocol (`IPPROTO_*`).
-    Protocol,
-    /// The source address.
-    Source,
-    /// The destination address.
-    Destination,
-    /// The destination address before it was translated.
-    OriginalDestination,
-    /// The source port.
-    SourcePort,
-    /// The destination port.
-    Port,
-    /// The destination port before it was translated.
-    OriginalPort,
-}
-
 impl Field {
-    /// Returns the size of the field in bytes.
-    pub(crate) fn size(self, family: Family) -> usize {
-        match self {
-            Field::Family | Field::Protocol => 1,
-            Field::SourcePort | Field::Port | Field::OriginalPort => 2,
-            _ if family == Family::Ip6 => 16,
-            _ => 4,
-        }
-    }
-
     fn all_values(self, family: Family) -> Ranges {
         match self {
             Field::Family => Ranges::only(family as u8),

@@ -7,7 +7,8 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use sys::files::if_there;
 
-use super::{Hook, Outcome, Place, Rule, firewalld, legacy, limits};
+use super::needs::Hook;
+use super::{Outcome, Rule, firewalld, legacy, limits};
 use crate::error::{Error, Result};
 use crate::nft::Nft;
 use crate::nft::table::{CLUSTER_TABLE, NAME};
@@ -42,6 +43,14 @@ pub(super) struct OtherTable {
     pub(super) family: Family,
     pub(super) entries: Vec<Entry>,
     pub(super) rules: Vec<Rule>,
+}
+
+/// How a table is changed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Place {
+    Nftables(Family, String),
+    /// The table is changed by running the named program.
+    Legacy(&'static str),
 }
 
 /// A chain that the kernel calls.
@@ -171,4 +180,12 @@ pub(super) fn hold_ufw() -> Result<Option<File>> {
         }
     }
     Ok(None)
+}
+
+/// Returns the reason for a failure, without the operation.
+pub(super) fn cause(error: &Error) -> String {
+    match error {
+        Error::System { source, .. } => source.to_string(),
+        other => other.to_string(),
+    }
 }

@@ -7,8 +7,8 @@ use std::net::{IpAddr, SocketAddr};
 use ipnet::IpNet;
 
 use super::expression::*;
+pub use super::field::Field;
 use super::table::octets;
-pub use crate::firewall::Field;
 
 /// One part of a rule, in the order they are tried.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -274,24 +274,9 @@ impl fmt::Display for Clause {
     }
 }
 
-impl fmt::Display for Field {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Field::Family => "meta nfproto",
-            Field::Protocol => "meta l4proto",
-            Field::Source => "ip saddr",
-            Field::Destination => "ip daddr",
-            Field::OriginalDestination => "ct original ip daddr",
-            Field::SourcePort => "th sport",
-            Field::Port => "th dport",
-            Field::OriginalPort => "ct original proto-dst",
-        })
-    }
-}
-
 /// Shows the value of a field as an address or a number, depending on its size.
 fn value_text(bytes: &[u8]) -> String {
-    let number = super::decode::big_endian(bytes);
+    let number = super::field::big_endian(bytes);
     match bytes.len() {
         4 => IpAddr::V4((number as u32).into()).to_string(),
         16 => IpAddr::V6(number.into()).to_string(),

@@ -3,10 +3,11 @@
 
 use super::clause::Is;
 use super::expression::*;
+use super::field::{Field, big_endian};
 use super::inspect::find;
 use super::others::text;
 use super::wire::{Family, attributes};
-use crate::firewall::{Condition, Field, Outcome, Ranges};
+use crate::firewall::{Condition, Outcome, Ranges};
 
 /// Returns the conditions and the outcome of a rule in a table of this family.
 pub(super) fn rule(expressions: &[u8], mut family: Family) -> (Vec<Condition>, Outcome) {
@@ -263,10 +264,4 @@ fn number(data: &[u8], kind: u16) -> Option<u32> {
 
 fn value(data: &[u8], kind: u16) -> Option<&[u8]> {
     find(find(data, kind)?, 1)
-}
-
-pub(super) fn big_endian(bytes: &[u8]) -> u128 {
-    bytes
-        .iter()
-        .fold(0, |number, byte| (number << 8) | u128::from(*byte))
 }

@@ -13,6 +13,7 @@ pub mod clause;
 mod decode;
 mod delta;
 mod expression;
+pub(crate) mod field;
 mod inspect;
 mod kernel;
 mod metadata;

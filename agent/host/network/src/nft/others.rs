@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use super::decode;
 use super::expression::Expressions;
+use super::field::{Field, big_endian};
 use super::inspect::find;
 use super::kernel::Nft;
 use super::wire::{self, APPEND, Attributes, Batch, CREATE, DUMP, Family, Kind, attributes};
 use crate::error::{Error, Result};
-use crate::firewall::{Condition, Edit, Field, Opening, Ranges, Rule};
+use crate::firewall::{Condition, Edit, Opening, Ranges, Rule};
 
 /// `NFTNL_UDATA_RULE_COMMENT`: what `nft` and `iptables` show as a rule's comment.
 const COMMENT: u8 = 0;
@@ -61,7 +62,7 @@ impl Nft {
             let chosen = elements
                 .iter()
                 .filter(move |element| (element.flags != 0) == is_end);
-            chosen.map(|element| decode::big_endian(&element.key))
+            chosen.map(|element| big_endian(&element.key))
         };
         let ends: Vec<u128> = keys(true).collect();
         let ranges =

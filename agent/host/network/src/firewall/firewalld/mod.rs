@@ -10,9 +10,11 @@ mod command;
 
 use std::collections::BTreeSet;
 
+use super::needs::{Hook, Needs};
 use super::policy::{self, NamedPorts, Statement, Verdict};
 use super::rule::TCP;
-use super::{Field, Hook, Needs, Rule, opening};
+use super::{Rule, opening};
+use crate::nft::field::Field;
 use crate::nft::wire::Family;
 pub(super) use command::{carry_out, create_zone, read_record};
 
