@@ -1,5 +1,6 @@
 //! Becoming a node: from a token and an address to a certificate.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -196,7 +197,12 @@ async fn try_managers(
     nonce: Option<Nonce>,
 ) -> Result<Result<(IssueReply, TrustBundle), Vec<String>>, Status> {
     let mut reasons = Vec::new();
+    let mut tried = BTreeSet::new();
     for address in addresses {
+        if !tried.insert(address) {
+            continue;
+        }
+
         let request = IssueRequest {
             path: nonce.and_then(|nonce| path_to(address, nonce)),
             ..request.clone()

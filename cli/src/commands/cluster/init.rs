@@ -75,7 +75,7 @@ pub(crate) fn init(args: Args, invocation: &Invocation) -> Outcome {
         )?;
         let made = create_cluster(&daemon, &args.addresses, spec, false)?;
         print(&format!(
-            "Cluster initialized: {server} is now a manager. To add a node, run:\n\n    minictl -H {server} node add ssh://root@HOST --package FILE\n"
+            "Cluster initialized: {server} is now a manager. If it has a firewall, open the managers' port (2377/tcp by default) for the other nodes.\nTo add a node, run:\n\n    minictl -H {server} node add ssh://root@HOST --package FILE\n"
         ))?;
         report_inherited(&made)?;
         if !made.unlock_key.is_empty() {
