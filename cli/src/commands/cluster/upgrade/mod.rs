@@ -62,7 +62,12 @@ pub(crate) fn upgrade(args: &Args, invocation: &Invocation) -> Outcome {
         print(&step.to_string())?;
     }
     for name in &skipped {
-        print(&format!("  {name}: skip it, because it is down\n"))?;
+        print(&format!("  {name}: skipped, because it is down\n"))?;
+    }
+    if plan::loses_quorum(&steps) {
+        print(
+            "With fewer than three managers, the cluster has no leader while one reboots. The tasks on other nodes keep running.\n",
+        )?;
     }
     if args.dry_run {
         return Ok(0);
@@ -85,9 +90,13 @@ pub(crate) fn upgrade(args: &Args, invocation: &Invocation) -> Outcome {
     }
 
     let health = upgrade.health()?;
-    for problem in health.problems.iter().chain(&health.acknowledged) {
+    for problem in &health.problems {
         warn(&format!("{}: {problem}", problem.subject));
     }
+    for problem in &health.acknowledged {
+        warn(&format!("{} (acknowledged): {problem}", problem.subject));
+    }
+
     if let Some(step) = steps.iter().find(|step| step.ends_command) {
         Server::of(&step.node)?.reboot(log_in(&step.node)?.boot_id())?;
         print(

@@ -132,6 +132,14 @@ fn can_take_over(step: &Step, volume: &VolumeSummary) -> bool {
         && copies.any(|copy| copy.node == step.name() && copy.taken_ms != 0)
 }
 
+/// Whether one of the reboots leaves other nodes without a leader.
+pub(super) fn loses_quorum(steps: &[Step]) -> bool {
+    let mut managers = steps
+        .iter()
+        .filter(|step| step.node.spec.role() == NodeRole::Manager);
+    steps.len() > 1 && managers.clone().count() < 3 && managers.any(|step| step.reboots)
+}
+
 /// Returns the reasons why these reboots would do more harm than the plan shows.
 pub(super) fn refusals(steps: &[Step], services: &[ServiceView]) -> Vec<String> {
     let mut refusals = Vec::new();
@@ -147,14 +155,8 @@ pub(super) fn refusals(steps: &[Step], services: &[ServiceView]) -> Vec<String> 
         }
     }
 
-    let managers = steps
-        .iter()
-        .filter(|step| step.node.spec.role() == NodeRole::Manager);
-    let loses_quorum = steps.len() > 1
-        && managers.clone().count() < 3
-        && managers.clone().any(|step| step.reboots);
     for service in services.iter().flat_map(|view| &view.service) {
-        if loses_quorum && service.spec.task.placement.at_most_one {
+        if loses_quorum(steps) && service.spec.task.placement.at_most_one {
             refusals.push(format!(
                 "service {} would lose its lease while a manager reboots; use three managers",
                 service.spec.name
