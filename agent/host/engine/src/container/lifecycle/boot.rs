@@ -29,6 +29,9 @@ const PARALLEL_STARTS: usize = 8;
 const PARALLEL_STOPS: usize = 256;
 /// How often a shutdown looks for containers, since a command may start one meanwhile.
 const SHUTDOWN_PASSES: usize = 3;
+/// The longest grace period at a shutdown, in seconds. One container must not use up the time that
+/// systemd gives to all, or those that stop later would never get their signal.
+const MAX_GRACE_PERIOD: i64 = 300;
 /// How long the last log lines and responses may take after the last container has stopped.
 const HELPER_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -117,7 +120,17 @@ impl Containers<'_> {
             "SIGKILL".clone_into(&mut record.process.stop_signal);
         }
         let goal = Wanted::Stopped(StoppedBy::Host);
-        stop::stop_now(self.base, &record, None, goal, false).map(drop)
+        let timeout = record.spec.container.stop_timeout.map(limit_grace_period);
+        stop::stop_now(self.base, &record, timeout, goal, false).map(drop)
+    }
+}
+
+/// A negative number of seconds means an endless grace period.
+fn limit_grace_period(seconds: i64) -> i64 {
+    if seconds < 0 {
+        MAX_GRACE_PERIOD
+    } else {
+        seconds.min(MAX_GRACE_PERIOD)
     }
 }
 
@@ -231,6 +244,12 @@ fn joined(record: &Record) -> impl Iterator<Item = &String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_grace_period_outlasts_a_shutdown() {
+        let limited = [0, 30, 86_400, -1].map(limit_grace_period);
+        assert_eq!(limited, [0, 30, 300, 300]);
+    }
 
     #[test]
     fn a_container_comes_after_those_that_it_joins() {
