@@ -139,7 +139,7 @@ fn describe(node: &Node, to: &str, fault: Fault) -> Problem {
         (
             format!("{what} from {from} don't reach port {port} of {to}"),
             format!(
-                "open that port for {from} in the firewalls of {to} and of its provider; a node behind a home router needs a VPN"
+                "open that port for {from} in the firewalls of {to} and of its provider, and in the outgoing rules of {from}; a node behind a home router needs a VPN"
             ),
         )
     };
