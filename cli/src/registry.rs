@@ -73,10 +73,11 @@ impl RegistryArgs {
                 _ if reference.is_in_cluster() => {
                     if !pin_in_cluster(spec, &reference, invocation)? {
                         let advice = match invocation.endpoint() {
-                            Endpoint::Key(_) => {
-                                " that this deploy key may use; push it, or create a key with `--allow image=NAME`"
-                            }
-                            _ => "; push it with `minictl push --cluster`",
+                            Endpoint::Key(_) => format!(
+                                " that this deploy key may use; push it, or create a key with `--allow image={}`",
+                                reference.familiar_name()
+                            ),
+                            _ => "; push it with `minictl push --cluster`".to_owned(),
                         };
                         return Err(Failure::new(format!(
                             "service {}: the cluster has no image {reference}{advice}",
