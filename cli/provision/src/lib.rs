@@ -206,7 +206,9 @@ impl Server {
 
     /// Fails if a reboot would not stop the containers in order, or would not start `minid` again.
     pub fn check_units(&self) -> Result<(), Error> {
-        let script = r#"for unit; do systemctl -q is-active $unit && systemctl -q is-enabled $unit || {
+        let script = r#"if [ "$(systemctl is-system-running)" = stopping ]; then
+            echo "it is shutting down, perhaps for another upgrade; try again when it is back" >&2; exit 1; fi
+            for unit; do systemctl -q is-active $unit && systemctl -q is-enabled $unit || {
             echo "$unit is off; run \`systemctl enable --now $unit\` there" >&2; exit 1; }; done"#;
         let units = ["minid.service", "mini-containers.service"];
         self.run(script, &units, Stdio::null()).map(drop)

@@ -68,7 +68,7 @@ pub fn advance(view: &View, node: &Node, phase: ShutdownPhase, now: Timestamp) -
 }
 
 /// Returns the tasks that would be down while a node reboots, by name, each with the reason why it
-/// can't move. Jobs and global services are left out.
+/// can't move. Finished jobs and global services are left out.
 pub fn immovable_tasks(view: &View, node: &Node) -> BTreeMap<String, String> {
     let locator = Locator::new(view);
     let scheduler = Scheduler::new(view);
@@ -80,7 +80,8 @@ pub fn immovable_tasks(view: &View, node: &Node) -> BTreeMap<String, String> {
         let Some((service, revision)) = service.zip(revision) else {
             continue;
         };
-        if service.spec.is_job() || service.spec.is_global() {
+        let has_finished = service.spec.is_job() && task.status.state().is_final();
+        if has_finished || service.spec.is_global() {
             continue;
         }
 
