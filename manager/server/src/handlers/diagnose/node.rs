@@ -92,6 +92,14 @@ fn absence(view: &View, node: &Node, live: &NodeView, now: Timestamp) -> Option<
             &format!("is down, and {why}"),
             Advice::text(advice),
         )
+    } else if !is_down
+        && status
+            .shutdown
+            .as_ref()
+            .is_some_and(|shutdown| !shutdown.is_finished)
+    {
+        let advice = format!("wait for its tasks to stop; `minictl node ps {id}` shows them");
+        problem(Kind::Unreachable, "is shutting down", Advice::text(advice))
     } else if status.shutdown.is_some() {
         let advice = "wait for its reboot, or switch it on; if it runs, run `minictl system start-containers` there";
         problem(Kind::Unreachable, "was shut down", Advice::text(advice))
@@ -217,6 +225,11 @@ mod tests {
         expect(Down, |_, _| {}, Some((Unreachable, "if it is gone")));
         expect(
             Ready,
+            |node, _| node.status.shutdown = Some(Default::default()),
+            Some((Unreachable, "is shutting down")),
+        );
+        expect(
+            Down,
             |node, _| node.status.shutdown = Some(Default::default()),
             Some((Unreachable, "was shut down")),
         );
