@@ -470,6 +470,9 @@ fn what_is_flushed_is_repaired() {
     cluster.web(&[("one", 1, &a1, true)]);
     assert_eq!(answer(&cluster), Some(format!("one {CLIENT}")));
 
+    // The table that limits forwarding was flushed too.
+    cluster.on(2, |plane, _| plane.resync().unwrap());
+
     // A restart changes nothing, unless something is missing.
     let fabric = cluster.seen_by(2);
     let generation =
