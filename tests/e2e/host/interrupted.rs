@@ -38,7 +38,7 @@ fn wait_for_notes(host: &Host, file: &str, count: usize) {
 fn a_restart_and_a_stop_finish_when_their_caller_is_gone() {
     let mut host = tests::host!();
     let image = host.busybox();
-    for signal in [libc::SIGHUP, libc::SIGKILL] {
+    for signal in [libc::SIGTERM, libc::SIGKILL] {
         run_stubborn(&host, &image);
         let restart = host.spawn("restart -t 1000 db");
         wait_for_notes(&host, "signals", 1);
