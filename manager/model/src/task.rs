@@ -79,6 +79,10 @@ pub struct Task {
     /// How it is to stop; `None` until it is replaced or scaled down.
     #[prost(message, optional, tag = "23")]
     pub stop_terms: Option<StopTerms>,
+    /// The names of the services that its service depends on. A node that shuts down without the
+    /// managers stops their tasks after this one.
+    #[prost(string, repeated, tag = "24")]
+    pub dependencies: Vec<String>,
 }
 
 /// What a node needs from the managers to apply [`spec::stop`] to a task.

@@ -235,6 +235,8 @@ pub const TASK_LABEL: &str = "mini.task.id";
 
 /// The label with the name of a task's service.
 pub const SERVICE_NAME_LABEL: &str = "mini.service.name";
+/// The label with the names of the services that a task depends on, separated by commas.
+pub const DEPENDENCIES_LABEL: &str = "mini.service.dependencies";
 
 /// The label of a task that the restart policy has made, in place of one that had ended.
 pub const RESTART_LABEL: &str = "mini.task.restart";

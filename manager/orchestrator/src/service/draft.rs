@@ -79,6 +79,9 @@ impl<'a, 'i> Draft<'a, 'i> {
         task.id = (self.ids)();
         task.service_id.clone_from(&self.service.id);
         task.status.at = self.now;
+        for dependency in &self.service.spec.depends_on {
+            task.dependencies.push(dependency.service.clone());
+        }
         task.expected_ports = match self.created.last() {
             Some(last) if last.revision == task.revision => last.expected_ports.clone(),
             _ => listening::expected_ports(self.view, &self.service, task.revision),

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use engine::{RESTART_LABEL, Release, RunSpec, SERVICE_NAME_LABEL, Stdio, TASK_LABEL};
+use engine::{
+    DEPENDENCIES_LABEL, RESTART_LABEL, Release, RunSpec, SERVICE_NAME_LABEL, Stdio, TASK_LABEL,
+};
 use jiff::Timestamp;
 use model::template::TemplateValues;
 use model::{
@@ -146,7 +148,12 @@ fn labels(assigned: &AssignedTask, node: &NodeInfo, name: &str) -> BTreeMap<Stri
     ];
     let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
     let restart = task.is_restart.then_some((RESTART_LABEL, "true"));
-    labels.into_iter().chain(restart).map(owned).collect()
+    let mut labels: BTreeMap<_, _> = labels.into_iter().chain(restart).map(owned).collect();
+
+    if !task.dependencies.is_empty() {
+        labels.insert(DEPENDENCIES_LABEL.to_owned(), task.dependencies.join(","));
+    }
+    labels
 }
 
 fn networks(assigned: &AssignedTask) -> Result<Vec<NetworkAttach>, Failure> {

@@ -21,7 +21,10 @@ use crate::error::Result;
 use crate::record::lifecycle::{StoppedBy, Wanted, stored};
 use crate::record::{Container, MountKind, Record, records};
 use crate::state::json;
-use crate::{COMPOSE_DEPENDS_ON_LABEL, COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL};
+use crate::{
+    COMPOSE_DEPENDS_ON_LABEL, COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, DEPENDENCIES_LABEL,
+    SERVICE_NAME_LABEL,
+};
 
 /// How many containers are started at once.
 const PARALLEL_STARTS: usize = 8;
@@ -180,16 +183,25 @@ fn is_helper(base: &Base, pid: i32) -> bool {
     }
 }
 
-/// Groups containers so that each comes after those that it needs.
+/// Groups containers so that each comes after those that it needs. Few stacks declare all their
+/// dependencies, so a task without data also comes after those with data, where that is possible.
 fn waves(mut left: Vec<Record>) -> Vec<Vec<Record>> {
     let mut waves = Vec::new();
     while !left.is_empty() {
         let is_ready = |record: &Record| !left.iter().any(|other| needs(record, other));
-        let (ready, later): (Vec<_>, Vec<_>) = left.iter().cloned().partition(is_ready);
+        let (mut ready, mut later): (Vec<_>, Vec<_>) = left.iter().cloned().partition(is_ready);
         // Labels of different deployments can form a circle.
         if ready.is_empty() {
             waves.push(later);
             break;
+        }
+
+        if ready
+            .iter()
+            .any(|record| record.spec.of_cluster && has_data(record))
+        {
+            later
+                .extend(ready.extract_if(.., |record| record.spec.of_cluster && !has_data(record)));
         }
         waves.push(ready);
         left = later;
@@ -197,29 +209,32 @@ fn waves(mut left: Vec<Record>) -> Vec<Vec<Record>> {
     waves
 }
 
-/// Whether a container needs another one while it runs. A node doesn't know the dependencies of
-/// its tasks, so those without data are taken to need those with data.
+/// Whether a container needs another one while it runs.
 fn needs(record: &Record, other: &Record) -> bool {
     if joined(record).any(|id| *id == other.id) {
         return true;
     }
-    if record.spec.of_cluster {
-        return other.spec.of_cluster && has_data(other) && !has_data(record);
-    }
 
+    let (dependencies_label, service_label) = if record.spec.of_cluster {
+        (DEPENDENCIES_LABEL, SERVICE_NAME_LABEL)
+    } else {
+        (COMPOSE_DEPENDS_ON_LABEL, COMPOSE_SERVICE_LABEL)
+    };
     let own = &record.spec.container.labels;
     let theirs = &other.spec.container.labels;
-    let (Some(dependencies), Some(service)) = (
-        own.get(COMPOSE_DEPENDS_ON_LABEL),
-        theirs.get(COMPOSE_SERVICE_LABEL),
-    ) else {
+    let (Some(dependencies), Some(service)) =
+        (own.get(dependencies_label), theirs.get(service_label))
+    else {
         return false;
     };
+
+    // The name of a cluster's service includes that of its stack.
+    let is_same_scope = record.spec.of_cluster
+        || own.get(COMPOSE_PROJECT_LABEL) == theirs.get(COMPOSE_PROJECT_LABEL);
     let mut names = dependencies
         .split(',')
         .filter_map(|dependency| dependency.split(':').next());
-    own.get(COMPOSE_PROJECT_LABEL) == theirs.get(COMPOSE_PROJECT_LABEL)
-        && names.any(|name| name == service)
+    is_same_scope && names.any(|name| name == service)
 }
 
 fn has_data(record: &Record) -> bool {
