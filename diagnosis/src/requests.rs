@@ -1,7 +1,8 @@
 //! Decides whether most requests to a site fail, from the counters of the proxies that serve it.
 //!
 //! A busy site is judged by its last seconds, and a quiet one by its last ten requests. So a site
-//! that only a monitor visits is judged too, and a few good requests end the problem.
+//! that only a monitor visits is judged too, and a few good requests end the problem. So does a
+//! front page that had failed too and works again, as after a boot.
 //!
 //! Only an answer of a task counts as a success. Otherwise the proxy's own redirects to HTTPS would
 //! make a site that fails every request look half well.
@@ -37,6 +38,8 @@ pub struct Counters {
     /// The requests of each task that the proxy still knows, by its ID. Failures that the proxy
     /// doesn't hold against the task are left out.
     pub tasks: BTreeMap<String, Count>,
+    /// How often the front page of one of these tasks has worked again after it had failed.
+    pub recoveries: u64,
 }
 
 /// The last requests to one site. Times are durations since any one fixed point.
@@ -55,6 +58,8 @@ struct Batch {
     proxy: String,
     at: Duration,
     count: Count,
+    /// Whether the front page has recovered since. It then counts only while it is recent.
+    is_outdated: bool,
 }
 
 impl History {
@@ -92,6 +97,8 @@ impl History {
                 failed: unserved,
             });
         }
+
+        let has_recovered = counters.recoveries > earlier.recoveries;
         self.sum.include(count);
         self.counters.insert(proxy.to_owned(), counters);
         if count.total > 0 {
@@ -99,8 +106,15 @@ impl History {
                 proxy: proxy.to_owned(),
                 at: now,
                 count,
+                is_outdated: false,
             });
         }
+        if has_recovered {
+            for batch in self.batches.iter_mut().filter(|batch| batch.proxy == proxy) {
+                batch.is_outdated = true;
+            }
+        }
+
         let (_, used) = self.sample(now);
         self.batches.drain(..self.batches.len() - used);
     }
@@ -141,7 +155,9 @@ impl History {
             if age <= RECENT {
                 sample.include(batch.count);
             } else if age <= MAX_AGE && sample.total < SAMPLE {
-                sample.include(batch.count.scaled_down_to(SAMPLE - sample.total));
+                if !batch.is_outdated {
+                    sample.include(batch.count.scaled_down_to(SAMPLE - sample.total));
+                }
             } else {
                 break;
             }
@@ -239,6 +255,18 @@ mod tests {
         site.answer("a", "t", 0, 20);
         assert!(site.fails_after(29 * 60));
         assert!(!site.fails_after(2 * 60));
+    }
+
+    #[test]
+    fn a_front_page_that_works_again_ends_the_problem_unless_requests_still_fail() {
+        let mut site = Site::default();
+        site.answer("a", "t", 0, 9);
+        site.proxies.get_mut("a").unwrap().recoveries += 1;
+        assert!(site.answer("a", "t", 1, 0));
+        assert!(!site.fails_after(7));
+
+        assert!(site.answer("a", "t", 0, 5));
+        assert!(site.fails_after(60));
     }
 
     #[test]

@@ -68,5 +68,10 @@ fn counters(site: &ServiceStats) -> Counters {
     Counters {
         unserved: site.unserved,
         tasks,
+        recoveries: site
+            .backends
+            .iter()
+            .map(|backend| backend.answers.recoveries)
+            .sum(),
     }
 }

@@ -33,6 +33,10 @@ pub struct TaskAnswers {
     /// Whether it has a long upload or download now, which will come to an end.
     #[prost(bool, tag = "8")]
     pub has_transfers: bool,
+    /// How often the front page has worked again, after it had failed along with other requests.
+    #[prost(uint64, tag = "9")]
+    #[serde(default)]
+    pub recoveries: u64,
 }
 
 impl TaskAnswers {
@@ -73,6 +77,7 @@ impl TaskAnswers {
             good_probes: operation(self.good_probes, other.good_probes),
             failed_probes: operation(self.failed_probes, other.failed_probes),
             unanswered_probes: operation(self.unanswered_probes, other.unanswered_probes),
+            recoveries: operation(self.recoveries, other.recoveries),
             ..self
         }
     }

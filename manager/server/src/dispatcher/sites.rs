@@ -27,7 +27,13 @@ impl SiteHistories {
             ..Counters::default()
         };
         for task in &reported.tasks {
-            let TaskAnswers { total, failed, .. } = task.answers.unwrap_or_default();
+            let TaskAnswers {
+                total,
+                failed,
+                recoveries,
+                ..
+            } = task.answers.unwrap_or_default();
+            counters.recoveries = counters.recoveries.saturating_add(recoveries);
             counters
                 .tasks
                 .insert(task.task_id.clone(), Count { total, failed });

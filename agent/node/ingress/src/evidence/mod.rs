@@ -100,6 +100,8 @@ struct Findings {
     witnesses: Witnesses,
     /// The failures that the next probe confirms or dismisses.
     doubtful: u64,
+    /// Whether a probe has confirmed failures, and none has worked since.
+    awaits_recovery: bool,
     /// The start of each open [`Wait`].
     waits: Vec<Weak<u64>>,
     ready_since: Option<u64>,

@@ -1,5 +1,6 @@
 //! The requests that the ingress sends itself: a GET for the front page of a site, straight to one
-//! task. They are sent while an update is judged, and after failures that are doubtful.
+//! task. They are sent while an update is judged, and after failures that are doubtful. If they
+//! confirm these, they go on until the page works, so that the problem ends without visitors.
 //!
 //! No request of a visitor is ever repeated for this, because even a GET may change something.
 
@@ -90,10 +91,11 @@ impl FrontPage {
 
     fn needs_probe(&self, backend: &Backend) -> bool {
         let task = &backend.evidence;
-        backend.is_ready()
-            && (self.service().is_watched()
-                || task.is_on_probation()
-                || lock(&task.slow_path).doubtful > 0)
+        let is_in_doubt = {
+            let findings = lock(&task.slow_path);
+            findings.doubtful > 0 || findings.awaits_recovery
+        };
+        backend.is_ready() && (self.service().is_watched() || task.is_on_probation() || is_in_doubt)
     }
 
     async fn keep_probing(self: Arc<Self>, backend: Arc<Backend>) {
@@ -185,14 +187,21 @@ impl FrontPage {
         match outcome {
             Outcome::Good => {
                 findings.answers.good_probes += 1;
+                if std::mem::take(&mut findings.awaits_recovery) {
+                    findings.answers.recoveries += 1;
+                }
                 self.service().good_probe_at.store(clock::now(), Relaxed);
                 task.is_on_probation.store(false, Relaxed);
             }
             Outcome::Failed => findings.answers.failed_probes += 1,
             Outcome::Unanswered => findings.answers.unanswered_probes += 1,
         }
+
         if outcome != Outcome::Good && self.should_work() {
             task.count_failures(&mut findings, doubtful);
+            findings.awaits_recovery |= doubtful > 0;
+        } else {
+            findings.awaits_recovery = false;
         }
     }
 
