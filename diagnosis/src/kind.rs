@@ -50,7 +50,7 @@ kinds! {
     Redundancy = "redundancy", Problem;
     /// An update has paused, or was interrupted.
     Deployment = "deployment", Problem;
-    /// The last run of a scheduled job has failed.
+    /// The last run of a scheduled job has failed, or is late.
     Job = "job", Problem;
     /// Most requests to a site fail, or some keep failing.
     Requests = "requests", Problem;

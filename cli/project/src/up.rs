@@ -115,11 +115,8 @@ impl Runner<'_> {
         }
         if options.wait && results.iter().all(Result::is_ok) {
             results = in_parallel(services, |service| {
-                self.wait_until_ready(
-                    &service.name,
-                    &run.containers_of(&service.name),
-                    options.wait_timeout,
-                )
+                let containers = run.containers_of(&service.name);
+                self.wait_for_result(project, service, &containers, options.wait_timeout)
             });
             let error = results.iter().find_map(|result| result.as_ref().err());
             if let (Some(deployment), Some(error)) = (recorded, error) {

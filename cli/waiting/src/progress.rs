@@ -25,6 +25,8 @@ pub(crate) struct ServiceProgress {
     /// With it.
     pub(crate) full: String,
     pub(crate) job: bool,
+    /// Whether it is a job with a schedule.
+    pub(crate) scheduled: bool,
     pub(crate) running: u64,
     pub(crate) wanted: u64,
     pub(crate) completed: u64,
@@ -139,6 +141,7 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
         name: short(&service.spec.name),
         full: service.spec.name.clone(),
         job,
+        scheduled: !service.spec.schedule.is_empty(),
         running: view.running,
         wanted: view.wanted,
         completed: view.completed,
@@ -237,6 +240,7 @@ impl ServiceProgress {
             Some(RolloutState::RolledBack) if self.failed => "rolled back",
             _ if self.failed => "failed",
             _ if self.failing => "failing",
+            _ if self.converged && self.scheduled => "scheduled",
             _ if self.converged && self.job => "complete",
             _ if self.converged && !self.unproven.is_zero() => "running, checking that it stays up",
             _ if self.converged && self.ending > 0 => "stopping old tasks",

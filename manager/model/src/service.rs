@@ -64,6 +64,9 @@ pub struct Service {
     /// Why the scheduled run before the current one failed, for people; empty if it didn't.
     #[prost(string, tag = "18")]
     pub previous_failure: String,
+    /// The number of the last run that had not ended when the next one was due; 0 for none.
+    #[prost(uint64, tag = "25")]
+    pub overdue_run: u64,
     /// Counts the requests that have changed `spec`; not automatic rollbacks or autoscaling.
     #[prost(uint64, tag = "19")]
     pub generation: u64,

@@ -1,9 +1,9 @@
 //! Removes old tasks and revisions.
 //!
 //! Each slot keeps as many ended tasks as the cluster's `task_history` says. Tasks that were scaled
-//! down, of earlier runs of a job, and of removed nodes are not kept. Tasks of a slot that is no
-//! longer used are kept for ten minutes. Tasks of a node that is down are kept until the node is
-//! back or removed, because they may still be running.
+//! down, of earlier runs of a job without a schedule, and of removed nodes are not kept. Tasks of a
+//! slot that is no longer used are kept for ten minutes. Tasks of a node that is down are kept
+//! until the node is back or removed, because they may still be running.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -90,7 +90,7 @@ fn is_forgotten(service: &Service, task: &Task) -> bool {
     is_past(task)
         && ((task.desired_state() == TaskState::Remove && !was_cut_short)
             || task.status.state() == TaskState::Orphaned
-            || task.job_iteration < service.job_iteration)
+            || (task.job_iteration < service.job_iteration && service.spec.schedule.is_empty()))
 }
 
 /// Removes old revisions, except those that are still in use or needed for a rollback.

@@ -65,6 +65,7 @@ fn a_scheduled_job_whose_last_run_failed_is_an_alert() {
         .on("node1", "service inspect --pretty backup")
         .ok()
         .has("last run failed");
+    cluster.on("node1", "service ls").ok().has("next run in");
 }
 
 #[test]

@@ -1,10 +1,13 @@
-//! Services as rows of a table: `service ls` and `stack services` alike. Pure, but for the
-//! printing.
+//! Services as rows of a table: `service ls` and `stack services` alike.
+
+use std::time::SystemTime;
 
 use api::v1::ServiceView;
 use docker_objects::service::{FILTERS, matches};
 use model::{PortSpec, RolloutState, Service, ServiceMode};
 use serde_json::{Value, json};
+use spec::Timestamp;
+use spec::duration::rough;
 
 use super::spec::port;
 use crate::failure::{Outcome, print};
@@ -112,6 +115,10 @@ pub(crate) fn replicas(view: &ServiceView, service: &Service) -> String {
     let completed = |total: u64| format!("{}/{total} completed", view.completed);
     let most = service.spec.task.placement.max_replicas_per_node;
     let mut notes = match &service.spec.mode {
+        _ if let Some(due_at) = service.next_run => {
+            let left = due_at - Timestamp::from(SystemTime::now());
+            vec![format!("next run in {}", rough(left))]
+        }
         Some(ServiceMode::ReplicatedJob(job)) => vec![completed(job.completions)],
         Some(ServiceMode::GlobalJob(_)) => vec![completed(view.wanted)],
         _ if view.completed > 0 && view.running == 0 => vec![completed(view.wanted)],

@@ -132,6 +132,23 @@ pub(crate) fn has_done(view: &View, service: &Service, task: &Task) -> bool {
         && policy(view, service, task).condition() != RestartCondition::Any
 }
 
+/// Whether a service has only done its work when its tasks have ended: it is a job, or another
+/// service waits for its completion.
+pub(crate) fn runs_to_completion(view: &View, service: &Service) -> bool {
+    let can_complete = service.spec.task.restart.condition() != RestartCondition::Any;
+    let mut dependencies = view
+        .services()
+        .iter()
+        .filter(|other| other.stack_id == service.stack_id && !other.removing)
+        .flat_map(|other| &other.spec.depends_on);
+    let awaits_it = |dependency: &Dependency| {
+        dependency.service == service.spec.name
+            && dependency.condition() == DependencyCondition::CompletedSuccessfully
+    };
+
+    service.spec.is_job() || (can_complete && dependencies.any(awaits_it))
+}
+
 /// Whether a task is running, is not unhealthy, and isn't about to stop.
 pub(crate) fn is_healthy(view: &View, task: &Task) -> bool {
     task.is_wanted()

@@ -193,12 +193,19 @@ fn end_waiting<'a>(draft: &mut Draft<'a, '_>, slot: &[&'a Task]) {
 
 /// Stops tasks of earlier runs. Returns whether there were any.
 fn end_earlier_runs<'a>(draft: &mut Draft<'a, '_>, slot: &[&'a Task], run: u64) -> bool {
+    // A scheduled job keeps them as its history.
+    let desired = if draft.service.spec.schedule.is_empty() {
+        TaskState::Remove
+    } else {
+        TaskState::Shutdown
+    };
+
     let earlier = slot
         .iter()
-        .filter(|task| task.job_iteration != run && task.desired_state() < TaskState::Remove);
+        .filter(|task| task.job_iteration != run && task.desired_state() < desired);
     let mut ended = false;
     for task in earlier {
-        draft.end(task, TaskState::Remove, "its job was started again");
+        draft.end(task, desired, "its job was started again");
         ended = true;
     }
     ended

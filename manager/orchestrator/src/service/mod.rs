@@ -38,7 +38,7 @@ mod revision;
 mod rollback;
 mod rolling;
 mod rules;
-mod runs;
+pub(crate) mod runs;
 mod slot;
 pub(crate) mod slots;
 #[cfg(test)]

@@ -78,6 +78,15 @@ pub fn keeps_failing(
     is_hopeless && first.meta.updated_at + monitor <= now
 }
 
+/// Whether a slot of a job keeps failing, however long each of its attempts has run.
+pub fn job_keeps_failing(tasks: &[&Task], monitor: Duration, now: Timestamp) -> bool {
+    // After a late failure the next attempt begins at once, so there is no pause to judge it in.
+    let fails_late = tasks
+        .last()
+        .is_some_and(|newest| newest.attempt > 1 && newest.delay_ms == 0);
+    fails_late || keeps_failing(tasks, Duration::MAX, monitor, now)
+}
+
 /// Whether a task has ended by itself.
 fn has_ended(task: &Task) -> bool {
     matches!(

@@ -11,8 +11,8 @@ use store::View;
 use crate::gate::condition;
 use crate::gate::{self, clock};
 use crate::service::overtime::is_in_background;
-use crate::service::remaining_slots;
 use crate::service::slots::{self, SlotTasks, Slots, failure};
+use crate::service::{remaining_slots, runs};
 use crate::{data, restart, rollout, stability};
 
 #[cfg(test)]
@@ -44,7 +44,7 @@ pub struct ServiceStatus {
     pub failed: bool,
     /// Whether its tasks fail repeatedly, or find no node. They are still retried.
     pub failing: bool,
-    /// Whether the last run of a scheduled job has failed. The job is converged all the same.
+    /// Whether the last run of a scheduled job has failed or is late. It is converged all the same.
     pub run_failed: bool,
     /// The states of its tasks, while the service has not converged: `1 preparing, 2 starting`.
     pub progress: String,
@@ -62,11 +62,11 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         }
         _ => tasks.clone(),
     };
-    let is_job = service.spec.is_job();
+    let is_job = condition::runs_to_completion(view, service);
     let newest_tasks = newest(view, service, &tasks);
     let serving = serving(view, service, &tasks);
     let is_current = |task: &&&Task| task.revision == service.revision;
-    let completed = if is_job {
+    let completed = if service.spec.is_job() {
         condition::job_done(service, &tasks)
     } else {
         let done = newest_tasks.iter().filter(is_current);
@@ -88,7 +88,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         } else {
             unproven.max().unwrap_or(Duration::ZERO)
         },
-        failing: is_failing(view, service, &remaining_slots, monitor, now),
+        failing: is_failing(view, service, &remaining_slots, is_job, monitor, now),
         ..ServiceStatus::default()
     };
     let is_left = |task: &&&Task| !moves(service) || task.revision == service.revision;
@@ -142,14 +142,13 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
     for reason in given_up.collect::<BTreeSet<_>>() {
         status.reasons.push(ReasonKind::GivenUp.with(reason));
     }
-    if is_scheduled(service) {
-        let earlier = Some(service.previous_failure.clone())
-            .filter(|why| !why.is_empty() && completed < status.wanted);
-        if let Some(why) = condition::run_failure(service, &tasks).or(earlier) {
-            status.run_failed = true;
-            status.reasons.retain(|reason| reason.detail != why);
-            status.reasons.insert(0, ReasonKind::LastRun.with(why));
-        }
+    if is_scheduled(service)
+        && completed < status.wanted
+        && let Some(why) = runs::problem(service, &tasks, now)
+    {
+        status.run_failed = true;
+        status.reasons.retain(|reason| reason.detail != why);
+        status.reasons.insert(0, ReasonKind::LastRun.with(why));
     }
     if !status.converged {
         let wanted = if service.removing { 0 } else { status.wanted };
@@ -324,6 +323,7 @@ fn is_failing(
     view: &View,
     service: &Service,
     tasks: &Slots<'_>,
+    is_job: bool,
     monitor: Duration,
     now: Timestamp,
 ) -> bool {
@@ -343,12 +343,11 @@ fn is_failing(
             task.revision == service.revision && condition::is_of_run(service, task)
         };
         let current: Vec<&Task> = slot.iter().filter(is_current).copied().collect();
-        let worked_for = if service.spec.is_job() {
-            Duration::MAX
+        if is_job {
+            stability::job_keeps_failing(&current, monitor, now)
         } else {
-            monitor
-        };
-        stability::keeps_failing(&current, worked_for, monitor, now)
+            stability::keeps_failing(&current, monitor, monitor, now)
+        }
     };
     !is_scheduled(service) && !service.removing && tasks.iter().any(keeps_failing)
 }

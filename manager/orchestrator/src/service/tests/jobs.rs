@@ -219,16 +219,16 @@ fn by_the_clock() {
         Some(Timestamp::from_secs(7_200))
     );
     world.pass(Duration::from_hours(1));
-    let runs: Vec<u64> = world
+    let mut runs: Vec<u64> = world
         .tasks(&id)
         .iter()
         .map(|task| task.job_iteration)
         .collect();
-    assert_eq!(
-        (run_of(&world, &id), runs),
-        (2, vec![2, 2]),
-        "the last run is remembered"
-    );
+    runs.sort_unstable();
+    assert_eq!((run_of(&world, &id), runs), (2, vec![1, 1, 2, 2]));
+
+    world.pass(Duration::from_hours(20));
+    assert_eq!(world.tasks(&id).len(), 12, "five earlier runs are kept");
 }
 
 #[test]
