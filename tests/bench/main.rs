@@ -14,6 +14,7 @@ mod hostile_key;
 mod ingress;
 mod measure;
 mod network;
+mod reboots;
 mod recording;
 mod report;
 mod row;
@@ -46,6 +47,7 @@ fn main() -> ExitCode {
             "ingress",
             "ingress-before",
             "ingress-memory",
+            "reboots",
         ],
     ]
     .concat();
@@ -90,5 +92,6 @@ fn main() -> ExitCode {
     report.add("ingress-memory", || {
         row::table("ingress-memory", ingress::memory())
     });
+    report.add("reboots", || row::table("reboots", reboots::rows()));
     report.finish(divisor == 1)
 }
