@@ -1,6 +1,6 @@
 // Runs the cells of one row, one after the other, and reports what was seen. verdict.js judges that.
 const { setTimeout: sleep } = require('node:timers/promises');
-const { succeeded } = require('./deployment');
+const { succeeded } = require('./lab');
 const { Visitors, within } = require('./visitors');
 
 const STALL_ROUNDS = 3;

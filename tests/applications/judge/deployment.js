@@ -1,12 +1,11 @@
 // One application on a lab of its own, as a project, as a stack, or in Docker Swarm.
-const { execFileSync, spawn } = require('node:child_process');
-const { once } = require('node:events');
+const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const os = require('node:os');
 const path = require('node:path');
+const { lab, succeeded } = require('./lab');
 
 const APPLICATIONS = path.dirname(__dirname);
-const COMMAND_TIMEOUT_MS = 300_000;
 
 const judgeAddress = (row) => `10.66.${row.number}.250`;
 const ip = (line) => execFileSync('ip', line.split(' '));
@@ -106,40 +105,10 @@ class Deployment {
     return this.lab('exec', 'node1', '--', ...command);
   }
 
-  async lab(verb, ...words) {
-    const note = (text) => fs.appendFileSync(this.log, text);
-    note(`${new Date().toISOString()} $ lab ${verb} ${words.join(' ')}\n`);
-    const env = {
-      ...process.env,
-      MINI_LAB_ROOT: path.join(os.tmpdir(), 'labs'),
-      // With the default, nodes that only wait for a processor are suspected.
-      MINID_GOSSIP_INTERVAL: '2s',
-      RELEASE: this.release,
-      FAULT: this.fault,
-      SITE: this.site,
-      WEBHOOK: this.webhook,
-    };
-    const options = { env, cwd: this.directory, stdio: ['ignore', 'pipe', 'pipe'], timeout: COMMAND_TIMEOUT_MS, killSignal: 'SIGKILL' };
-    const child = spawn('minictl', ['lab', verb, '--name', `row${this.row.number}`, ...words], options);
-
-    let output = '';
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.on('data', (text) => {
-        output += text;
-        note(text);
-      });
-    }
-    const [code] = await once(child, 'close');
-    note(`${new Date().toISOString()} exit code ${code}\n`);
-    if (code === null) throw new Error(`\`${words.join(' ')}\` did not end`);
-    return { code, output };
+  lab(verb, ...words) {
+    const variables = { RELEASE: this.release, FAULT: this.fault, SITE: this.site, WEBHOOK: this.webhook };
+    return lab({ name: `row${this.row.number}`, directory: this.directory, log: this.log, variables }, verb, ...words);
   }
 }
 
-/** Returns the result of a command that must not fail. */
-function succeeded(result) {
-  if (result.code !== 0) throw new Error(result.output.trim().split('\n').at(-1));
-  return result;
-}
-
-module.exports = { Deployment, createBridge, judgeAddress, succeeded };
+module.exports = { Deployment, createBridge, judgeAddress };
