@@ -7,6 +7,7 @@ use spec::Timestamp;
 use spec::lineage::Relation;
 use sys::files::Durable;
 
+use super::capture::Capture;
 use super::snapshot::{DIVERGED, snapshot_name};
 use super::store::{CopyInfo, Origin, Place, read_info, write_info};
 use crate::copies::handle::Copies;
@@ -61,6 +62,19 @@ impl Copies<'_> {
 
             json::write(&note, &at, Durable::No)?;
             self.mark(volume)?;
+        }
+        Ok(())
+    }
+
+    /// Notes the checksums of the last capture before a shutdown. If the volumes fail over to that
+    /// capture, [`Copies::retire`] can then prove that no write was left behind.
+    pub fn note_final_capture(&self, capture: &Capture, at: Timestamp) -> Result<()> {
+        for (volume, (_, mirror)) in capture.volumes.iter().zip(&capture.copies) {
+            self.change_info(volume, |info| {
+                info.taken_at = Some(at);
+                info.checksum = mirror.checksum().map(str::to_owned);
+                info.generation = info.live_generation;
+            })?;
         }
         Ok(())
     }

@@ -103,7 +103,7 @@ impl Volumes {
                     }
                     let mut place = self.reclaim_capture(&order, &mut memory).await;
                     memory.capture = place.take();
-                    let wait = self.round(&order, &mut memory).await;
+                    let wait = self.round(&order, &mut memory, is_flush).await;
                     *place = memory.capture.take();
                     wait
                 }
@@ -154,10 +154,15 @@ impl Volumes {
     }
 
     /// Returns how long to wait until the next one.
-    async fn round(self: &Arc<Self>, order: &ReplicationOrder, memory: &mut Memory) -> Duration {
+    async fn round(
+        self: &Arc<Self>,
+        order: &ReplicationOrder,
+        memory: &mut Memory,
+        is_flush: bool,
+    ) -> Duration {
         let began = Instant::now();
         let every = Duration::from_millis(order.policy.every_ms);
-        let taken = match self.snapshot(order, memory).await {
+        let taken = match self.snapshot(order, memory, is_flush).await {
             Ok(taken) => taken,
             Err(failure) => {
                 self.set_error(&order.volumes, &failure.to_string());
@@ -186,6 +191,7 @@ impl Volumes {
         &self,
         order: &ReplicationOrder,
         memory: &mut Memory,
+        is_flush: bool,
     ) -> Result<Taken, Failure> {
         self.require_current(&order.volumes).await?;
 
@@ -200,6 +206,9 @@ impl Volumes {
                 Err(error) => Ok((capture, Err(error))),
                 Ok(taken) => {
                     engine.copies().note_capture(&volumes, taken.at)?;
+                    if is_flush {
+                        engine.copies().note_final_capture(&capture, taken.at)?;
+                    }
                     Ok((capture, Ok(taken)))
                 }
             }
