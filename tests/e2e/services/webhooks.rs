@@ -185,6 +185,9 @@ fn an_acknowledged_problem_is_shown_but_neither_sent_nor_called_resolved() {
         .has("acknowledged for another");
 
     host.minictl("alert ack bb failing --for 3d").ok();
+    host.minictl("alert status")
+        .ok()
+        .has("bb (failing): acknowledged");
     host.minictl("alert ack aa --for 0").ok();
     host.minictl("alert check").ok();
     expect(&hooks, &["firing container bb", "firing container aa"]);

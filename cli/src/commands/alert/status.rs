@@ -2,19 +2,18 @@
 
 use std::time::Duration;
 
+use spec::Timestamp;
 use spec::duration::rough;
 
 use super::store::OFF;
+use crate::acknowledged::Acknowledgement;
 use crate::arguments::alert::StatusArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
 pub(crate) fn status(args: &StatusArgs, invocation: &Invocation) -> Outcome {
-    let stored = args
-        .scope
-        .open(invocation)?
-        .load()?
-        .ok_or_else(|| Failure::new(OFF))?;
+    let store = args.scope.open(invocation)?;
+    let stored = store.load()?.ok_or_else(|| Failure::new(OFF))?;
     let tracker = stored.tracker;
     let mut lines = vec![
         ("Name:", stored.name),
@@ -41,6 +40,18 @@ pub(crate) fn status(args: &StatusArgs, invocation: &Invocation) -> Outcome {
             );
         }
     }
+    let now = Timestamp::from(jiff::Timestamp::now());
+    for Acknowledgement {
+        name, kind, until, ..
+    } in store.acknowledged()?.0
+    {
+        let left = rough(until - now);
+        lines.push((
+            "Silenced:",
+            format!("{name} ({kind}): acknowledged for another {left}"),
+        ));
+    }
+
     for (name, value) in lines {
         print(&format!("{name:<13}{value}\n"))?;
     }
