@@ -107,10 +107,19 @@ impl Client {
 
     /// Explains the status of a request or a stream to the user.
     pub fn error(&self, status: &Status) -> Error {
-        let message = match connection_error(status) {
+        let mut message = match connection_error(status) {
             Some(kind) => self.endpoint.explain(kind),
             None => message(status),
         };
+        // Only a status that no daemon has sent has a source.
+        if let Endpoint::Key(addresses) = &self.endpoint
+            && status.code() == Code::Unavailable
+            && std::error::Error::source(status).is_some()
+        {
+            message += &format!(
+                "; if the managers are no longer at {addresses}, set MINI_HOST=tcp://ADDRESS"
+            );
+        }
         Error::Request {
             code: status.code(),
             message,
