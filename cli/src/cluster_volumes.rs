@@ -9,7 +9,7 @@ use console::{print_stderr, warn};
 use model::{OperationKind, VolumeOperation, VolumeRequest};
 use tonic::Code;
 
-use crate::failure::Failure;
+use crate::failure::{Failure, print};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -30,6 +30,13 @@ pub(crate) fn list(client: &Client) -> Result<Vec<VolumeSummary>, Failure> {
     Ok(reply?.volumes)
 }
 
+/// Prints the deployments and jobs that the last failover or restore of a volume has undone.
+pub(crate) fn warn_of_undone(volume: &VolumeSummary) {
+    for warning in &volume.undone {
+        warn(&format!("when volume {} went back: {warning}", volume.name));
+    }
+}
+
 /// An operation that has ended.
 pub(crate) struct Done {
     pub(crate) operation: VolumeOperation,
@@ -40,6 +47,20 @@ pub(crate) struct Done {
 }
 
 impl Done {
+    /// Prints the jobs that a restore or a failover has repeated.
+    pub(crate) fn show_reruns(&self) -> Result<(), Failure> {
+        for job in &self.operation.reruns {
+            if self.operation.slots.is_empty() {
+                warn(&format!(
+                    "job {job} runs again when the services of this data do"
+                ));
+            } else {
+                print(&format!("Job {job} has run again\n"))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Fails if the operation has failed.
     pub(crate) fn require_success(self, client: &Client) -> Result<Done, Failure> {
         let operation = &self.operation;
@@ -72,7 +93,17 @@ pub(crate) fn run_to_end(client: &Client, request: &VolumeRequest) -> Result<Don
         }
     };
     operation.warnings.iter().for_each(|warning| warn(warning));
-    wait_for_end(client, &operation.id)
+
+    let done = wait_for_end(client, &operation.id)?;
+    for warning in done
+        .operation
+        .warnings
+        .iter()
+        .skip(operation.warnings.len())
+    {
+        warn(warning);
+    }
+    Ok(done)
 }
 
 /// Waits for the end of an operation, and fails if that does.

@@ -32,6 +32,11 @@ pub enum TestError {
     UnknownForm(String),
 }
 
+/// The start period of a program whose data was not closed in good order, as after a restore, a
+/// failover, a power cut or a kill. A database replays its log then, and would begin again from the
+/// same place if it were stopped as unhealthy.
+pub const RECOVERY_TIME: Duration = Duration::from_mins(30);
+
 /// The shortest that makes sense.
 const MIN_DURATION: Duration = Duration::from_millis(1);
 

@@ -31,6 +31,7 @@ pub mod network;
 pub mod network_driver;
 pub mod own_ports;
 pub mod port;
+pub mod provenance;
 pub mod resources;
 pub mod restart;
 pub mod schedule;

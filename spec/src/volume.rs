@@ -291,6 +291,26 @@ pub fn option_for_readers<'a>(name: &str, value: &'a str) -> &'a str {
     }
 }
 
+/// The beginning of the name of a snapshot with the files that a restore has replaced.
+pub const BEFORE_RESTORE: &str = "before-restore-";
+
+/// Returns the problem of a volume if restores have left too many of these `snapshots` on one host.
+/// They never expire, because each may have the only copy of some writes. `scope` has the options
+/// that name the host.
+pub fn piled_up(volume: &str, mut snapshots: Vec<&str>, scope: &str) -> Option<String> {
+    const TOLERATED: usize = 3;
+
+    snapshots.retain(|name| name.starts_with(BEFORE_RESTORE));
+    snapshots.sort_unstable();
+    let count = snapshots.len();
+    (count > TOLERATED).then(|| {
+        format!(
+            "volume {volume}: restores have left {count} snapshots, which never expire; if you no longer need the oldest, run `minictl volume rm-snapshot {scope} {volume} {}`",
+            snapshots[..count - TOLERATED].join(" ")
+        )
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -28,6 +28,7 @@ mod readiness;
 mod replica;
 mod requests;
 mod resources;
+mod restored;
 mod result;
 mod rollout;
 mod runner;

@@ -1,6 +1,6 @@
 //! Stops, starts and removes the containers that a project has. `scope` decides which.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use compose::Project;
@@ -60,6 +60,10 @@ impl Runner<'_> {
         let files = selection.files.as_ref();
         self.remove_hook_containers(|service| scope.services.contains_key(service))?;
         self.stop(files, &containers, options.stop_timeout)?;
+        // A project must be removable from a disk that is full.
+        if let Err(error) = self.leave_volumes(&containers) {
+            self.warn(&sys::error::chain(&error));
+        }
         let (own, orphans): (Vec<_>, Vec<_>) =
             (containers.iter().cloned()).partition(|one| scope.has_service_of(&Member::of(one)));
         self.remove_all(&orphans, false)?;
@@ -118,6 +122,22 @@ impl Runner<'_> {
         timeout: Option<Duration>,
     ) -> Result<()> {
         let lock = self.lock()?;
+        let containers = self.start_locked(selection, timeout)?;
+        self.catch_up(timeout)?;
+        drop(lock);
+
+        let names: BTreeSet<&str> = containers.iter().map(labels::service).collect();
+        let ready =
+            |name: &&str| self.wait_until_ready(name, &of_service(&containers, name), timeout);
+        try_in_parallel(names.iter().filter(|_| wait), ready).map(drop)
+    }
+
+    /// Starts services and their dependencies, and returns their containers.
+    pub(crate) fn start_locked(
+        &self,
+        selection: &Selection,
+        timeout: Option<Duration>,
+    ) -> Result<Vec<Container>> {
         let (scope, mut containers) = self.scope(Verb::Start, selection)?;
         containers.retain(|container| !container.is_retired());
         if containers.is_empty() && !(scope.services.is_empty() && selection.files.is_some()) {
@@ -150,10 +170,7 @@ impl Runner<'_> {
                 Ok(())
             },
         )?;
-        drop(lock);
-        let ready =
-            |name: &&str| self.wait_until_ready(name, &of_service(&containers, name), timeout);
-        try_in_parallel(hooks.keys().filter(|_| wait), ready).map(drop)
+        Ok(containers)
     }
 
     /// Restarts the containers of services, and with `dependents` those that restart with them.
@@ -187,7 +204,8 @@ impl Runner<'_> {
                 self.tell("Container", container.name(), "Restarted");
                 Ok(())
             },
-        )
+        )?;
+        self.catch_up(None)
     }
 
     /// Calls `work` for each container, after its dependencies among `services`. Those that

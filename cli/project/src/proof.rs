@@ -146,7 +146,11 @@ impl<'a> Proof<'a> {
             match of_successor(&now) {
                 Verdict::Ready => {}
                 // Unless a limit is set, the health check ends this wait by itself.
-                Verdict::Waiting(why) if service.spec.gate.timeout_ms > 0 && age >= timeout => {
+                Verdict::Waiting(why)
+                    if service.spec.gate.timeout_ms > 0
+                        && age >= timeout
+                        && !now.state.is_recovering() =>
+                {
                     return Ok(Verdict::Failed(format!("{why} after {timeout:?}")));
                 }
                 other => return Ok(other),

@@ -88,6 +88,9 @@ fn health(state: &State) -> Option<Verdict> {
     let output = health.log.last().map_or("", |last| last.output.trim());
     Some(match health.status {
         HealthStatus::Healthy => Verdict::Ready,
+        HealthStatus::Starting if health.is_recovering => {
+            Verdict::Waiting("is not healthy yet, and may be recovering its data".to_owned())
+        }
         HealthStatus::Starting => Verdict::Waiting("is not healthy yet".to_owned()),
         HealthStatus::Unhealthy if output.is_empty() => Verdict::Failed("is unhealthy".to_owned()),
         HealthStatus::Unhealthy => Verdict::Failed(format!(

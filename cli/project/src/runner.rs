@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use engine::{Container, Engine, ErrorKind, LogOptions, State, Status, Stdio};
-use model::{Dependency, GateSpec};
+use model::{Dependency, DependencyCondition, GateSpec};
 use sys::files::{Draft, Durable};
 use sys::lock::Lock;
 
@@ -278,6 +278,30 @@ impl<'a> Runner<'a> {
             Err(Error::NotReady(why)) => self.dependency_failed(waiter, dependency, &why),
             other => other,
         }
+    }
+
+    /// Waits while a dependency that has to be healthy recovers its data. That time doesn't count
+    /// for the deadline of a gate.
+    pub(crate) fn wait_for_recovery(
+        &self,
+        on: &Dependency,
+        containers: &[Container],
+        timeout: Option<Duration>,
+    ) -> Result<()> {
+        let judge = |state: &State| {
+            if on.condition() == DependencyCondition::Healthy && state.is_recovering() {
+                readiness::of_condition(on.condition(), state)
+            } else {
+                Verdict::Ready
+            }
+        };
+        self.wait_for_containers(
+            &on.service,
+            containers,
+            containers.len() as u64,
+            timeout,
+            judge,
+        )
     }
 
     /// An error, or only a warning if the dependency is optional.

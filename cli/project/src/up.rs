@@ -103,10 +103,17 @@ impl Runner<'_> {
         };
         let mut results = in_parallel(services, |service| run.service(service));
         results.push(self.remove_unused_files());
+        let is_rollback = !options.earlier.is_empty();
+        if !is_rollback && !options.no_start && results.iter().all(Result::is_ok) {
+            results.push(self.repeat_undone_jobs(options.wait_timeout));
+        }
         let recorded = options.reason.as_ref().and_then(|reason| {
             let error = results.iter().find_map(|result| result.as_ref().err());
             self.warn_if_unrecorded(self.record(project, services, reason, error))?
         });
+        if let Some(newest) = recorded.iter().chain(run.history.iter().flatten()).next() {
+            self.note_deployment(newest, is_rollback);
+        }
         drop(lock);
         for service in services {
             if let Some(container) = run.containers_of(&service.name).first() {
@@ -523,6 +530,13 @@ impl Run<'_> {
                     .runner
                     .dependency_failed(&service.name, &on, "it is not up")?,
                 Some(containers) => {
+                    if given.is_some() {
+                        self.runner.wait_for_recovery(
+                            &on,
+                            containers,
+                            self.options.wait_timeout,
+                        )?;
+                    }
                     let other = (containers.as_slice(), &other.spec.gate);
                     self.runner
                         .wait_for_dependency(&service.name, &on, other, timeout)?;

@@ -17,9 +17,15 @@ const COLUMNS: Columns = Columns {
         ("Size", "SIZE"),
         ("Uploaded", "UPLOADED"),
         ("Host", "HOST"),
+        ("Deployment", "DEPLOYMENT"),
         ("Of", "BACKUP OF"),
     ],
     shown: &["Time", "Age", "Size", "Uploaded", "ID", "Of"],
+};
+
+const WITH_DEPLOYMENTS: Columns = Columns {
+    shown: &["Time", "Age", "Size", "Uploaded", "ID", "Deployment", "Of"],
+    ..COLUMNS
 };
 
 /// The backups of a repository, as a volume or a cluster sees them.
@@ -43,7 +49,16 @@ impl Listed {
             .iter()
             .map(|backup| self.row(backup, noun))
             .collect();
-        print(&listing(&rows, &COLUMNS, format)?)?;
+        let columns = if self
+            .backups
+            .iter()
+            .any(|backup| backup.provenance.is_some())
+        {
+            &WITH_DEPLOYMENTS
+        } else {
+            &COLUMNS
+        };
+        print(&listing(&rows, columns, format)?)?;
         match &self.last_verified {
             Some(text) if format.is_none() => print(&format!("\nLast verified: {text}\n")),
             _ => Ok(()),
@@ -66,6 +81,7 @@ impl Listed {
             "Size": decimal(backup.bytes),
             "Uploaded": decimal(backup.added_bytes),
             "Host": backup.host,
+            "Deployment": backup.provenance.as_ref().map_or("-".to_owned(), ToString::to_string),
             "Of": owner,
         })
     }

@@ -43,6 +43,9 @@ pub struct Service {
     /// The number of a job's run, from 1. Raised by an update of the job and by its schedule.
     #[prost(uint64, tag = "11")]
     pub job_iteration: u64,
+    /// Set until a job has completed again on data that has gone back.
+    #[prost(message, optional, tag = "40")]
+    pub rerun: Option<crate::volume::Rerun>,
     /// What the managers gave it.
     #[prost(message, required, tag = "12")]
     pub allocation: ServiceAllocation,

@@ -219,6 +219,8 @@ pub enum Health {
     Healthy = 2,
     /// The container fails its health check.
     Unhealthy = 3,
+    /// No check has succeeded yet, and it has [more time](spec::health::RECOVERY_TIME) for that.
+    Recovering = 4,
 }
 
 /// The state of a task; it never goes back.
@@ -312,6 +314,7 @@ impl std::fmt::Display for Health {
         f.write_str(match self {
             Health::Unprobed => "none",
             Health::Starting => "starting",
+            Health::Recovering => "recovering",
             Health::Healthy => "healthy",
             Health::Unhealthy => "unhealthy",
         })

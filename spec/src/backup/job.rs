@@ -11,6 +11,7 @@ use super::ownership::Wanted;
 use super::record::Consent;
 use super::subject::BackupOf;
 use crate::Timestamp;
+use crate::provenance::Provenance;
 
 /// Work on one repository.
 #[derive(Serialize, Deserialize)]
@@ -69,6 +70,8 @@ pub struct Save {
     pub taken_at: Timestamp,
     /// What a person has allowed.
     pub consent: Option<Consent>,
+    /// The deployment that its files belong to, if that is known.
+    pub provenance: Option<Provenance>,
 }
 
 /// The request for a restore.

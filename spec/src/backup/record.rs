@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
+use crate::provenance::Provenance;
 
 /// One backup: a snapshot, in restic's words.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +32,8 @@ pub struct Backup {
     pub mounts: Vec<PathBuf>,
     /// Whether damage has destroyed some of its files for good.
     pub is_incomplete: bool,
+    /// The deployment that its files belong to, if that is known.
+    pub provenance: Option<Provenance>,
 }
 
 impl Backup {

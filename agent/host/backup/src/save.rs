@@ -111,7 +111,12 @@ fn upload(
 ) -> Result<SnapshotFile> {
     let number = listing.backups.last().map_or(0, |last| last.number) + 1;
     let mut snapshot = SnapshotOptions::default().to_snapshot()?;
-    snapshot.tags = tags::of(&job.repository.owner_id, number, &mounts(request));
+    snapshot.tags = tags::of(
+        &job.repository.owner_id,
+        number,
+        &mounts(request),
+        request.provenance.as_ref(),
+    );
     snapshot.time = Timestamp::from(request.taken_at).to_zoned(TimeZone::UTC);
     let mut options = BackupOptions::default();
     // A file that is written through a mapping can change and keep its times.

@@ -4,21 +4,42 @@ use std::path::PathBuf;
 
 use rustic_core::StringList;
 use rustic_core::repofile::SnapshotFile;
+use spec::Timestamp;
 use spec::backup::Backup;
+use spec::provenance::Provenance;
 
 const VOLUME: &str = "volume:";
 const NUMBER: &str = "number:";
 const MOUNT: &str = "mount:";
+const APPLICATION: &str = "application:";
+const DEPLOYMENT: &str = "deployment:";
+const DEPLOYED_AT: &str = "deployed-ms:";
+/// Tags have no order, so this one has all jobs, separated by spaces.
+const JOBS: &str = "jobs:";
 
 /// Marks a backup whose destroyed files were taken out. `restic repair snapshots` uses it too.
 pub(crate) const REPAIRED: &str = "repaired";
 
-pub(crate) fn of(owner_id: &str, number: u64, mounts: &[PathBuf]) -> StringList {
+pub(crate) fn of(
+    owner_id: &str,
+    number: u64,
+    mounts: &[PathBuf],
+    provenance: Option<&Provenance>,
+) -> StringList {
     let mut tags = StringList::default();
     tags.add(format!("{VOLUME}{owner_id}"));
     tags.add(format!("{NUMBER}{number}"));
     for path in mounts {
         tags.add(format!("{MOUNT}{}", path.display()));
+    }
+    if let Some(provenance) = provenance {
+        tags.add(format!("{APPLICATION}{}", provenance.application));
+        tags.add(format!("{DEPLOYMENT}{}", provenance.deployment));
+        tags.add(format!(
+            "{DEPLOYED_AT}{}",
+            provenance.deployed_at.as_millis()
+        ));
+        tags.add(format!("{JOBS}{}", provenance.jobs.join(" ")));
     }
     tags
 }
@@ -29,6 +50,18 @@ pub(crate) fn describe(snapshot: &SnapshotFile) -> Backup {
         let tags = snapshot.tags.iter();
         tags.filter_map(move |tag| tag.strip_prefix(prefix))
     };
+    let provenance = || {
+        Some(Provenance {
+            application: values(APPLICATION).next()?.to_owned(),
+            deployment: values(DEPLOYMENT).next()?.parse().ok()?,
+            deployed_at: Timestamp::from_millis(values(DEPLOYED_AT).next()?.parse().ok()?),
+            jobs: values(JOBS)
+                .flat_map(str::split_whitespace)
+                .map(str::to_owned)
+                .collect(),
+        })
+    };
+
     Backup {
         id: snapshot.id.to_hex().to_string(),
         number: values(NUMBER)
@@ -41,5 +74,6 @@ pub(crate) fn describe(snapshot: &SnapshotFile) -> Backup {
         added_bytes: summary.map_or(0, |summary| summary.data_added_packed),
         mounts: values(MOUNT).map(PathBuf::from).collect(),
         is_incomplete: snapshot.tags.contains(REPAIRED),
+        provenance: provenance(),
     }
 }

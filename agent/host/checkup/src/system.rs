@@ -71,7 +71,7 @@ fn networks(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
 }
 
 fn backups(engine: &Engine, containers: &[Container]) -> engine::Result<Vec<Problem>> {
-    let mut problems = Vec::new();
+    let mut problems = engine.copies().problems(containers)?;
     for volume in engine.volumes().list()? {
         let mounts_it = |container: &Container| {
             container.record.mounts.iter().any(

@@ -121,6 +121,7 @@ fn save(
     written.map_err(at(&path)).map_err(failed)?;
 
     let action = Action::Save(Save {
+        provenance: None,
         sources,
         taken_at,
         consent,

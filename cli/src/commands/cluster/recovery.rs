@@ -37,16 +37,26 @@ pub(super) fn follow(client: &Client) -> Outcome {
                     time(Timestamp::from_millis(volume.rewound_to_ms)),
                     age(Timestamp::from_millis(volume.rewound_to_ms))
                 ))?;
+                cluster_volumes::warn_of_undone(volume);
             }
         }
         let mut services = services(client)?;
         let count = services.len();
+        let mut has_running_job = false;
+        for view in &services {
+            if let Some(job) = view.service.as_ref().filter(|job| job.rerun.is_some()) {
+                has_running_job |= view.running > 0;
+                if shown.insert(job.id.clone()) {
+                    print(&format!("Job {} runs again\n", job.spec.name))?;
+                }
+            }
+        }
         services.retain(|service| !service.converged);
         if services.is_empty() && volumes.iter().all(is_settled) {
             print(&format!("All services are back ({count})\n"))?;
             return Ok(0);
         }
-        if volumes.iter().any(is_downloading) || has_first_start_ahead(client)? {
+        if has_running_job || volumes.iter().any(is_downloading) || has_first_start_ahead(client)? {
             last_progress = Instant::now();
         } else if last_progress.elapsed() > PATIENCE {
             return Ok(unfinished(&volumes, &services).report());
@@ -61,7 +71,9 @@ fn is_back(volume: &VolumeSummary) -> bool {
 
 fn is_settled(volume: &VolumeSummary) -> bool {
     // Without a service that has backups of it, nothing restores it yet.
-    !(volume.awaits_restore && volume.has_backups) && volume.relocation.is_empty()
+    !(volume.awaits_restore && volume.has_backups)
+        && volume.relocation.is_empty()
+        && !volume.is_ahead_of_code
 }
 
 /// A restore that has failed before is a problem, and is not waited for.
@@ -103,7 +115,9 @@ fn has_first_start_ahead(client: &Client) -> Result<bool, Failure> {
 
 fn unfinished(volumes: &[VolumeSummary], services: &[ServiceView]) -> Failure {
     let mut lines = vec!["the cluster is restored, but this is not back yet:".to_owned()];
-    let awaited = volumes.iter().filter(|volume| volume.awaits_restore);
+    let awaited = volumes
+        .iter()
+        .filter(|volume| volume.awaits_restore || volume.is_ahead_of_code);
     let problems = awaited.flat_map(|volume| &volume.problems);
     lines.extend(problems.map(|problem| format!("  {problem}")));
     for view in services {

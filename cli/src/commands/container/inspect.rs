@@ -67,6 +67,8 @@ mod tests {
         container.state.health = Some(Health {
             status: engine::HealthStatus::Unhealthy,
             failing_streak: 2,
+            was_healthy: false,
+            is_recovering: false,
             log: vec![engine::HealthLog {
                 start: jiff::Timestamp::UNIX_EPOCH,
                 end: jiff::Timestamp::UNIX_EPOCH,

@@ -223,6 +223,8 @@ mod tests {
             container.state.health = health.map(|status| engine::Health {
                 status,
                 failing_streak: 0,
+                was_healthy: false,
+                is_recovering: false,
                 log: Vec::new(),
             });
             assert_eq!(super::status(&container, now), expected);

@@ -1,7 +1,8 @@
 //! `minictl service move`.
 
-use api::v1::MoveServiceRequest;
+use api::v1::{ListServicesRequest, MoveServiceRequest};
 use console::warn;
+use model::Service;
 use waiting::report;
 
 use super::requests::{ChangedService, WaitArgs};
@@ -22,6 +23,9 @@ pub(crate) struct Args {
     /// Confirm that the data stays on the old node
     #[arg(long)]
     without_data: bool,
+    /// Give up only this volume or path, and keep the rest for a restore
+    #[arg(long, value_name = "DATA")]
+    only: Vec<String>,
     #[command(flatten)]
     wait: WaitArgs,
     /// Name or ID of the service, with the number of the slot if it has several
@@ -32,7 +36,7 @@ pub(crate) struct Args {
     node: String,
 }
 
-/// Moves the slot and waits until its task runs on the new node.
+/// Moves the slot and waits until its task runs on the new node, and the undone jobs have run.
 pub(crate) fn move_slot(args: &Args, invocation: &Invocation) -> Outcome {
     let slot = &args.service;
     let node = &args.node;
@@ -45,6 +49,7 @@ pub(crate) fn move_slot(args: &Args, invocation: &Invocation) -> Outcome {
     let request = MoveServiceRequest {
         service: slot.clone(),
         node: node.clone(),
+        only: args.only.clone(),
     };
     let reply = client.move_service(request)?;
     reply.warnings.iter().for_each(|warning| warn(warning));
@@ -54,9 +59,26 @@ pub(crate) fn move_slot(args: &Args, invocation: &Invocation) -> Outcome {
         .unwrap_or_default()
         .service
         .unwrap_or_default();
+    let stack_id = service.stack_id.clone();
+    let ended = args.wait.with(&client, &changed(service))?;
+    let code = report(&format!("move of {slot}"), "the move", &ended);
+    if code != 0 {
+        return Ok(code);
+    }
+
+    let services = client
+        .list_services(ListServicesRequest::default())?
+        .services;
+    let jobs: Vec<ChangedService> = services
+        .into_iter()
+        .filter_map(|view| view.service)
+        .filter(|job| job.stack_id == stack_id && job.rerun.is_some())
+        .map(changed)
+        .collect();
+    args.wait.with_each(&client, &jobs)
+}
+
+fn changed(service: Service) -> ChangedService {
     let before = service.rollout.as_ref().map(|rollout| rollout.started_at);
-    let ended = args
-        .wait
-        .with(&client, &ChangedService { service, before })?;
-    Ok(report(&format!("move of {slot}"), "the move", &ended))
+    ChangedService { service, before }
 }

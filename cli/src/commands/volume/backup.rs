@@ -21,6 +21,7 @@ pub(crate) fn back_up(args: &BackupArgs, invocation: &Invocation) -> Outcome {
         };
         return outcome::in_cluster(&client, &request, Duty::BackUp);
     }
+    args.repository.refuse_namesake(name, invocation)?;
     let engine = invocation.engine()?;
     engine.volumes().get(name)?;
     let group = args.repository.group(&engine, name, &invocation.caller)?;

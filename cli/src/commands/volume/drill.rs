@@ -20,6 +20,7 @@ pub(crate) fn drill(args: DrillArgs, invocation: &Invocation) -> Outcome {
         };
         return outcome::in_cluster(&client, &request, Duty::Drill);
     }
+    args.repository.refuse_namesake(name, invocation)?;
     let engine = invocation.engine()?;
     let mut group = args.repository.group(&engine, name, &invocation.caller)?;
     let check = &mut group[0].plan.drill.check;

@@ -14,6 +14,7 @@ pub(crate) fn fail_over(args: FailoverArgs, invocation: &Invocation) -> Outcome 
         ..cluster::request(OperationKind::Failover, &args.volume, args.node.as_ref())
     };
     let done = cluster::run(&invocation.client()?, &request)?;
+    done.show_reruns()?;
     let names = done.volumes.join(", ");
     if done.operation.keeps_volumes() {
         print(&format!(

@@ -170,6 +170,9 @@ fn show_cluster(
         .iter()
         .flat_map(|volume| &volume.problems)
         .for_each(|problem| warn(&one_line(problem)));
+    for volume in &volumes {
+        crate::cluster_volumes::warn_of_undone(volume);
+    }
     Ok(0)
 }
 

@@ -1,5 +1,6 @@
 //! Where the backups of a volume are, and which one is meant.
 
+use api::v1::VolumeSummary;
 use client::Client;
 use console::warn;
 use engine::copies::Protected;
@@ -25,6 +26,74 @@ impl RepositoryArgs {
         match self.repo {
             Some(_) => Ok(None),
             None => self.scope.managers(name, invocation),
+        }
+    }
+
+    /// Refuses to restore files of this host under the name of a volume that a service of the
+    /// cluster uses. Its tasks might never see them, and its jobs would not run again.
+    pub(super) fn refuse_restore_behind_managers(
+        &self,
+        name: &str,
+        invocation: &Invocation,
+    ) -> Result<(), Failure> {
+        if self.scope.local || !invocation.is_member() {
+            return Ok(());
+        }
+
+        let Some(client) = invocation.manager()? else {
+            let engine = invocation.engine()?;
+            let needed = engine::needed_volumes(&engine.config().data_root)?;
+            let is_here = engine
+                .volumes()
+                .list()?
+                .iter()
+                .any(|volume| volume.name == name);
+            if needed.iter().any(|needed| needed == name) || (self.is_given() && !is_here) {
+                return Err(Failure::new(format!(
+                    "a service of the cluster may use volume {name}; run this on a manager, or add --local to restore only the files of this host"
+                )));
+            }
+            return Ok(());
+        };
+
+        match used_volumes(&client, name)?.first() {
+            Some(volume) => Err(Failure::new(format!(
+                "{} uses volume {name} of the cluster, which --repo can't restore; set `repo` in its `x-backup` to that place, and run `minictl up -d`{}",
+                volume.users.join(", "),
+                if volume.awaits_restore {
+                    ""
+                } else {
+                    "; then repeat this without --repo"
+                }
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses to take a volume of this host for the one that a service uses on another node.
+    pub(super) fn refuse_namesake(
+        &self,
+        name: &str,
+        invocation: &Invocation,
+    ) -> Result<(), Failure> {
+        if self.scope.local || !self.is_given() || !invocation.is_member() {
+            return Ok(());
+        }
+        let Some(client) = invocation.manager()? else {
+            return Ok(());
+        };
+
+        let own = cluster::own_node(&client, invocation)?;
+        let used = used_volumes(&client, name)?;
+        match used.first() {
+            Some(volume) if used.iter().all(|volume| Some(&volume.node) != own.as_ref()) => {
+                Err(Failure::new(format!(
+                    "{} uses volume {name} on {}; run this there, or add --local for a volume of this host",
+                    volume.users.join(", "),
+                    volume.node
+                )))
+            }
+            _ => Ok(()),
         }
     }
 
@@ -128,4 +197,11 @@ pub(super) fn existing_or_new(engine: &Engine, name: &str) -> engine::Result<Vol
         )),
         found => found,
     }
+}
+
+/// Returns the volumes with a name that services of the cluster use.
+fn used_volumes(client: &Client, name: &str) -> Result<Vec<VolumeSummary>, Failure> {
+    let mut volumes = cluster::list(client)?;
+    volumes.retain(|volume| volume.name == name && !volume.users.is_empty());
+    Ok(volumes)
 }

@@ -1,10 +1,12 @@
 //! `minictl volume restore`.
 
 use console::instant::{age, time};
+use console::warn;
 use engine::copies::{Download, Place, Restore};
 use engine::{Engine, ErrorKind, Volume};
 use jiff::Timestamp;
 use model::{OperationKind, VolumeRequest};
+use project::labels;
 use remote::Caller;
 use spec::backup::Wanted;
 
@@ -36,13 +38,25 @@ pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
             ..cluster::request(OperationKind::Restore, &args.volume, node)
         };
         let done = cluster::run(&client, &request)?;
+        done.show_reruns()?;
         let what = format!("{} on {}", done.volumes.join(", "), done.node);
         (what, done.operation.taken_at.unwrap_or_default())
     } else {
+        args.repository
+            .refuse_restore_behind_managers(&args.volume, invocation)?;
         let engine = invocation.engine()?;
         let restore = on_host(args, &engine, &invocation.caller)?;
         let names: Vec<String> = restore.volumes().iter().map(shown_name).collect();
-        (names.join(", "), engine.copies().restore(&restore)?)
+        let volume = &restore.volumes()[0];
+        let replaced = engine.copies().provenance(volume)?;
+        let taken_at = engine.copies().restore(&restore)?;
+        if let Some(restored) = engine.copies().provenance(volume)?
+            && Some(&restored) != replaced.as_ref()
+        {
+            print(&format!("The data is from deployment {restored}\n"))?;
+        }
+        name_later_jobs(&engine, volume, taken_at)?;
+        (names.join(", "), taken_at)
     };
     print(&format!(
         "Restored {what} as of {} ({} ago)\n",
@@ -51,6 +65,32 @@ pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
     ))?;
     print("Files that were replaced are kept: see `minictl volume snapshots`\n")?;
     Ok(0)
+}
+
+/// Names the jobs of a project whose work a restored volume may lack.
+fn name_later_jobs(
+    engine: &Engine,
+    volume: &Volume,
+    taken_at: spec::Timestamp,
+) -> Result<(), Failure> {
+    let containers = engine.containers().list(true)?;
+    let undone = engine.copies().undone_jobs(volume, &containers)?;
+
+    for container in volume.project_replicas(&containers) {
+        let state = &container.state;
+        let has_completed = state.exit_code == Some(0) && !state.stopped_by_host;
+        let name = labels::service(container);
+        if undone.contains(&container) {
+            warn(&format!(
+                "job {name} has to run again; `minictl up -d` and `minictl compose start` do that"
+            ));
+        } else if has_completed && !state.stopped && state.finished_at > Some(taken_at.into()) {
+            warn(&format!(
+                "the data lacks the last run of job {name}; `minictl compose start {name}` repeats it"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn shown_name(volume: &Volume) -> String {
@@ -92,6 +132,9 @@ fn from_backups(
         }
         None => {
             let mut group = args.repository.group(engine, &args.volume, caller)?;
+            if args.all && !engine.copies().knows_group(&group[0].volume)? {
+                return Err(format!("volume {}: this host doesn't know which volumes belong with it; restore each with --only", args.volume).into());
+            }
             keep_wanted(args, &mut group, |one| &one.volume.name)?;
             group.into_iter().map(Download::in_place).collect()
         }

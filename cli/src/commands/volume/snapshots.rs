@@ -19,15 +19,16 @@ const ON_HOST: Columns = Columns {
         ("Name", "SNAPSHOT"),
         ("Time", "TIME"),
         ("Age", "AGE"),
+        ("Deployment", "DEPLOYMENT"),
         ("Node", "NODE"),
         ("Path", "PATH"),
     ],
-    shown: &["Volume", "Name", "Time", "Age", "Path"],
+    shown: &["Volume", "Name", "Time", "Age", "Deployment", "Path"],
 };
 
 const IN_CLUSTER: Columns = Columns {
     all: ON_HOST.all,
-    shown: &["Volume", "Name", "Time", "Age", "Node"],
+    shown: &["Volume", "Name", "Time", "Age", "Deployment", "Node"],
 };
 
 pub(crate) fn list(args: &SnapshotsArgs, invocation: &Invocation) -> Outcome {
@@ -54,6 +55,7 @@ pub(crate) fn list(args: &SnapshotsArgs, invocation: &Invocation) -> Outcome {
                     Timestamp::from_field(snapshot.taken_ms),
                     &snapshot.node,
                     "",
+                    snapshot.deployment.as_deref(),
                 )
             }));
             known.push(volume.name);
@@ -63,10 +65,18 @@ pub(crate) fn list(args: &SnapshotsArgs, invocation: &Invocation) -> Outcome {
         for copy in invocation.engine()?.copies().list()? {
             let node = own.as_deref().unwrap_or_default();
             let path = copy.volume.path.to_string_lossy();
+            let deployment = copy.info.provenance.as_ref().map(ToString::to_string);
             let name = name_of(&copy).filter(|name| managers.is_none() || *name != REPLICA);
-            rows.extend(
-                name.map(|name| row(&copy.volume.name, name, copy.info.taken_at, node, &path)),
-            );
+            rows.extend(name.map(|name| {
+                row(
+                    &copy.volume.name,
+                    name,
+                    copy.info.taken_at,
+                    node,
+                    &path,
+                    deployment.as_deref(),
+                )
+            }));
             known.push(copy.volume.name);
         }
     }
@@ -89,12 +99,27 @@ pub(crate) fn list(args: &SnapshotsArgs, invocation: &Invocation) -> Outcome {
     Ok(0)
 }
 
-fn row(volume: &str, name: &str, taken_at: Option<Timestamp>, node: &str, path: &str) -> Value {
+fn row(
+    volume: &str,
+    name: &str,
+    taken_at: Option<Timestamp>,
+    node: &str,
+    path: &str,
+    deployment: Option<&str>,
+) -> Value {
     let (time, age) = match taken_at {
         None => ("unusable".to_owned(), "-".to_owned()),
         Some(taken_at) => (time(taken_at), age(taken_at)),
     };
-    json!({"Volume": volume, "Name": name, "Time": time, "Age": age, "Node": node, "Path": path})
+    json!({
+        "Volume": volume,
+        "Name": name,
+        "Time": time,
+        "Age": age,
+        "Deployment": deployment.unwrap_or("-"),
+        "Node": node,
+        "Path": path,
+    })
 }
 
 fn name_of(copy: &StoredCopy) -> Option<&str> {

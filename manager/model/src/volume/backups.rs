@@ -3,6 +3,8 @@
 use spec::Timestamp;
 use spec::backup::{Attempt, Backup, Cause, Failure, History, Outcome, Proof, Report};
 
+use super::provenance::StoredProvenance;
+
 /// The stored form of [`Backup`].
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 #[prost(prost_path = "crate::wire")]
@@ -34,6 +36,9 @@ pub struct StoredBackup {
     /// The directories whose files came from nested volumes.
     #[prost(string, repeated, tag = "9")]
     pub mounts: Vec<String>,
+    /// The deployment that its files belong to, if that is known.
+    #[prost(message, optional, tag = "40")]
+    pub provenance: Option<StoredProvenance>,
 }
 
 /// The stored form of [`History`].
@@ -257,6 +262,7 @@ impl From<Backup> for StoredBackup {
             added_bytes: backup.added_bytes,
             number: backup.number,
             is_incomplete: backup.is_incomplete,
+            provenance: backup.provenance.map(Into::into),
         }
     }
 }
@@ -273,6 +279,7 @@ impl From<StoredBackup> for Backup {
             added_bytes: stored.added_bytes,
             number: stored.number,
             is_incomplete: stored.is_incomplete,
+            provenance: stored.provenance.map(Into::into),
         }
     }
 }

@@ -8,6 +8,7 @@ mod object;
 mod operation;
 mod orders;
 mod policy;
+mod provenance;
 mod writer;
 
 pub use backups::{
@@ -20,10 +21,11 @@ pub use operation::{
     VolumeRequest,
 };
 pub use orders::{
-    BackupAccess, ExpectedMarks, IncomingVolumes, NestedMount, ReplicationOrder, Retirement,
-    StandbyImage, StepOrder, VolumeOrders, VolumePeer,
+    BackupAccess, ExpectedMarks, IncomingVolumes, NestedMount, ProvenanceOrder, ReplicationOrder,
+    Retirement, StandbyImage, StepOrder, VolumeOrders, VolumePeer,
 };
 pub use policy::{BackupPolicy, DrillPolicy, ReplicationPolicy, Retention, VolumePolicy};
+pub use provenance::{Rerun, StoredProvenance};
 pub use writer::VolumeWriter;
 
 /// How long a task with a lease may run after its node has last asked the managers.

@@ -7,6 +7,7 @@ use spec::volume::DIRECTORY_LABEL;
 
 use super::backups::BackupHistory;
 use super::lineage::{StoredLineage, StoredMark};
+use super::provenance::StoredProvenance;
 use crate::Meta;
 
 /// A named volume with its copies. It exists for as long as a node reports anything of it.
@@ -82,6 +83,9 @@ pub struct Volume {
     /// restored from. A node leaves the list with its first report that says otherwise.
     #[prost(string, repeated, tag = "21")]
     pub possible_nodes: Vec<String>,
+    /// The warnings about deployments and jobs that its last failover or restore has undone.
+    #[prost(string, repeated, tag = "40")]
+    pub undone: Vec<String>,
 }
 
 /// What a restored cluster knows about a volume of the cluster that it was restored from.
@@ -137,6 +141,9 @@ pub struct Holding {
     /// The [expected marks](super::ExpectedMarks) that the live volume lacks.
     #[prost(message, repeated, tag = "12")]
     pub missing_marks: Vec<StoredMark>,
+    /// The record of what was done to the live volume.
+    #[prost(message, optional, tag = "40")]
+    pub provenance: Option<StoredProvenance>,
 }
 
 impl Holding {
@@ -184,6 +191,9 @@ pub struct VolumeSnapshot {
     /// Whether it has changes that were lost when another node took over.
     #[prost(bool, tag = "4")]
     pub diverged: bool,
+    /// The deployment that its files belong to, if that is known.
+    #[prost(message, optional, tag = "40")]
+    pub provenance: Option<StoredProvenance>,
 }
 
 /// A node whose files of a volume no longer count.

@@ -7,6 +7,7 @@ use spec::Timestamp;
 use spec::backup::{Consent, Duty};
 
 use super::backups::{BackupResult, StoredBackup};
+use super::object::Volume;
 use crate::Meta;
 
 /// What a person or the managers want done.
@@ -209,6 +210,9 @@ pub struct VolumeOperation {
     /// `taken_at` is the earliest of these.
     #[prost(btree_map = "string, message", tag = "17")]
     pub restored_to: BTreeMap<String, Timestamp>,
+    /// The names of the jobs that have to complete again before it ends.
+    #[prost(string, repeated, tag = "40")]
+    pub reruns: Vec<String>,
 }
 
 /// A slot of a service. It is displayed as `db.1`, or as `db` for a global service.
@@ -315,6 +319,12 @@ impl VolumeOperation {
             "" => Direction::Forward,
             cause => Direction::Back { cause },
         }
+    }
+
+    /// Whether the backups of a volume have got another place since it has used them.
+    pub fn has_used_other_repository(&self, volume: &Volume) -> bool {
+        let mut results = self.report.results.iter();
+        results.any(|result| result.volume_id == volume.id && result.to != volume.backups.to)
     }
 
     /// Whether it is a move that has turned back.

@@ -11,6 +11,7 @@ use super::lineage::{StoredLineage, StoredMark};
 use super::object::{FormerNode, Volume};
 use super::operation::{OperationPhase, VolumeRequest};
 use super::policy::{BackupPolicy, ReplicationPolicy};
+use super::provenance::StoredProvenance;
 use crate::{ContainerSpec, SecretSpec};
 
 /// All orders of one node. They replace earlier ones. Volumes have only their identity.
@@ -53,6 +54,9 @@ pub struct VolumeOrders {
     /// The names of its volumes that are outdated or missing, and wait for a person.
     #[prost(string, repeated, tag = "12")]
     pub held: Vec<String>,
+    /// The records to store with its volumes.
+    #[prost(message, repeated, tag = "40")]
+    pub provenances: Vec<ProvenanceOrder>,
 }
 
 impl VolumeOrders {
@@ -244,4 +248,15 @@ pub struct Retirement {
     /// When that was, and with which others.
     #[prost(message, required, tag = "2")]
     pub former: FormerNode,
+}
+
+/// The record that the copies of a volume get from now on.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ProvenanceOrder {
+    /// The volume.
+    #[prost(message, required, tag = "1")]
+    pub volume: Volume,
+    /// The record.
+    #[prost(message, required, tag = "2")]
+    pub provenance: StoredProvenance,
 }

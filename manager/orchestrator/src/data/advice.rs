@@ -55,7 +55,7 @@ pub(super) fn is_about_to_be_restored(view: &View, volume: &Volume, task: &TaskS
 }
 
 /// Returns the advice, if there is a way.
-pub(super) fn with_data(view: &View, volume: &Volume) -> Option<String> {
+pub(super) fn with_data(view: &View, volume: &Volume, slot: &str) -> Option<String> {
     let name = &volume.name;
     let is_lost = matches!(
         node_condition(view, &volume.node_id),
@@ -72,7 +72,7 @@ pub(super) fn with_data(view: &View, volume: &Volume) -> Option<String> {
         format!("bring that node back, or start it on a copy with `minictl volume failover {name}`")
     } else if volume.inheritance() == Inheritance::AwaitsRestore {
         format!(
-            "`minictl volume ls` says why {name} is not restored, and `minictl service move --without-data` gives it up"
+            "`minictl volume ls` says why {name} is not restored, and `minictl service move --without-data --only {name} {slot} NODE` gives it up"
         )
     } else if is_lost && volume.backups.last_good.is_some() {
         format!(
@@ -137,4 +137,24 @@ pub(crate) fn unknown_copy(view: &View, volume: &Volume, node_id: &str) -> DataW
             "if the managers were restored, use that data with `minictl volume failover {name} {holder}`; otherwise check who has changed that host, and overrule it with `minictl volume failover {name} {home}`"
         ),
     }
+}
+
+/// Returns the advice for a slot whose constraints rule out all nodes but those with its data. No
+/// command can take it elsewhere then.
+pub(super) fn for_constraints(
+    view: &View,
+    task: &TaskSpec,
+    nodes: &BTreeMap<String, String>,
+) -> Option<String> {
+    let constraints = &task.placement.constraints;
+    let mut others = view
+        .nodes()
+        .iter()
+        .filter(|node| !nodes.contains_key(&node.id));
+    (!constraints.is_empty() && !others.any(|node| suits(task, node))).then(|| {
+        format!(
+            "no other node satisfies its constraints ({}), so let that node run it again, add a node that does, or change them",
+            constraints.join(", ")
+        )
+    })
 }

@@ -10,7 +10,9 @@ use model::{
 };
 use store::View;
 
-use super::advice::{DataWait, is_about_to_be_restored, outdated, volume_on, with_data};
+use super::advice::{
+    DataWait, for_constraints, is_about_to_be_restored, outdated, volume_on, with_data,
+};
 use super::storage::{holders, is_superseded};
 use super::users::{leaving, outdated_on, stays};
 use super::{
@@ -432,15 +434,27 @@ impl Location {
             return self.choice.clone();
         }
         let command = |slot: &str| format!("`minictl service move --without-data {slot} NODE`");
+        // Advice that keeps a volume comes before advice that gives up all.
+        let volume_of = |need: &Need| volume_on(view, &need.source, &need.nodes);
+        let keeping = |need: &Need| {
+            with_data(
+                view,
+                volume_of(need)?,
+                need.followed.as_deref().unwrap_or(slot_name),
+            )
+        };
         let blocked = self
             .needs
             .iter()
-            .find(|need| need.nodes.keys().all(|id| obstacle(id).is_some()));
-        let volume = blocked.and_then(|need| volume_on(view, &need.source, &need.nodes));
+            .filter(|need| need.nodes.keys().all(|id| obstacle(id).is_some()))
+            .min_by_key(|need| keeping(need).is_none());
+        let volume = blocked.and_then(volume_of);
         if volume.is_some_and(|volume| is_about_to_be_restored(view, volume, task)) {
             return None;
         }
-        if let Some(advice) = volume.and_then(|volume| with_data(view, volume)) {
+        if let Some(advice) =
+            blocked.and_then(|need| for_constraints(view, task, &need.nodes).or(keeping(need)))
+        {
             return Some(DataWait {
                 reason: self.describe(obstacle),
                 advice,

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use model::{ClaimState, DataAccess, Node, Service};
+use model::volume::Inheritance;
+use model::{ClaimState, DataAccess, DataClaim, Node, Service, Volume};
 use store::{Change, Transaction, View};
 
+use super::advice::volume_on;
 use super::claims::{new_claim, put};
+use super::users::leaving;
 use super::{DataMount, Locator, Source, mounts, node_of, own_claim, slot_count, user_of};
 use crate::scheduler;
-use crate::service::slots::node_name;
+use crate::service::rerun;
+use crate::service::slots::{NodeCondition, node_condition, node_name};
 
 /// The result of [`move_slot`].
 #[derive(Debug, Default)]
@@ -31,6 +35,14 @@ pub enum MoveError {
     /// The slot writes to no volume or directory of a node.
     #[error("{0} keeps no data of its own on a node; use a constraint to choose its node")]
     NoData(String),
+    /// The slot does not write to the volume or the path that was named.
+    #[error("{0} does not write to {1}")]
+    NoSuchData(String, String),
+    /// The slot would lose a volume that is about to be restored.
+    #[error(
+        "volume {0} is coming back from its backups; to give it up all the same, add `--only {0}`"
+    )]
+    AwaitsRestore(String),
     /// The node can't run the service.
     #[error("{node} can't run {slot}: {reason}")]
     Unsuitable {
@@ -45,12 +57,13 @@ pub enum MoveError {
 
 /// Assigns a slot to a node. Its next task uses what that node has under the same names, and gets
 /// empty volumes and directories otherwise. Nothing is copied or deleted. `slot` may be `None` if
-/// the service has at most one.
+/// the service has at most one. If `only` names volumes or paths, the slot keeps its other data.
 pub fn move_slot(
     view: &View,
     service: &Service,
     slot: Option<u64>,
     node: &Node,
+    only: &[String],
 ) -> Result<Moved, MoveError> {
     let name = &service.spec.name;
     let slot = match (slot, slot_count(service)) {
@@ -76,6 +89,29 @@ pub fn move_slot(
     if let Some(revision) = view.revision(&service.id, service.revision) {
         scheduler::fits(view, revision, node).map_err(unsuitable)?;
     }
+    if let Some(unknown) = only
+        .iter()
+        .find(|source| written.iter().all(|mount| mount.source != **source))
+    {
+        return Err(MoveError::NoSuchData(slot_name, unknown.clone()));
+    }
+
+    let claims = written
+        .iter()
+        .filter_map(|mount| own_claim(view, service, slot, &mount.source));
+    let elsewhere = claims.filter(|claim| node_of(view, claim) != node.id);
+    let kept = kept_claims(view, elsewhere.collect(), only)?;
+    for claim in &kept {
+        if let Some(home) = next_node(view, claim).filter(|home| *home != node.id) {
+            return Err(unsuitable(format!(
+                "it keeps {} on {}; name that node",
+                Source(&claim.source),
+                node_name(view, home)
+            )));
+        }
+    }
+    written.retain(|mount| kept.iter().all(|claim| claim.source != mount.source));
+
     let mut moved = Moved::default();
     let locator = Locator::new(view);
     let mut staying = BTreeSet::new();
@@ -118,6 +154,18 @@ pub fn move_slot(
         }
     }
     moved.warnings.extend(staying);
+    if !moved.changes.is_empty() {
+        let undone = rerun::undo_all(view, &[service]);
+        moved.changes.extend(undone.changes);
+        moved.warnings.extend(undone.warnings);
+    }
+    for claim in &kept {
+        moved.warnings.push(format!(
+            "{slot_name} keeps {}, and starts when that is restored",
+            Source(&claim.source)
+        ));
+    }
+
     let mut after = view.clone();
     let applied = after.apply(Transaction {
         changes: moved.changes.clone(),
@@ -128,7 +176,7 @@ pub fn move_slot(
         "the changes are based on this view"
     );
     let location = locator.locate(&after, service, &service.spec.task, slot);
-    if location.allows(&node.id) {
+    if location.allows(&node.id) || !kept.is_empty() {
         Ok(moved)
     } else {
         Err(unsuitable(format!(
@@ -136,4 +184,65 @@ pub fn move_slot(
             location.explain(|_| None)
         )))
     }
+}
+
+/// Returns the claims of a slot that a move leaves alone. Unless `only` names the data to give up,
+/// a slot that has lost a part of its data for good gives up that part, and any other gives up all.
+fn kept_claims<'a>(
+    view: &View,
+    mut claims: Vec<&'a DataClaim>,
+    only: &[String],
+) -> Result<Vec<&'a DataClaim>, MoveError> {
+    if !only.is_empty() {
+        let is_named = |source: &str| only.iter().any(|named| named == source);
+        claims.retain(|claim| {
+            !is_named(&claim.source)
+                && !volume_of(view, claim).is_some_and(|volume| volume.sources().any(is_named))
+        });
+        // An anonymous volume is only restored with the one that it is nested in.
+        if claims
+            .iter()
+            .all(|claim| claim.anonymous && awaited_volume(view, claim).is_some())
+        {
+            claims.clear();
+        }
+        return Ok(claims);
+    }
+
+    let is_lost = |claim: &DataClaim| {
+        node_condition(view, node_of(view, claim)) == NodeCondition::Gone
+            && awaited_volume(view, claim).is_none()
+    };
+    if claims.iter().any(|claim| is_lost(claim)) {
+        claims.retain(|claim| !is_lost(claim));
+        return Ok(claims);
+    }
+
+    let mut named = claims.iter().filter(|claim| !claim.anonymous);
+    match named.find_map(|claim| awaited_volume(view, claim)) {
+        Some(volume) => Err(MoveError::AwaitsRestore(volume.name.clone())),
+        None => Ok(Vec::new()),
+    }
+}
+
+/// Returns the node on which the data of a claim is going to be; `None` if that is still open.
+fn next_node<'a>(view: &'a View, claim: &'a DataClaim) -> Option<&'a str> {
+    let home = node_of(view, claim);
+    if let Some(operation) = leaving(view, &claim.source, home) {
+        return Some(&operation.to);
+    }
+    let is_lost = matches!(
+        node_condition(view, home),
+        NodeCondition::Down | NodeCondition::Gone
+    );
+    (!is_lost).then_some(home)
+}
+
+fn awaited_volume<'a>(view: &'a View, claim: &DataClaim) -> Option<&'a Volume> {
+    volume_of(view, claim).filter(|volume| volume.inheritance() == Inheritance::AwaitsRestore)
+}
+
+fn volume_of<'a>(view: &'a View, claim: &DataClaim) -> Option<&'a Volume> {
+    let node = (node_of(view, claim).to_owned(), claim.node_name.clone());
+    volume_on(view, &claim.source, &[node].into())
 }

@@ -4,11 +4,15 @@ use std::collections::BTreeMap;
 
 use model::volume::{Inheritance, SlotRef};
 use model::{
-    DataAccess, MountSpec, OperationPhase, Service, Task, TaskState, Volume, VolumeOperation,
+    ClaimState, DataAccess, MountSpec, OperationPhase, Service, Task, TaskState, Volume,
+    VolumeOperation,
 };
 use store::View;
 
-use super::{expand, is_scaled_away, mounts, mounts_of, node_of, slot_count, spec_of, user_of};
+use super::{
+    claims_of_slot, expand, is_active, is_scaled_away, mounts, mounts_of, node_of, own_claim,
+    slot_count, spec_of, user_of,
+};
 
 /// A slot with data on a node.
 #[derive(Clone)]
@@ -44,6 +48,16 @@ impl User<'_> {
         let mut tasks = view.tasks_of(&self.service.id);
         is_scaled_away(self.service, self.slot)
             && tasks.all(|task| task.slot != self.slot || task.status.state().is_final())
+    }
+
+    /// Returns the node on which a person has let it start without a source, while its other data
+    /// is still on the node `from`.
+    pub(crate) fn new_home<'v>(&self, view: &'v View, source: &str, from: &str) -> Option<&'v str> {
+        let claim = own_claim(view, self.service, self.slot, source)?;
+        let node_id = node_of(view, claim);
+        let has_rest = claims_of_slot(view, self.service, self.slot)
+            .any(|other| node_of(view, other) == from && is_active(view, other));
+        (claim.state() == ClaimState::Reserved && node_id != from && has_rest).then_some(node_id)
     }
 
     /// Whether its tasks run where its data is.

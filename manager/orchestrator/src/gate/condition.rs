@@ -149,6 +149,11 @@ pub(crate) fn runs_to_completion(view: &View, service: &Service) -> bool {
     service.spec.is_job() || (can_complete && dependencies.any(awaits_it))
 }
 
+/// Whether a task has begun on data that was not closed in good order, and is not healthy yet.
+pub(crate) fn is_recovering(view: &View, task: &Task) -> bool {
+    task.is_wanted() && task.status.health() == Health::Recovering && slots::may_live(view, task)
+}
+
 /// Whether a task is running, is not unhealthy, and isn't about to stop.
 pub(crate) fn is_healthy(view: &View, task: &Task) -> bool {
     task.is_wanted()
@@ -297,6 +302,20 @@ fn completed(view: &View, on: &Service, tasks: &Slots<'_>) -> Count {
     }
 }
 
+/// Whether all tasks that a service wants have ended with 0.
+pub(crate) fn is_complete(view: &View, service: &Service) -> bool {
+    completed(view, service, &Slots::of(view, &service.id)).is_enough()
+}
+
+/// Whether a service is a job that runs again, or depends on one. Its latches don't count then.
+pub(super) fn awaits_rerun(view: &View, service: &Service) -> bool {
+    let dependencies = service.spec.depends_on.iter();
+    service.rerun.is_some()
+        || dependencies
+            .filter_map(|on| find(view, &on.service))
+            .any(|on| on.rerun.is_some())
+}
+
 fn is_current(on: &Service, task: &Task) -> bool {
     task.revision == on.revision && is_of_run(on, task)
 }
@@ -319,9 +338,9 @@ fn rollout(on: &Service, since: Timestamp) -> (Option<&'static str>, bool) {
     }
 }
 
-/// Whether a dependency, or one of its own dependencies, is pulling its image. This may take any
-/// time, unless it has failed before.
-pub(super) fn pulls(view: &View, service: &Service) -> bool {
+/// Whether a dependency, or one of its own dependencies, is pulling its image or recovering its
+/// data. A pull may take any time, unless it has failed before.
+pub(super) fn needs_time(view: &View, service: &Service) -> bool {
     let dependencies = service.spec.depends_on.iter();
     let mut found = dependencies.filter_map(|dependency| find(view, &dependency.service));
     found.any(|on| {
@@ -329,7 +348,8 @@ pub(super) fn pulls(view: &View, service: &Service) -> bool {
         let prepares =
             tasks().any(|task| task.is_wanted() && task.status.state() == TaskState::Preparing);
         let has_failed = tasks().any(|task| task.status.state() >= TaskState::Failed);
-        (prepares && !has_failed) || (on.waiting.is_some() && pulls(view, on))
+        let recovers = on.rerun.is_some() || tasks().any(|task| is_recovering(view, task));
+        (prepares && !has_failed) || recovers || (on.waiting.is_some() && needs_time(view, on))
     })
 }
 

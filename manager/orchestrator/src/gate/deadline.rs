@@ -136,3 +136,23 @@ fn gate_point_09_another_revision_waits_anew() {
     scene.update("web");
     assert_eq!(since(scene.gate("web")), scene.now);
 }
+
+#[test]
+fn gate_point_09_the_time_in_which_a_dependency_recovers_its_data_does_not_count() {
+    for (health, expires) in [
+        (model::Health::Starting, true),
+        (model::Health::Recovering, false),
+    ] {
+        let mut scene = web_on_db();
+        scene.task("db", 1, |task| {
+            task.status.set_state(TaskState::Starting);
+            task.status.set_health(health);
+        });
+
+        for _ in 0..100 {
+            scene.now += Duration::from_secs(5);
+            scene.update_gate("web");
+        }
+        assert_eq!(scene.gate("web").waiting.unwrap().expired, expires);
+    }
+}

@@ -56,7 +56,7 @@ pub fn status(view: &View, service: &Service, now: Timestamp) -> GateStatus {
             ..GateStatus::default()
         };
     }
-    let always = service.spec.gate.always;
+    let always = service.spec.gate.always || condition::awaits_rerun(view, service);
     if !always && is_released(view, service) {
         if !is_latched(service) {
             let statuses = dependency_statuses(view, service, now);
@@ -209,7 +209,8 @@ fn dependency_statuses(view: &View, service: &Service, since: Timestamp) -> Vec<
         .collect()
 }
 
-/// Updates the wait. Time without a leader doesn't count, nor does time in which images are pulled.
+/// Updates the wait. Time without a leader doesn't count, nor does time in which images are pulled
+/// or data is recovered.
 fn count(view: &View, service: &Service, now: Timestamp) -> GateWait {
     let known = service.waiting.as_ref();
     let Some(known) = known.filter(|wait| wait.revision == service.revision) else {
@@ -231,7 +232,8 @@ fn count(view: &View, service: &Service, now: Timestamp) -> GateWait {
     }
     let gap = now - wait.counted_at;
     let is_due = gap >= COUNT_INTERVAL || now >= wait.deadline;
-    if now.abs_diff(wait.counted_at) > MAX_COUNT_GAP || (is_due && condition::pulls(view, service))
+    if now.abs_diff(wait.counted_at) > MAX_COUNT_GAP
+        || (is_due && condition::needs_time(view, service))
     {
         // This also works backwards: the clock of a new leader may differ, but the remaining time
         // stays the same.

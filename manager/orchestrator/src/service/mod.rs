@@ -34,6 +34,7 @@ pub(crate) mod proof;
 mod rebalance;
 mod removal;
 mod replicated;
+pub(crate) mod rerun;
 mod revision;
 mod rollback;
 mod rolling;
@@ -86,6 +87,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
     if dependencies::restart_with_dependency(&mut draft) {
         return draft.plan();
     }
+    rerun::end_if_complete(&mut draft);
     runs::start_due(&mut draft, &slots);
     let (open, message) = check_gate(&mut draft);
     let is_allocated = allocator::is_allocated(view, &draft.service);
@@ -135,6 +137,10 @@ fn check_gate(draft: &mut Draft<'_, '_>) -> (bool, String) {
     if starts_nothing(&draft.service) {
         return (draft.service.spec.depends_on.is_empty(), String::new());
     }
+    if let Some(owner) = rerun::wait_for_owner(draft) {
+        return (false, owner);
+    }
+
     let GateStatus {
         open,
         latches,

@@ -12,7 +12,7 @@ use crate::gate::condition;
 use crate::gate::{self, clock};
 use crate::service::overtime::is_in_background;
 use crate::service::slots::{self, SlotTasks, Slots, failure};
-use crate::service::{remaining_slots, runs};
+use crate::service::{remaining_slots, rerun, runs};
 use crate::{data, restart, rollout, stability};
 
 #[cfg(test)]
@@ -335,6 +335,7 @@ fn is_failing(
         if restart::is_retried(newest, service.retry_version, now)
             || condition::has_done(view, service, newest)
             || (is_tried && moves(service))
+            || (!is_tried && data::is_relocated(view, newest))
             || (!is_tried && has_just_moved(view, service, newest.slot, now))
         {
             return false;
@@ -410,6 +411,9 @@ fn reasons(
         .filter_map(|slot| slot.newest);
     newest_tasks.extend(successors.filter(|task| !task.is_live() && !status.converged));
     let mut reasons = Vec::new();
+    if let Some(owner) = rerun::awaited_owner(view, service, now) {
+        reasons.push(ReasonKind::Gate.with(format!("{owner}, whose data has gone back")));
+    }
     if !service.trouble.is_empty() {
         reasons.push(Obstacle.with(&service.trouble));
     }

@@ -57,6 +57,10 @@ pub fn describe(view: &View, operation: &VolumeOperation) -> String {
         (Stop, _) => "stopping its tasks".to_owned(),
         (Finish, _) => "sending the last changes".to_owned(),
         (Activate, _) => "switching over".to_owned(),
+        (Start, _) if !operation.reruns.is_empty() => format!(
+            "starting its tasks, and running {} again",
+            operation.reruns.join(", ")
+        ),
         (Start, _) => "starting its tasks".to_owned(),
         (Ended, _) => "ended".to_owned(),
     };

@@ -37,7 +37,8 @@ impl<'a> Group<'a> {
             let user = others.remove(at);
             for (name, writes) in &user.sources {
                 // Of a volume that is only read and that other nodes have too, any copy will do.
-                let is_needed = *writes || view.volumes_named(name).count() == 1;
+                let is_needed = (*writes || view.volumes_named(name).count() == 1)
+                    && user.new_home(view, name, group.node_id).is_none();
                 let found = on_node(view, name, group.node_id)
                     .filter(|volume| !volume.is_stored_elsewhere());
                 group
@@ -239,7 +240,10 @@ impl<'a> Group<'a> {
                 .is_some_and(|node| node.has_remote_volume(name))
         };
         for user in &self.users {
-            let mut sources = user.sources.iter();
+            let mut sources = user
+                .sources
+                .iter()
+                .filter(|(name, _)| user.new_home(view, name, self.node_id).is_none());
             if let Some((source, _)) =
                 sources.find(|(name, writes)| *writes && !self.has(name) && !is_remote(name))
             {

@@ -20,6 +20,8 @@
 //! - A replica is only overwritten or deleted if the volume descends from it (`descent`). A volume
 //!   that has gone back in time waits for a person, and a report alone gives a node no volume.
 //! - A cluster that was restored without its nodes restores their volumes by itself ([`recover`]).
+//! - Files that go back bring their record along, and the jobs that it lacks run again
+//!   (`provenance`).
 //! - A task on a lost node counts as running until its lease has expired ([`Fences`]).
 //!
 //! Most tests are in `tests/sim/services/tests/simulations`.
@@ -39,11 +41,13 @@ mod orders;
 mod policy;
 mod progress;
 mod protection;
+mod provenance;
 mod recovery;
 mod report;
 mod request;
 mod restore;
 mod standby;
+mod start;
 mod status;
 mod target;
 #[cfg(test)]
@@ -62,6 +66,7 @@ pub(crate) use orders::upcoming_images;
 pub use policy::Policies;
 pub use progress::cancel;
 pub use protection::ended_protection;
+pub use provenance::ahead_of_code;
 pub use recovery::{DataWithoutBackups, inherit, recover, unreported};
 pub use report::report;
 pub use request::{Refused, backup_access, begin, create};

@@ -83,8 +83,12 @@ pub(super) enum Obstacle {
     SourceOutOfReach { volume: String },
     #[error("the files are on {node}; restore it there, and then move it")]
     FilesElsewhere { node: String },
-    #[error("{why}; to go on without that, use `minictl service move --without-data` first")]
-    Incomplete { why: Box<Obstacle> },
+    #[error(
+        "{slot} also writes to {data}, which can't go with it; to give that up, first run `minictl service move --detach --without-data --only {data} {slot} NODE`"
+    )]
+    Incomplete { slot: String, data: String },
+    #[error("{nodes} each have a snapshot with that name; choose one with --node")]
+    AmbiguousSnapshot { nodes: String },
     #[error(
         "{node} has left the cluster with newer data than any copy; join that host again, or give up those writes with `minictl volume failover {volume}`"
     )]
@@ -135,6 +139,8 @@ pub(super) enum Unsuitable {
     NoDisk,
     #[error("takes no new tasks")]
     Inactive,
+    #[error("is not the node that {slot} was moved to")]
+    SlotElsewhere { slot: String },
     #[error("has it already")]
     IsSource,
     #[error(
@@ -174,6 +180,12 @@ pub(super) enum StepError {
         node: String,
         why: String,
     },
+    #[error(
+        "job {job} has to run again on this data, and has not succeeded ({why}); see `minictl service logs {job}`"
+    )]
+    JobFails { job: String, why: String },
+    #[error("{problem}")]
+    AheadOfCode { problem: String },
     #[error("{node} is down")]
     Down { node: String },
     #[error("the disk of {node} has failed")]

@@ -17,6 +17,7 @@ use super::descent::{expected_marks, relation};
 use super::group::{Group, has_broken_disk, is_claimed, on_node, relocation_of};
 use super::newest::{Newest, earlier_volume, former, freshness, is_ahead, is_lost, newest};
 use super::policy::{Policies, drill_tasks};
+use super::provenance;
 use super::target::holders;
 use crate::service::slots::node_name;
 
@@ -48,6 +49,9 @@ pub fn orders(view: &View) -> BTreeMap<String, VolumeOrders> {
         }
         if volume.is_outdated() || (has_user && can_be_brought_back(view, volume)) {
             orders.of(&volume.node_id).held.push(volume.name.clone());
+        }
+        if let Some(order) = provenance::order(view, volume) {
+            orders.of(&volume.node_id).provenances.push(order);
         }
         let marks = expected_marks(view, volume);
         if !marks.is_empty() {

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use super::obstacle::StepError;
+use super::start::{self, TASK_TIMEOUT};
+use crate::service::rerun::Undone;
 use model::OperationKind::{Backup, Failover, Move, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
-use model::volume::{BackupHistory, Direction, FormerNode, Holding, Inheritance, SlotRef};
-use model::{DataClaim, Service, StepReport, Task, TaskState, Volume, VolumeOperation};
+use model::volume::{BackupHistory, Direction, FormerNode, Holding, Inheritance};
+use model::{DataClaim, Service, StepReport, TaskState, Volume, VolumeOperation};
 use spec::Timestamp;
 use spec::backup::{Cause, Failure, History, Report};
 use store::{Change, View};
@@ -14,21 +16,12 @@ use store::{Change, View};
 use super::group::{Group, has_broken_disk, is_up};
 use super::newest::{has_unknown_volume, highest_generation, is_lost};
 use super::policy::Policies;
-use super::recovery;
 use super::request::{Refused, split_warning};
+use super::{provenance, recovery};
 use crate::service::slots::{
-    NodeCondition, failure, is_runnable, may_live, node_condition, node_name, serves,
+    NodeCondition, is_runnable, may_live, node_condition, node_name, serves,
 };
-use crate::{Acks, data, drain, rollout, stability};
-
-/// How long tasks may take to stop, and to become healthy.
-const TASK_TIMEOUT: Duration = Duration::from_mins(15);
-
-/// How long a slot may be without a task on the target.
-const PLACEMENT_TIMEOUT: Duration = Duration::from_mins(1);
-
-/// A slot that has failed this often on the target does not work there.
-const MAX_ATTEMPTS: usize = 3;
+use crate::{Acks, data, drain};
 
 /// The next step of an operation that has not ended; none if it has to wait.
 pub(super) fn advance(
@@ -50,7 +43,9 @@ pub fn cancel(
     operation: &VolumeOperation,
     now: Timestamp,
 ) -> Result<Vec<Change>, Refused> {
-    if operation.phase() >= Activate {
+    // Tasks that recover and jobs that run again may take long, and must not block another restore.
+    let only_waits = operation.phase() == Start && operation.kind() != Move;
+    if operation.phase() >= Activate && !only_waits {
         let why = if operation.kind().relocates() {
             "it is too late to cancel: its files have been replaced".to_owned()
         } else {
@@ -381,9 +376,26 @@ impl<'a> Step<'a> {
                 })
             }));
         }
+        self.undo_jobs();
         self.retry_users();
         self.enter(Start);
         self.stay_if_drained();
+    }
+
+    /// Lets the jobs run again whose work the new files lack, or names them.
+    fn undo_jobs(&mut self) {
+        let undone = if self.known.kind() == Move {
+            Undone::default()
+        } else {
+            provenance::undo(self.view, self.known, &self.volumes)
+        };
+
+        for volume in &mut self.volumes {
+            volume.undone.clone_from(&undone.warnings);
+        }
+        self.others.extend(undone.changes);
+        self.operation.reruns = undone.reruns;
+        self.operation.warnings.extend(undone.warnings);
     }
 
     /// Ends the delay of tasks that have failed on the old files, or for the lack of them.
@@ -394,7 +406,9 @@ impl<'a> Step<'a> {
         services.dedup_by_key(|service| service.id.clone());
         for service in services {
             let mut tasks = view.tasks_of(&service.id);
-            if tasks.any(|task| task.is_delayed(self.now)) {
+            if tasks.any(|task| task.is_delayed(self.now))
+                && !self.operation.reruns.contains(&service.spec.name)
+            {
                 self.others.push(Change::update(Service {
                     retry_version: view.version(),
                     ..service.clone()
@@ -418,10 +432,9 @@ impl<'a> Step<'a> {
     fn watch_start(&mut self) -> Result<(), StepError> {
         let known = self.known;
         self.stay_if_drained();
-        let started = known.slots.iter().map(|slot| self.has_started(slot));
-        match started.collect::<Result<Vec<bool>, StepError>>() {
-            Ok(started) if started.contains(&false) => {}
-            Ok(_) => self.end(),
+        match start::is_complete(self.view, known, self.now) {
+            Ok(false) => {}
+            Ok(true) => self.end(),
             Err(why)
                 if known.kind() == Move
                     && !known.is_moving_back()
@@ -435,54 +448,6 @@ impl<'a> Step<'a> {
             Err(why) => return Err(why),
         }
         Ok(())
-    }
-
-    fn has_started(&self, slot: &SlotRef) -> Result<bool, StepError> {
-        let number = slot.number;
-        let service = self.view.services().named(&slot.service);
-        let Some(service) =
-            service.filter(|service| !service.removing && number <= data::slot_count(service))
-        else {
-            return Ok(true);
-        };
-        let mut tasks: Vec<&Task> = self.view.tasks_of(&service.id).map(AsRef::as_ref).collect();
-        tasks.retain(|task| task.slot == number);
-        tasks.sort_by_key(|task| task.meta.created_at);
-        let newest = tasks.iter().rfind(|task| is_runnable(task));
-        let is_new = |task: &&&Task| {
-            task.node_id == self.known.to && task.meta.updated_at >= self.known.phase_since
-        };
-        let failures: Vec<String> = tasks
-            .iter()
-            .filter(is_new)
-            .filter_map(|task| failure(task))
-            .collect();
-        let has_task = newest.is_some_and(|task| task.is_wanted() && !task.node_id.is_empty());
-        let timeout = if has_task {
-            TASK_TIMEOUT
-        } else {
-            PLACEMENT_TIMEOUT
-        };
-        let monitor = rollout::monitor_period(&service.spec.update_config());
-        if tasks.iter().any(|task| {
-            is_runnable(task)
-                && stability::time_until_proven(task, monitor, self.now).is_zero()
-                && matches!(
-                    task.status.state(),
-                    TaskState::Running | TaskState::Complete
-                )
-        }) {
-            Ok(true)
-        } else if failures.len() >= MAX_ATTEMPTS || self.waited() > timeout {
-            let why = failures.last().or(newest.map(|task| &task.status.message));
-            Err(StepError::SlotDoesNotStart {
-                slot: slot.to_string(),
-                node: node_name(self.view, &self.known.to),
-                why: why.cloned().unwrap_or_default(),
-            })
-        } else {
-            Ok(false)
-        }
     }
 
     fn fail(&mut self, why: &StepError) {

@@ -7,11 +7,12 @@
 //! The cluster that was backed up may still exist. So a volume that comes from a backup, and not
 //! from its node, is another writer for its repository.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use super::obstacle::Obstacle;
+use crate::service::rerun;
 use model::volume::{BackupHistory, Inheritance};
 use model::{
     ClaimState, DataClaim, MountSpec, OperationKind, Service, Volume, VolumeOperation,
@@ -83,7 +84,8 @@ pub fn recover(view: &View, rest: DataWithoutBackups) -> (Vec<Change>, Vec<Strin
         });
     }
 
-    let mut lost = BTreeSet::new();
+    let mut lost = BTreeMap::<String, Vec<&str>>::new();
+    let mut emptied: Vec<&Service> = Vec::new();
     for claim in view.claims().iter() {
         if restored.iter().any(|volume| is_for(view, claim, volume)) {
             // Otherwise it would end with the task that was placed there.
@@ -99,22 +101,30 @@ pub fn recover(view: &View, rest: DataWithoutBackups) -> (Vec<Change>, Vec<Strin
             || service.is_some_and(|service| needs_no_backup(service, claim));
         if is_dispensable || rest == DataWithoutBackups::StartEmpty {
             changes.push(Change::remove(&**claim));
+            if claim.state() != ClaimState::Tentative && data::is_active(view, claim) {
+                emptied.extend(service.map(|service| &**service));
+            }
         }
         if !is_dispensable && data::is_active(view, claim) {
-            lost.insert((
-                format!("{}.{}", claim.service_name, claim.slot),
-                &claim.source,
-            ));
+            let slot = format!("{}.{}", claim.service_name, claim.slot);
+            lost.entry(slot).or_default().push(&claim.source);
         }
     }
-    warnings.extend(lost.into_iter().map(|(slot, source)| match rest {
+    let lost = lost
+        .into_iter()
+        .map(|(slot, sources)| (slot, sources.join(" and ")));
+    warnings.extend(lost.map(|(slot, source)| match rest {
         DataWithoutBackups::Wait => format!(
-            "{slot} waits, because {source} has no backups; `minictl service move --without-data {slot} NODE` starts it without that"
+            "{slot} waits, because {source} has no backups; `minictl service move --without-data {slot} NODE` gives up only that"
         ),
         DataWithoutBackups::StartEmpty => {
             format!("{slot} starts with an empty {source}, which has no backups")
         }
     }));
+
+    let undone = rerun::undo_all(view, &emptied);
+    changes.extend(undone.changes);
+    warnings.extend(undone.warnings);
     (changes, warnings)
 }
 
@@ -281,16 +291,17 @@ pub(super) fn obstacle(
 ) -> Option<String> {
     // A nested volume comes with the one that it is mounted in.
     policies.backup(volume)?;
-    match last_failure(view, volume) {
-        Some(failed) => Some(format!(
-            "{}; that is tried again until it works, or until its service gives the volume up",
-            failed.error
-        )),
-        None if relocation_of(view, volume).is_some() => None,
-        None => restore(view, policies, volume, now)
-            .err()
-            .map(|why| why.to_string()),
+    if relocation_of(view, volume).is_none()
+        && let Err(why) = restore(view, policies, volume, now)
+    {
+        return Some(why.to_string());
     }
+
+    let failed = last_failure(view, volume)?;
+    Some(format!(
+        "{}; that is tried again until it works, or until its service gives the volume up; if the backups are elsewhere now, change `repo` in its `x-backup`, and run `minictl up -d`",
+        failed.error
+    ))
 }
 
 /// Whether a global service waits for the restore of a volume.
@@ -318,6 +329,7 @@ fn last_failure<'a>(view: &'a View, volume: &Volume) -> Option<&'a VolumeOperati
     let operations = operations_on(view, volume);
     operations
         .filter(|operation| operation.kind().relocates() && !operation.error.is_empty())
+        .filter(|operation| !operation.has_used_other_repository(volume))
         .max_by_key(|operation| operation.meta.version)
 }
 

@@ -53,14 +53,26 @@ pub fn create(view: &View, operation: VolumeOperation) -> Vec<Change> {
 }
 
 fn find<'a>(view: &'a View, request: &VolumeRequest) -> Result<&'a Volume, Refused> {
-    let name = &request.volume;
+    // `NAME@ID` chooses among the volumes that have had one name.
+    let (name, id) = request
+        .volume
+        .split_once('@')
+        .unwrap_or((&request.volume, ""));
     let on = &request.on;
-    let refused = |why| Err(Refused::Because(name.clone(), why));
+    let refused = |why| Err(Refused::Because(name.to_owned(), why));
     let mut found: Vec<&Volume> = view.volumes_named(name).map(AsRef::as_ref).collect();
+    found.retain(|volume| volume.id.starts_with(id));
     if found.is_empty() {
-        return Err(Refused::NotFound(name.clone()));
+        return Err(Refused::NotFound(request.volume.clone()));
     }
     match request.kind() {
+        RemoveSnapshot
+            if found
+                .iter()
+                .any(|volume| !snapshot_holders(volume, request).is_empty()) =>
+        {
+            found.retain(|volume| !snapshot_holders(volume, request).is_empty());
+        }
         kind @ (Restore | RemoveSnapshot)
             if kind == RemoveSnapshot
                 || (!request.snapshot.is_empty() && request.source.is_empty()) =>
@@ -78,28 +90,41 @@ fn find<'a>(view: &'a View, request: &VolumeRequest) -> Result<&'a Volume, Refus
             }
         }
         Remove => {
-            // What no service needs goes first. Then a replica goes before a volume with the same
-            // name, which may be the only copy.
             found.retain(|volume| {
                 volume
                     .on(on)
                     .is_some_and(|holding| holding.live || holding.replica.is_some())
             });
-            let first = found.into_iter().min_by_key(|volume| {
-                (
-                    user_of(view, volume).is_some(),
-                    volume.is_live_on(on),
-                    volume.created_ns,
-                )
-            });
-            found = first.into_iter().collect();
+            if found.iter().any(|volume| removal(view, volume, on).is_ok()) {
+                found.retain(|volume| removal(view, volume, on).is_ok());
+            }
         }
+        _ if !id.is_empty() => {}
         _ if on.is_empty() => found = named(view, name),
         _ => found = Vec::from_iter(on_node(view, name, on)),
     }
     match found[..] {
         [volume] => Ok(volume),
         [] => refused(format!("{} does not have it", node_name(view, on))),
+        _ if !on.is_empty() => {
+            let choice = |volume: &&Volume| {
+                let role = if volume.is_live_on(on) {
+                    "the volume itself"
+                } else {
+                    "a copy"
+                };
+                format!(
+                    "{name}@{} ({role}, last used on {})",
+                    volume.id, volume.node_name
+                )
+            };
+            let choices: Vec<String> = found.iter().map(choice).collect();
+            refused(format!(
+                "{} has files of several volumes with this name; choose {}",
+                node_name(view, on),
+                choices.join(" or ")
+            ))
+        }
         _ => {
             let nodes = found
                 .iter()
@@ -170,9 +195,15 @@ pub(super) fn plan<'a>(
             });
         }
         Backup | Verify | Drill | Snapshot => group.node_id,
-        RemoveSnapshot => volume
-            .snapshot(&request.snapshot)
-            .map_or("", |(_, node)| node),
+        RemoveSnapshot => match snapshot_holders(volume, request)[..] {
+            [node_id] => node_id,
+            ref several => {
+                let names: Vec<String> = several.iter().map(|id| node_name(view, id)).collect();
+                return Err(Obstacle::AmbiguousSnapshot {
+                    nodes: names.join(" and "),
+                });
+            }
+        },
         Remove => removal(view, volume, &request.on)?,
         Move => &relocation(view, &group, &request.to, |_| true)?.id,
         Failover if keeps_volumes => group.node_id,
@@ -215,6 +246,22 @@ pub(super) fn plan<'a>(
         warnings,
         ..VolumeOperation::default()
     })
+}
+
+/// Returns the IDs of the nodes that have the snapshot which a request names.
+fn snapshot_holders<'a>(volume: &'a Volume, request: &VolumeRequest) -> Vec<&'a str> {
+    volume
+        .holdings
+        .iter()
+        .filter(|holding| request.on.is_empty() || holding.node_id == request.on)
+        .filter(|holding| {
+            holding
+                .snapshots
+                .iter()
+                .any(|snapshot| snapshot.name == request.snapshot)
+        })
+        .map(|holding| &*holding.node_id)
+        .collect()
 }
 
 /// Fails unless the `source` of the backups that are needed for a volume has any.

@@ -165,9 +165,10 @@ fn place<'a>(
     }
     // After the loss of all nodes, the slots wait for the data that is not restored.
     if !group.awaits_restore() {
-        group
-            .require_complete(view)
-            .map_err(|why| Obstacle::Incomplete { why: Box::new(why) })?;
+        group.require_complete(view).map_err(|why| match why {
+            Obstacle::OtherData { slot, data, .. } => Obstacle::Incomplete { slot, data },
+            other => other,
+        })?;
     }
     Ok(&destination(view, group, to, |_| true)?.id)
 }

@@ -17,6 +17,7 @@ use super::group::{Group, has_broken_disk, is_up, named, on_node, operations_on,
 use super::newest::{Newest, dispute, is_lost, newest};
 use super::obstacle::LEFT_OUT;
 use super::policy::{Policies, of_service};
+use super::provenance::ahead_of_code;
 use super::recovery;
 use super::standby::{lack_of_room, standbys};
 use super::target::{choose, holders, name_taken};
@@ -210,6 +211,12 @@ fn of_holding(
             format!("volume {name} stays on {node}, which is drained: {why}; `minictl node drain {node}` tries again")
         });
     }
+    let snapshots = holding.snapshots.iter().map(|snapshot| &*snapshot.name);
+    problems.extend(spec::volume::piled_up(
+        name,
+        snapshots.collect(),
+        &format!("--node {node}"),
+    ));
     let newer = of_newer_data(view, volume, node_id);
     problems.extend(newer.map(|problem| format!("volume {name}: {problem}")));
     problems
@@ -263,6 +270,7 @@ fn of_policies(
         return obstacle.map(problem).into_iter().collect();
     }
     let mut problems = Vec::new();
+    problems.extend(ahead_of_code(view, volume));
     if let Some(policy) = policies.backup(volume)
         && policy.to == volume.backups.to
     {

@@ -62,11 +62,19 @@ fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), Unsuitable
                 why,
             })?;
         }
+        let new_home = |name: &str| user.new_home(view, name, group.node_id);
+        if user
+            .sources
+            .iter()
+            .any(|(name, _)| new_home(name).is_some_and(|home| home != node.id))
+        {
+            return Err(Unsuitable::SlotElsewhere { slot: user.name() });
+        }
         let mut others = user
             .sources
             .iter()
             .map(|(name, _)| name)
-            .filter(|name| !group.has(name));
+            .filter(|name| !group.has(name) && new_home(name).is_none());
         if let Some(name) =
             others.find(|name| source.is_some_and(|source| has(source, name)) && !has(node, name))
         {

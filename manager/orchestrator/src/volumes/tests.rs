@@ -1,15 +1,16 @@
 use std::time::Duration;
 
-use model::volume::{BackupHistory, BackupPolicy, Holding, Inheritance};
+use model::volume::{BackupHistory, BackupPolicy, Holding, Inheritance, Replica, VolumeSnapshot};
 use model::{
     ClaimState, DataClaim, MountKind, MountSpec, Node, NodeState, OperationKind, Replicated,
-    Service, ServiceMode, Volume, VolumePolicy,
+    Service, ServiceMode, Volume, VolumePolicy, VolumeRequest,
 };
 use spec::Timestamp;
 use spec::backup::History;
 use store::{Change, View};
 
 use super::{DataWithoutBackups, reconcile, recover};
+use crate::data::{MoveError, move_slot};
 use crate::plan::after;
 
 const HOUR: Duration = Duration::from_hours(1);
@@ -150,4 +151,85 @@ fn a_reported_volume_gets_no_backups_on_a_node_that_may_not_run_its_service() {
     };
     assert_eq!(backups_with("node.hostname==old"), 1);
     assert_eq!(backups_with("node.role==manager"), 0);
+}
+
+#[test]
+fn a_move_without_data_gives_up_a_volume_with_backups_only_if_that_is_named() {
+    let view = shop(NOW);
+    let (mut changes, _) = recover(&view, DataWithoutBackups::Wait);
+    changes.push(Change::remove(&**view.nodes().get("old").unwrap()));
+    changes.extend(["first", "second"].map(|name| Change::create(node(name))));
+    let view = after(&view, &changes);
+    let give_up = |view: &View, only: &[String]| {
+        let db = view.services().get("db").unwrap();
+        move_slot(view, db, None, &node("second"), only).map(|moved| after(view, &moved.changes))
+    };
+    let node_of = |view: &View, name| view.claims_to(name).next().unwrap().node_id.clone();
+
+    let moved = give_up(&view, &[]).unwrap();
+    assert_eq!(node_of(&moved, "other"), "second");
+    assert_eq!(node_of(&moved, "data"), "old");
+    assert_eq!(
+        begun(moved.clone()),
+        [(OperationKind::Restore, "second".to_owned())]
+    );
+
+    let repeated = give_up(&moved, &[]).err();
+    assert_eq!(repeated, Some(MoveError::AwaitsRestore("data".to_owned())));
+    let named = give_up(&moved, &["data".to_owned()]).unwrap();
+    assert_eq!(node_of(&named, "data"), "second");
+}
+
+#[test]
+fn nothing_is_removed_under_a_name_that_could_mean_two_things() {
+    let holding = |node_id: &str| Holding {
+        node_id: node_id.to_owned(),
+        replica: Some(Replica::default()),
+        snapshots: vec![VolumeSnapshot {
+            name: "monday".to_owned(),
+            ..VolumeSnapshot::default()
+        }],
+        ..Holding::default()
+    };
+    let volume = |id: &str| {
+        Change::create(Volume {
+            id: id.to_owned(),
+            name: "data".to_owned(),
+            node_id: "a".to_owned(),
+            holdings: vec![holding("a"), holding("b")],
+            ..Volume::default()
+        })
+    };
+    let nodes = ["a", "b"].map(|name| Change::create(node(name)));
+    let view = after(&View::default(), &[nodes, ["1", "2"].map(volume)].concat());
+
+    for (kind, name, on, expected) in [
+        (OperationKind::Remove, "data", "b", "choose data@1 (a copy"),
+        (OperationKind::Remove, "data@2", "b", "takes 2 from b"),
+        (
+            OperationKind::RemoveSnapshot,
+            "data@1",
+            "",
+            "a and b each have",
+        ),
+        (
+            OperationKind::RemoveSnapshot,
+            "data@1",
+            "b",
+            "takes 1 from b",
+        ),
+    ] {
+        let request = VolumeRequest {
+            kind: kind.into(),
+            volume: name.to_owned(),
+            on: on.to_owned(),
+            snapshot: "monday".to_owned(),
+            ..VolumeRequest::default()
+        };
+        let result = match super::begin(&view, &request, NOW) {
+            Ok(operation) => format!("takes {} from {}", operation.volume_ids[0], operation.to),
+            Err(refused) => refused.to_string(),
+        };
+        assert!(result.contains(expected), "{result}");
+    }
 }

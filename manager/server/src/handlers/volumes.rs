@@ -7,6 +7,7 @@ use model::volume::Inheritance;
 use model::{BackupAccess, Volume, VolumeOperation, VolumeRequest};
 use orchestrator::volumes::{self, Policies, Refused};
 use spec::Timestamp;
+use spec::provenance::Provenance;
 use store::View;
 use tonic::Status;
 
@@ -140,6 +141,7 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
         let copy = |name: &str, taken_at, is_damaged| CopySummary {
             node: node_name(view, &holding.node_id),
             name: name.to_owned(),
+            deployment: None,
             taken_ms: Timestamp::to_field(taken_at),
             note: match (taken_at, is_damaged, is_down) {
                 (None, true, _) => "damaged",
@@ -154,14 +156,20 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
                 .replica
                 .map(|replica| copy("", replica.taken_at, replica.damaged)),
         );
-        snapshots.extend(
-            holding
-                .snapshots
-                .iter()
-                .map(|snapshot| copy(&snapshot.name, snapshot.taken_at, true)),
-        );
+        snapshots.extend(holding.snapshots.iter().map(|snapshot| {
+            CopySummary {
+                deployment: snapshot
+                    .provenance
+                    .clone()
+                    .map(|stored| Provenance::from(stored).to_string()),
+                ..copy(&snapshot.name, snapshot.taken_at, true)
+            }
+        }));
     }
     copies.sort_by(|one, other| one.node.cmp(&other.node));
+    let is_recent = volume
+        .moved_at
+        .is_some_and(|at| now() - at < REWIND_SHOWN_FOR);
     let status = volumes::status(view, policies, volume, now());
     VolumeSummary {
         id: volume.id.clone(),
@@ -198,10 +206,13 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
         relocation: volumes::relocation_of(view, volume)
             .map(|operation| operation.id.clone())
             .unwrap_or_default(),
-        rewound_to_ms: if volume
-            .moved_at
-            .is_some_and(|at| now() - at < REWIND_SHOWN_FOR)
-        {
+        is_ahead_of_code: volumes::ahead_of_code(view, volume).is_some(),
+        undone: if is_recent {
+            volume.undone.clone()
+        } else {
+            Vec::new()
+        },
+        rewound_to_ms: if is_recent {
             Timestamp::to_field(volume.rewound_to)
         } else {
             0

@@ -17,6 +17,9 @@ const MAX_RESULTS: usize = 5;
 struct Results {
     status: Status,
     failing_streak: u32,
+    /// Whether any probe of this run has succeeded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    was_healthy: bool,
     /// The results of the last probes, the oldest first.
     log: Vec<Entry>,
 }
@@ -34,26 +37,27 @@ pub(super) struct Entry {
 
 /// Creates the file without results.
 pub(super) fn begin(path: &Path) -> io::Result<()> {
-    replace(path, Health::UNKNOWN, Vec::new())
+    replace(path, Health::UNKNOWN, false, Vec::new())
 }
 
 /// Adds a result, and removes the oldest if there are too many.
 pub(super) fn add(path: &Path, health: Health, entry: Entry) -> io::Result<()> {
-    let mut log = fs::read(path)
+    let (was_healthy, mut log) = fs::read(path)
         .ok()
         .and_then(|text| serde_json::from_slice::<Results>(&text).ok())
-        .map(|results| results.log)
+        .map(|results| (results.was_healthy, results.log))
         .unwrap_or_default();
     log.push(entry);
     log.drain(..log.len().saturating_sub(MAX_RESULTS));
-    replace(path, health, log)
+    replace(path, health, was_healthy, log)
 }
 
 /// Replaces the file atomically.
-fn replace(path: &Path, health: Health, log: Vec<Entry>) -> io::Result<()> {
+fn replace(path: &Path, health: Health, was_healthy: bool, log: Vec<Entry>) -> io::Result<()> {
     let text = serde_json::to_vec(&Results {
         status: health.status,
         failing_streak: health.failing_streak,
+        was_healthy: was_healthy || health.status == Status::Healthy,
         log,
     })?;
     let mut draft = path.as_os_str().to_owned();

@@ -57,6 +57,8 @@ fn set_health(container: &mut Container, status: HealthStatus) {
     container.state.health = Some(Health {
         status,
         failing_streak: 3,
+        was_healthy: false,
+        is_recovering: false,
         log: vec![probe],
     });
 }

@@ -1,10 +1,12 @@
 //! Copies volumes as they are at one instant, while their containers run.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use mirror::{Mirror, Pass};
 use spec::Timestamp;
+use spec::provenance::Provenance;
 
 use super::freeze::Writers;
 use super::store::{Draft, now, refusal};
@@ -21,6 +23,8 @@ const SHORT_PASS: Duration = Duration::from_millis(500);
 pub struct Capture {
     pub(super) volumes: Vec<Volume>,
     pub(super) copies: Vec<(Draft, Mirror)>,
+    /// The provenance of the copies, by the ID of the volume.
+    pub(super) provenances: BTreeMap<String, Provenance>,
     /// Whether the copies have been taken before, so that a pass mostly reads.
     is_filled: bool,
 }
@@ -45,6 +49,7 @@ impl Capture {
         Ok(Capture {
             copies: copies.collect::<Result<_>>()?,
             volumes,
+            provenances: BTreeMap::new(),
             is_filled: false,
         })
     }
@@ -73,6 +78,7 @@ impl Capture {
             }
             // The time is read first, so that the copies have all that was written until then.
             let at = now();
+            self.provenances = copies.provenances(&volumes)?;
             let paused = writers.frozen(max_pause, || self.pass(copies.base, Pass::Last))?;
             Ok(Taken { at, paused })
         })

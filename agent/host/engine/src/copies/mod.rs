@@ -18,6 +18,7 @@ mod capture;
 mod freeze;
 pub(crate) mod handle;
 mod lineage;
+mod provenance;
 mod replace;
 mod replica;
 mod restore;

@@ -7,6 +7,7 @@ use mirror::{Mirror, Pass};
 use rustix::fs::RenameFlags;
 use spec::Timestamp;
 use spec::lineage::Lineage;
+use spec::volume::BEFORE_RESTORE;
 use sys::files::Durable;
 
 use super::backup::SCHEDULE;
@@ -19,9 +20,7 @@ use crate::copies::handle::Copies;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
 use crate::state::json;
-use crate::volume::{self, INCOMPLETE, RESTORING, Volume, Volumes};
-
-const BEFORE_RESTORE: &str = "before-restore-";
+use crate::volume::{self, INCOMPLETE, RESTORING, Volume, Volumes, crash};
 
 /// Says which copies become the volumes.
 #[derive(Clone, Debug)]
@@ -56,7 +55,13 @@ impl Copies<'_> {
                 refuse_mounts(volume, &self.directory_of(volume, &Place::Live)?)?;
             }
             // If `install` is interrupted, the draft must not pass for the old files.
-            let info = CopyInfo::default().continuing(&self.live_info(volume)?.unwrap_or_default());
+            let live = self.live_info(volume)?.unwrap_or_default();
+            let info = CopyInfo {
+                provenance: read_info(&draft.directory)?.provenance,
+                restored_at: Some(now()),
+                group: live.group.clone(),
+                ..CopyInfo::default().continuing(&live)
+            };
             write_info(&draft.directory, &info)?;
             json::write_bytes(&draft.directory.join(RESTORING), &[], Durable::Yes)?;
         }
@@ -134,6 +139,10 @@ impl Copies<'_> {
                 ));
             }
             self.is_replacement(volume)?;
+            // A staged copy has its mark already, unless a move has made it.
+            if !matches!(from, Place::Staged(_)) {
+                crash::mark(&copy.directory)?;
+            }
             write_info(
                 &copy.directory,
                 &CopyInfo {
@@ -269,13 +278,18 @@ impl Copies<'_> {
             let copied = Mirror::new(draft.data()).update(directory, Pass::Last);
             copied.map_err(Error::io("keep a copy of", directory))?;
             sync_file_system(&draft.directory)?;
-            draft.publish(self.base, replaced, &self.directory_of(volume, &kept)?)?;
+            let info = CopyInfo {
+                provenance: self.provenance(volume)?,
+                ..replaced.clone()
+            };
+            draft.publish(self.base, &info, &self.directory_of(volume, &kept)?)?;
         }
         let mark = live.join(RESTORING);
         json::write_bytes(&mark, &[], Durable::Yes)?;
         let filled = Mirror::new(directory.to_owned()).update(&copy.join(DATA), Pass::Last);
         filled.map_err(failed)?;
         sync_file_system(directory)?;
+        crash::mark(&live)?;
         // A caller that has marked the copy removes the mark when all its volumes are restored.
         if !json::exists(&copy.join(RESTORING))? {
             json::remove(&mark)?;
@@ -310,6 +324,7 @@ impl Copies<'_> {
         }
         refuse_mounts(volume, &live)?;
         let known = read_info(&live)?;
+        let provenance = known.provenance.clone();
         let (place, info) = match known.checksum.is_some()
             && known.taken_at.is_some()
             && known.taken_at <= copied_at
@@ -336,7 +351,7 @@ impl Copies<'_> {
         if place == Place::Replica {
             self.make_room_for_replica(volume, &info)?;
         }
-        write_info(&live, &info)?;
+        write_info(&live, &CopyInfo { provenance, ..info })?;
         self.rename_copy(&live, &target, RenameFlags::NOREPLACE)?;
         events::record(self.base, Event::volume("destroy", &volume.name));
         Ok(())

@@ -3,6 +3,7 @@
 use mirror::{Mirror, Pass};
 use spec::Timestamp;
 use spec::backup::{Action, Backup, Wanted};
+use spec::provenance::Provenance;
 use sys::files::Durable;
 
 use super::backup::{NestedVolume, Protected, Turn, directory};
@@ -13,7 +14,7 @@ use super::store::{
 use crate::copies::handle::{Backups, Copies};
 use crate::error::{Error, Result};
 use crate::state::json;
-use crate::volume::Volume;
+use crate::volume::{Volume, crash};
 
 /// The volumes that are restored, and where their files come from.
 pub enum Restore {
@@ -55,6 +56,9 @@ pub struct Fetched {
     /// The backup of each [`Download`].
     pub backups: Vec<Backup>,
 }
+
+/// The fetched files of each volume, with their provenance.
+type Drafts = Vec<(Draft, Option<Provenance>)>;
 
 impl Download {
     /// Restores a volume from its own backups.
@@ -110,17 +114,21 @@ impl Copies<'_> {
                 (drafts, instants.min().unwrap_or_default())
             }
         };
-        let info = CopyInfo {
-            taken_at: Some(taken_at),
-            ..CopyInfo::default()
-        };
-        for draft in &drafts {
+        let mut described = Vec::new();
+        for (draft, provenance) in drafts {
+            let info = CopyInfo {
+                taken_at: Some(taken_at),
+                provenance,
+                ..CopyInfo::default()
+            };
             write_info(&draft.directory, &info)?;
+            crash::mark(&draft.directory)?;
+            described.push(draft);
         }
-        Ok((drafts, Fetched { taken_at, backups }))
+        Ok((described, Fetched { taken_at, backups }))
     }
 
-    fn copy_live(&self, targets: &[Volume], sources: &[Volume]) -> Result<(Vec<Draft>, Timestamp)> {
+    fn copy_live(&self, targets: &[Volume], sources: &[Volume]) -> Result<(Drafts, Timestamp)> {
         let mut capture = Capture::new(*self, sources.to_vec())?;
         let taken = capture.take(*self, None)?;
         let drafts: Vec<Draft> = capture.copies.into_iter().map(|(draft, _)| draft).collect();
@@ -132,7 +140,10 @@ impl Copies<'_> {
             json::write(&draft.directory.join(RECORD), target, Durable::No)?;
         }
         sync_file_system(&self.base.layout.volumes())?;
-        Ok((drafts, taken.at))
+        let provenances = sources
+            .iter()
+            .map(|source| capture.provenances.remove(&source.id()));
+        Ok((drafts.into_iter().zip(provenances).collect(), taken.at))
     }
 
     fn copy_snapshots(
@@ -140,7 +151,7 @@ impl Copies<'_> {
         targets: &[Volume],
         sources: &[Volume],
         place: &Place,
-    ) -> Result<(Vec<Draft>, Timestamp)> {
+    ) -> Result<(Drafts, Timestamp)> {
         let mut drafts = Vec::new();
         let mut instant = None;
         for (target, source) in targets.iter().zip(sources) {
@@ -156,7 +167,7 @@ impl Copies<'_> {
             let copied = Mirror::new(draft.data()).update(&copy.directory.join(DATA), Pass::Last);
             copied.map_err(Error::io("restore volume", &target.name))?;
             sync_file_system(&draft.directory)?;
-            drafts.push(draft);
+            drafts.push((draft, copy.info.provenance));
         }
         Ok((drafts, instant.flatten().unwrap_or_default()))
     }
@@ -166,17 +177,18 @@ impl Copies<'_> {
         downloads: &[Download],
         wanted: &Wanted,
         ignores_mounts: bool,
-    ) -> Result<(Vec<Draft>, Vec<Backup>)> {
+    ) -> Result<(Drafts, Vec<Backup>)> {
         let mut drafts = Vec::new();
         let mut backups: Vec<Backup> = Vec::new();
         for download in downloads {
             let nested = download.nested.iter();
             let nested = nested.map(|nested| (nested.path.as_path(), &nested.volume));
             let mut targets = Vec::new();
+            let mut parts = Vec::new();
             for (path, volume) in std::iter::once(("".as_ref(), &download.target)).chain(nested) {
                 let draft = Draft::new(self.base, volume)?;
                 targets.push(directory(path, draft.directory.clone()));
-                drafts.push(draft);
+                parts.push(draft);
             }
             let request = spec::backup::Restore {
                 wanted: match backups.first() {
@@ -198,6 +210,11 @@ impl Copies<'_> {
                         failure,
                     }
                 })?;
+            let provenance = report
+                .backups
+                .last()
+                .and_then(|backup| backup.provenance.as_ref());
+            drafts.extend(parts.into_iter().map(|draft| (draft, provenance.cloned())));
             backups.extend(report.backups);
         }
         Ok((drafts, backups))

@@ -26,6 +26,14 @@ impl Copies<'_> {
     pub fn volume_group(&self, name: &str) -> Result<Vec<Volume>> {
         let mut group = vec![Volumes::new(self.base).get(name)?];
         let mut records = records::all(&self.base.layout)?;
+        if !records.iter().any(|record| group[0].is_written_by(record)) {
+            // Its project is down, so the group is that of its last containers.
+            let ids = self.live_info(&group[0])?.unwrap_or_default().group;
+            let mut others = Volumes::new(self.base).list()?;
+            others.retain(|other| other.name != name && ids.contains(&other.id()));
+            group.extend(others);
+        }
+
         while let Some(at) = records
             .iter()
             .position(|record| group.iter().any(|volume| volume.is_written_by(record)))
@@ -76,12 +84,14 @@ impl Copies<'_> {
             Origin::Requested,
             capture.volumes.iter().map(Volume::id).collect(),
         );
-        for ((draft, mirror), target) in capture.copies.into_iter().zip(targets) {
+        let drafts = capture.copies.into_iter().zip(targets);
+        for (((draft, mirror), target), id) in drafts.zip(&info.group) {
             let checksum = mirror.checksum().map(str::to_owned);
             draft.publish(
                 self.base,
                 &CopyInfo {
                     checksum,
+                    provenance: capture.provenances.remove(id),
                     ..info.clone()
                 },
                 &target,

@@ -7,6 +7,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde::{Deserialize, Serialize};
 use spec::Timestamp;
 use spec::lineage::Lineage;
+use spec::provenance::Provenance;
 use sys::files::Durable;
 
 use crate::base::Base;
@@ -74,7 +75,7 @@ pub struct CopyInfo {
     pub taken_at: Option<Timestamp>,
     /// The reason why the copy exists.
     pub origin: Origin,
-    /// The IDs of all volumes that were copied at that instant.
+    /// The IDs of all volumes that were copied at that instant, or of a live volume, would be.
     pub group: Vec<String>,
     /// Whether its files were found not to match its checksum.
     pub damaged: bool,
@@ -85,6 +86,10 @@ pub struct CopyInfo {
     pub live_generation: u64,
     /// The history of these files; empty if they are incomplete.
     pub lineage: Lineage,
+    /// The deployment that these files belong to, if that is known.
+    pub provenance: Option<Provenance>,
+    /// When a live volume was restored, until its project has run its jobs again.
+    pub(super) restored_at: Option<Timestamp>,
     pub(super) checksum: Option<String>,
     /// When its files were last compared with the checksum.
     #[serde(rename = "verified_ms")]
@@ -104,11 +109,12 @@ impl CopyInfo {
         }
     }
 
-    /// Returns this description with the generation and the lineage of a live volume.
+    /// Returns this description with the generation, lineage and provenance of a live volume.
     pub(super) fn continuing(self, live: &CopyInfo) -> CopyInfo {
         CopyInfo {
             live_generation: live.live_generation,
             lineage: live.lineage.clone(),
+            provenance: live.provenance.clone(),
             ..self
         }
     }
@@ -121,7 +127,7 @@ pub struct StoredCopy {
     pub volume: Volume,
     /// The role of these files: the live volume, or a kind of copy.
     pub place: Place,
-    /// What is known about the copy. For a live volume, only `live_generation` and `lineage` count.
+    /// What is known about the copy. For a live volume, its instant and origin mean nothing.
     pub info: CopyInfo,
 }
 

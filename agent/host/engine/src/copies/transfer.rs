@@ -23,6 +23,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use spec::Timestamp;
 use spec::lineage::Lineage;
+use spec::provenance::Provenance;
 use sys::files::Durable;
 
 use super::capture::{Capture, Taken};
@@ -88,6 +89,9 @@ struct Offer {
     /// The lineage of each volume, by its ID. Older versions send none.
     #[serde(default)]
     lineages: BTreeMap<String, Lineage>,
+    /// The provenance of each volume that has one, by its ID.
+    #[serde(default)]
+    provenances: BTreeMap<String, Provenance>,
 }
 
 impl Offer {
@@ -115,6 +119,7 @@ struct Source<'a> {
     volume: &'a Volume,
     files: PathBuf,
     checksum: Option<&'a str>,
+    provenance: Option<Provenance>,
 }
 
 /// Sends volumes to one host, and remembers what that has.
@@ -138,6 +143,7 @@ impl Sender {
             volume,
             files: draft.data(),
             checksum: mirror.checksum(),
+            provenance: capture.provenances.get(&volume.id()).cloned(),
         });
         self.send(
             copies.base,
@@ -220,11 +226,17 @@ impl Sender {
             taken_at,
             ..Offer::default()
         };
-        for Source { volume, .. } in sources {
+        for Source {
+            volume, provenance, ..
+        } in sources
+        {
             let live = Copies::new(base).live_info(volume)?.unwrap_or_default();
             offer.volumes.push((volume.id(), self.checksum(volume)));
             offer.generations.insert(volume.id(), live.live_generation);
             offer.lineages.insert(volume.id(), live.lineage);
+            if let Some(provenance) = provenance {
+                offer.provenances.insert(volume.id(), provenance.clone());
+            }
         }
         wire.send(&offer)?;
 
@@ -240,6 +252,7 @@ impl Sender {
             volume,
             files,
             checksum,
+            ..
         } in sources
         {
             let known = self.sent.remove(&volume.id());
@@ -288,6 +301,7 @@ fn movable<'a>(base: &Base, volumes: &'a [Volume]) -> Result<Vec<Source<'a>>> {
             volume,
             files: live.path,
             checksum: None,
+            provenance: Copies::new(base).provenance(volume)?,
         }),
     };
     volumes.iter().map(source).collect()
@@ -332,6 +346,7 @@ impl Copies<'_> {
         let received = volumes.iter().zip(&copies).try_for_each(|(volume, copy)| {
             let next = CopyInfo {
                 generation: offer.generation(volume),
+                provenance: offer.provenances.get(&volume.id()).cloned(),
                 lineage: offer
                     .lineages
                     .get(&volume.id())

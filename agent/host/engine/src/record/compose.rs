@@ -2,6 +2,7 @@
 
 use super::request::Retirement;
 use super::{Container, Record, short};
+use crate::{COMPOSE_DEPENDS_ON_LABEL, COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL};
 
 /// The label with which Compose names the container that a new one replaces.
 pub const REPLACES_LABEL: &str = "com.docker.compose.replace";
@@ -12,6 +13,21 @@ impl Container {
     pub fn own_label(&self, label: &str) -> Option<&str> {
         let labels = &self.record.spec.container.labels;
         labels.get(label).map(String::as_str)
+    }
+
+    /// Returns the condition of its `depends_on` for the service of another container.
+    pub(crate) fn condition_on(&self, other: &Container) -> Option<&str> {
+        if self.own_label(COMPOSE_PROJECT_LABEL)? != other.own_label(COMPOSE_PROJECT_LABEL)? {
+            return None;
+        }
+
+        let service = other.own_label(COMPOSE_SERVICE_LABEL)?;
+        self.own_label(COMPOSE_DEPENDS_ON_LABEL)?
+            .split(',')
+            .find_map(|dependency| {
+                let mut parts = dependency.split(':');
+                (parts.next()? == service).then_some(parts.next()?)
+            })
     }
 
     /// Whether it has [retired](crate::Containers::retire).

@@ -137,6 +137,12 @@ pub struct Health {
     pub failing_streak: u32,
     /// The last five results, the oldest first.
     pub log: Vec<HealthLog>,
+    /// Whether any probe of this run has succeeded.
+    #[serde(default, skip_serializing)]
+    pub was_healthy: bool,
+    /// Whether it is starting, and has [more time](spec::health::RECOVERY_TIME) for that.
+    #[serde(skip)]
+    pub is_recovering: bool,
 }
 
 /// The health in one word.
@@ -179,6 +185,8 @@ pub(crate) fn read(path: &Path) -> Health {
     json::read(path).ok().flatten().unwrap_or(Health {
         status: HealthStatus::Starting,
         failing_streak: 0,
+        was_healthy: false,
+        is_recovering: false,
         log: Vec::new(),
     })
 }

@@ -252,6 +252,13 @@ pub struct State {
 }
 
 impl State {
+    /// Whether it is not healthy yet, and may be replaying a log. Deadlines stand still meanwhile.
+    pub fn is_recovering(&self) -> bool {
+        self.health
+            .as_ref()
+            .is_some_and(|health| health.is_recovering)
+    }
+
     /// How often its policy has restarted it since a person or a boot has started it.
     pub fn restart_count(&self) -> u32 {
         self.backoff.as_ref().map_or(0, |backoff| backoff.count)

@@ -184,7 +184,10 @@ pub(crate) fn container(
             .and_then(health::runtime_check)
             .is_some()
     {
-        state.health = Some(health::read(&layout.health(&record.id)));
+        let mut health = health::read(&layout.health(&record.id));
+        health.is_recovering = health.status == health::HealthStatus::Starting
+            && json::exists(&layout.recovery_mark(&record.id))?;
+        state.health = Some(health);
     }
     let endpoints = endpoints
         .iter()

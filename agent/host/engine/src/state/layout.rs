@@ -298,6 +298,16 @@ impl Layout {
         self.run_container(id).join("health.json")
     }
 
+    /// Exists if this run of a container has begun on data that was not closed in good order.
+    pub(crate) fn recovery_mark(&self, id: &str) -> PathBuf {
+        self.run_container(id).join("recovering")
+    }
+
+    /// Has a file for each directory of a bind mount that was not closed in good order.
+    pub(crate) fn crashed_directories(&self) -> PathBuf {
+        self.data.join("crashed-directories")
+    }
+
     /// Shared by all monitors: the one that holds it watches the firewall.
     pub(crate) fn firewall_lock(&self) -> PathBuf {
         self.run.join("firewall.lock")

@@ -54,7 +54,7 @@ impl Volume {
     }
 
     /// Whether a container can write to it.
-    pub(crate) fn is_written_by(&self, record: &Record) -> bool {
+    pub fn is_written_by(&self, record: &Record) -> bool {
         let mut mounts = record.mounts.iter();
         mounts.any(|mount| !mount.read_only && self.part_in(mount).is_some())
     }
@@ -115,7 +115,7 @@ impl Volumes<'_> {
     }
 
     /// Returns the volumes that a container can write to.
-    pub(crate) fn written_by(&self, record: &Record) -> Result<Vec<Volume>> {
+    pub fn written_by(&self, record: &Record) -> Result<Vec<Volume>> {
         let mut volumes = self.directory_volumes_of(record)?;
         for mount in &record.mounts {
             if let MountKind::Volume { name, .. } = &mount.kind {

@@ -2,6 +2,7 @@
 
 pub(crate) mod changes;
 pub(crate) mod copy_up;
+pub(crate) mod crash;
 pub(crate) mod directory;
 pub(crate) mod draft;
 mod held;

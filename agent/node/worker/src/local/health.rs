@@ -17,6 +17,7 @@ pub(super) fn of(state: &State) -> Observed {
         return Observed::Running(Health::Unprobed);
     };
     let health = match known.status {
+        HealthStatus::Starting if known.is_recovering => Health::Recovering,
         HealthStatus::Starting => Health::Starting,
         HealthStatus::Healthy => return Observed::Running(Health::Healthy),
         HealthStatus::Unhealthy => Health::Unhealthy,

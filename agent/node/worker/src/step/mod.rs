@@ -208,6 +208,10 @@ fn live(wanted: Desired, next: &mut TaskStatus, observed: &Observed) {
             next.set_cause(Cause::HealthCheck);
             next.message = told("not healthy yet", output);
         }
+        (TaskState::Starting, Health::Recovering) if !output.is_empty() => {
+            next.set_cause(Cause::HealthCheck);
+            next.message = told("not healthy yet, and may be recovering its data", output);
+        }
         _ => {}
     }
 }

@@ -92,6 +92,16 @@ impl Volumes {
             {
                 tracing::warn!(%failure, "can't note which volumes wait for a person");
             }
+            for order in orders.provenances.iter().cloned() {
+                let store = move |engine: &Engine| {
+                    engine
+                        .copies()
+                        .set_provenance(&local(&order.volume), &order.provenance.into())
+                };
+                if let Err(failure) = self.blocking(store).await {
+                    tracing::warn!(%failure, "can't note the deployment of a volume");
+                }
+            }
             self.orders.send_replace(Some(Arc::new(orders)));
             // A volume only fails over once the managers have heard that it needs leases here.
             self.changed.notify_one();

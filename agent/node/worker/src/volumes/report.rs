@@ -131,6 +131,7 @@ fn describe(seen: Seen, mut news: News, orders: &VolumeOrders) -> VolumeReport {
         match place {
             Place::Live => {
                 holding.live = true;
+                holding.provenance = info.provenance.map(Into::into);
                 holding.bytes = news.sizes.remove(&described.id).unwrap_or(0);
                 holding.generation = info.live_generation;
                 holding.lineage = Some((&info.lineage).into());
@@ -152,6 +153,7 @@ fn describe(seen: Seen, mut news: News, orders: &VolumeOrders) -> VolumeReport {
                 name,
                 taken_at,
                 group: info.group,
+                provenance: info.provenance.map(Into::into),
                 diverged: info.origin == Origin::Diverged,
             }),
             Place::Staged(_) => {}

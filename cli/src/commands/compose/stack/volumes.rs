@@ -43,11 +43,9 @@ pub(crate) fn remove(client: &Client, files: &Project, dry_run: bool) -> Outcome
 fn remove_everywhere(client: &Client, volume: &VolumeSummary) -> Result<(), Failure> {
     let replicas = volume.copies.iter().map(|copy| &copy.node);
     let others = replicas.filter(|node| **node != volume.node);
+    let exact = format!("{}@{}", volume.name, volume.id);
     for node in others.chain([&volume.node]) {
-        run(
-            client,
-            &request(OperationKind::Remove, &volume.name, Some(node)),
-        )?;
+        run(client, &request(OperationKind::Remove, &exact, Some(node)))?;
     }
     Ok(())
 }

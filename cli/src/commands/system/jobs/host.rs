@@ -92,7 +92,9 @@ pub(super) fn list(invocation: &Invocation) -> Result<Vec<PeriodicJob>, Failure>
     let now = Timestamp::now().into();
     let mut jobs = Vec::new();
     for volume in engine.volumes().list()? {
-        if let Some(known) = engine.backups().scheduled(&volume)? {
+        if let Some(known) = engine.backups().scheduled(&volume)?
+            && !known.is_paused
+        {
             let of = BackupOf::Volume(volume.name);
             let plan = &known.schedule.plan;
             jobs.extend(PeriodicJob::of_backups(&of, &known.history, plan, now));

@@ -22,7 +22,7 @@ use crate::run;
 use crate::sites::Sites;
 use crate::state::lock::Lock;
 use crate::state::{json, lock};
-use crate::volume::{self, Volumes};
+use crate::volume::{self, Volumes, crash};
 
 /// How long a removal that is under way is waited for.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -181,6 +181,10 @@ pub(crate) fn end_run(base: &Base, state: &mut StoredState<'_>) -> Result<()> {
     let exit = state.get().last_exit.clone().filter(|_| has_ended);
     if let Some(exit) = &exit {
         record_exit(base, &record.id, exit);
+        // A container must end even if its disk takes no writes.
+        if let Err(error) = crash::note_exit(base, record, exit, state.get().wanted) {
+            tracing::warn!(%error, "can't note whether a container has closed its data");
+        }
     }
 
     if base.layout.run_container(&record.id).exists() {

@@ -35,7 +35,7 @@ use crate::sites::Sites;
 use crate::state::json;
 use crate::state::lock::Lock;
 use crate::volume::mounted::PreparedVolumes;
-use crate::volume::{mounted, writers};
+use crate::volume::{crash, mounted, writers};
 
 /// A started container.
 #[derive(Debug)]
@@ -510,7 +510,8 @@ fn write_health_check(base: &Base, record: &Record, warnings: &mut Vec<String>) 
     let Some(requested) = &record.health else {
         return Ok(false);
     };
-    if let Some(check) = health::runtime_check(requested) {
+    if let Some(mut check) = health::runtime_check(requested) {
+        crash::allow_recovery(base, record, &mut check)?;
         json::write(&base.layout.health_check(&record.id), &check, Durable::No)?;
         return Ok(true);
     }

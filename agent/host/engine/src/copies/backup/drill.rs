@@ -29,7 +29,7 @@ use crate::record::request::{ExecSpec, LogOptions, RunSpec, Stdio};
 use crate::record::{Container, Mount, MountKind, Record};
 use crate::state::json;
 use crate::state::private::private_directory;
-use crate::volume::{Volume, Volumes};
+use crate::volume::{Volume, Volumes, crash};
 
 /// The name of the container. A host has one drill at a time.
 const NAME: &str = "mini-drill";
@@ -53,11 +53,7 @@ impl Backups<'_> {
         let path = self.base.layout.drill_lock();
         let locked = sys::lock::open(&path).and_then(sys::lock::Lock::wait);
         let _lock = locked.map_err(Error::io("lock", &path))?;
-        let outcome = self.remove_drill().map_err(Failure::from).and_then(|()| {
-            let outcome = self.try_out(volumes, &turn);
-            let removed = self.remove_drill();
-            outcome.and_then(|report| Ok(removed.map(|()| report)?))
-        });
+        let outcome = self.try_owners(volumes, &turn);
         self.record(&volumes[0], Duty::Drill, outcome)
     }
 
@@ -83,17 +79,33 @@ impl Backups<'_> {
         json::remove_tree(&self.base.layout.drill())
     }
 
-    fn try_out(&self, volumes: &[Protected], turn: &Turn) -> Outcome {
-        let first = &volumes[0];
-        let writers = self.writers_of(&first.volume)?;
-        let own = writers
-            .iter()
-            .find(|writer| first.author.owns(&writer.record));
-        let original = own.ok_or_else(|| {
+    /// Every owner has to start on the backup. The `check` is written for one of them, the first.
+    fn try_owners(&self, volumes: &[Protected], turn: &Turn) -> Outcome {
+        self.remove_drill()?;
+
+        let mut check = volumes[0].plan.drill.check.as_deref();
+        let mut report = None;
+        for owner in self.owners(&volumes[0])? {
+            let outcome = self.try_out(volumes, &owner, check.take(), turn);
+            let removed = self.remove_drill();
+            report = Some(outcome?);
+            removed?;
+        }
+        report.ok_or_else(|| {
             failure("no current container of its own service writes to it; start that service, or finish its update")
-        })?;
+        })
+    }
+
+    fn try_out(
+        &self,
+        volumes: &[Protected],
+        original: &Container,
+        check: Option<&str>,
+        turn: &Turn,
+    ) -> Outcome {
+        let first = &volumes[0];
         let timeout = first.plan.drill.timeout.unwrap_or(DEFAULT_TIMEOUT);
-        let mut spec = self.isolated_copy(&original.record, volumes, timeout)?;
+        let mut spec = self.isolated_copy(&original.record, volumes)?;
         spec.container.labels = BTreeMap::from([(LABEL.to_owned(), first.volume.name.clone())]);
         let copy = Containers::new(self.base).create(&spec)?;
 
@@ -112,17 +124,12 @@ impl Backups<'_> {
         };
         trial.renew_lease()?;
         Containers::new(self.base).start(copy.id(), Stdio::Detached)?;
-        trial.pass(first.plan.drill.check.as_deref())?;
+        trial.pass(check)?;
         Ok(report)
     }
 
     /// Returns the request for a container that runs the same program, but can't reach anything.
-    fn isolated_copy(
-        &self,
-        original: &Record,
-        restored: &[Protected],
-        timeout: Duration,
-    ) -> Result<RunSpec> {
+    fn isolated_copy(&self, original: &Record, restored: &[Protected]) -> Result<RunSpec> {
         let directory = self.base.layout.drill();
         private_directory(&directory).map_err(Error::io("make", &directory))?;
         // The configuration of a container is written beside its secret variables.
@@ -140,9 +147,8 @@ impl Backups<'_> {
         let mounts = original.mounts.iter();
         let mounts =
             mounts.filter_map(|mount| isolated_mount(original, mount, restored_part(mount)));
-        // Until it is healthy for the first time, no failure counts.
+        // It has the start period of a real restore, but is asked more often.
         let health = original.health.clone().map(|check| HealthCheck {
-            start_period: Some(timeout),
             start_interval: Some(Duration::from_millis(500)),
             ..check
         });
@@ -185,6 +191,7 @@ impl Backups<'_> {
             if let Some(name) = scratch_for(volume, original, copy) {
                 let parent = Copies::new(self.base)
                     .directory_of(&Volumes::new(self.base).get(name)?, &Place::Live)?;
+                crash::mark(&parent)?;
                 targets.push(directory(path, parent));
             }
         }
@@ -291,6 +298,9 @@ impl Trial<'_> {
                 }
             } else if status == Some(HealthStatus::Healthy) {
                 break true;
+            } else if status == Some(HealthStatus::Unhealthy) {
+                let last_words = self.last_words();
+                return Err(failure(format!("its container is unhealthy{last_words}")));
             }
         };
         let Some(check) = check else {

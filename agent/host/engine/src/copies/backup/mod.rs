@@ -4,6 +4,7 @@
 mod drill;
 mod job;
 mod mounts;
+mod owners;
 mod save;
 mod schedule;
 mod scheduled;

@@ -1,9 +1,11 @@
 //! Makes, lists and reads back the backups of volumes.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use spec::backup::{Action, Consent, Duty, Failure, Outcome, Report, Save};
+use spec::provenance::Provenance;
 use sys::error::chain;
 
 use super::job::{Cancellation, POLL_INTERVAL, Protected, Turn, directory};
@@ -27,6 +29,7 @@ struct Still {
     taken: Taken,
     /// The ID of each volume, and the directory that has its `_data`.
     directories: Vec<(String, PathBuf)>,
+    provenances: BTreeMap<String, Provenance>,
     _capture: Option<Capture>,
     _locks: Vec<Lock>,
 }
@@ -101,6 +104,7 @@ impl Backups<'_> {
             Ok(Still {
                 taken: capture.take(Copies::new(self.base), None)?,
                 directories: capture.directories(),
+                provenances: capture.provenances.clone(),
                 _capture: None,
                 _locks: Vec::new(),
             })
@@ -154,6 +158,7 @@ impl Backups<'_> {
                 ..Taken::default()
             },
             directories: volumes.iter().map(live).collect::<Result<_>>()?,
+            provenances: Copies::new(self.base).provenances(volumes)?,
             _capture: None,
             _locks: locks,
         })
@@ -173,6 +178,7 @@ impl Backups<'_> {
         let request = Save {
             sources: of.parts().map(source).collect(),
             taken_at: still.taken.at,
+            provenance: still.provenances.get(&of.volume.id()).cloned(),
             consent,
         };
         self.run_job(of, Action::Save(request), turn)

@@ -36,6 +36,9 @@ pub struct ScheduledBackups {
     pub schedule: BackupSchedule,
     /// The results.
     pub history: History,
+    /// Whether its project is down. Nothing is due then, but the backups can be restored.
+    #[serde(default)]
+    pub is_paused: bool,
 }
 
 impl Backups<'_> {
@@ -58,7 +61,7 @@ impl Backups<'_> {
             return json::remove(&path);
         };
         let history = match self.scheduled(volume) {
-            Ok(Some(known)) if known.schedule == schedule => return Ok(()),
+            Ok(Some(known)) if known.schedule == schedule && !known.is_paused => return Ok(()),
             Ok(Some(known))
                 if known
                     .schedule
@@ -70,7 +73,32 @@ impl Backups<'_> {
             Ok(_) | Err(Error::Damaged { .. }) => History::since(now()),
             Err(error) => return Err(error),
         };
-        json::write(&path, &ScheduledBackups { schedule, history }, Durable::Yes)
+        json::write(
+            &path,
+            &ScheduledBackups {
+                schedule,
+                history,
+                is_paused: false,
+            },
+            Durable::Yes,
+        )
+    }
+
+    /// Pauses the schedule that a project has given a volume, until it is [set](Self::schedule)
+    /// again. Returns whether there is one.
+    pub fn pause(&self, volume: &Volume, project: &str) -> Result<bool> {
+        let _turn = Lock::wait(&self.base.layout.volumes())?;
+        let known = self.scheduled(volume)?;
+        let Some(mut known) =
+            known.filter(|known| known.schedule.project.as_deref() == Some(project))
+        else {
+            return Ok(false);
+        };
+
+        known.is_paused = true;
+        let directory = Copies::new(self.base).directory_of(volume, &Place::Live)?;
+        json::write(&directory.join(SCHEDULE), &known, Durable::Yes)?;
+        Ok(true)
     }
 
     /// Gathers what this host knows about the backups of a volume, which need not exist. They are

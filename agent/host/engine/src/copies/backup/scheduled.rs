@@ -57,10 +57,13 @@ impl Backups<'_> {
 
     fn if_due(&self, volume: &Volume, duty: Duty) -> Result<Option<Protected>> {
         let now = now();
-        let due_at = self.scheduled(volume)?.and_then(|known| {
-            let plan = &known.schedule.plan;
-            known.history.due_at(duty, plan, now)
-        });
+        let due_at = self
+            .scheduled(volume)?
+            .filter(|known| !known.is_paused)
+            .and_then(|known| {
+                let plan = &known.schedule.plan;
+                known.history.due_at(duty, plan, now)
+            });
         if due_at.is_none_or(|due_at| due_at > now) {
             return Ok(None);
         }
@@ -74,7 +77,7 @@ impl Backups<'_> {
             Problem::new(Subject::Host, Kind::Volume, cause)
         };
         let check = || -> Result<Vec<Problem>> {
-            let Some(known) = self.scheduled(volume)? else {
+            let Some(known) = self.scheduled(volume)?.filter(|known| !known.is_paused) else {
                 return Ok(Vec::new());
             };
             let mut problems = Vec::new();
