@@ -47,6 +47,7 @@ impl Lab {
             hosts: Node::ALL.map(host).into(),
             services,
             overlaps: self.overlaps(),
+            schemas: Vec::new(),
             problems,
             is_registry_away: state.registries.is_empty(),
         }

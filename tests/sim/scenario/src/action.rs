@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::file::File;
-use crate::observation::{Container, Disk, Link, Node, Observation};
+use crate::observation::{Container, Disk, Link, Node, Observation, Schema};
 
 /// The place where scripts run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,6 +162,8 @@ pub struct Reply {
     /// The containers that ran on reachable hosts when a deployment returned. It is `None` in the
     /// simulation, which does not have the code that decides when `minictl` returns.
     pub running: Option<Vec<Container>>,
+    /// The schemas at the moment when it returned.
+    pub schemas: Vec<Schema>,
 }
 
 /// How a command has ended.
@@ -185,6 +187,7 @@ impl Reply {
             warnings: Vec::new(),
             error: error.into(),
             running: None,
+            schemas: Vec::new(),
         }
     }
 

@@ -12,6 +12,8 @@ pub const SITE_PORT: u16 = 8080;
 
 /// The service without a volume.
 pub(crate) const WEB: &str = "web";
+/// The job that `web` may wait for. It mounts nothing, and names its volume in `DATABASE`.
+pub const MIGRATION: &str = "migrate";
 
 /// The names that the service with the volume can have.
 pub(crate) const WRITERS: [&str; 2] = ["db", "store"];
@@ -31,6 +33,8 @@ pub struct File {
     pub(crate) auto_rollback: bool,
     /// Whether a stack publishes `web` as the site `<stack>.test`.
     pub(crate) site: bool,
+    /// Whether `web` waits for a job that raises the schema of the data to its version.
+    pub(crate) migration: bool,
 }
 
 /// A version of the application.
@@ -64,6 +68,7 @@ pub(crate) enum Edit {
     Backup(bool),
     AutoRollback(bool),
     Site(bool),
+    Migration(bool),
 }
 
 /// The parts of the file that depend on the driver.
@@ -96,6 +101,7 @@ impl Default for File {
             backup: false,
             auto_rollback: false,
             site: false,
+            migration: false,
         }
     }
 }
@@ -111,6 +117,7 @@ impl File {
             Edit::Backup(is_on) => self.backup = is_on,
             Edit::AutoRollback(is_on) => self.auto_rollback = is_on,
             Edit::Site(is_on) => self.site = is_on,
+            Edit::Migration(is_on) => self.migration = is_on,
         }
     }
 
@@ -174,6 +181,21 @@ impl File {
             ),
             _ => String::new(),
         };
+        let migration = if self.migration {
+            format!(
+                "
+    depends_on: {{{MIGRATION}: {{condition: service_completed_successfully}}}}
+  {MIGRATION}:
+    image: {image}
+    environment: {{WHO: {}, DATABASE: {}}}
+    depends_on: [{writer}]
+    deploy: {{restart_policy: {{condition: on-failure, delay: {restart_delay}}}}}",
+                who(MIGRATION, None),
+                self.volume_name(owner.name())
+            )
+        } else {
+            String::new()
+        };
         // A project can't use the network of a stack that has its name, and would stop there.
         let networks = match owner {
             Owner::Project(name) => format!("networks: {{default: {{name: {name}_local}}}}\n"),
@@ -195,7 +217,7 @@ impl File {
     image: {image}
     environment: {{WHO: {who_serves}}}
     volumes: ['{shared}:/shared']
-    {start_first}{site}
+    {start_first}{site}{migration}
   tool:
     image: {image}
     command: ['true']
@@ -281,6 +303,7 @@ impl Edit {
             "copies" => Edit::Copies(value.parse().ok()?),
             "failover" => Edit::Failover(value.parse().ok()?),
             "backup" => Edit::Backup(value.parse().ok()?),
+            "migration" => Edit::Migration(value.parse().ok()?),
             "site" => Edit::Site(value.parse().ok()?),
             "auto-rollback" => Edit::AutoRollback(value.parse().ok()?),
             _ => return None,
@@ -299,6 +322,7 @@ impl fmt::Display for Edit {
             Edit::Backup(is_on) => write!(f, "backup={is_on}"),
             Edit::AutoRollback(is_on) => write!(f, "auto-rollback={is_on}"),
             Edit::Site(is_on) => write!(f, "site={is_on}"),
+            Edit::Migration(is_on) => write!(f, "migration={is_on}"),
         }
     }
 }

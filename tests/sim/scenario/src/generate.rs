@@ -22,7 +22,11 @@ pub fn generate(seed: u64, lines: usize, stage: Stage) -> Script {
         }
     }
     let mut script = Script::default();
-    script.lines.push(vec![generator.first_step()]);
+    let mut first = generator.first_step();
+    if stage == Stage::Simulation && seed.is_multiple_of(3) {
+        first.edits.push(Edit::Migration(true));
+    }
+    script.lines.push(vec![first]);
     while script.lines.len() < lines {
         let mut line = vec![generator.step()];
         if can_overlap(line[0].verb) && generator.once_in(6) {

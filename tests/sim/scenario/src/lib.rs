@@ -25,11 +25,11 @@ mod verb;
 mod violation;
 
 pub use action::{Action, Driver, Outcome, Reply, Stage, VolumeAction};
-pub use file::{File, FileSettings, IMAGES, SITE_PORT, Version};
+pub use file::{File, FileSettings, IMAGES, MIGRATION, SITE_PORT, Version};
 pub use generate::generate;
 pub use observation::{
     Container, Disk, Host, Link, Membership, Mount, Node, Observation, Overlap, Owner, Role, Row,
-    Service, StoredCopy,
+    Schema, Service, StoredCopy,
 };
 pub use run::run;
 pub use script::{ParseError, Script};

@@ -18,6 +18,21 @@ pub struct Observation {
     pub problems: Vec<String>,
     /// Whether images can't be pulled.
     pub is_registry_away: bool,
+    /// The schemas of the stacks that have a migration.
+    pub schemas: Vec<Schema>,
+}
+
+/// The schema of the data that a stack runs on, and the one that its code needs.
+#[derive(Clone, Debug)]
+pub struct Schema {
+    /// The name of the stack.
+    pub stack: String,
+    /// The name of the volume.
+    pub volume: String,
+    /// The version of the last migration that the files have had; 0 for none.
+    pub found: u32,
+    /// The version of the code. It also works with later schemas.
+    pub needed: u32,
 }
 
 /// A worker. `node1` is the manager, and runs no tasks.

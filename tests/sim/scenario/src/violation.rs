@@ -76,6 +76,10 @@ pub enum Kind {
     OldTasksRemain,
     /// A rollback after a failed deployment has not restored the last good one.
     LastGoodLost,
+    /// A deployment, restore or failover has reported success on an older schema than the code's.
+    SuccessOnOldSchema,
+    /// A stack runs on an older schema than its code needs, and has no problem.
+    OldSchemaUnnoticed,
     /// The product or the driver has panicked.
     Panic,
 }
@@ -94,6 +98,7 @@ impl Kind {
                 | Kind::ProblemInvented
                 | Kind::ProblemsDisagree
                 | Kind::TwoHostsWrite
+                | Kind::OldSchemaUnnoticed
         );
         Duration::from_secs(match (stage, needs_time) {
             (Stage::Simulation, true) => 200,

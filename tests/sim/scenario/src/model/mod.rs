@@ -7,6 +7,7 @@ mod deployments;
 mod line;
 mod problems;
 mod protection;
+mod schemas;
 #[cfg(test)]
 mod tests;
 mod writers;
@@ -52,6 +53,7 @@ impl Model {
         let mut found = self.data.note(&self.line);
         found.extend(self.deployments.check_replies(&self.line));
         found.extend(check_clone(&self.line));
+        found.extend(schemas::check_reply(&self.line));
         found
     }
 
@@ -64,6 +66,7 @@ impl Model {
         found.extend(self.protection.check(now, &self.data, self.stage));
         found.extend(problems::check(now, &self.deployments));
         found.extend(self.deployments.check(line, now));
+        found.extend(schemas::check(now));
         found
     }
 

@@ -1,6 +1,7 @@
 //! There is one list of problems. What is broken is on it, and what is well is not.
 
 use super::deployments::Deployments;
+use crate::file::MIGRATION;
 use crate::observation::{Observation, Role, Service};
 use crate::violation::{Kind, Violation};
 
@@ -37,7 +38,12 @@ pub(super) fn check(now: &Observation, deployments: &Deployments) -> Vec<Violati
         // a container that is older than `failover` stays until it is restarted.
         let of_past = ["backup", "request", "without a lease"];
         let is_about_past = |line: &&String| of_past.iter().any(|words| line.contains(words));
-        let mut lines = now.problems.iter().filter(|line| !is_about_past(line));
+        // A migration rightly names the database that it lacks.
+        let waits_for_it = |line: &&String| tasks == 0 && line.contains(MIGRATION);
+        let mut lines = now
+            .problems
+            .iter()
+            .filter(|line| !is_about_past(line) && !waits_for_it(line));
         if is_all_well && let Some(line) = lines.find(|line| line.contains(&name)) {
             let detail = format!("all is well, and the list has: {line}");
             found.push(Violation::new(Kind::ProblemInvented, &name, detail));

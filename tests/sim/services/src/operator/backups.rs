@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use super::node_error::NodeError;
 use model::volume::{BackupAccess, BackupResult, StepOrder};
 use model::{OperationKind, StepReport};
-use scenario::{Role, Row};
+use scenario::Role;
 use spec::Timestamp;
 use spec::backup::{Backup, Cause, Failure, History, Outcome, Report, Wanted, choose, permit};
 
-use super::disk::{Directory, Disk};
+use super::disk::{Content, Directory, Disk};
 
 /// The repositories, by the name of the volume.
 #[derive(Default)]
@@ -20,8 +20,8 @@ struct Repository {
     writer: Option<String>,
     /// The backups, the oldest first.
     backups: Vec<Backup>,
-    /// The rows that each backup holds, by the ID of the backup.
-    rows: BTreeMap<String, Vec<Row>>,
+    /// The content that each backup holds, by the ID of the backup.
+    content: BTreeMap<String, Content>,
 }
 
 impl Repositories {
@@ -70,7 +70,11 @@ impl Repository {
             OperationKind::Backup => {
                 permitted(order.request.consent().into())?;
                 disk.require_writable().map_err(failed)?;
-                let rows = disk.get(volume, &Role::Live).map_err(failed)?.rows.clone();
+                let content = disk
+                    .get(volume, &Role::Live)
+                    .map_err(failed)?
+                    .content
+                    .clone();
                 disk.mark(volume).map_err(failed)?;
                 let number = self.backups.len() as u64 + 1;
                 let backup = Backup {
@@ -81,16 +85,21 @@ impl Repository {
                     ..Backup::default()
                 };
                 self.writer = Some(owner_id.clone());
-                self.rows.insert(backup.id.clone(), rows);
+                self.content.insert(backup.id.clone(), content);
                 self.backups.push(backup.clone());
                 Ok(Report::of(backup))
             }
             OperationKind::Restore => {
                 let backup = find(order.wanted_backup())?;
                 let staged = Role::Staged(order.operation.clone());
-                let rows = self.rows[&backup.id].clone();
-                disk.put(Directory::new(volume, staged, rows, Some(backup.taken_at)))
-                    .map_err(failed)?;
+                let content = self.content[&backup.id].clone();
+                disk.put(Directory::new(
+                    volume,
+                    staged,
+                    content,
+                    Some(backup.taken_at),
+                ))
+                .map_err(failed)?;
                 Ok(Report::of(backup.clone()))
             }
             OperationKind::Verify | OperationKind::Drill => {

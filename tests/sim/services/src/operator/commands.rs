@@ -193,6 +193,7 @@ impl Simulation {
             None if is_late => command.reply.outcome = Outcome::TimedOut,
             None => return,
         }
+        command.reply.schemas = self.schemas();
         command.awaited = None;
     }
 

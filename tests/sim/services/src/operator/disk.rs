@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::node_error::NodeError;
-use model::volume::{FormerNode, Holding, Replica, StepOrder, StoredMark, VolumeSnapshot};
+use model::volume::{
+    FormerNode, Holding, Replica, StepOrder, StoredMark, StoredProvenance, VolumeSnapshot,
+};
 use model::{NodeStorage, Volume, VolumeOrders};
 use scenario::{Node, Role, Row};
 use spec::Timestamp;
@@ -25,7 +27,7 @@ pub(super) struct Directory {
     /// The volume, of which only the identity is set.
     pub(super) volume: Volume,
     pub(super) role: Role,
-    pub(super) rows: Vec<Row>,
+    pub(super) content: Content,
     /// The instant that it shows; `None` if it is incomplete.
     pub(super) taken_at: Option<Timestamp>,
     /// The generation that its volume had at that instant.
@@ -40,6 +42,15 @@ pub(super) struct Directory {
     pub(super) matches_checksum: bool,
 }
 
+/// Everything that a copy takes from its volume.
+#[derive(Clone, Default)]
+pub(super) struct Content {
+    pub(super) rows: Vec<Row>,
+    /// The version of the last migration.
+    pub(super) schema: u32,
+    pub(super) provenance: Option<StoredProvenance>,
+}
+
 /// Why a copy exists.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
@@ -52,13 +63,13 @@ impl Directory {
     pub(super) fn new(
         volume: &Volume,
         role: Role,
-        rows: Vec<Row>,
+        content: Content,
         taken_at: Option<Timestamp>,
     ) -> Directory {
         Directory {
             volume: volume.clone(),
             role,
-            rows,
+            content,
             taken_at,
             generation: 0,
             live_generation: 0,
@@ -117,7 +128,7 @@ impl Disk {
             created_ns: clock.as_millis() * 1_000_000,
             ..Volume::default()
         };
-        let empty = Directory::new(&volume, Role::Live, Vec::new(), None);
+        let empty = Directory::new(&volume, Role::Live, Content::default(), None);
         self.copies.push(empty);
     }
 
@@ -126,7 +137,7 @@ impl Disk {
         let live = copies.find(|copy| copy.role == Role::Live && copy.volume.name == name);
         if self.state == scenario::Disk::Good {
             let live = live.expect("a mounted volume exists");
-            live.rows.push(row);
+            live.content.rows.push(row);
             live.matches_checksum = false;
         }
     }
@@ -209,7 +220,7 @@ impl Disk {
         Ok(())
     }
 
-    fn writable_live(&mut self, volume: &Volume) -> Result<&mut Directory, NodeError> {
+    pub(super) fn writable_live(&mut self, volume: &Volume) -> Result<&mut Directory, NodeError> {
         self.require_writable()?;
         let mut copies = self.copies.iter_mut();
         let live = copies.find(|copy| copy.role == Role::Live && copy.volume.id == volume.id);
@@ -240,7 +251,12 @@ impl Disk {
                 return Err(NodeError::NameTaken);
             }
             let role = Role::Snapshot(format!("before-restore-{}", clock.as_millis()));
-            self.put(Directory::new(volume, role, live.rows.clone(), Some(clock)))?;
+            self.put(Directory::new(
+                volume,
+                role,
+                live.content.clone(),
+                Some(clock),
+            ))?;
         }
         self.put(Directory {
             role: Role::Live,
@@ -259,7 +275,7 @@ impl Disk {
             let role = Role::Snapshot(format!("{prefix}-{}", former.since.as_millis()));
             Directory {
                 origin,
-                ..Directory::new(volume, role, live.rows.clone(), Some(former.since))
+                ..Directory::new(volume, role, live.content.clone(), Some(former.since))
             }
         };
         let kept = if live.matches_checksum
@@ -320,6 +336,7 @@ impl Disk {
             match &copy.role {
                 Role::Live => {
                     holding.live = true;
+                    holding.provenance.clone_from(&copy.content.provenance);
                     holding.generation = copy.live_generation;
                     holding.lineage = Some((&copy.lineage).into());
                     holding.missing_marks = copy.missing_marks(orders);
@@ -337,6 +354,7 @@ impl Disk {
                     name: name.clone(),
                     taken_at: copy.taken_at,
                     group: vec![id.clone()],
+                    provenance: copy.content.provenance.clone(),
                     diverged: copy.origin == Origin::Diverged,
                 }),
                 Role::Staged(_) => {}

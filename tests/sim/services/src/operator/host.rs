@@ -8,7 +8,7 @@ use super::node_error::NodeError;
 use model::volume::{Holding, LEASE};
 use model::{Cause, ContainerSpec, Revision, Task, TaskSpec, TaskState, TaskStatus, Volume};
 use orchestrator::volumes::{may_lease, may_lease_volume};
-use scenario::{Container, Link, Node, Overlap, Row};
+use scenario::{Container, Link, MIGRATION, Node, Overlap, Row};
 use spec::Timestamp;
 use spec::writer::{Verdict, judge};
 use store::{Change, View};
@@ -19,6 +19,8 @@ use super::jobs::Jobs;
 /// How long a broken version runs.
 const CRASH: Duration = Duration::from_millis(100);
 
+/// How long a migration runs.
+const MIGRATE: Duration = Duration::from_secs(2);
 /// How long a container takes to stop.
 const STOP: Duration = Duration::from_secs(1);
 
@@ -227,6 +229,25 @@ impl Host {
         let created = self.tasks.values();
         let mut created = created.filter(|found| found.status.state() != TaskState::Rejected);
         self.writes_to(volume) || created.any(|found| found.who.volume() == Some(volume))
+    }
+
+    /// Returns the migrations whose time is over, by task ID. They fail unless they are completed.
+    pub(super) fn due_migrations(&self, now: Timestamp) -> Vec<(String, Arc<Revision>)> {
+        let due = self.tasks.iter().filter(|(_, container)| {
+            container.runs()
+                && container.who.service == MIGRATION
+                && !container.who.version.is_broken
+                && container.task.desired_state() == TaskState::Running
+                && container.exits_at.is_some_and(|time| time <= now)
+        });
+        due.map(|(id, container)| (id.clone(), container.revision.clone()))
+            .collect()
+    }
+
+    pub(super) fn complete(&mut self, task_id: &str, now: Timestamp) {
+        let container = self.tasks.get_mut(task_id).expect("it runs");
+        container.reach(TaskState::Complete, now);
+        container.status.exit_code = Some(0);
     }
 
     pub(super) fn has_living_tasks(&self) -> bool {
@@ -488,6 +509,9 @@ impl TaskContainer {
         self.reach(TaskState::Running, now);
         self.status.running_since = Some(now);
         self.exits_at = self.who.version.is_broken.then_some(now + CRASH);
+        if self.who.service == MIGRATION {
+            self.exits_at.get_or_insert(now + MIGRATE);
+        }
         Ok(())
     }
 

@@ -10,6 +10,7 @@
 //! | `jobs`, `orders` | the volumes of `worker` |
 //! | `disk` | the volumes and copies of `engine` |
 //! | `backups` | the repositories of `backup` |
+//! | `migrations` | a job that changes a database over the network |
 //! | `observe` | the managers' list of problems |
 //!
 //! Unlike in [`World`](crate::World), nothing is late or fails at random. All chance is in the
@@ -20,6 +21,7 @@ mod commands;
 mod disk;
 mod host;
 mod jobs;
+mod migrations;
 mod node_error;
 mod observe;
 mod orders;
@@ -275,6 +277,7 @@ impl Simulation {
         if self.hosts[index].link == Link::Off {
             return;
         }
+        self.end_migrations(index);
         let session = self.hosts[index].session().cloned();
         let view = session.is_some().then_some(&self.state);
         let statuses = self.hosts[index].run_tasks(view, self.is_registry_away, self.now);

@@ -3,7 +3,7 @@
 use model::{Availability, NodeState, RolloutState, Service, ServiceMode};
 use orchestrator::status;
 use orchestrator::volumes::{self, Policies};
-use scenario::{Membership, Observation, StoredCopy};
+use scenario::{MIGRATION, Membership, Observation, StoredCopy};
 use spec::Timestamp;
 use store::View;
 
@@ -14,7 +14,10 @@ pub(super) fn observe(simulation: &Simulation) -> Observation {
     let view = &simulation.state;
     let policies = Policies::of(view);
     let hosts = simulation.hosts.iter();
-    let services = view.services().iter().filter(|service| !service.removing);
+    let services = view
+        .services()
+        .iter()
+        .filter(|service| !service.removing && who(&service.spec.task).service != MIGRATION);
     let now = simulation.now;
     Observation {
         hosts: hosts.clone().map(|host| show_host(view, host)).collect(),
@@ -23,6 +26,7 @@ pub(super) fn observe(simulation: &Simulation) -> Observation {
             .collect(),
         overlaps: hosts.flat_map(|host| &host.overlaps).cloned().collect(),
         problems: problems(view, &policies, now),
+        schemas: simulation.schemas(),
         is_registry_away: simulation.is_registry_away,
     }
 }
@@ -38,7 +42,7 @@ fn show_host(view: &View, host: &Host) -> scenario::Host {
     let copies = host.disk.copies.iter().map(|copy| StoredCopy {
         volume: copy.volume.name.clone(),
         role: copy.role.clone(),
-        rows: copy.rows.clone(),
+        rows: copy.content.rows.clone(),
     });
     scenario::Host {
         node: host.node,

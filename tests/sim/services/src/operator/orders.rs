@@ -10,7 +10,7 @@ use scenario::Role;
 use spec::Timestamp;
 
 use super::Simulation;
-use super::disk::{Directory, Origin};
+use super::disk::{Content, Directory, Origin};
 use super::jobs::Progress;
 
 /// How long a step of an operation takes.
@@ -22,6 +22,12 @@ impl Simulation {
         let orders = self.hosts[index].jobs.orders.clone();
         let mut errors = BTreeMap::new();
         let mut has_news = self.tidy(index, &orders, &mut errors);
+        for order in &orders.provenances {
+            if let Ok(live) = self.hosts[index].disk.writable_live(&order.volume) {
+                let known = live.content.provenance.replace(order.provenance.clone());
+                has_news |= known != live.content.provenance;
+            }
+        }
         for order in &orders.steps {
             has_news |= self.advance_step(index, order);
         }
@@ -176,7 +182,7 @@ impl Simulation {
                 ..Directory::new(
                     volume,
                     role.clone(),
-                    live.rows.clone(),
+                    live.content.clone(),
                     Some(self.clock(index)),
                 )
             };
@@ -289,19 +295,21 @@ impl Simulation {
         let staged = Role::Staged(order.operation.clone());
         let snapshot = Role::Snapshot(order.request.snapshot.clone());
         match order.request.kind() {
-            OperationKind::Move => disk.put(Directory::new(volume, staged, Vec::new(), None))?,
+            OperationKind::Move => {
+                disk.put(Directory::new(volume, staged, Content::default(), None))?
+            }
             OperationKind::Failover if order.reuses_volumes => {}
             OperationKind::Failover => return Ok(disk.get(volume, &Role::Replica)?.taken_at),
             OperationKind::Restore if !order.request.uses_backups() => {
                 let copy = disk.get(volume, &snapshot)?;
-                let rows = copy.rows.clone();
+                let content = copy.content.clone();
                 let taken_at = copy.taken_at;
-                disk.put(Directory::new(volume, staged, rows, taken_at))?;
+                disk.put(Directory::new(volume, staged, content, taken_at))?;
                 return Ok(taken_at);
             }
             OperationKind::Snapshot => {
-                let rows = disk.get(volume, &Role::Live)?.rows.clone();
-                disk.put(Directory::new(volume, snapshot, rows, Some(clock)))?;
+                let content = disk.get(volume, &Role::Live)?.content.clone();
+                disk.put(Directory::new(volume, snapshot, content, Some(clock)))?;
                 return Ok(Some(clock));
             }
             OperationKind::Remove if is_mounted && disk.get(volume, &Role::Live).is_ok() => {

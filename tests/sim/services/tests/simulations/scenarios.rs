@@ -151,6 +151,43 @@ fn the_advice_after_an_old_disk_names_the_newest_data() {
     }
 }
 
+#[test]
+fn a_migration_runs_again_on_every_way_back() {
+    for way_back in [
+        "; snapshot; up shop version=2; restore-snapshot",
+        "; clock-ahead home; snapshot; up shop version=2; restore-snapshot",
+        "; snapshot; up shop version=2; scale-to-0 shop; restore-snapshot; scale-to-1 shop",
+        " backup=true; backup; up shop version=2; restore-backup",
+        " copies=2; wait; cut-off spare; cut-off copy; up shop version=2; power-off home; return-first; failover",
+        " copies=2 failover=true; wait; cut-off spare; cut-off copy; up shop version=2; power-off home; return-first; wait",
+    ] {
+        let script = format!("up shop migration=true{way_back}");
+        let found = findings(Simulation::default, &script.parse().unwrap());
+        assert!(found.is_empty(), "{script}: {:?}", found[0].violation);
+
+        let schemas = observation_after(&script).schemas;
+        assert!(
+            matches!(&schemas[..], [schema] if schema.found == 2),
+            "{script}: {schemas:?}"
+        );
+    }
+}
+
+#[test]
+fn data_that_is_newer_than_the_restored_managers_is_a_problem_until_its_version_is_deployed() {
+    let script = "up shop migration=true; save-managers; up shop version=2; restore-managers";
+    let problems = observation_after(script).problems.join("\n");
+    assert!(
+        problems.contains("deployment 2 of stack shop"),
+        "{problems}"
+    );
+
+    assert_eq!(
+        observation_after(&format!("{script}; up shop")).problems,
+        [""; 0]
+    );
+}
+
 /// Runs a script, and returns the lines whose rows the task has at its end.
 fn lines_after(script: &str) -> Vec<usize> {
     let rows = rows_after(script);

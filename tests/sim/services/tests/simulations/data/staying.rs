@@ -353,3 +353,17 @@ fn taking_back_a_constraint_ends_the_failure_at_once() {
         assert_stayed(world);
     });
 }
+
+#[test]
+fn no_move_is_advised_that_a_constraint_forbids() {
+    with_each_kind(|world, spec| {
+        start(world, where_(spec, "node.hostname == n1"));
+        world.remove_node("n1");
+        world.run_for(LONG);
+        assert_waits(world, "db", "no other node satisfies its constraints");
+
+        world.update("db", |spec| spec.task.placement.constraints.clear());
+        world.run_for(LONG);
+        assert_waits(world, "db", "service move --without-data db.1 NODE");
+    });
+}
