@@ -30,6 +30,7 @@ mod recovery;
 mod registries;
 mod reports;
 mod restarts;
+mod restores;
 mod retention;
 mod rights;
 mod talk;

@@ -13,13 +13,13 @@ testkit::module_settings!(tier = ci);
 const NODES: [&str; 4] = ["node1", "node2", "node3", "node4"];
 
 /// Hosts without a cluster, and a place for backups.
-struct Servers {
-    cluster: Cluster,
-    to: String,
+pub(super) struct Servers {
+    pub(super) cluster: Cluster,
+    pub(super) to: String,
 }
 
 impl Servers {
-    fn start(count: usize) -> Option<Servers> {
+    pub(super) fn start(count: usize) -> Option<Servers> {
         let mut cluster = Cluster::unjoined_hosts(count)?;
         let registry = cluster.registry(&NODES[..count.min(NODES.len())]);
         registry.push("databases", "latest", &databases::image());
@@ -35,13 +35,13 @@ impl Servers {
 
     /// Runs `minictl`, with `REPO` in place of the options that name the backups.
     #[track_caller]
-    fn on(&self, node: &str, words: &str) -> Output {
+    pub(super) fn on(&self, node: &str, words: &str) -> Output {
         let keys = self.cluster.host().path("keys");
         let repo = format!("--repo {} --secret-file {}", self.to, keys.display());
         self.cluster.on(node, words.replace("REPO", &repo))
     }
 
-    fn join(&self, node: &str, manager: &str) {
+    pub(super) fn join(&self, node: &str, manager: &str) {
         let token = self.on(manager, "cluster join-token -q worker").ok().text();
         let join = format!("cluster join --token {token} {}", address(manager));
         self.on(node, &join).ok();
@@ -49,7 +49,7 @@ impl Servers {
 
     /// Deploys a file on `node1`. `BACKUP` in it stands for the usual keys of `x-backup`.
     #[track_caller]
-    fn deploy(&self, stack: &str, text: &str) -> Output {
+    pub(super) fn deploy(&self, stack: &str, text: &str) -> Output {
         let backup = format!("repo: '{}', schedule: '@yearly', secret: keys", self.to);
         let text = text.replace("BACKUP", &backup) + "\nsecrets: {keys: {file: ./volume-keys}}\n";
         let file = self.cluster.host().write_file("compose.yml", text);
@@ -57,7 +57,7 @@ impl Servers {
             .ok()
     }
 
-    fn back_up(&self, volume: &str) {
+    pub(super) fn back_up(&self, volume: &str) {
         wait_for_volume(&self.cluster, volume, |row| row["Status"] == "in use");
         self.on("node1", &format!("volume backup {volume}")).ok();
     }

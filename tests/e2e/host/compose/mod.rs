@@ -4,6 +4,7 @@ mod faults;
 mod names;
 mod options;
 mod restarts;
+mod restores;
 mod results;
 mod scope;
 mod verbs;
