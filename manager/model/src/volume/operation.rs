@@ -7,7 +7,6 @@ use spec::Timestamp;
 use spec::backup::{Consent, Duty};
 
 use super::backups::{BackupResult, StoredBackup};
-use super::object::Volume;
 use crate::Meta;
 
 /// What a person or the managers want done.
@@ -321,10 +320,10 @@ impl VolumeOperation {
         }
     }
 
-    /// Whether the backups of a volume have got another place since it has used them.
-    pub fn has_used_other_repository(&self, volume: &Volume) -> bool {
+    /// Whether it has looked for the backups of a volume in another place than `to`.
+    pub fn has_used_other_repository(&self, volume_id: &str, to: &str) -> bool {
         let mut results = self.report.results.iter();
-        results.any(|result| result.volume_id == volume.id && result.to != volume.backups.to)
+        results.any(|result| result.volume_id == volume_id && result.to != to)
     }
 
     /// Whether it is a move that has turned back.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::volume::{Inheritance, StoredMark};
+use model::volume::{BackupPolicy, Inheritance, StoredMark};
 use model::{TaskSpec, Volume};
 use store::View;
 
@@ -40,17 +40,24 @@ pub(super) fn volume_on<'a>(
         })
 }
 
-/// Whether the managers are going to begin its first restore, so that no person is needed.
+/// Whether the managers are going to begin its first restore from the current repository, so that
+/// no person is needed.
 pub(super) fn is_about_to_be_restored(view: &View, volume: &Volume, task: &TaskSpec) -> bool {
     let mut policies = view
         .services()
         .iter()
         .flat_map(|service| &service.spec.volumes);
-    let mut operations = view.operations().iter();
+    let is_untried = |backup: &BackupPolicy| {
+        view.operations().iter().all(|operation| {
+            !operation.volume_ids.contains(&volume.id)
+                || operation.has_used_other_repository(&volume.id, &backup.to)
+        })
+    };
     let mut nodes = view.nodes().iter();
     volume.inheritance() == Inheritance::AwaitsRestore
-        && policies.any(|policy| policy.source == volume.name && policy.backup.is_some())
-        && operations.all(|operation| !operation.volume_ids.contains(&volume.id))
+        && policies.any(|policy| {
+            policy.source == volume.name && policy.backup.as_ref().is_some_and(is_untried)
+        })
         && nodes.any(|node| condition_of(node) == NodeCondition::Active && suits(task, node))
 }
 

@@ -57,8 +57,8 @@ pub(crate) use project_files::check_renamed;
 pub(crate) use storage::sources;
 pub use storage::{has_unclaimed_volume, mounted_paths, new_sources, report};
 pub(crate) use users::{
-    User, global_restore_wait, has_future_user, has_user, ignores_drain, reason_to_stop,
-    services_of, users_on,
+    User, awaits_restore, global_restore_wait, has_future_user, has_user, ignores_drain,
+    reason_to_stop, services_of, users_on,
 };
 pub use writers::is_going;
 pub(crate) use writers::{check_orphans, check_owner, other_writer, writes_of};

@@ -155,6 +155,17 @@ pub(crate) fn global_restore_wait(view: &View, service: &Service) -> Option<Stri
     Some(format!("its volume `{awaited}` is not restored yet"))
 }
 
+/// Whether a task waits for a volume that a restored cluster has yet to get from its backups.
+pub(crate) fn awaits_restore(view: &View, service: &Service, task: &Task) -> bool {
+    mounts_of(view, service, task).iter().any(|mount| {
+        let claim = own_claim(view, service, task.slot, &mount.source);
+        claim.is_some_and(|claim| {
+            named_on(view, &claim.source, &claim.node_id)
+                .any(|volume| volume.inheritance() == Inheritance::AwaitsRestore)
+        })
+    })
+}
+
 /// The volumes with this name that belong to a node.
 fn named_on<'a>(
     view: &'a View,

@@ -336,6 +336,7 @@ fn is_failing(
             || condition::has_done(view, service, newest)
             || (is_tried && moves(service))
             || (!is_tried && data::is_relocated(view, newest))
+            || (!is_tried && data::awaits_restore(view, service, newest))
             || (!is_tried && has_just_moved(view, service, newest.slot, now))
         {
             return false;

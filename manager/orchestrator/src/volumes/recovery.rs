@@ -329,7 +329,7 @@ fn last_failure<'a>(view: &'a View, volume: &Volume) -> Option<&'a VolumeOperati
     let operations = operations_on(view, volume);
     operations
         .filter(|operation| operation.kind().relocates() && !operation.error.is_empty())
-        .filter(|operation| !operation.has_used_other_repository(volume))
+        .filter(|operation| !operation.has_used_other_repository(&volume.id, &volume.backups.to))
         .max_by_key(|operation| operation.meta.version)
 }
 
