@@ -217,7 +217,8 @@ fn of_holding(
         snapshots.collect(),
         &format!("--node {node}"),
     ));
-    let newer = of_newer_data(view, volume, node_id);
+    let ahead = || ahead_of_code(view, volume).filter(|_| node_id == volume.node_id);
+    let newer = of_newer_data(view, volume, node_id).or_else(ahead);
     problems.extend(newer.map(|problem| format!("volume {name}: {problem}")));
     problems
 }
@@ -270,7 +271,6 @@ fn of_policies(
         return obstacle.map(problem).into_iter().collect();
     }
     let mut problems = Vec::new();
-    problems.extend(ahead_of_code(view, volume));
     if let Some(policy) = policies.backup(volume)
         && policy.to == volume.backups.to
     {
