@@ -20,6 +20,11 @@ pub fn is_nearly_full(used: u64, total: u64) -> bool {
     total > 0 && used >= total - total / 20
 }
 
+/// Returns the bytes that the snapshot before a release leaves free on a disk of this size.
+pub fn snapshot_reserve(total: u64) -> u64 {
+    (total / 10).min(2 << 30)
+}
+
 /// When a host removes the images and the build cache that it can get again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CacheLimits {

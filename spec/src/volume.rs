@@ -7,6 +7,8 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Timestamp;
+
 /// The label of a container with a shell command that runs in it before a snapshot of its volumes.
 pub const BEFORE_SNAPSHOT_LABEL: &str = "mini.snapshot.before";
 
@@ -15,6 +17,15 @@ pub const AFTER_SNAPSHOT_LABEL: &str = "mini.snapshot.after";
 
 /// The label of a container with the longest time for which a snapshot may freeze it.
 pub const MAX_PAUSE_LABEL: &str = "mini.snapshot.max-pause";
+
+/// The label of a container that turns the snapshots before releases off if it is `false`.
+pub const RELEASE_SNAPSHOTS_LABEL: &str = "mini.snapshot.releases";
+
+/// The beginning of the name of a snapshot that was taken before a release. It expires.
+pub const BEFORE_RELEASE: &str = "before-release-";
+
+/// The beginning of the name of a snapshot that keeps the files which a restore has replaced.
+pub const BEFORE_RESTORE: &str = "before-restore-";
 
 /// The label of a volume that a slot keeps in place of an anonymous one. Its value is the path in
 /// the container.
@@ -32,6 +43,12 @@ pub const REPLICA: &str = "replica";
 pub fn id(name: &str, created_ns: i128) -> String {
     let identity = format!("{name} {created_ns}");
     blake3::hash(identity.as_bytes()).to_hex()[..32].to_owned()
+}
+
+/// A name for a snapshot, such as `before-restore-20260102-030405.678`. The time is in UTC.
+pub fn snapshot_name(prefix: &str, at: Timestamp) -> String {
+    let time = jiff::Timestamp::from(at);
+    format!("{prefix}{}", time.strftime("%Y%m%d-%H%M%S.%3f"))
 }
 
 /// Why a volume is not restored without a word on the `others` that were copied at the same
@@ -290,9 +307,6 @@ pub fn option_for_readers<'a>(name: &str, value: &'a str) -> &'a str {
         "(hidden)"
     }
 }
-
-/// The beginning of the name of a snapshot with the files that a restore has replaced.
-pub const BEFORE_RESTORE: &str = "before-restore-";
 
 /// Returns the problem of a volume if restores have left too many of these `snapshots` on one host.
 /// They never expire, because each may have the only copy of some writes. `scope` has the options

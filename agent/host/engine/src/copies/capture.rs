@@ -84,6 +84,32 @@ impl Capture {
         })
     }
 
+    /// Completes copies that were filled ahead. If their writers have stopped, one pass does that.
+    pub(super) fn finish(&mut self, copies: Copies<'_>) -> Result<Taken> {
+        let (locks, running) = copies.block_starts(&self.volumes)?;
+        if !running.is_empty() {
+            drop(locks);
+            self.is_filled = true;
+            return self.take(copies, None);
+        }
+
+        self.provenances = copies.provenances(&self.volumes)?;
+        let at = now();
+        self.pass(copies.base, Pass::Last)?;
+        Ok(Taken {
+            at,
+            paused: Duration::ZERO,
+        })
+    }
+
+    /// Discards the copy of a volume, if it has one.
+    pub(super) fn leave_out(&mut self, volume: &Volume) {
+        if let Some(index) = self.volumes.iter().position(|own| own.id() == volume.id()) {
+            self.volumes.remove(index);
+            self.copies.remove(index);
+        }
+    }
+
     /// Whether it copies all of these volumes.
     pub(super) fn has_all(&self, volumes: &[Volume]) -> bool {
         let has = |volume: &Volume| self.volumes.iter().any(|own| own.id() == volume.id());
@@ -98,7 +124,7 @@ impl Capture {
             .collect()
     }
 
-    fn pass(&mut self, base: &Base, pass: Pass) -> Result<()> {
+    pub(super) fn pass(&mut self, base: &Base, pass: Pass) -> Result<()> {
         for (volume, (_, mirror)) in self.volumes.iter().zip(&mut self.copies) {
             let live = Copies::new(base)
                 .live(volume)?

@@ -19,6 +19,7 @@ mod freeze;
 pub(crate) mod handle;
 mod lineage;
 mod provenance;
+mod release;
 mod replace;
 mod replica;
 mod restore;

@@ -116,7 +116,9 @@ impl Copies<'_> {
             let mut own = stored
                 .iter()
                 .filter(|copy| copy.volume.id() == volume.id() && copy.info.operation == operation);
-            if let Some(found) = own.find(|copy| matches!(copy.place, Place::Snapshot(_))) {
+            if let Some(found) =
+                own.find(|copy| matches!(copy.place, Place::Snapshot(_)) && copy.place != *from)
+            {
                 // `install` was interrupted between its renames.
                 self.rename_copy(
                     &self.directory_of(volume, &found.place)?,

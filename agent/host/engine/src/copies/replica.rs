@@ -130,11 +130,13 @@ impl Copies<'_> {
     /// # Errors
     /// One is missing, incomplete or damaged, or they show different instants.
     pub fn verify_replicas(&self, volumes: &[Volume]) -> Result<Timestamp> {
+        self.verify_copies(volumes, &Place::Replica)
+    }
+
+    /// Works like [`Copies::verify_replicas`], for the copies in any place.
+    pub fn verify_copies(&self, volumes: &[Volume], place: &Place) -> Result<Timestamp> {
         let mut taken_at = None;
-        for (volume, mut copy) in volumes
-            .iter()
-            .zip(self.open_copies(volumes, &Place::Replica)?)
-        {
+        for (volume, mut copy) in volumes.iter().zip(self.open_copies(volumes, place)?) {
             copy.require_intact(self.base, volume)?;
             if *taken_at.get_or_insert(copy.info.taken_at) != copy.info.taken_at {
                 return Err(refusal(

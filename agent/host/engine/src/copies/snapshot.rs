@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use spec::Timestamp;
+pub use spec::volume::snapshot_name;
 
 use super::capture::{Capture, Taken};
 use super::store::{CopyInfo, Origin, Place, refusal, sync_file_system};
@@ -13,12 +14,6 @@ use crate::volume::{Volume, Volumes};
 
 /// The beginning of the name of a snapshot that has writes which its volume lacks.
 pub(super) const DIVERGED: &str = "diverged-";
-
-/// A name for a snapshot, such as `before-restore-20260102-030405.678`. The time is in UTC.
-pub fn snapshot_name(prefix: &str, at: Timestamp) -> String {
-    let time = jiff::Timestamp::from(at);
-    format!("{prefix}{}", time.strftime("%Y%m%d-%H%M%S.%3f"))
-}
 
 impl Copies<'_> {
     /// A volume, and after it the others that its containers write to. They only make sense if
@@ -60,9 +55,8 @@ impl Copies<'_> {
     ) -> Result<Taken> {
         let stored = self.list()?;
         let place = Place::Snapshot(name.to_owned());
-        let mut targets = Vec::new();
         for volume in &volumes {
-            let target = self.directory_of(volume, &place)?;
+            self.directory_of(volume, &place)?;
             if stored
                 .iter()
                 .any(|copy| copy.volume.name == volume.name && copy.place == place)
@@ -74,29 +68,33 @@ impl Copies<'_> {
                     format!("the name {name} is taken; choose another one"),
                 ));
             }
-            targets.push(target);
         }
         let mut capture = Capture::new(*self, volumes)?;
         let taken = capture.take(*self, max_pause)?;
+        self.publish(capture, &place, taken.at)?;
+        Ok(taken)
+    }
+
+    /// Turns the copies of a capture that was taken at this instant into snapshots.
+    pub(super) fn publish(&self, capture: Capture, place: &Place, at: Timestamp) -> Result<()> {
         sync_file_system(&self.base.layout.volumes())?;
         let info = CopyInfo::of(
-            taken.at,
+            at,
             Origin::Requested,
             capture.volumes.iter().map(Volume::id).collect(),
         );
-        let drafts = capture.copies.into_iter().zip(targets);
-        for (((draft, mirror), target), id) in drafts.zip(&info.group) {
+        for ((draft, mirror), volume) in capture.copies.into_iter().zip(&capture.volumes) {
             let checksum = mirror.checksum().map(str::to_owned);
             draft.publish(
                 self.base,
                 &CopyInfo {
                     checksum,
-                    provenance: capture.provenances.remove(id),
+                    provenance: capture.provenances.get(&volume.id()).cloned(),
                     ..info.clone()
                 },
-                &target,
+                &self.directory_of(volume, place)?,
             )?;
         }
-        Ok(taken)
+        Ok(())
     }
 }

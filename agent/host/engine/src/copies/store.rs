@@ -192,7 +192,7 @@ impl Copies<'_> {
         Ok(self.base.layout.volumes().join(match place {
             Place::Live => name,
             Place::Replica => replica_name(&id),
-            Place::Snapshot(name) => format!("_snapshot-{id}-{}", checked(name)?),
+            Place::Snapshot(name) => volume::snapshot_directory(&id, &checked(name)?),
             Place::Staged(operation) => format!("_staged-{id}-{}", checked(operation)?),
         }))
     }

@@ -22,7 +22,7 @@ impl Volume {
     }
 
     /// Whether its files are out of our hands, so that they can't be copied or replaced.
-    pub(crate) fn is_stored_elsewhere(&self) -> bool {
+    pub fn is_stored_elsewhere(&self) -> bool {
         !self.options.is_empty() && self.directory().is_none()
     }
 

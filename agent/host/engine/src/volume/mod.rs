@@ -259,7 +259,8 @@ pub(crate) fn remove(
     let turn = Lock::wait(volumes)?;
     // A volume with options may be reserved for long if its server doesn't respond, and its files
     // aren't ours.
-    let has_options = matches!(get(volumes, name), Ok(Some(volume)) if !volume.options.is_empty());
+    let known = get(volumes, name);
+    let has_options = matches!(&known, Ok(Some(volume)) if !volume.options.is_empty());
     let is_reserved = !has_options && record.exists() && Lock::attempt(&record)?.is_none();
     if is_reserved || is_used()? {
         return Ok(false);
@@ -287,7 +288,29 @@ pub(crate) fn remove(
     }
     drop(turn);
     json::sync_parent(&beside)?;
+    if let Ok(Some(volume)) = &known {
+        take_release_snapshots(volumes, volume, &beside)?;
+    }
     json::remove_tree(&beside).map(|()| true)
+}
+
+/// Moves the snapshots before releases into the directory of a volume that is being removed. Nobody
+/// has asked for them, so they must not keep data that a person deletes.
+fn take_release_snapshots(volumes: &Path, volume: &Volume, removed: &Path) -> Result<()> {
+    let prefix = snapshot_directory(&volume.id(), spec::volume::BEFORE_RELEASE);
+    let _turn = Lock::wait(volumes)?;
+    for name in json::names(volumes)? {
+        if name.starts_with(&prefix) {
+            let path = volumes.join(&name);
+            fs::rename(&path, removed.join(name)).map_err(Error::io("remove", &path))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the name of the directory that has a snapshot of the volume with this ID.
+pub(crate) fn snapshot_directory(id: &str, name: &str) -> String {
+    format!("_snapshot-{id}-{name}")
 }
 
 /// Removes the rest of interrupted `create` and `remove` calls. Returns the freed bytes.
