@@ -10,8 +10,9 @@ use crate::inherit::own_volumes;
 use crate::lifecycle::{DownOptions, members};
 use crate::runner::{Runner, is_active};
 use crate::scope::{self, Member, Selection, Verb};
+use crate::snapshots::Snapshots;
 use crate::up::{Recreate, UpOptions, of_service};
-use crate::{desired, labels, resources};
+use crate::{desired, labels, resources, rollback};
 
 impl Runner<'_> {
     /// Reports what [`Runner::up`] would do with the images that this host has now. Returns whether
@@ -29,6 +30,26 @@ impl Runner<'_> {
         };
         self.check(project, services, options)?;
         self.outdated_writers(project, services, options)?;
+        let snapshots = Snapshots::plan(self, project, services, options)?;
+        snapshots.make_room(self, true)?;
+        for (volume, service) in snapshots.volumes() {
+            change(
+                "Volume",
+                &volume.name,
+                &format!("Would get a snapshot before {service} starts"),
+            );
+        }
+        for (volume, loss) in options
+            .rollback
+            .iter()
+            .flat_map(rollback::RollbackTarget::losses)
+        {
+            change(
+                "Volume",
+                &volume,
+                &format!("Would be restored, which {loss}"),
+            );
+        }
         let networks = self.engine.networks().list()?;
         let volumes = self.engine.volumes().list()?;
         let networks = project
@@ -68,6 +89,20 @@ impl Runner<'_> {
     ) -> Result<()> {
         let all = self.replicas(&[])?;
         let existing = of_service(&all, &service.name);
+        if options.skips(project, service) {
+            let version = options.earlier.get(&service.name);
+            for other in existing
+                .iter()
+                .filter(|one| !rollback::keeps_job(one, version))
+            {
+                change(
+                    "Container",
+                    other.name(),
+                    "Would be removed, and not run again",
+                );
+            }
+            return Ok(());
+        }
         let outdated = self.outdated(project, service, &all, &options.recreate)?;
         let numbers = scope::replica_numbers(&outdated, options.replicas(service));
         for container in &existing {
@@ -102,7 +137,7 @@ impl Runner<'_> {
 
     /// Returns for the number of each replica of a service whether it would be replaced. `all` are
     /// the replicas of the whole project.
-    fn outdated(
+    pub(crate) fn outdated(
         &self,
         project: &Project,
         service: &Service,

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use orchestrator::release::{Refusal, TURN_OFF};
+
 /// The result of this crate's functions.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -15,6 +17,12 @@ pub enum Error {
     /// Its site can't be served.
     #[error(transparent)]
     Site(#[from] sites::Error),
+    /// Its data can't be copied or returned.
+    #[error(transparent)]
+    Data(#[from] Refusal),
+    /// The snapshot before a release failed, for this reason.
+    #[error("the snapshot before the release has failed: {0}; {TURN_OFF}")]
+    Snapshot(String),
     /// Something failed for one service.
     #[error("service {name}")]
     Service {

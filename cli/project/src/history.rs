@@ -11,12 +11,14 @@ use std::path::PathBuf;
 use compose::{Project, Service};
 use engine::{Container, Engine, ErrorKind, Release, RunSpec};
 use jiff::Timestamp;
+use model::ReleaseSnapshot;
 use serde::{Deserialize, Serialize};
 use sys::files::{self, Durable};
 
 use crate::error::{Error, Result};
 use crate::inherit::{Inherited, anonymous_volumes};
 use crate::labels;
+use crate::rollback::{RollbackTarget, is_skipped};
 use crate::runner::Runner;
 use crate::up::UpOptions;
 
@@ -32,12 +34,29 @@ pub struct Deployment {
     pub time: Timestamp,
     /// The command, such as `up` or `rollback to 3`.
     pub reason: String,
+    /// The number of the deployment that it restores, if it is a rollback.
+    #[serde(default)]
+    pub rollback_to: Option<u64>,
+    /// The snapshots that hold its data as it was when later releases began.
+    #[serde(default)]
+    pub snapshots: Vec<ReleaseSnapshot>,
     /// Why it has failed; `None` if it has worked.
     pub error: Option<String>,
     /// The services that it has brought up, and the others as they were deployed before.
     pub project: Project,
     /// What the services ran afterwards, by their names.
     pub versions: Versions,
+}
+
+/// The facts for the record of a deployment that its containers don't show.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Entry {
+    /// See [`Deployment::rollback_to`].
+    pub(crate) rollback_to: Option<u64>,
+    /// The number of the record that the same command has written at its beginning.
+    pub(crate) replaces: Option<u64>,
+    /// Whether it has taken or restored a snapshot.
+    pub(crate) touches_data: bool,
 }
 
 /// What the services of a project run, by their names.
@@ -53,6 +72,14 @@ pub struct Version {
     replicas: u64,
     /// The anonymous volumes, by the number of their replica.
     pub(crate) anonymous_volumes: BTreeMap<u64, Vec<Inherited>>,
+}
+
+impl Version {
+    /// Whether a container has this image and these settings.
+    pub(crate) fn is_run_by(&self, container: &Container) -> bool {
+        self.hash == labels::get(container, labels::HASH)
+            && self.image_id == container.record.image_id
+    }
 }
 
 /// What [`Runner::up`] needs to return to an earlier deployment.
@@ -90,8 +117,8 @@ impl Runner<'_> {
     /// Prepares the return to a deployment, by default to the last earlier one that has worked.
     ///
     /// # Errors
-    /// There is no such deployment, or this host no longer has one of its images.
-    pub fn rollback(&self, to: Option<u64>) -> Result<Rollback> {
+    /// There is no such deployment, or this host no longer has one of its images or snapshots.
+    pub fn rollback(&self, to: Option<u64>, with_data: bool) -> Result<Rollback> {
         let history = self.history()?;
         let current = self.versions()?;
         let target = match to {
@@ -110,7 +137,9 @@ impl Runner<'_> {
 
         let mut project = target.project.clone();
         for service in &mut project.services {
-            if let Some(version) = target.versions.get(&service.name) {
+            if let Some(version) = target.versions.get(&service.name)
+                && !is_skipped(&target.project, service)
+            {
                 self.use_image(service, &version.image_id)?;
             }
         }
@@ -119,8 +148,18 @@ impl Runner<'_> {
         project.disabled = target.versions.keys().cloned().collect();
         let is_deployed = |name: &String| project.services.iter().any(|one| one.name == *name);
         let scale = target.versions.iter().filter(|(name, _)| is_deployed(name));
+        let restores = if with_data {
+            self.plan_restores(target)?
+        } else {
+            Vec::new()
+        };
         let options = UpOptions {
             reason: Some(format!("rollback to {}", target.number)),
+            rollback: Some(RollbackTarget {
+                number: target.number,
+                snapshots: target.snapshots.clone(),
+                restores,
+            }),
             scale: scale
                 .map(|(name, version)| (name.clone(), version.replicas))
                 .collect(),
@@ -131,6 +170,28 @@ impl Runner<'_> {
             ..UpOptions::default()
         };
         Ok(Rollback { project, options })
+    }
+
+    /// Returns the deployment to which a rollback would lead, and whether none has worked since.
+    pub(crate) fn way_back(&self) -> Result<Option<(Deployment, bool)>> {
+        let history = self.history()?;
+        let target = default_target(&history, &self.versions()?);
+        Ok(target.map(|target| {
+            let is_needed = history[0].error.is_some() || history[0].number == target.number;
+            (target.clone(), is_needed)
+        }))
+    }
+
+    /// Edits the snapshots that the deployments name. The caller holds the lock.
+    pub(crate) fn edit_snapshots(&self, edit: impl Fn(&mut Vec<ReleaseSnapshot>)) -> Result<()> {
+        for mut deployment in self.history()? {
+            let known = deployment.snapshots.clone();
+            edit(&mut deployment.snapshots);
+            if deployment.snapshots != known {
+                self.store(&deployment)?;
+            }
+        }
+        Ok(())
     }
 
     /// Leaves out the anonymous volumes that are gone, so that their containers get new ones.
@@ -194,29 +255,38 @@ impl Runner<'_> {
         services: &[&Service],
         reason: &str,
         error: Option<&Error>,
+        entry: Entry,
     ) -> Result<Option<Deployment>> {
-        let history = self.history()?;
+        let mut history = self.history()?;
+        history.retain(|known| Some(known.number) != entry.replaces);
         let previous = history.iter().find(|known| known.error.is_none());
         let deployment = Deployment {
             number: next_number(&history),
             time: Timestamp::now(),
             reason: reason.to_owned(),
+            rollback_to: entry.rollback_to,
+            snapshots: Vec::new(),
             error: error.map(first_line),
             project: completed(project, services, previous.map(|known| &known.project)),
             versions: self.versions()?,
         };
         if let Some(newest) = history.first()
+            && !entry.touches_data
             && newest.error.is_none()
             && deployment.error.is_none()
             && newest.versions == deployment.versions
             && newest.project.volumes == deployment.project.volumes
         {
+            if let Some(number) = entry.replaces {
+                let path = self.deployment_file(number);
+                files::remove(&path).map_err(Error::io("remove", &path))?;
+            }
             return Ok(None);
         }
         self.store(&deployment)?;
         let last_good = previous.map(|known| known.number);
         for old in history.iter().skip(KEPT - 1) {
-            if Some(old.number) != last_good {
+            if ![last_good, entry.rollback_to].contains(&Some(old.number)) {
                 let path = self.deployment_file(old.number);
                 files::remove(&path).map_err(Error::io("remove", &path))?;
             }
@@ -284,6 +354,12 @@ fn next_number(history: &[Deployment]) -> u64 {
     history.first().map_or(1, |newest| newest.number + 1)
 }
 
+/// Returns the names of the projects that have a history.
+pub(crate) fn projects(engine: &Engine) -> Result<Vec<String>> {
+    let directory = histories(engine);
+    files::names(&directory).map_err(Error::io("list", &directory))
+}
+
 fn histories(engine: &Engine) -> PathBuf {
     engine.config().deployments()
 }
@@ -311,12 +387,21 @@ fn versions(replicas: &[Container]) -> Versions {
 
 /// Returns the last deployment that has worked before the newest one. If a service runs something
 /// else than the newest has left, an `up` was killed before its record, and counts as the newest.
+/// A rollback that is repeated keeps its target.
 fn default_target<'a>(history: &'a [Deployment], current: &Versions) -> Option<&'a Deployment> {
     let newest = history.first()?;
     let is_replaced = current.iter().any(|(name, now)| {
         let then = newest.versions.get(name);
         then.is_some_and(|then| then.hash != now.hash || then.image_id != now.image_id)
     });
+    if let Some(number) = newest.rollback_to
+        && (newest.error.is_some() || !is_replaced)
+    {
+        return history.iter().find(|known| known.number == number);
+    }
+
+    // A snapshot in the newest record also shows that a later `up` has begun.
+    let is_replaced = is_replaced || !newest.snapshots.is_empty();
     let mut earlier = history.iter().skip(usize::from(!is_replaced));
     earlier.find(|known| known.error.is_none())
 }
@@ -400,6 +485,8 @@ mod tests {
             number,
             time: Timestamp::UNIX_EPOCH,
             reason: "up".to_owned(),
+            rollback_to: None,
+            snapshots: Vec::new(),
             error: error.map(str::to_owned),
             project: Project::default(),
             versions: running(hash, 1),
@@ -420,6 +507,23 @@ mod tests {
         assert_eq!(target(&history, running("killed", 1)), Some(4));
         assert_eq!(target(&history[1..], running("b", 1)), Some(2));
         assert_eq!(target(&history[3..], running("a", 1)), None);
+    }
+
+    #[test]
+    fn a_repeated_rollback_keeps_its_target() {
+        for (error, now, expected) in [
+            (None, "a", 1),
+            (Some("interrupted"), "half", 1),
+            (None, "killed", 3),
+        ] {
+            let rollback = Deployment {
+                rollback_to: Some(1),
+                ..deployment(3, "a", error)
+            };
+            let history = [rollback, deployment(2, "b", None), deployment(1, "a", None)];
+            let target = default_target(&history, &running(now, 1));
+            assert_eq!(target.map(|one| one.number), Some(expected), "{now}");
+        }
     }
 
     #[test]

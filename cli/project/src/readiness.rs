@@ -52,6 +52,15 @@ pub(crate) fn of_result(state: &State, age: Duration) -> Verdict {
     }
 }
 
+/// Works like [`of_result`] for a container that is in doubt. Without a health check, it has to
+/// run for the time `proof`, because each start of a restart loop may take a while to fail.
+pub(crate) fn of_lasting(state: &State, age: Duration, proof: Duration) -> Verdict {
+    if state.status == Status::Running && state.health.is_none() && age < proof {
+        return Verdict::Waiting("has yet to show that it lasts".to_owned());
+    }
+    of_result(state, age)
+}
+
 /// Combines the verdicts of named containers, of which `required` must be ready. The text begins
 /// with the name.
 pub(crate) fn of_service(verdicts: &[(&str, Verdict)], required: u64) -> Verdict {

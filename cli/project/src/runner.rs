@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use engine::{Container, Engine, ErrorKind, LogOptions, State, Status, Stdio};
 use model::{Dependency, DependencyCondition, GateSpec};
@@ -53,6 +53,22 @@ pub struct Runner<'a> {
 /// Whether a container runs, is paused, or is about to be restarted.
 pub fn is_active(container: &Container) -> bool {
     !matches!(container.state.status, Status::Created | Status::Exited)
+}
+
+/// Whether a container has exited with 0 by itself.
+pub(crate) fn has_completed(container: &Container) -> bool {
+    let state = &container.state;
+    !is_active(container) && state.exit_code == Some(0) && !state.stopped && !state.stopped_by_host
+}
+
+/// Returns the time since the last start of a container. It is endless if the clock was set back.
+pub(crate) fn age(state: &State) -> Duration {
+    let started = state
+        .started_at
+        .map(|at| UNIX_EPOCH + at.as_duration().unsigned_abs());
+    started
+        .and_then(|at| at.elapsed().ok())
+        .unwrap_or(Duration::MAX)
 }
 
 impl<'a> Runner<'a> {

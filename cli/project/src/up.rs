@@ -4,24 +4,23 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use compose::{Owner, Project, Service};
-use engine::{Container, RunSpec, State, Status};
+use engine::{Container, State, Status};
 use model::http::Site;
-use spec::mount::{MountSource, MountSpec};
-use spec::network::NetworkAttach;
-use spec::restart::RestartPolicy;
-use spec::writer::WriteAccess;
+use orchestrator::rollout::DEFAULT_MONITOR;
 use sys::parallel::in_parallel;
 
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
-use crate::history::{Deployment, Versions, release_of};
+use crate::history::{Deployment, Entry, Versions, release_of};
 use crate::pre_start::PreStart;
 use crate::readiness;
 use crate::replica::{Replica, Rules};
-use crate::runner::{Runner, try_in_parallel};
+use crate::rollback::{RollbackTarget, is_skipped};
+use crate::runner::{Runner, age, try_in_parallel};
+use crate::snapshots::{Snapshots, expire_snapshots};
 use crate::stopping::RestartTurns;
 use crate::{labels, scope, site};
 
@@ -42,6 +41,8 @@ pub struct UpOptions {
     pub no_start: bool,
     /// Give new containers empty anonymous volumes, not those of their predecessors.
     pub renew_anonymous_volumes: bool,
+    /// The deployment that it returns to, if it is a rollback.
+    pub rollback: Option<RollbackTarget>,
     /// The versions that a rollback returns to. New containers get their anonymous volumes.
     pub earlier: Versions,
     /// Remove the containers of services that are not in the files.
@@ -81,7 +82,9 @@ impl Runner<'_> {
         options: &UpOptions,
     ) -> Result<Vec<Container>, Vec<Error>> {
         let lock = self.lock().map_err(|error| vec![error])?;
-        let containers = self
+        self.forget_history_if_gone().map_err(|error| vec![error])?;
+        let history = self.history().ok();
+        let (containers, snapshots, mut entry) = self
             .begin(project, services, options)
             .map_err(|error| vec![error])?;
         let (retired, existing) = containers
@@ -94,7 +97,8 @@ impl Runner<'_> {
             options,
             existing,
             retired,
-            history: self.history().ok(),
+            history,
+            snapshots,
             directory: self.directory(),
             results: services
                 .iter()
@@ -103,13 +107,14 @@ impl Runner<'_> {
         };
         let mut results = in_parallel(services, |service| run.service(service));
         results.push(self.remove_unused_files());
-        let is_rollback = !options.earlier.is_empty();
+        let is_rollback = options.rollback.is_some();
         if !is_rollback && !options.no_start && results.iter().all(Result::is_ok) {
             results.push(self.repeat_undone_jobs(options.wait_timeout));
         }
+        entry.touches_data |= run.snapshots.has_taken_any();
         let recorded = options.reason.as_ref().and_then(|reason| {
             let error = results.iter().find_map(|result| result.as_ref().err());
-            self.warn_if_unrecorded(self.record(project, services, reason, error))?
+            self.warn_if_unrecorded(self.record(project, services, reason, error, entry))?
         });
         if let Some(newest) = recorded.iter().chain(run.history.iter().flatten()).next() {
             self.note_deployment(newest, is_rollback);
@@ -121,16 +126,16 @@ impl Runner<'_> {
             }
         }
         if options.wait && results.iter().all(Result::is_ok) {
-            results = in_parallel(services, |service| {
-                let containers = run.containers_of(&service.name);
-                self.wait_for_result(project, service, &containers, options.wait_timeout)
-            });
+            results = in_parallel(services, |service| run.wait_for_result(service));
             let error = results.iter().find_map(|result| result.as_ref().err());
             if let (Some(deployment), Some(error)) = (recorded, error) {
                 self.warn_if_unrecorded(self.record_failure(deployment, error));
             }
         }
         let errors: Vec<Error> = results.into_iter().filter_map(Result::err).collect();
+        if entry.touches_data || is_rollback {
+            self.conclude_release(!errors.is_empty() || is_rollback);
+        }
         if errors.is_empty() {
             let own = services.iter().flat_map(|one| run.containers_of(&one.name));
             Ok(own.collect())
@@ -139,8 +144,23 @@ impl Runner<'_> {
         }
     }
 
+    /// Removes expired snapshots, and gives advice if the old version may meet newer data.
+    fn conclude_release(&self, runs_old_version: bool) {
+        let advised = if runs_old_version {
+            self.advise_on_data()
+        } else {
+            Ok(())
+        };
+        if let Err(error) = advised.and_then(|()| expire_snapshots(self.engine)) {
+            let why = sys::error::chain(&error);
+            self.warn(&format!(
+                "the snapshots of earlier releases can't be checked: {why}"
+            ));
+        }
+    }
+
     /// The containers are as they are, whether the history says so or not.
-    fn warn_if_unrecorded<T>(&self, recorded: Result<T>) -> Option<T> {
+    pub(crate) fn warn_if_unrecorded<T>(&self, recorded: Result<T>) -> Option<T> {
         let warn = |error: &Error| {
             let why = sys::error::chain(error);
             self.warn(&format!("the history lacks this deployment: {why}"));
@@ -149,18 +169,20 @@ impl Runner<'_> {
     }
 
     /// Checks the request, deals with orphans, and creates networks, volumes and files. Returns the
-    /// containers that exist.
+    /// containers that exist, the snapshots that are due, and the beginning of the record.
     fn begin(
         &self,
         project: &Project,
         services: &[&Service],
         options: &UpOptions,
-    ) -> Result<Vec<Container>> {
+    ) -> Result<(Vec<Container>, Snapshots, Entry)> {
         self.check(project, services, options)?;
         let outdated = self.outdated_writers(project, services, options)?;
-        self.forget_history_if_gone()?;
+        let snapshots = Snapshots::plan(self, project, services, options)?;
+        snapshots.make_room(self, false)?;
         // This comes first, so that nothing is removed if an external volume is missing.
         self.prepare(project, services)?;
+        let entry = self.begin_rollback(project, services, options)?;
         let existing = self.containers()?;
         let orphans = self.orphans(project, &existing, options.remove_orphans);
         try_in_parallel(orphans, |orphan| {
@@ -176,7 +198,7 @@ impl Runner<'_> {
         })?;
         let changed = self.changed_networks(project, services, options)?;
         self.recreate_networks(project, &changed, options.stop_timeout)?;
-        self.containers()
+        Ok((self.containers()?, snapshots, entry))
     }
 
     pub(crate) fn check(
@@ -215,6 +237,7 @@ impl Runner<'_> {
         let existing = self.replicas(&[])?;
         let run = Run {
             history: None,
+            snapshots: Snapshots::default(),
             retired: Vec::new(),
             runner: self,
             project,
@@ -227,73 +250,6 @@ impl Runner<'_> {
         };
         run.pass_gate(service)
             .map_err(|error| error.of_service(&service.name))
-    }
-
-    /// Creates a container for `compose run`, and what it needs. It is a replica of the service
-    /// with a random name, without a restart policy and hooks, changed by `adjust`. It also gets
-    /// the `mounts` that a person has typed, in which a volume of the files goes by its key.
-    pub fn create_one_off(
-        &self,
-        project: &Project,
-        service: &Service,
-        mounts: Vec<MountSpec>,
-        adjust: impl FnOnce(&mut RunSpec),
-    ) -> Result<Container> {
-        let _lock = self.lock()?;
-        self.prepare(project, &[service])?;
-        let directory = self.directory();
-        let existing = self.replicas(&[])?;
-        let containers_of = |name: &str| of_service(&existing, name);
-        let (template, _) = self.template(project, service, &directory, containers_of)?;
-        let mut spec = template.replica(1)?;
-        let unique = format!("{:?} {}", SystemTime::now(), std::process::id());
-        let slug = desired::digest(unique.as_bytes());
-        let name = format!("{}-{}-run-{}", project.name, service.name, &slug[..12]);
-        let of_replica = spec.name.replace(name);
-        for network in &mut spec.networks {
-            if let NetworkAttach::Network(endpoint) = network {
-                (endpoint.ip, endpoint.mac) = (None, None);
-                endpoint
-                    .aliases
-                    .retain(|alias| Some(alias) != of_replica.as_ref());
-            }
-        }
-        (spec.restart, spec.port_group) = (RestartPolicy::No, None);
-        (spec.mac_address, spec.http) = (None, None);
-        let labels = &mut spec.container.labels;
-        labels.insert(labels::ONE_OFF.to_owned(), "True".to_owned());
-        for label in [labels::NUMBER, labels::PRE_STOP] {
-            labels.remove(label);
-        }
-        for mount in mounts {
-            self.mount_by_hand(project, &mut spec, mount)?;
-        }
-        adjust(&mut spec);
-        Ok(self.engine.containers().create(&spec)?)
-    }
-
-    /// Adds a mount to a container, in place of any at the same path.
-    fn mount_by_hand(
-        &self,
-        project: &Project,
-        spec: &mut RunSpec,
-        mut mount: MountSpec,
-    ) -> Result<()> {
-        if let MountSource::Volume {
-            name: Some(name), ..
-        } = &mut mount.source
-        {
-            if let Some(volume) = project.volumes.iter().find(|volume| volume.key == *name) {
-                self.ensure_volume(volume)?;
-                name.clone_from(&volume.name);
-            }
-            spec.write_access.insert(name.clone(), WriteAccess::ByHand);
-        }
-        spec.container
-            .mounts
-            .retain(|own| own.target != mount.target);
-        spec.container.mounts.push(mount);
-        Ok(())
     }
 
     /// Looks up the image of a service and the containers that it shares with. Also returns the
@@ -338,6 +294,11 @@ impl Runner<'_> {
 }
 
 impl UpOptions {
+    /// Whether this is a rollback that leaves a job out.
+    pub(crate) fn skips(&self, project: &Project, service: &Service) -> bool {
+        self.rollback.is_some() && is_skipped(project, service)
+    }
+
     pub(crate) fn replicas(&self, service: &Service) -> u64 {
         let scaled = self.scale.get(&service.name).copied();
         scaled.unwrap_or_else(|| desired::replicas(service))
@@ -360,6 +321,7 @@ struct Run<'a> {
     retired: Vec<Container>,
     /// The deployments before it, unless they can't be read. Recording this one then says why.
     history: Option<Vec<Deployment>>,
+    snapshots: Snapshots,
     directory: PathBuf,
     /// The result of each service, once it is done: its containers, or `None` if it failed.
     results: BTreeMap<&'a str, OnceLock<Option<Vec<Container>>>>,
@@ -367,11 +329,33 @@ struct Run<'a> {
 
 impl Run<'_> {
     fn service(&self, service: &Service) -> Result<()> {
-        let result = self.converge(service);
+        let result = if self.options.skips(self.project, service) {
+            let existing = of_service(&self.existing, &service.name);
+            let version = self.options.earlier.get(&service.name);
+            let kept = self.runner.skip_job(service, existing, version);
+            // Its dependents still rely on it to wait for the database.
+            kept.and_then(|kept| self.pass_gate(service).map(|()| kept))
+        } else {
+            self.converge(service)
+        };
         let containers = result.as_ref().ok().cloned();
         self.results[&*service.name].get_or_init(|| containers);
         result
             .map(drop)
+            .map_err(|error| error.of_service(&service.name))
+    }
+
+    fn wait_for_result(&self, service: &Service) -> Result<()> {
+        let runner = self.runner;
+        let containers = self.containers_of(&service.name);
+        runner.wait_for_result(
+            self.project,
+            service,
+            &containers,
+            self.options.wait_timeout,
+        )?;
+        runner
+            .check_old_version(self.project, service, &containers, self.options)
             .map_err(|error| error.of_service(&service.name))
     }
 
@@ -404,6 +388,7 @@ impl Run<'_> {
             let mut is_open = is_open.lock().unwrap_or_else(PoisonError::into_inner);
             if !*is_open {
                 self.pass_gate(service)?;
+                self.snapshots.copy_ahead(runner, service)?;
                 *is_open = true;
             }
             Ok(())
@@ -440,6 +425,7 @@ impl Run<'_> {
             is_current: &is_current,
             needs_restart: &|container| self.needs_restart(service, container),
             pass_gate: &pass_gate,
+            finish_snapshots: &|| self.snapshots.finish(runner, service),
             pre_start: PreStart::default(),
             passed: OnceLock::new(),
             start: !options.no_start,
@@ -578,14 +564,11 @@ impl Runner<'_> {
         let all = containers.len() as u64;
         let begun = Instant::now();
         let judge = |state: &State| {
-            let age = state.started_at.and_then(|at| {
-                (UNIX_EPOCH + at.as_duration().unsigned_abs())
-                    .elapsed()
-                    .ok()
-            });
-            // On a busy host, the program begins well after the recorded start. And if the clock
-            // was set back, there is no age.
-            readiness::of_result(state, age.unwrap_or(Duration::MAX).min(begun.elapsed()))
+            if state.restart_count() > 0 {
+                return readiness::of_lasting(state, age(state), DEFAULT_MONITOR);
+            }
+            // On a busy host, the program begins well after the recorded start.
+            readiness::of_result(state, age(state).min(begun.elapsed()))
         };
         self.wait_for_containers(name, containers, all, timeout, judge)
             .map_err(|error| error.of_service(name))?;

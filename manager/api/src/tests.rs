@@ -104,6 +104,7 @@ fn proto_files_and_model_say_the_same() {
         "Availability" => model::Availability::is_valid(number),
         "NodeState" => model::NodeState::is_valid(number),
         "ShutdownPhase" => model::ShutdownPhase::is_valid(number),
+        "SnapshotStage" => model::SnapshotStage::is_valid(number),
         "TaskState" => model::TaskState::is_valid(number),
         "ReasonKind" => model::ReasonKind::is_valid(number),
         "Cause" => model::Cause::is_valid(number),

@@ -31,6 +31,9 @@ pub struct Service {
     /// The current or last rollout; `None` before the first update.
     #[prost(message, optional, tag = "7")]
     pub rollout: Option<Rollout>,
+    /// The snapshot before its update, and the run that a rollback has left out.
+    #[prost(message, required, tag = "30")]
+    pub release: crate::ServiceRelease,
     /// Gates that have opened and stay open.
     #[prost(message, repeated, tag = "8")]
     pub latches: Vec<Latch>,

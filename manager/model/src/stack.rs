@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{ConfigSpec, Meta, NetworkSpec, SecretSpec, ServiceSpec};
+use crate::{ConfigSpec, Meta, NetworkSpec, ReleaseSnapshot, SecretSpec, ServiceSpec};
 
 /// A stack.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -73,9 +73,15 @@ pub struct Deployment {
     /// The request that made it, so that a repeated request finds it. Clients don't see it.
     #[prost(string, tag = "12")]
     pub request_id: String,
-    /// Whether it restores an earlier deployment.
-    #[prost(bool, tag = "13")]
-    pub is_rollback: bool,
+    /// The number of the earlier deployment that it restores, if it is a rollback.
+    #[prost(uint64, optional, tag = "30")]
+    pub rollback_to: Option<u64>,
+    /// The snapshots that hold its data as it was when later releases began.
+    #[prost(message, repeated, tag = "31")]
+    pub snapshots: Vec<ReleaseSnapshot>,
+    /// The snapshots that this rollback has yet to restore. Its services rest until then.
+    #[prost(message, repeated, tag = "32")]
+    pub restores: Vec<ReleaseSnapshot>,
 }
 
 /// The result of a deployment.

@@ -108,6 +108,7 @@ pub mod keys;
 pub mod plan;
 pub mod planner;
 pub mod reaper;
+pub mod release;
 pub mod rollout;
 pub mod scheduler;
 pub mod service;

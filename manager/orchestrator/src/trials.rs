@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{Rollout, RolloutState, Service, Task, TrialProgress};
+use model::{Rollout, RolloutState, Service, Task, TaskAnswers, TrialProgress};
 use spec::Timestamp;
 use store::{Change, View};
 
@@ -13,6 +13,7 @@ use crate::rollout::trial::{Reading, Role, Trial, Verdict};
 use crate::service::listening::takes_connections;
 use crate::service::proof::judging_sites;
 use crate::service::slots::{is_runnable, may_live, serves};
+use crate::stack::probed_sites;
 
 /// An old task that has been draining for this long no longer holds up the last check.
 const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
@@ -50,7 +51,20 @@ pub fn sites_to_probe(view: &View) -> BTreeSet<String> {
     judged(view)
         .filter(|(_, rollout)| !rests(rollout))
         .flat_map(|(service, _)| judging_sites(view, service).into_keys())
+        .chain(probed_sites(view).map(|site| site.spec.name.clone()))
         .collect()
+}
+
+/// Adds up the counters of the tasks that serve a site; `None` if there are no such tasks.
+pub fn answers_of(view: &View, site: &Service, answers: &Answers) -> Option<TaskAnswers> {
+    let mut sum: Option<TaskAnswers> = None;
+    for task in view.tasks_of(&site.id).filter(|task| serves(view, task)) {
+        let sum = sum.get_or_insert_default();
+        for (_, counters) in answers.get(&task.id).into_iter().flatten() {
+            sum.include(*counters);
+        }
+    }
+    sum
 }
 
 fn rests(rollout: &Rollout) -> bool {

@@ -167,7 +167,7 @@ END
         echo A >app/code; minictl up -d --build; prints 'A B C d e f orders' shown
 
         minictl compose rollback --to 1; prints 'a b c d e f orders' shown
-        minictl compose rollback; prints 'A B C d e f orders' shown
+        minictl compose rollback --to 3; prints 'A B C d e f orders' shown
         echo other >web.conf; prints other minictl compose run --rm web cat /web.conf; echo B >web.conf
         minictl compose restart; prints 'A B C d e f orders' shown; prints shop-web-1 minictl why
 

@@ -6,7 +6,9 @@ use model::volume::{BackupPolicy, DrillPolicy, ReplicationPolicy, Retention};
 use model::{ContainerSpec, ServiceSpec, VolumePolicy};
 use spec::backup::{Keys, Location};
 use spec::schedule::Schedule;
-use spec::volume::{AFTER_SNAPSHOT_LABEL, BEFORE_SNAPSHOT_LABEL, MAX_PAUSE_LABEL};
+use spec::volume::{
+    AFTER_SNAPSHOT_LABEL, BEFORE_SNAPSHOT_LABEL, MAX_PAUSE_LABEL, RELEASE_SNAPSHOTS_LABEL,
+};
 
 use super::files::Files;
 use crate::error::Result;
@@ -158,6 +160,11 @@ fn retention(view: &View<'_>) -> Result<Retention> {
 pub(super) fn snapshot(view: &View<'_>, container: &mut ContainerSpec) -> Result<()> {
     let fields = view.fields()?;
     fields.maybe("max-pause", positive)?;
+    if fields.maybe("releases", View::boolean)? == Some(false) {
+        container
+            .labels
+            .insert(RELEASE_SNAPSHOTS_LABEL.to_owned(), "false".to_owned());
+    }
     for (key, label) in [
         ("before", BEFORE_SNAPSHOT_LABEL),
         ("after", AFTER_SNAPSHOT_LABEL),

@@ -35,6 +35,8 @@ pub(crate) struct Rules<'a> {
     pub(crate) needs_restart: &'a (dyn Fn(&Container) -> bool + Sync),
     /// Waits for the conditions of the dependencies.
     pub(crate) pass_gate: &'a (dyn Fn() -> Result<()> + Sync),
+    /// Completes the snapshots that must exist before a new container starts.
+    pub(crate) finish_snapshots: &'a (dyn Fn() -> Result<()> + Sync),
     pub(crate) pre_start: PreStart,
     /// See [`proof::Replacement::passed`].
     pub(crate) passed: OnceLock<Vec<SiteBaseline>>,
@@ -271,6 +273,7 @@ impl<'a> Replica<'a> {
     }
 
     fn start(&self, container: &Container) -> Result<()> {
+        (self.rules.finish_snapshots)()?;
         self.rules.pre_start.start(self.runner, container)
     }
 

@@ -32,16 +32,31 @@ pub(crate) struct HistoryArgs {
 Examples:
   minictl compose rollback
   minictl compose rollback --to 3
+  minictl compose rollback --with-data
   minictl compose rollback --dry-run
 
-Volumes keep their data. A rollback is a new deployment, so it can be rolled back too.")]
+Volumes keep their data unless you add --with-data. Jobs that services wait for, such as migrations, don't run again.
+A repeated rollback has the same target; to undo one, use --to.")]
 pub(crate) struct RollbackArgs {
     /// Return to the deployment with this number (default: the last earlier one that worked)
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) to: Option<u64>,
+    #[command(flatten)]
+    pub(crate) data: DataArgs,
     /// Wait at most this many seconds for the services to be ready
     #[arg(long, value_name = "SECONDS")]
     pub(crate) wait_timeout: Option<u64>,
+}
+
+/// The options with which a rollback returns data.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct DataArgs {
+    /// Also return the volumes to their snapshots from before the release
+    #[arg(long)]
+    pub(crate) with_data: bool,
+    /// Don't ask before later writes are given up
+    #[arg(short, long)]
+    pub(crate) yes: bool,
 }
 
 /// Make a stack of a project that runs on a manager, with its data, images and certificates

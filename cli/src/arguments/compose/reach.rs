@@ -7,7 +7,7 @@ use remote::{Hangup, Named, ProjectFiles, ProjectUse};
 use super::containers::{
     AttachArgs, CommitArgs, CpArgs, ExecArgs, ExportArgs, ProcessArgs, RunArgs,
 };
-use super::deployments::{AdoptArgs, HistoryArgs, PlanArgs, RollbackArgs};
+use super::deployments::{AdoptArgs, DataArgs, HistoryArgs, PlanArgs, RollbackArgs};
 use super::images::{BuildArgs, ImagesArgs, PullArgs, PushArgs};
 use super::information::{
     ConfigArgs, EventsArgs, LogsArgs, LsArgs, PortArgs, PsArgs, StatsArgs, TopArgs, VersionArgs,
@@ -205,6 +205,11 @@ impl ComposeCommand {
             Self::History(HistoryArgs { format: _ }) => selecting(),
             Self::Rollback(RollbackArgs {
                 to: _,
+                data:
+                    DataArgs {
+                        with_data: _,
+                        yes: _,
+                    },
                 wait_timeout: _,
             }) => selecting().on_hangup(Hangup::Undo),
             Self::Adopt(AdoptArgs {

@@ -5,6 +5,7 @@ use project::Rollback;
 use super::source::ProjectSource;
 use super::up::{detached, time_limit};
 use crate::arguments::compose::deployments::RollbackArgs;
+use crate::commands::stack::rollback::confirm_losses;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
@@ -17,11 +18,14 @@ pub(super) fn roll_back(
     let Rollback {
         project,
         mut options,
-    } = opened.runner().rollback(args.to)?;
+    } = opened.runner().rollback(args.to, args.data.with_data)?;
     options.wait_timeout = time_limit(args.wait_timeout);
     let services: Vec<_> = project.services.iter().collect();
     if source.args.dry_run {
         return super::plan::show(&opened.engine, &project, &services, &options);
+    }
+    if let Some(target) = &options.rollback {
+        confirm_losses(&target.losses(), args.data, invocation)?;
     }
     detached(&opened.engine, &project, &services, &options)
 }

@@ -112,6 +112,9 @@ pub struct Holding {
     /// The size of the live volume on the disk; 0 until it is measured.
     #[prost(uint64, tag = "3")]
     pub bytes: u64,
+    /// Whether the disk has no room for another snapshot of the live volume.
+    #[prost(bool, tag = "30")]
+    pub lacks_room: bool,
     /// A copy that can take over.
     #[prost(message, optional, tag = "4")]
     pub replica: Option<Replica>,

@@ -28,6 +28,10 @@ pub struct VolumeRequest {
     /// The name of a snapshot.
     #[prost(string, tag = "5")]
     pub snapshot: String,
+    /// The ID of the service whose release waits for this snapshot, or of the deployment for which
+    /// this restore makes a snapshot the volume. Only the managers set it.
+    #[prost(string, optional, tag = "30")]
+    pub release: Option<String>,
     /// A restore uses the last backup until this time; `None` if it doesn't.
     #[prost(message, optional, tag = "6")]
     pub at: Option<Timestamp>,
@@ -132,7 +136,8 @@ pub enum OperationKind {
     Drill = 9,
 }
 
-/// The phases of an operation, in order. One that relocates nothing only has the first.
+/// The phases of an operation, in order. One that relocates nothing only has the first, but the
+/// snapshot before a release also has `Stop` and `Finish`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum OperationPhase {
@@ -335,6 +340,11 @@ impl VolumeOperation {
     /// although a copy or a backup is newer.
     pub fn keeps_volumes(&self) -> bool {
         self.reuses_volumes && self.from == self.to
+    }
+
+    /// Whether it takes the snapshot before a release.
+    pub fn is_release_snapshot(&self) -> bool {
+        self.kind() == OperationKind::Snapshot && self.request.release.is_some()
     }
 
     /// Whether it is over.

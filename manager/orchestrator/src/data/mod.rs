@@ -128,6 +128,34 @@ fn mounts_of(view: &View, service: &Service, task: &Task) -> Vec<DataMount> {
     }
 }
 
+/// Returns the volumes and paths that the slots of a service write to, each with the ID of the node
+/// on which its slot has claimed it.
+pub(crate) fn written_sources<'a>(
+    view: &'a View,
+    service: &Service,
+) -> BTreeSet<(String, Option<&'a str>)> {
+    let mut sources = BTreeSet::new();
+    if service.spec.is_global() || view.volumes().is_empty() {
+        return sources;
+    }
+
+    // A slot without a claim has no data yet, but the first may take over that of another service.
+    let claimed = view.claims_of(&service.spec.name).map(|claim| claim.slot);
+    let slots: BTreeSet<u64> = claimed.chain([1]).collect();
+    for slot in slots
+        .into_iter()
+        .filter(|slot| !is_scaled_away(service, *slot))
+    {
+        for mount in mounts(view, service, &service.spec.task, slot) {
+            if mount.access != DataAccess::Reader {
+                let claim = own_claim(view, service, slot, &mount.source);
+                sources.insert((mount.source, claim.map(|claim| node_of(view, claim))));
+            }
+        }
+    }
+    sources
+}
+
 /// What a task runs. A revision that the view lacks is being created from the service.
 pub(crate) fn spec_of<'a>(view: &'a View, service: &'a Service, task: &Task) -> &'a TaskSpec {
     let revision = view.revision(&task.service_id, task.revision);
@@ -263,7 +291,7 @@ pub(crate) fn slots_with_data(view: &View, service: &Service) -> BTreeSet<u64> {
 }
 
 /// A service as it will be with a new specification.
-fn with_spec(view: &View, spec: &ServiceSpec) -> Service {
+pub(crate) fn with_spec(view: &View, spec: &ServiceSpec) -> Service {
     let known = view.services().named(&spec.name);
     Service {
         spec: spec.clone(),

@@ -12,6 +12,7 @@ use store::View;
 
 use crate::restart::{self, RestartDecision};
 use crate::scheduler;
+use crate::service::is_skipped;
 use crate::service::slots::{self, NodeCondition, SlotTasks, Slots};
 
 /// A dependency's observed state.
@@ -208,6 +209,7 @@ pub(crate) fn is_of_run(service: &Service, task: &Task) -> bool {
 /// How many tasks a service wants.
 pub(crate) fn wanted(view: &View, service: &Service, tasks: &Slots<'_>) -> u64 {
     match &service.spec.mode {
+        _ if is_skipped(service) => 0,
         Some(ServiceMode::Replicated(mode)) => mode.replicas,
         Some(ServiceMode::ReplicatedJob(mode)) => mode.completions,
         Some(ServiceMode::Global(_)) => nodes_of(view, service, tasks) as u64,
@@ -322,6 +324,10 @@ fn is_current(on: &Service, task: &Task) -> bool {
 
 /// What dependents wait for in a rollout, and whether a person must act first.
 fn rollout(on: &Service, since: Timestamp) -> (Option<&'static str>, bool) {
+    let has_passed_gate = on.latches.iter().any(|latch| latch.revision == on.revision);
+    if is_skipped(on) && !on.spec.depends_on.is_empty() && !has_passed_gate {
+        return (Some("waits for its dependencies"), false);
+    }
     let Some(rollout) = &on.rollout else {
         return (None, false);
     };
@@ -338,8 +344,8 @@ fn rollout(on: &Service, since: Timestamp) -> (Option<&'static str>, bool) {
     }
 }
 
-/// Whether a dependency, or one of its own dependencies, is pulling its image or recovering its
-/// data. A pull may take any time, unless it has failed before.
+/// Whether a dependency, or one of its own dependencies, is pulling its image, or copying or
+/// recovering its data. A pull may take any time, unless it has failed before.
 pub(super) fn needs_time(view: &View, service: &Service) -> bool {
     let dependencies = service.spec.depends_on.iter();
     let mut found = dependencies.filter_map(|dependency| find(view, &dependency.service));
@@ -349,7 +355,10 @@ pub(super) fn needs_time(view: &View, service: &Service) -> bool {
             tasks().any(|task| task.is_wanted() && task.status.state() == TaskState::Preparing);
         let has_failed = tasks().any(|task| task.status.state() >= TaskState::Failed);
         let recovers = on.rerun.is_some() || tasks().any(|task| is_recovering(view, task));
-        (prepares && !has_failed) || recovers || (on.waiting.is_some() && needs_time(view, on))
+        (prepares && !has_failed)
+            || recovers
+            || crate::volumes::is_copying_for(view, on)
+            || (on.waiting.is_some() && needs_time(view, on))
     })
 }
 

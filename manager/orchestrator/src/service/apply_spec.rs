@@ -6,6 +6,7 @@ use store::{Change, View};
 
 use super::approve::holding;
 use super::details;
+use super::releases::{self, Occasion};
 use super::revision;
 use super::rollback::unfinished;
 use super::rolling::new_rollout;
@@ -62,10 +63,29 @@ pub fn apply_spec(
     now: Timestamp,
     ids: Ids<'_>,
 ) -> AppliedSpec {
+    let occasion = Occasion {
+        application: &releases::application(view, known.map_or(stack_id, |known| &known.stack_id)),
+        is_rollback: false,
+    };
+    apply_spec_on(occasion, view, known, spec, stack_id, now, ids)
+}
+
+/// Works like [`apply_spec`], for a service that is deployed together with others.
+pub(crate) fn apply_spec_on(
+    occasion: Occasion<'_>,
+    view: &View,
+    known: Option<&Service>,
+    spec: ServiceSpec,
+    stack_id: &str,
+    now: Timestamp,
+    ids: Ids<'_>,
+) -> AppliedSpec {
     let spec = allocator::attach_ingress(view, spec);
+    let begin_release =
+        |service: &mut Service| releases::begin(view, known, service, occasion, now);
     match known {
-        None => create(spec, stack_id, ids),
-        Some(known) => update(view, known, spec, stack_id, now),
+        None => create(spec, stack_id, ids, begin_release),
+        Some(known) => update(view, known, spec, stack_id, now, begin_release),
     }
 }
 
@@ -85,7 +105,12 @@ pub fn remove(service: &Service) -> Vec<Change> {
     vec![Change::update(removing)]
 }
 
-fn create(spec: ServiceSpec, stack_id: &str, ids: Ids<'_>) -> AppliedSpec {
+fn create(
+    spec: ServiceSpec,
+    stack_id: &str,
+    ids: Ids<'_>,
+    begin_release: impl FnOnce(&mut Service),
+) -> AppliedSpec {
     let details = details::of_new(&spec);
     let mut service = Service {
         id: ids(),
@@ -95,6 +120,7 @@ fn create(spec: ServiceSpec, stack_id: &str, ids: Ids<'_>) -> AppliedSpec {
         ..Service::default()
     };
     service.job_iteration = u64::from(service.spec.is_job() && service.spec.schedule.is_empty());
+    begin_release(&mut service);
     AppliedSpec {
         changes: vec![
             Change::create(revision::of(&service, 1)),
@@ -113,6 +139,7 @@ fn update(
     spec: ServiceSpec,
     stack_id: &str,
     now: Timestamp,
+    begin_release: impl FnOnce(&mut Service),
 ) -> AppliedSpec {
     let spec = carry_over(view, known, spec);
     let differs = revision::compared(&known.spec) != revision::compared(&spec);
@@ -146,6 +173,17 @@ fn update(
             .unwrap_or(0);
         details.push("failed tasks: tried again".to_owned());
         replaces_tasks = true;
+    }
+    if !replaces_tasks && releases::may_be_missed(view, known) {
+        details.push("left out by a rollback that has failed".to_owned());
+        replaces_tasks = true;
+    }
+    if releases::snapshot_error(known).is_some() {
+        details.push("failed snapshot: tried again".to_owned());
+        replaces_tasks = true;
+    }
+    if replaces_tasks {
+        begin_release(&mut service);
     }
     if accept_rollback(&mut service) {
         details.push("rollback: accepted".to_owned());

@@ -15,6 +15,7 @@
 //! - `rebalance` moves tasks to new nodes, if that is requested or they all share one.
 //! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier
 //!   revision. `proof` has what a release must show before it replaces the old one.
+//! - `releases` holds new tasks back for a snapshot, and keeps a rollback from running old jobs.
 //! - `draft` collects the changes.
 //!
 //! All state is in the service and its tasks, so that a new leader continues where the old one
@@ -32,6 +33,7 @@ pub mod one_off;
 pub(crate) mod overtime;
 pub(crate) mod proof;
 mod rebalance;
+pub(crate) mod releases;
 mod removal;
 mod replicated;
 pub(crate) mod rerun;
@@ -45,7 +47,7 @@ pub(crate) mod slots;
 #[cfg(test)]
 mod tests;
 
-use model::{Service, ServiceMode};
+use model::{Service, ServiceMode, SnapshotStage};
 use spec::Timestamp;
 use store::View;
 
@@ -57,11 +59,12 @@ use draft::Draft;
 use rules::Rules;
 use slots::Slots;
 
-pub(crate) use apply_spec::matches_spec;
 pub use apply_spec::{AppliedSpec, apply_spec, remove};
+pub(crate) use apply_spec::{apply_spec_on, matches_spec};
 pub use approve::{ApproveError, approve, holding};
 pub use details::{command_line, of_change as changes, resources};
 pub use rebalance::lack_of_redundancy;
+pub use releases::is_skipped;
 pub(crate) use replicated::remaining_slots;
 pub(crate) use revision::is_of;
 pub use rollback::{RollbackError, cancel, roll_back, unfinished};
@@ -84,16 +87,27 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
         one_off::reconcile(&mut draft, &slots);
         return draft.plan();
     }
+    if yields_to_rollback(&mut draft, &slots) {
+        return draft.plan();
+    }
     if dependencies::restart_with_dependency(&mut draft) {
         return draft.plan();
     }
     rerun::end_if_complete(&mut draft);
     runs::start_due(&mut draft, &slots);
     let (open, message) = check_gate(&mut draft);
+    if open && !starts_nothing(&draft.service) {
+        releases::advance(
+            &mut draft.service,
+            SnapshotStage::Waiting,
+            SnapshotStage::Copying,
+        );
+    }
     let is_allocated = allocator::is_allocated(view, &draft.service);
     let waits_for = what_is_missing(&draft.service, is_allocated);
     let gate = match &draft.service.waiting {
         _ if !is_allocated => Gate::Closed(&waits_for),
+        _ if open && releases::is_copying(&draft.service) => Gate::Closed("a snapshot of its data"),
         _ if open => Gate::Open,
         Some(waiting) if waiting.expired => Gate::Expired(&message),
         _ => Gate::Closed(&message),
@@ -129,6 +143,28 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
         draft.remove(forgotten);
     }
     draft.plan()
+}
+
+/// Plans for a service that starts no task because of a rollback. Returns whether that is so.
+fn yields_to_rollback<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) -> bool {
+    let service = &draft.service;
+    if crate::stack::returning_data(draft.view, &service.stack_id).is_some() {
+        releases::rest(draft, slots);
+    } else if is_skipped(service) {
+        // Its dependents still rely on it to wait for the database.
+        let (open, _) = check_gate(draft);
+        releases::stop_tasks(draft, slots, "a rollback runs no old job");
+        let rules = Rules::new(draft.view, &draft.service, slots, open, draft.now);
+        rolling::continue_rollout(draft, &rules, &[], Gate::Open);
+    } else if let Some(error) = releases::snapshot_error(service).map(str::to_owned)
+        && let Some(update) = unfinished(service).cloned()
+    {
+        // No new task has started, so the old version is safe whatever the failure action says.
+        rollback::roll_back_failed(draft, &update, &error);
+    } else {
+        return false;
+    }
+    true
 }
 
 /// Checks the gate of a service that has something to start, and stores the result in the service.

@@ -88,7 +88,7 @@ fn is_rolled_back(view: &View, stack_id: &str) -> bool {
     let newest = view
         .deployments_of(stack_id)
         .max_by_key(|deployment| deployment.number);
-    newest.is_some_and(|newest| newest.is_rollback)
+    newest.is_some_and(|newest| newest.rollback_to.is_some())
 }
 
 fn is_in_nobodys_way(view: &View, task: &Task) -> bool {

@@ -16,9 +16,10 @@ use spec::Timestamp;
 use store::{Change, View};
 
 use super::draft::Draft;
+use super::releases::application;
 use super::slots::is_runnable;
 use crate::gate::condition::{find, has_done, is_complete, is_healthy};
-use crate::{data, rollout, stability};
+use crate::{data, release, rollout, stability};
 
 /// How often a job looks whether the services of its data work.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -145,6 +146,7 @@ pub(super) fn end_if_complete(draft: &mut Draft<'_, '_>) {
 fn begin(view: &View, known: &Service, owners: &[&Service]) -> Vec<Change> {
     let mut job = known.clone();
     job.waiting = None;
+    job.release.skipped = None;
     let Rerun { after } = job.rerun.get_or_insert_default();
     for owner in owners {
         // An owner that waits for a job may be held back by this one, or by one that waits in turn.
@@ -192,14 +194,7 @@ fn neighbours<'a>(view: &'a View, owners: &[&Service]) -> Vec<&'a Service> {
 }
 
 fn is_awaited(view: &View, job: &Service) -> bool {
-    let mut dependencies = view
-        .services_of(&job.stack_id)
-        .flat_map(|other| &other.spec.depends_on);
-    job.spec.schedule.is_empty()
-        && dependencies.any(|on| {
-            on.service == job.spec.name
-                && on.condition() == DependencyCondition::CompletedSuccessfully
-        })
+    release::is_awaited(&job.spec, &application(view, &job.stack_id))
 }
 
 /// Whether a service waits for the completion of a job, directly or through others.

@@ -6,7 +6,7 @@ use spec::Timestamp;
 use store::{Change, View};
 
 use super::draft::Draft;
-use super::revision;
+use super::{releases, revision};
 
 /// Why the named service can't be rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -49,7 +49,7 @@ pub fn roll_back(
     if let Some(rollout) = unfinished(service)
         && let Some(spec) = spec_of(view, service, rollout.from)
     {
-        return_to(&mut next, spec, rollout.from, now);
+        return_to(view, &mut next, spec, rollout.from, now);
         changes.push(Change::update(next));
         return Ok(changes);
     }
@@ -68,7 +68,7 @@ pub fn roll_back(
         .map(|known| known.number)
         .max();
     let number = known.unwrap_or_else(|| revision::next_number(view, service));
-    return_to(&mut next, previous.clone(), number, now);
+    return_to(view, &mut next, previous.clone(), number, now);
     if known.is_none() {
         changes.push(Change::create(revision::of(&next, number)));
     }
@@ -109,7 +109,7 @@ pub(super) fn roll_back_failed(draft: &mut Draft<'_, '_>, failed: &Rollout, reas
         }
         return;
     };
-    return_to(&mut draft.service, spec, failed.from, draft.now);
+    return_to(draft.view, &mut draft.service, spec, failed.from, draft.now);
     draft.service.previous = None;
     if let Some(rollout) = &mut draft.service.rollout {
         rollout.message = format!("revision {} has failed: {reason}", failed.to);
@@ -136,7 +136,13 @@ fn spec_of(view: &View, service: &Service, number: u64) -> Option<ServiceSpec> {
     }
 }
 
-fn return_to(service: &mut Service, mut spec: ServiceSpec, number: u64, now: Timestamp) {
+fn return_to(
+    view: &View,
+    service: &mut Service,
+    mut spec: ServiceSpec,
+    number: u64,
+    now: Timestamp,
+) {
     if service.autoscaled.is_some() && spec.autoscale.is_some() {
         spec.mode.clone_from(&service.spec.mode);
     }
@@ -148,13 +154,16 @@ fn return_to(service: &mut Service, mut spec: ServiceSpec, number: u64, now: Tim
     if service.spec.is_job() {
         service.rollout = None;
         service.job_iteration += u64::from(service.spec.schedule.is_empty());
-        return;
+    } else {
+        service.rollout = Some(Rollout {
+            state: RolloutState::RollingBack.into(),
+            to: number,
+            from,
+            started_at: now,
+            ..Rollout::default()
+        });
     }
-    service.rollout = Some(Rollout {
-        state: RolloutState::RollingBack.into(),
-        to: number,
-        from,
-        started_at: now,
-        ..Rollout::default()
-    });
+
+    let application = releases::application(view, &service.stack_id);
+    releases::note_rollback(service, &application);
 }

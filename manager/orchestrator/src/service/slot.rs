@@ -8,12 +8,13 @@
 //! its node is leaving the cluster, it is stopped first, and its successor starts afterwards. If
 //! its node is down and has its data, the task is left alone until the node returns.
 
-use model::{Node, Task, TaskState};
+use model::{Node, SnapshotStage, Task, TaskState};
 use spec::Timestamp;
 
 use super::draft::Draft;
 use super::overtime::is_in_background;
 use super::proof::{self, Retreat};
+use super::releases;
 use super::rules::Rules;
 use super::slots::{
     NodeCondition, SlotTasks, condition_and_node, has_ended, is_runnable, may_live, node_condition,
@@ -220,11 +221,20 @@ pub(super) fn initial_state<'a>(
             && (may_live(view, task) || shares_volumes(task))
             && !is_in_background(view, task)
     };
-    if rules.may_start(next.revision) && !slot.iter().any(in_the_way) {
-        TaskState::Running
-    } else {
-        TaskState::Ready
+    if !rules.may_start(next.revision) || slot.iter().any(in_the_way) {
+        return TaskState::Ready;
     }
+
+    let is_release = next.revision == rules.goal || !rules.has_started(next.revision);
+    if is_release && draft.service.release.pending.is_some() {
+        releases::advance(
+            &mut draft.service,
+            SnapshotStage::Copied,
+            SnapshotStage::Finishing,
+        );
+        return TaskState::Ready;
+    }
+    TaskState::Running
 }
 
 fn reconcile_one<'a>(

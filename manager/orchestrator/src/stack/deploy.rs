@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Config, Deployment, DeploymentOutcome, Network, PortSpec, STACK_LABEL, Secret, Service,
-    ServiceSpec, Stack, StackSpec, UpdateOrder,
+    Config, Deployment, DeploymentOutcome, Network, PortSpec, ReleaseSnapshot, STACK_LABEL, Secret,
+    Service, ServiceSpec, Stack, StackSpec, UpdateOrder,
 };
 use spec::Timestamp;
 use store::{Change, Transaction, View};
@@ -15,6 +15,8 @@ use super::{
     outcome, records, waves,
 };
 use crate::plan::Ids;
+use crate::release::Refusal;
+use crate::service::releases::Occasion;
 use crate::{allocator, check, data, service, volumes};
 
 /// Where a specification comes from.
@@ -27,6 +29,10 @@ pub(super) enum Origin<'a> {
     Kept {
         /// Services that were added by later deployments, and are removed.
         later: BTreeSet<String>,
+        /// The number of that deployment.
+        number: u64,
+        /// The snapshots that become their volumes again, each with a text for people.
+        restores: Vec<(ReleaseSnapshot, String)>,
     },
 }
 
@@ -63,6 +69,9 @@ pub(super) fn run(
     if known.is_some_and(|stack| stack.removing) {
         return Err(removing("stack", &spec.name));
     }
+    if let Some(rollback) = known.and_then(|stack| records::returning_data(view, &stack.id)) {
+        return Err(Refusal::Busy(rollback.number).into());
+    }
     if known.is_none() {
         check_no_project(view, &spec.name)?;
     }
@@ -96,6 +105,16 @@ pub(super) fn run(
     data::check_orphans(view, &spec.services, orphans.iter().copied())
         .and_then(|()| data::check_renamed(view, &spec, &orphans))
         .map_err(|why| StackError::Service(why.to_string()))?;
+    if let Origin::Kept { restores, .. } = origin {
+        for (snapshot, loss) in restores {
+            draft.change(
+                ChangeKind::Update,
+                "volume",
+                &snapshot.volume,
+                vec![loss.clone()],
+            );
+        }
+    }
     objects::networks(&mut draft, &spec)?;
     let by_name = matches!(origin, Origin::Kept { .. });
     objects::files::<Secret>(&mut draft, &spec.secrets, by_name)?;
@@ -231,17 +250,23 @@ impl Draft<'_, '_> {
                 revision.deployment = Some(number);
             }
         }
-        let deployment = Deployment {
+        let mut deployment = Deployment {
             id: Deployment::id_of(&stack.id, number),
             stack_id: stack.id.clone(),
             number,
             spec: kept,
             reason: reason.to_owned(),
-            is_rollback: matches!(origin, Origin::Kept { .. }),
             outcome: DeploymentOutcome::Pending.into(),
             generations: std::mem::take(&mut self.generations),
             ..Deployment::default()
         };
+        if let Origin::Kept {
+            number, restores, ..
+        } = origin
+        {
+            deployment.rollback_to = Some(*number);
+            deployment.restores = restores.iter().map(|(one, _)| one.clone()).collect();
+        }
         let previous = records::newest(self.view, &stack.id);
         let closed = previous.map(|previous| outcome::close(self.view, previous, self.now));
         let earlier = self
@@ -250,7 +275,7 @@ impl Draft<'_, '_> {
             .map(|earlier| &**earlier)
             .filter(|earlier| earlier.number + 1 < number)
             .chain(&closed);
-        let (older, forgotten) = records::retain(earlier.collect());
+        let (older, forgotten) = records::retain(earlier.collect(), deployment.rollback_to);
         let mut specs: Vec<&StackSpec> = older.iter().map(|older| &older.spec).collect();
         specs.push(&deployment.spec);
         objects::forget(&mut self, &specs);
@@ -327,7 +352,13 @@ fn deploy_service(
             requested.name
         ));
     }
-    let mut specified = service::apply_spec(
+    let application: Vec<&ServiceSpec> = stack.services.iter().collect();
+    let occasion = Occasion {
+        application: &application,
+        is_rollback: matches!(origin, Origin::Kept { .. }),
+    };
+    let mut specified = service::apply_spec_on(
+        occasion,
         ahead,
         known.map(|known| &**known),
         spec,
@@ -335,7 +366,7 @@ fn deploy_service(
         draft.now,
         &mut *draft.ids,
     );
-    if matches!(origin, Origin::Kept { .. }) {
+    if occasion.is_rollback {
         specified.skip_canaries();
     }
     draft
@@ -354,6 +385,14 @@ fn deploy_service(
             service: requested.name.clone(),
             reason,
         });
+    }
+    for volume in volumes::planned_snapshots(ahead, &specified.service, &application)? {
+        specified
+            .details
+            .push(format!("first: a snapshot of volume {volume}"));
+    }
+    if service::is_skipped(&specified.service) && occasion.is_rollback {
+        specified.details.push("is not run again".to_owned());
     }
     draft.changes.extend(specified.changes);
     if let Origin::Adopted(adoption) = origin {
@@ -386,7 +425,7 @@ fn no_longer_named(
     let goes = |name: &str| match origin {
         _ if spec.prune => true,
         Origin::Asked | Origin::Adopted(_) => false,
-        Origin::Kept { later } => later.contains(name),
+        Origin::Kept { later, .. } => later.contains(name),
     };
     view.deployed_services_of(stack_id)
         .map(|service| &service.spec.name)

@@ -149,6 +149,9 @@ pub enum StackError {
         /// The stack.
         stack: String,
     },
+    /// Its data can't be copied or returned.
+    #[error(transparent)]
+    Data(#[from] crate::release::Refusal),
     /// There is no such deployment to return to.
     #[error("stack `{stack}` has no {wanted} to roll back to; its history has: {known}")]
     NoDeployment {
@@ -168,6 +171,7 @@ impl StackError {
         !matches!(
             self,
             StackError::Infeasible { .. }
+                | StackError::Data(_)
                 | StackError::Taken { .. }
                 | StackError::Unchangeable { .. }
                 | StackError::Missing { .. }

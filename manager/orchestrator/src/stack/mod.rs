@@ -8,8 +8,8 @@ use model::{Deployment, Node, ServiceSpec, Stack, StackSpec};
 use spec::Timestamp;
 use store::{Change, Transaction, View};
 
-use crate::data;
 use crate::plan::{Ids, Plan};
+use crate::{data, release, volumes};
 
 mod dependencies;
 mod deploy;
@@ -35,8 +35,10 @@ pub use error::StackError;
 pub use history::{changes, running};
 pub use implicit::join;
 pub(crate) use objects::files_of;
-pub use outcome::{Decisions, Judge, Observations, pending};
+pub(crate) use outcome::abandon;
+pub use outcome::{Decisions, Judge, Observations, pending, probed_sites};
 pub use plan::{ChangeKind, DeploymentPlan, PlannedChange};
+pub(crate) use records::{edit_snapshots, returning_data, rollback_command};
 pub use records::{fallback, rollback_target};
 pub use secrets::{Contents, name_secrets};
 pub use traffic::SiteCount;
@@ -88,6 +90,38 @@ pub fn roll_back(
     view: &View,
     stack: &Stack,
     to: Option<u64>,
+    now: Timestamp,
+    ids: Ids<'_>,
+) -> Result<DeploymentPlan, StackError> {
+    plan_rollback(view, stack, to, false, now, ids)
+}
+
+/// Works like [`roll_back`], and also returns the volumes to the snapshots of that deployment.
+pub fn roll_back_with_data(
+    view: &View,
+    stack: &Stack,
+    to: Option<u64>,
+    now: Timestamp,
+    ids: Ids<'_>,
+) -> Result<DeploymentPlan, StackError> {
+    // A command that is repeated after an interruption waits for the same deployment.
+    if let Some(running) = returning_data(view, &stack.id)
+        && (to.is_none() || to == running.rollback_to)
+    {
+        return Ok(DeploymentPlan {
+            stack_id: stack.id.clone(),
+            deployment: running.number,
+            ..DeploymentPlan::default()
+        });
+    }
+    plan_rollback(view, stack, to, true, now, ids)
+}
+
+fn plan_rollback(
+    view: &View,
+    stack: &Stack,
+    to: Option<u64>,
+    with_data: bool,
     now: Timestamp,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
@@ -154,8 +188,21 @@ pub fn roll_back(
             records::add_as_it_was(&mut spec, &name, &before);
         }
     }
-    let origin = deploy::Origin::Kept { later };
     let mut warnings = Vec::new();
+    let restores = if with_data {
+        volumes::planned_restores(view, target, now)?
+    } else {
+        warnings.extend(release::advice(
+            &target.snapshots,
+            &rollback_command(target),
+        ));
+        Vec::new()
+    };
+    let origin = deploy::Origin::Kept {
+        number: target.number,
+        later,
+        restores,
+    };
     for service in &mut spec.services {
         if let Some(known) = view.services().named(&service.name)
             && model::http::keep_secrets(&known.spec.labels, &mut service.labels)

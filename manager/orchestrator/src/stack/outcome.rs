@@ -16,6 +16,8 @@ use store::{Change, View};
 
 use super::traffic::{Answers, SiteCount, SiteWatch};
 use super::{history, records};
+use crate::release;
+use crate::rollout::trial::{Verdict, margin_of};
 use crate::service::{self, slots};
 use crate::status::{self, ServiceStatus};
 
@@ -57,6 +59,31 @@ pub fn pending(view: &View) -> impl Iterator<Item = &Deployment> {
         .filter(|deployment| deployment.is_pending())
 }
 
+/// Returns the sites whose front pages must answer before a pending rollback has succeeded, because
+/// their data may have changed its form since the deployment that it returns to.
+pub fn probed_sites(view: &View) -> impl Iterator<Item = &Service> {
+    let crosses_change = move |deployment: &&Deployment| {
+        let mut services = view.deployed_services_of(&deployment.stack_id);
+        deployment.rollback_to.is_some()
+            && (target_of(view, deployment).is_some_and(|target| !target.snapshots.is_empty())
+                || services.any(|known| service::is_skipped(known)))
+    };
+    pending(view)
+        .filter(crosses_change)
+        .flat_map(move |deployment| sites(view, deployment))
+        .filter(|site| margin_of(&site.spec).is_some())
+}
+
+/// Returns the deployment to which a rollback would lead from the `newest` one.
+fn target_of<'a>(view: &'a View, newest: &Deployment) -> Option<&'a Deployment> {
+    records::rollback_target(view, view.stacks().get(&newest.stack_id)?)
+}
+
+/// Returns the record of a rollback whose data can't go back.
+pub(crate) fn abandon(deployment: &Deployment, why: String) -> Deployment {
+    Ending::new(DeploymentOutcome::Failed, vec![why]).record_in(deployment)
+}
+
 impl Judge {
     /// Creates the judge of a leader whose term began at `since`.
     pub fn new(since: Timestamp) -> Judge {
@@ -70,7 +97,7 @@ impl Judge {
     pub fn look(&mut self, view: &View, observed: &Observations<'_>) -> Decisions {
         let mut decisions = Decisions::default();
         let mut earlier_watches = std::mem::take(&mut self.watches);
-        for deployment in pending(view) {
+        for deployment in pending(view).filter(|one| one.restores.is_empty()) {
             let mut watches = earlier_watches.remove(&deployment.id).unwrap_or_default();
             let mut ending = of_tasks(view, deployment, observed.status_of);
             let tasks_work = ending == Some(Ending::success());
@@ -81,6 +108,13 @@ impl Judge {
                 let watch = watches
                     .entry(site.id.clone())
                     .or_insert_with(|| SiteWatch::new(count, is_inherited));
+                if tasks_work {
+                    match watch.judge_front_page(&site.spec.name, count, observed.now) {
+                        Verdict::Ready => {}
+                        Verdict::Waiting(_) => ending = None,
+                        Verdict::Failed(why) => failing.push(why),
+                    }
+                }
                 if tasks_work && watch.is_due(observed.now) {
                     if observed.counts_are_fresh {
                         watch.observe(count, observed.now);
@@ -100,7 +134,17 @@ impl Judge {
             if !failing.is_empty() {
                 ending = Some(Ending::new(DeploymentOutcome::RequestsFailed, failing));
             }
-            if let Some(ending) = ending {
+            if let Some(mut ending) = ending {
+                if !matches!(
+                    ending.outcome,
+                    DeploymentOutcome::Succeeded | DeploymentOutcome::Replaced
+                ) && let Some(target) = target_of(view, deployment)
+                {
+                    let command = records::rollback_command(target);
+                    ending
+                        .reasons
+                        .extend(release::advice(&target.snapshots, &command));
+                }
                 let decided = ending.record_in(deployment);
                 decisions.changes.push(Change::update(decided));
             }

@@ -3,7 +3,7 @@
 use store::Change;
 
 /// What a deployment comes to.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeploymentPlan {
     /// The changes, to be committed together; empty if nothing changes.
     pub changes: Vec<Change>,
@@ -22,7 +22,7 @@ pub struct DeploymentPlan {
 pub struct PlannedChange {
     /// The kind of the change.
     pub kind: ChangeKind,
-    /// The kind of the object: service, network, secret or config.
+    /// The kind of the object: service, network, secret, config or volume.
     pub noun: &'static str,
     /// The full name of the object.
     pub name: String,

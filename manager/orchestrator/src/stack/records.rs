@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use model::{Deployment, Stack, StackSpec};
-use store::View;
+use model::{Deployment, ReleaseSnapshot, Stack, StackSpec};
+use store::{Change, View};
 
 /// How many of the newest deployments of a stack are kept.
 const KEPT_DEPLOYMENTS: usize = 10;
@@ -17,8 +17,12 @@ pub(super) fn newest<'a>(view: &'a View, stack_id: &str) -> Option<&'a Deploymen
 }
 
 /// Returns the deployment that `stack rollback` restores: the last one before the newest that
-/// worked.
+/// worked. A rollback that is repeated keeps its target.
 pub fn rollback_target<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployment> {
+    if let Some(number) = newest(view, &stack.id)?.rollback_to {
+        let id = Deployment::id_of(&stack.id, number);
+        return view.deployments().get(&id).map(AsRef::as_ref);
+    }
     view.deployments_of(&stack.id)
         .map(|deployment| &**deployment)
         .filter(|deployment| deployment.number < stack.deployment && deployment.has_worked())
@@ -30,6 +34,40 @@ pub fn rollback_target<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployme
 pub fn fallback<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployment> {
     let newest = newest(view, &stack.id)?;
     rollback_target(view, stack).filter(|_| !newest.has_worked())
+}
+
+/// Returns the command that rolls back to a deployment.
+pub(crate) fn rollback_command(target: &Deployment) -> String {
+    format!(
+        "minictl stack rollback {} --to {}",
+        target.spec.name, target.number
+    )
+}
+
+/// Returns the rollback that is returning the data of a stack now.
+pub(crate) fn returning_data<'a>(view: &'a View, stack_id: &str) -> Option<&'a Deployment> {
+    newest(view, stack_id).filter(|newest| newest.is_pending() && !newest.restores.is_empty())
+}
+
+/// Edits the snapshots that the deployments of a stack name, up to the one with the number `last`.
+pub(crate) fn edit_snapshots(
+    view: &View,
+    stack_id: &str,
+    last: u64,
+    edit: impl Fn(&mut Vec<ReleaseSnapshot>),
+) -> Vec<Change> {
+    let mut changes = Vec::new();
+    for known in view
+        .deployments_of(stack_id)
+        .filter(|one| one.number <= last)
+    {
+        let mut deployment = Deployment::clone(known);
+        edit(&mut deployment.snapshots);
+        if deployment.snapshots != known.snapshots {
+            changes.push(Change::update(deployment));
+        }
+    }
+    changes
 }
 
 /// Adds a service that a deployment has left running without listing it, as it does with one whose
@@ -61,14 +99,21 @@ fn add_missing<T: Clone>(list: &mut Vec<T>, others: &[T], name: fn(&T) -> &Strin
 }
 
 /// Splits the earlier deployments into those that are kept beside a new one, and those that are
-/// forgotten. The last one that worked is kept, however many have failed since.
-pub(super) fn retain(mut earlier: Vec<&Deployment>) -> (Vec<&Deployment>, Vec<&Deployment>) {
+/// forgotten. The last one that worked is kept, however many have failed since, and so is the
+/// `target` of a rollback.
+pub(super) fn retain(
+    mut earlier: Vec<&Deployment>,
+    target: Option<u64>,
+) -> (Vec<&Deployment>, Vec<&Deployment>) {
     earlier.sort_by_key(|deployment| Reverse(deployment.number));
     let last_good = earlier.iter().position(|one| one.has_worked());
     let mut kept = Vec::new();
     let mut forgotten = Vec::new();
     for (index, deployment) in earlier.into_iter().enumerate() {
-        if index + 1 < KEPT_DEPLOYMENTS || Some(index) == last_good {
+        if index + 1 < KEPT_DEPLOYMENTS
+            || Some(index) == last_good
+            || Some(deployment.number) == target
+        {
             kept.push(deployment);
         } else {
             forgotten.push(deployment);

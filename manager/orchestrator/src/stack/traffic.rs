@@ -3,9 +3,12 @@
 
 use std::time::Duration;
 
+use model::TaskAnswers;
 use spec::Timestamp;
 
+use crate::release::FrontPage;
 use crate::rollout::errors::Requests;
+use crate::rollout::trial::Verdict;
 
 /// The time between two counts.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -21,6 +24,8 @@ pub struct SiteCount {
     pub ended: Requests,
     /// The number of requests that wait for a task now.
     pub waiting: u64,
+    /// The counters of the tasks that serve, if the site's front page is being probed.
+    pub probes: Option<TaskAnswers>,
 }
 
 /// What the requests of a site have shown.
@@ -42,6 +47,8 @@ pub(super) struct SiteWatch {
     last: Option<Sample>,
     /// The failures since the last interval in which most requests were answered.
     failures: u64,
+    /// The probes of its front page, and the time of the first look at them.
+    front_page: Option<(FrontPage, Timestamp)>,
     answers: Answers,
 }
 
@@ -59,12 +66,27 @@ impl SiteWatch {
             is_inherited,
             last: None,
             failures: 0,
+            front_page: None,
             answers: Answers::Unknown,
         }
     }
 
     pub(super) fn answers(&self) -> Answers {
         self.answers
+    }
+
+    /// Judges the probes in a count from a time at which all tasks work.
+    pub(super) fn judge_front_page(
+        &mut self,
+        site: &str,
+        count: SiteCount,
+        now: Timestamp,
+    ) -> Verdict {
+        let Some(probes) = count.probes else {
+            return Verdict::Ready;
+        };
+        let (page, since) = self.front_page.get_or_insert((FrontPage::default(), now));
+        page.judge(site, probes, now - *since)
     }
 
     /// Whether it is time for the next count. It is also if the clock was set back.
@@ -121,7 +143,14 @@ mod tests {
         for &(total, failed, waiting) in counts {
             assert!(watch.is_due(now), "it has decided early: {counts:?}");
             let ended = Requests { total, failed };
-            watch.observe(SiteCount { ended, waiting }, now);
+            watch.observe(
+                SiteCount {
+                    ended,
+                    waiting,
+                    probes: None,
+                },
+                now,
+            );
             now += INTERVAL;
         }
         watch.answers()

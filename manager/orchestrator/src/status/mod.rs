@@ -15,6 +15,7 @@ use crate::service::slots::{self, SlotTasks, Slots, failure};
 use crate::service::{remaining_slots, rerun, runs};
 use crate::{data, restart, rollout, stability};
 
+mod release;
 #[cfg(test)]
 mod tests;
 
@@ -150,6 +151,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         status.reasons.retain(|reason| reason.detail != why);
         status.reasons.insert(0, ReasonKind::LastRun.with(why));
     }
+    release::explain(view, service, &mut status);
     if !status.converged {
         let wanted = if service.removing { 0 } else { status.wanted };
         status.progress = progress(&newest_tasks, wanted);

@@ -19,7 +19,7 @@ use super::newest::{Newest, former, generation, is_lost, newest};
 use super::policy::Policies;
 use super::progress::advance;
 use super::request::{create, plan, unfenced, was_lost_without_leases};
-use super::{duties, recovery};
+use super::{before_release, duties, recovery, rollback};
 use crate::Acks;
 use crate::data;
 use crate::plan::{Ids, Plan};
@@ -37,7 +37,17 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Plans one step, whose changes must be committed in one transaction. Call it again after every
 /// change of the state, and at [`Plan::next_check`].
 pub fn reconcile(view: &View, acks: &Acks, now: Timestamp, ids: Ids<'_>) -> Plan {
-    let mut plan = Plan::default();
+    let mut plan = before_release::step(view, now, &mut *ids);
+    if plan.is_empty() {
+        let mut pending = crate::stack::pending(view);
+        let changes =
+            pending.find_map(|deployment| rollback::step(view, deployment, now, &mut *ids));
+        plan.changes = changes.unwrap_or_default();
+    }
+    if !plan.is_empty() {
+        return plan;
+    }
+
     for operation in view.operations().iter() {
         let age = now - operation.phase_since;
         plan.changes = if operation.has_ended() {

@@ -27,6 +27,7 @@
 //! Most tests are in `tests/sim/services/tests/simulations`.
 
 mod automatic;
+mod before_release;
 mod check;
 mod coverage;
 mod departure;
@@ -46,6 +47,7 @@ mod recovery;
 mod report;
 mod request;
 mod restore;
+mod rollback;
 mod standby;
 mod start;
 mod status;
@@ -54,6 +56,7 @@ mod target;
 mod tests;
 
 pub use automatic::reconcile;
+pub(crate) use before_release::{is_copying_for, planned_snapshots, written_by};
 pub use check::{InvalidBackups, check_cluster_backups, shared_store_warning};
 pub(crate) use check::{PolicyError, check};
 pub use departure::{Departure, departure, leave_behind};
@@ -70,5 +73,6 @@ pub use provenance::ahead_of_code;
 pub use recovery::{DataWithoutBackups, inherit, recover, unreported};
 pub use report::report;
 pub use request::{Refused, backup_access, begin, create};
+pub(crate) use rollback::planned_restores;
 pub(crate) use standby::{Standby, standbys};
 pub use status::{VolumeStatus, node_problems, periodic_jobs, service_problems, status};

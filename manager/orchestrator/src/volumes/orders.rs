@@ -62,7 +62,9 @@ pub fn orders(view: &View) -> BTreeMap<String, VolumeOrders> {
         }
         for holding in &volume.holdings {
             // A second live volume may be the newer one, or have writes that the first lacks.
-            if has_user && holding.live && holding.node_id != volume.node_id {
+            // The snapshots of a needed volume only expire when the managers say so.
+            let has_files = holding.live || !holding.snapshots.is_empty();
+            if has_user && has_files && holding.node_id != volume.node_id {
                 orders.of(&holding.node_id).needed.push(volume.id.clone());
             }
             if let Some(retirement) = retirement(view, volume, holding) {

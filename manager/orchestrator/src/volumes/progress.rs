@@ -118,7 +118,13 @@ impl<'a> Step<'a> {
             }
         }
         match phase {
-            Prepare if !kind.relocates() => self.end(),
+            Prepare if known.is_release_snapshot() => self.enter(Stop),
+            Stop if known.is_release_snapshot() => {
+                if super::before_release::is_due(view, known) {
+                    self.enter(Finish);
+                }
+            }
+            Prepare | Finish if !kind.relocates() => self.end(),
             Prepare if kind == Move => self.enter(Copy),
             // The files stay as they are, so nothing has to wait for the tasks to stop.
             Prepare if known.keeps_volumes() => {
@@ -244,7 +250,8 @@ impl<'a> Step<'a> {
                     && task.status.state() == TaskState::Running
             })
         };
-        if !self.known.is_moving_back() && can_start {
+        // A rollback starts its services itself, when all volumes have gone back.
+        if !self.known.is_moving_back() && can_start && self.known.request.release.is_none() {
             let users = group.users.iter().filter(|user| user.should_run());
             self.operation.slots = users
                 .filter(|user| self.known.kind() != Move || works(user))
@@ -384,7 +391,8 @@ impl<'a> Step<'a> {
 
     /// Lets the jobs run again whose work the new files lack, or names them.
     fn undo_jobs(&mut self) {
-        let undone = if self.known.kind() == Move {
+        // A rollback returns the code together with its data.
+        let undone = if self.known.kind() == Move || self.known.request.release.is_some() {
             Undone::default()
         } else {
             provenance::undo(self.view, self.known, &self.volumes)

@@ -234,7 +234,10 @@ pub(super) fn plan<'a>(
         source_ids: sources.iter().map(|source| source.id.clone()).collect(),
         // Of any other copy, its node says which instant it shows.
         taken_at: group.copy_time(view, to).filter(|_| reuses_volumes),
-        request: request.clone(),
+        request: VolumeRequest {
+            release: None,
+            ..request.clone()
+        },
         volume_ids: group
             .volumes
             .iter()

@@ -126,7 +126,7 @@ fn choose_own<'a>(
 }
 
 /// Chooses the node. Only backups can be restored anywhere.
-fn place<'a>(
+pub(super) fn place<'a>(
     view: &'a View,
     group: &Group<'a>,
     source: &'a Volume,

@@ -167,10 +167,26 @@ impl KeyApi {
         request: Request<RollbackStackRequest>,
     ) -> Result<DeployStackReply, Status> {
         let id = request_id(&request)?;
-        let RollbackStackRequest { stack, to, plan } = request.into_inner();
+        let RollbackStackRequest {
+            stack,
+            to,
+            plan,
+            with_data,
+        } = request.into_inner();
+        // It gives up writes, and leaves snapshots that never expire.
+        if with_data {
+            return Err(Status::permission_denied(
+                "a deploy key can't return data; run the rollback with --with-data on a manager, or over ssh",
+            ));
+        }
         keys::check_stack(&self.key, &stack, !plan).map_err(status)?;
         let stack = self.stack_id(&stack)?;
-        let request = RollbackStackRequest { stack, to, plan };
+        let request = RollbackStackRequest {
+            stack,
+            to,
+            plan,
+            with_data,
+        };
         self.paced(
             plan,
             stacks::roll_back(&self.manager, &id, Some(&self.key.id), request),

@@ -112,7 +112,12 @@ pub(crate) async fn roll_back(
     let to = (request.to != 0).then_some(request.to);
     carry_out(manager, request_id, request.plan, &request.stack, |view| {
         let known = find(view.stacks(), &request.stack)?;
-        let mut plan = stack::roll_back(view, known, to, now(), &mut identity::new_id)
+        let decide = if request.with_data {
+            stack::roll_back_with_data
+        } else {
+            stack::roll_back
+        };
+        let mut plan = decide(view, known, to, now(), &mut identity::new_id)
             .map_err(|error| Status::failed_precondition(error.to_string()))?;
         // Somebody with more rights may have made the earlier deployment.
         if let Some(restored) = new_deployment(&mut plan.changes) {
@@ -243,8 +248,10 @@ fn admit_networks(changes: &[Change]) -> Result<(), Status> {
     Ok(())
 }
 
-fn reply(decided: DeploymentPlan, version: u64) -> DeployStackReply {
+fn reply(mut decided: DeploymentPlan, version: u64) -> DeployStackReply {
+    let rollback_to = new_deployment(&mut decided.changes).and_then(|new| new.rollback_to);
     DeployStackReply {
+        rollback_to: rollback_to.unwrap_or(0),
         stack_id: decided.stack_id,
         deployment: decided.deployment,
         changes: decided.planned.into_iter().map(show_planned).collect(),

@@ -8,7 +8,7 @@ use diagnosis::requests::History;
 use model::Node;
 use model::http::Site;
 use orchestrator::rollout::errors::Requests;
-use orchestrator::stack::SiteCount;
+use orchestrator::stack::{SiteCount, probed_sites};
 use orchestrator::trials::{self, Trials};
 use store::View;
 use tokio::time::{Instant, sleep};
@@ -58,8 +58,8 @@ pub(super) async fn judge_updates(manager: Manager) {
 /// Chooses the sites that are probed in the next round. Returns whether any update is judged.
 fn choose_probes(manager: &Manager) -> bool {
     let view = manager.replica().view();
-    let is_needed = trials::judged(&view).next().is_some();
     let sites = trials::sites_to_probe(&view);
+    let is_needed = !sites.is_empty() || trials::judged(&view).next().is_some();
     let nodes = view.nodes().iter();
     let nodes = nodes.filter(|node| node.status.gets_traffic() && !node.pending);
 
@@ -131,6 +131,10 @@ pub(super) fn site_counts(manager: &Manager, view: &View) -> BTreeMap<String, Si
             let site = sites.entry(service.id.clone()).or_default();
             site.waiting = site.waiting.saturating_add(*waiting);
         }
+    }
+    for site in probed_sites(view) {
+        sites.entry(site.id.clone()).or_default().probes =
+            trials::answers_of(view, site, &counts.answers);
     }
     sites
 }

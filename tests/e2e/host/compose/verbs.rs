@@ -385,7 +385,8 @@ secrets: {key: {environment: KEY}}",
         cd /; unset MODE KEY
         minictl compose -p shop rollback --to 1; prints 'v1 old row first' shown
         [ "$(minictl ps -a --format '{{{{.Names}}}}')" = shop-web-1 ]
-        minictl compose -p shop rollback; prints 'v2 new row second' shown; prints shop-db-1 minictl ps
+        minictl compose -p shop rollback; prints 'v1 old row first' shown
+        minictl compose -p shop rollback --to 4; prints 'v2 new row second' shown; prints shop-db-1 minictl ps
         [ "$(history)" = '6 running 5 replaced 4 replaced 3 failed 2 replaced 1 replaced' ]
         refuses 'no deployment 9' minictl compose -p shop rollback --to 9
         minictl rmi $(minictl images -q -f dangling=true)

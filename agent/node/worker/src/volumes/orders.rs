@@ -217,6 +217,14 @@ impl Volumes {
                 .any(|order| order.operation == *id && order.phase == step.phase)
         });
         lock(&self.senders).retain(|id, _| orders.operations.contains(id));
+
+        let unwanted: Vec<_> = lock(&self.copied_ahead)
+            .extract_if(.., |id, _| !orders.operations.contains(id))
+            .collect();
+        if !unwanted.is_empty() {
+            // Dropping a capture deletes its files.
+            tokio::task::spawn_blocking(move || drop(unwanted));
+        }
     }
 
     /// Repeats some work on a volume until its order is gone.

@@ -46,7 +46,8 @@ impl Volumes {
             return Ok(());
         };
         let news = lock(&self.news).clone();
-        let seen = self.blocking(Seen::on).await;
+        let sizes = news.sizes.clone();
+        let seen = self.blocking(|engine| Seen::on(engine, sizes)).await;
         let seen = seen.map_err(|failure| Status::internal(failure.to_string()))?;
         let report = describe(seen, news, &orders);
         sent.take_if(|(known, at)| *known != report || at.elapsed() > REPEAT_INTERVAL);
@@ -89,11 +90,19 @@ struct Seen {
     fenced: BTreeSet<String>,
     /// The result of [`Volumes::unleased_writers`].
     unleased: BTreeMap<String, String>,
+    /// The IDs of the volumes for whose snapshot the disk has no room.
+    too_large: BTreeSet<String>,
 }
 
 impl Seen {
-    fn on(engine: &Engine) -> engine::Result<Seen> {
+    fn on(engine: &Engine, mut sizes: BTreeMap<String, u64>) -> engine::Result<Seen> {
+        if !sizes.is_empty() {
+            let room = engine.copies().room_for_snapshots()?;
+            sizes.retain(|_, bytes| *bytes >= room);
+        }
+
         Ok(Seen {
+            too_large: sizes.into_keys().collect(),
             copies: engine.copies().list()?,
             fenced: engine.volumes().fenced()?,
             unleased: engine.volumes().unleased_writers()?,
@@ -132,6 +141,7 @@ fn describe(seen: Seen, mut news: News, orders: &VolumeOrders) -> VolumeReport {
             Place::Live => {
                 holding.live = true;
                 holding.provenance = info.provenance.map(Into::into);
+                holding.lacks_room = seen.too_large.contains(&described.id);
                 holding.bytes = news.sizes.remove(&described.id).unwrap_or(0);
                 holding.generation = info.live_generation;
                 holding.lineage = Some((&info.lineage).into());

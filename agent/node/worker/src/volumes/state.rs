@@ -31,6 +31,8 @@ pub struct Volumes {
     pub(super) changed: Notify,
     /// The senders, which know what the target of a move has, by the ID of the move.
     pub(super) senders: Mutex<BTreeMap<String, Sender>>,
+    /// The copies that will become the snapshots before releases, by the ID of the operation.
+    pub(super) copied_ahead: Mutex<BTreeMap<String, Capture>>,
     /// The captures that replication sends from, by the IDs of their volumes.
     pub(super) captures: Mutex<BTreeMap<Vec<String>, Weak<SharedCapture>>>,
     /// When a round of replication was last asked for ahead of its time.
@@ -72,6 +74,7 @@ impl Volumes {
             news: Mutex::default(),
             changed: Notify::new(),
             senders: Mutex::default(),
+            copied_ahead: Mutex::default(),
             captures: Mutex::default(),
             flush_requested_at: watch::Sender::default(),
             flushed: watch::Sender::default(),

@@ -60,10 +60,31 @@ impl Volumes {
         }
 
         match order.phase() {
+            _ if kind == Snapshot && order.request.release.is_some() => {
+                self.snapshot_for_release(order).await
+            }
             OperationPhase::Copy => self.copy(order).await.map(|()| StepReport::default()),
             OperationPhase::Finish if kind == Move => self.finish(order).await.map(at),
             _ => self.work_here(order.clone()).await,
         }
+    }
+
+    /// Copies the volumes in the first phase, and makes snapshots of the copies in the last one.
+    async fn snapshot_for_release(&self, order: &StepOrder) -> Result<StepReport, Failure> {
+        let volumes = order.volumes.iter().map(local).collect();
+        // A restart of this process between the phases has lost the copies.
+        let known = lock(&self.copied_ahead).remove(&order.operation);
+        let capture = self
+            .blocking(move |engine| known.map_or_else(|| engine.copies().copy_ahead(volumes), Ok))
+            .await?;
+
+        if order.phase() == OperationPhase::Prepare {
+            lock(&self.copied_ahead).insert(order.operation.clone(), capture);
+            return Ok(StepReport::default());
+        }
+        let name = order.request.snapshot.clone();
+        self.blocking(move |engine| engine.copies().finish_snapshot(capture, &name).map(frozen))
+            .await
     }
 
     /// Sends the volumes again and again, for as long as that gets faster.
@@ -179,6 +200,8 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
         kind if order.phase() == OperationPhase::Activate => {
             let from = if kind == Failover {
                 Place::Replica
+            } else if request.release.is_some() {
+                snapshot
             } else {
                 staged
             };
@@ -197,6 +220,9 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
         }
         Move => for_each(&|volume| engine.copies().expect_volume(volume, &staged)),
         Failover => engine.copies().verify_replicas(&volumes).map(at),
+        Restore if request.release.is_some() => {
+            engine.copies().verify_copies(&volumes, &snapshot).map(at)
+        }
         Restore => {
             let sources = if request.source.is_empty() {
                 volumes.clone()

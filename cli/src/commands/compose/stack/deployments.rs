@@ -47,18 +47,28 @@ pub(super) fn history(args: &HistoryArgs, stack: &Stack) -> Outcome {
     history::show(stack.require_deployed()?, format.as_deref())
 }
 
-pub(super) fn roll_back(args: &RollbackArgs, stack: &Stack, source: &ProjectSource) -> Outcome {
-    let RollbackArgs { to, wait_timeout } = args;
+pub(super) fn roll_back(
+    args: &RollbackArgs,
+    stack: &Stack,
+    source: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
+    let RollbackArgs {
+        to,
+        data,
+        wait_timeout,
+    } = args;
     stack.require_deployed()?;
     let request = RollbackStackRequest {
         stack: stack.name.clone(),
         to: to.unwrap_or_default(),
         plan: source.args.dry_run,
+        with_data: data.with_data,
     };
     let wait = WaitArgs {
         detach: false,
         wait_timeout: time_limit(*wait_timeout),
         quiet: Settings::current().progress == Progress::Quiet,
     };
-    rollback::roll_back_and_wait(&stack.client, &request, wait)
+    rollback::roll_back_and_wait(&stack.client, request, *data, wait, invocation)
 }

@@ -45,7 +45,7 @@ pub(super) fn perform(
         Verb::Top(args) => return top::top(args, stack),
         Verb::Plan(args) => return deployments::plan(&args, stack, source, invocation),
         Verb::History(args) => return deployments::history(&args, stack),
-        Verb::Rollback(args) => return deployments::roll_back(&args, stack, source),
+        Verb::Rollback(args) => return deployments::roll_back(&args, stack, source, invocation),
         Verb::Adopt(_) => "there is nothing to move",
         Verb::Stop(_) | Verb::Pause(_) | Verb::Rm(_) => {
             "its tasks would be replaced; use `minictl compose scale SERVICE=0`"

@@ -47,13 +47,15 @@ impl HostJob {
             HostJob::Alerts if !has_alerts(&config) => return Ok(0),
             HostJob::Alerts => crate::commands::alert::check_host(invocation),
             // There, minid knows which images the cluster still needs.
-            HostJob::CleanUp if invocation.is_member() => return Ok(0),
+            HostJob::CleanUp if invocation.is_member() => {
+                return expire_snapshots(&invocation.engine()?).map(|()| 0);
+            }
             HostJob::CleanUp => {
                 let engine = invocation.engine()?;
                 if !is_clean_up_due(&engine)? {
                     return Ok(0);
                 }
-                clean_up(&engine)
+                expire_snapshots(&engine).and(clean_up(&engine))
             }
         };
         let error = result
@@ -159,6 +161,10 @@ fn is_clean_up_due(engine: &Engine) -> Result<bool, Failure> {
     let now = Timestamp::now().into();
     let is_recent = |last: Attempt| last.ended_at.is_within(CLEAN_UP_INTERVAL, now);
     Ok(!last.is_some_and(is_recent) || engine.images().missing_space(limits())? > 0)
+}
+
+fn expire_snapshots(engine: &Engine) -> Result<(), Failure> {
+    Ok(project::expire_snapshots(engine)?)
 }
 
 fn clean_up(engine: &Engine) -> Result<(), Failure> {

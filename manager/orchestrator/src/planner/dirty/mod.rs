@@ -106,6 +106,12 @@ impl Dirty {
                 }
             }
             EventObject::VolumeOperation(operation) => self.note_tasks_on(view, &operation.from),
+            EventObject::Deployment(deployment) if deployment.rollback_to.is_some() => {
+                // All services rest while a rollback returns data.
+                let services = view.services_of(&deployment.stack_id);
+                self.services
+                    .extend(services.map(|service| service.id.clone()));
+            }
             EventObject::Alerting(_)
             | EventObject::Config(_)
             | EventObject::SiteCertificate(_)

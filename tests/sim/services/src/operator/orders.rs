@@ -240,7 +240,10 @@ impl Simulation {
     ) -> Result<Option<Timestamp>, NodeError> {
         let clock = self.clock(index);
         let phase = order.phase();
-        let needs_stop = matches!(phase, OperationPhase::Finish | OperationPhase::Activate);
+        let is_release_snapshot =
+            order.request.kind() == OperationKind::Snapshot && order.request.release.is_some();
+        let needs_stop = !is_release_snapshot
+            && matches!(phase, OperationPhase::Finish | OperationPhase::Activate);
         let host = &self.hosts[index];
         if needs_stop && !order.keeps_volumes && host.writes_to(&volume.name) {
             return Err(NodeError::InUse);
@@ -252,6 +255,8 @@ impl Simulation {
             host.disk.require_current(&volume.name, &host.jobs.orders)?;
         }
         match phase {
+            OperationPhase::Prepare if is_release_snapshot => Ok(None),
+            OperationPhase::Finish if is_release_snapshot => self.prepare(index, order, volume),
             OperationPhase::Finish if order.request.kind() != OperationKind::Move => Ok(None),
             OperationPhase::Activate if order.reuses_volumes => {
                 self.hosts[index].disk.resume(volume, order.generation)?;

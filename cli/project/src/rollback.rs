@@ -1,0 +1,255 @@
+//! The steps in which a rollback differs from any other `up`: it may return data, it runs no old
+//! job, and it checks that the old version works with the data that it finds.
+
+use compose::{Project, Service};
+use engine::copies::Place;
+use engine::{Container, Volume};
+use model::{ReleaseSnapshot, TaskAnswers};
+use orchestrator::release::{self, FrontPage, Refusal};
+use orchestrator::rollout::{DEFAULT_MONITOR, trial};
+use spec::Timestamp;
+
+use crate::error::{Error, Result};
+use crate::history::{Deployment, Entry, Version};
+use crate::runner::{Runner, age, has_completed, is_active};
+use crate::snapshots::now;
+use crate::up::UpOptions;
+use crate::{readiness, site};
+
+/// Describes where a rollback leads.
+#[derive(Clone, Debug)]
+pub struct RollbackTarget {
+    /// The number of the deployment.
+    pub(crate) number: u64,
+    /// The snapshots that its record names.
+    pub(crate) snapshots: Vec<ReleaseSnapshot>,
+    /// The volumes that return to their snapshots.
+    pub(crate) restores: Vec<Restore>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Restore {
+    snapshot: ReleaseSnapshot,
+    volume: Volume,
+    taken_at: Timestamp,
+}
+
+impl RollbackTarget {
+    /// Returns the name of each volume that goes back, with a text about the writes that it loses.
+    pub fn losses(&self) -> Vec<(String, String)> {
+        let describe =
+            |one: &Restore| (one.volume.name.clone(), release::loss(one.taken_at, now()));
+        self.restores.iter().map(describe).collect()
+    }
+}
+
+/// Whether a rollback leaves a service out. One whose container others share can't be spared.
+pub(crate) fn is_skipped(project: &Project, service: &Service) -> bool {
+    let application: Vec<_> = project.services.iter().map(|one| &one.spec).collect();
+    let mut owners = project.services.iter().flat_map(|one| one.host.owners());
+    release::is_awaited(&service.spec, &application)
+        && !owners
+            .any(|owner| matches!(owner, compose::Owner::Service(name) if *name == service.name))
+}
+
+/// Whether a rollback to this version keeps the container of a job. It removes any other, because
+/// `compose start` would run that.
+pub(crate) fn keeps_job(container: &Container, version: Option<&Version>) -> bool {
+    has_completed(container) && version.is_some_and(|version| version.is_run_by(container))
+}
+
+impl Runner<'_> {
+    /// Finds the snapshots that bring back the data of a deployment.
+    pub(crate) fn plan_restores(&self, target: &Deployment) -> Result<Vec<Restore>> {
+        let volumes = self.engine.volumes().list()?;
+        let application: Vec<_> = target
+            .project
+            .services
+            .iter()
+            .map(|one| &one.spec)
+            .collect();
+        let exists = |id: &str| volumes.iter().any(|volume| volume.id() == id);
+
+        let mut restores = Vec::new();
+        for snapshot in release::to_restore(target.number, &target.snapshots, &application, exists)?
+        {
+            let copy = self
+                .engine
+                .copies()
+                .find_snapshot(&snapshot.volume_id, &snapshot.name)?;
+            let volume = volumes
+                .iter()
+                .find(|volume| volume.id() == snapshot.volume_id);
+            let Some((volume, taken_at)) = volume
+                .cloned()
+                .zip(copy.and_then(|copy| copy.info.taken_at))
+            else {
+                return Err(Refusal::Gone(snapshot).into());
+            };
+            restores.push(Restore {
+                snapshot,
+                volume,
+                taken_at,
+            });
+        }
+        Ok(restores)
+    }
+
+    /// Returns the data if that is wanted. The rollback is first recorded as interrupted, so that
+    /// the next one has the same target even if this command is killed.
+    pub(crate) fn begin_rollback(
+        &self,
+        project: &Project,
+        services: &[&Service],
+        options: &UpOptions,
+    ) -> Result<Entry> {
+        let (Some(target), Some(reason)) = (&options.rollback, &options.reason) else {
+            return Ok(Entry::default());
+        };
+        self.check_restores(&target.restores)?;
+
+        let mut entry = Entry {
+            rollback_to: Some(target.number),
+            replaces: None,
+            touches_data: !target.restores.is_empty(),
+        };
+        let recorded = self.record(project, services, reason, Some(&Error::Cancelled), entry);
+        entry.replaces = self
+            .warn_if_unrecorded(recorded)
+            .flatten()
+            .map(|record| record.number);
+
+        self.return_data(&target.restores, options.stop_timeout)?;
+        Ok(entry)
+    }
+
+    /// Fails if a snapshot is damaged, or if a container outside the project runs with its volume.
+    fn check_restores(&self, restores: &[Restore]) -> Result<()> {
+        let copies = self.engine.copies();
+        for Restore {
+            snapshot, volume, ..
+        } in restores
+        {
+            let own = self.containers()?;
+            for other in self.engine.containers().list(false)? {
+                if own.iter().all(|one| one.id() != other.id())
+                    && copies.is_used_by(volume, other.id())?
+                {
+                    return Err(Error::Invalid(format!(
+                        "volume {} is also used outside the project; run `minictl stop {}` first",
+                        volume.name,
+                        other.name()
+                    )));
+                }
+            }
+
+            let copy = copies.find_snapshot(&snapshot.volume_id, &snapshot.name)?;
+            let copy = copy.ok_or_else(|| Refusal::Gone(snapshot.clone()))?;
+            if copy.place != Place::Live {
+                copies.verify_copies(std::slice::from_ref(volume), &copy.place)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops the whole project, so that nothing of the newer version reaches the old data, and
+    /// makes the snapshots the volumes.
+    fn return_data(&self, restores: &[Restore], timeout: Option<i64>) -> Result<()> {
+        if restores.is_empty() {
+            return Ok(());
+        }
+        self.stop(None, &self.containers()?, timeout)?;
+
+        for Restore {
+            snapshot,
+            volume,
+            taken_at,
+        } in restores
+        {
+            let kept = self
+                .engine
+                .copies()
+                .return_to(volume, &snapshot.name, *taken_at)?;
+            self.edit_snapshots(|record| release::note_restore(record, snapshot, &kept))?;
+            let text = format!("Restored; the newer files are kept as snapshot {kept}");
+            self.tell("Volume", &volume.name, &text);
+        }
+        Ok(())
+    }
+
+    /// Leaves a job out, and returns the containers that it keeps.
+    pub(crate) fn skip_job(
+        &self,
+        service: &Service,
+        mut containers: Vec<Container>,
+        version: Option<&Version>,
+    ) -> Result<Vec<Container>> {
+        for other in containers.extract_if(.., |container| !keeps_job(container, version)) {
+            self.remove(&other, None, false)?;
+        }
+        self.tell(
+            "Service",
+            &service.name,
+            "Skipped: a rollback runs no old job",
+        );
+        Ok(containers)
+    }
+
+    /// Waits until a service has shown that it works, if its data may have changed its form.
+    pub(crate) fn check_old_version(
+        &self,
+        project: &Project,
+        service: &Service,
+        containers: &[Container],
+        options: &UpOptions,
+    ) -> Result<()> {
+        let Some(target) = &options.rollback else {
+            return Ok(());
+        };
+        let timeout = options.wait_timeout;
+        let skips_job = project.services.iter().any(|one| is_skipped(project, one));
+        if (target.snapshots.is_empty() && !skips_job) || !containers.iter().any(is_active) {
+            return Ok(());
+        }
+
+        if target.restores.is_empty() {
+            let lasts =
+                |state: &engine::State| readiness::of_lasting(state, age(state), DEFAULT_MONITOR);
+            self.wait_for_containers(
+                &service.name,
+                containers,
+                containers.len() as u64,
+                timeout,
+                lasts,
+            )?;
+        }
+        if trial::margin_of(&service.spec).is_none() {
+            return Ok(());
+        }
+
+        let site = [site::name(project, service)];
+        let mut page = FrontPage::default();
+        self.wait("Service", &service.name, timeout, |waited| {
+            let mut answers = TaskAnswers::default();
+            for stats in sites::probe(self.engine, &site)? {
+                for backend in stats.backends {
+                    if containers.iter().any(|one| one.short_id() == backend.id) {
+                        answers.include(backend.answers);
+                    }
+                }
+            }
+            Ok(page.judge(&site[0], answers, waited))
+        })
+    }
+
+    /// Says how the data can go back too, if it has changed since the target of a rollback.
+    pub(crate) fn advise_on_data(&self) -> Result<()> {
+        if let Some((target, _)) = self.way_back()? {
+            let command = format!("minictl compose rollback --to {}", target.number);
+            if let Some(advice) = release::advice(&target.snapshots, &command) {
+                self.warn(&advice);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,353 @@
+//! Takes the snapshots before a release, and removes them when they have expired. The rules are
+//! those of a cluster: see [`orchestrator::release`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
+
+use compose::{Project, Service};
+use engine::copies::{Capture, Place};
+use engine::{Container, Engine, Volume};
+use model::{ReleaseSnapshot, ServiceSpec};
+use orchestrator::release::{self, Effect, Refusal, WayBack};
+use spec::Timestamp;
+use spec::volume::{BEFORE_RELEASE, snapshot_name};
+
+use crate::error::{Error, Result};
+use crate::history::{self, Deployment};
+use crate::runner::{Runner, has_completed};
+use crate::up::{Recreate, UpOptions, of_service};
+use crate::writers::written;
+
+/// The snapshots that are due in one `up`.
+#[derive(Default)]
+pub(crate) struct Snapshots {
+    name: String,
+    groups: Vec<Group>,
+    /// The IDs of the volumes that have got theirs.
+    taken: Mutex<BTreeSet<String>>,
+}
+
+/// Volumes that are copied at one instant, before the first of some services starts.
+struct Group {
+    services: Vec<String>,
+    volumes: Vec<Volume>,
+    copied_ahead: Mutex<Option<Capture>>,
+}
+
+impl Snapshots {
+    /// Decides which snapshots are due. It changes nothing.
+    pub(crate) fn plan(
+        runner: &Runner<'_>,
+        project: &Project,
+        services: &[&Service],
+        options: &UpOptions,
+    ) -> Result<Snapshots> {
+        let mut snapshots = Snapshots {
+            name: snapshot_name(BEFORE_RELEASE, now()),
+            ..Snapshots::default()
+        };
+        if options.rollback.is_some() || options.no_start {
+            return Ok(snapshots);
+        }
+        let existing = runner.replicas(&[])?;
+        let volumes = written_volumes(runner.engine, project, &existing)?;
+        if volumes.is_empty() {
+            return Ok(snapshots);
+        }
+
+        let application: Vec<&ServiceSpec> = project.services.iter().map(|one| &one.spec).collect();
+        let has_volumes = |spec: &ServiceSpec| volumes.contains_key(&*spec.name);
+        let starts = is_release(runner, project, services, &existing, options)?;
+        for service in services {
+            let effect = Effect {
+                changes_image: changes_image(runner, service, &existing, options)?,
+                starts: starts && options.replicas(service) > 0,
+            };
+            let writers =
+                release::writers_to_snapshot(&service.spec, effect, &application, has_volumes);
+            let due = writers.iter().flat_map(|writer| &volumes[&*writer.name]);
+            snapshots.add(service, due.cloned().collect());
+        }
+        Ok(snapshots)
+    }
+
+    fn add(&mut self, service: &Service, mut volumes: Vec<Volume>) {
+        volumes.sort_by(|one, other| one.name.cmp(&other.name));
+        volumes.dedup_by(|one, other| one.name == other.name);
+
+        if let Some(same) = self
+            .groups
+            .iter_mut()
+            .find(|group| group.volumes == volumes)
+        {
+            same.services.push(service.name.clone());
+        } else if !volumes.is_empty() {
+            self.groups.push(Group {
+                services: vec![service.name.clone()],
+                volumes,
+                copied_ahead: Mutex::default(),
+            });
+        }
+    }
+
+    /// Returns each volume once, with a service that waits for its snapshot.
+    pub(crate) fn volumes(&self) -> impl Iterator<Item = (&Volume, &str)> {
+        let mut volumes = BTreeMap::new();
+        for group in &self.groups {
+            for volume in &group.volumes {
+                volumes.insert(&volume.name, (volume, &*group.services[0]));
+            }
+        }
+        volumes.into_values()
+    }
+
+    /// Fails unless the disk has room for all snapshots. Earlier ones make way for them if that
+    /// helps, and are removed unless this `is_dry`.
+    pub(crate) fn make_room(&self, runner: &Runner<'_>, is_dry: bool) -> Result<()> {
+        let copies = runner.engine.copies();
+        let sizes: Vec<_> = self
+            .volumes()
+            .map(|due| (engine::size_of_tree(&due.0.path), due))
+            .collect();
+        let Some((_, (largest, service))) = sizes.iter().max_by_key(|(bytes, _)| bytes) else {
+            return Ok(());
+        };
+        let needed: u64 = sizes.iter().map(|(bytes, _)| bytes).sum();
+        let room = copies.room_for_snapshots()?;
+        if needed < room {
+            return Ok(());
+        }
+
+        // Once this release has begun, a rollback leads to the last deployment that has worked.
+        let history = runner.history()?;
+        let last_good = history.iter().find(|known| known.error.is_none());
+        let targets = Vec::from_iter(last_good.map(|known| (known.clone(), true)));
+        let mut spare = expired(runner.engine, &targets, true)?;
+        spare.retain(|(volume, _)| self.volumes().any(|(own, _)| own.id() == volume.id()));
+
+        let freed: u64 = spare
+            .iter()
+            .map(|(copy, _)| engine::size_of_tree(&copy.path))
+            .sum();
+        if needed >= room + freed {
+            return Err(Error::Data(Refusal::NoRoom {
+                volume: largest.name.clone(),
+                service: (*service).to_owned(),
+            }));
+        }
+        for (volume, place) in spare.iter().filter(|_| !is_dry) {
+            copies.remove(volume, place)?;
+        }
+        Ok(())
+    }
+
+    /// Copies the volumes that a service waits for, while the old version runs.
+    pub(crate) fn copy_ahead(&self, runner: &Runner<'_>, service: &Service) -> Result<()> {
+        let Some(group) = self.group_of(service) else {
+            return Ok(());
+        };
+        let mut ahead = group
+            .copied_ahead
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let missing = self.missing(group);
+
+        if ahead.is_none() && !missing.is_empty() {
+            for volume in &missing {
+                runner.tell("Volume", &volume.name, "Copying for a snapshot");
+            }
+            *ahead = Some(runner.engine.copies().copy_ahead(missing).map_err(failed)?);
+        }
+        runner.check_cancelled()
+    }
+
+    /// Completes the snapshots that a service waits for, and names them in the earlier deployments.
+    pub(crate) fn finish(&self, runner: &Runner<'_>, service: &Service) -> Result<()> {
+        let Some(group) = self.group_of(service) else {
+            return Ok(());
+        };
+        let mut ahead = group
+            .copied_ahead
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let missing = self.missing(group);
+        if missing.is_empty() {
+            return Ok(());
+        }
+
+        let copies = runner.engine.copies();
+        let capture = ahead
+            .take()
+            .map_or_else(|| copies.copy_ahead(missing.clone()), Ok);
+        let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
+        capture
+            .and_then(|capture| copies.finish_snapshot(capture, &self.name))
+            .map_err(failed)?;
+
+        for volume in missing {
+            let snapshot = ReleaseSnapshot {
+                volume_id: volume.id(),
+                volume: volume.name,
+                name: self.name.clone(),
+                restored: false,
+            };
+            runner.edit_snapshots(|record| release::note_snapshot(record, &snapshot))?;
+            runner.tell(
+                "Volume",
+                &snapshot.volume,
+                &format!("Saved as snapshot {}", self.name),
+            );
+            taken.insert(snapshot.volume_id);
+        }
+        Ok(())
+    }
+
+    /// Whether any snapshot has been taken.
+    pub(crate) fn has_taken_any(&self) -> bool {
+        !self
+            .taken
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .is_empty()
+    }
+
+    fn group_of(&self, service: &Service) -> Option<&Group> {
+        self.groups
+            .iter()
+            .find(|group| group.services.contains(&service.name))
+    }
+
+    fn missing(&self, group: &Group) -> Vec<Volume> {
+        let taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
+        let volumes = group.volumes.iter();
+        volumes
+            .filter(|volume| !taken.contains(&volume.id()))
+            .cloned()
+            .collect()
+    }
+}
+
+fn failed(source: engine::Error) -> Error {
+    Error::Snapshot(sys::error::chain(&source))
+}
+
+pub(crate) fn now() -> Timestamp {
+    jiff::Timestamp::now().into()
+}
+
+/// Returns the existing volumes that each service will write to, by the name in its specification.
+/// A project without containers has no version to return to, and so none count.
+fn written_volumes<'a>(
+    engine: &Engine,
+    project: &'a Project,
+    existing: &[Container],
+) -> Result<BTreeMap<&'a str, Vec<Volume>>> {
+    let mut by_service = BTreeMap::new();
+    for service in project.services.iter().filter(|_| !existing.is_empty()) {
+        let mut volumes = Vec::new();
+        for container in of_service(existing, &service.name) {
+            volumes.extend(engine.volumes().written_by(&container.record)?);
+        }
+        for mount in written(service) {
+            match engine.volumes().get(&mount.source) {
+                Err(error) if error.kind() == engine::ErrorKind::NotFound => {}
+                found => volumes.push(found?),
+            }
+        }
+
+        volumes.retain(|volume| !volume.is_stored_elsewhere());
+        if !volumes.is_empty() {
+            by_service.insert(&*service.spec.name, volumes);
+        }
+    }
+    Ok(by_service)
+}
+
+/// Whether `up` does more than repeat jobs that have completed, as it does each time.
+fn is_release(
+    runner: &Runner<'_>,
+    project: &Project,
+    services: &[&Service],
+    existing: &[Container],
+    options: &UpOptions,
+) -> Result<bool> {
+    for service in services.iter().filter(|one| options.replicas(one) > 0) {
+        let own = of_service(existing, &service.name);
+        let is_unfinished = |container: &Container| {
+            container.state.started_at.is_none()
+                || (project.is_awaited_job(&service.name) && !has_completed(container))
+        };
+        let outdated = runner.outdated(project, service, existing, &options.recreate)?;
+        if own.is_empty()
+            || own.iter().any(is_unfinished)
+            || outdated.into_values().any(|is_so| is_so)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn changes_image(
+    runner: &Runner<'_>,
+    service: &Service,
+    existing: &[Container],
+    options: &UpOptions,
+) -> Result<bool> {
+    let wanted = runner
+        .engine
+        .images()
+        .id_of(&service.spec.task.container.image)?;
+    let mut started = of_service(existing, &service.name);
+    started.retain(|container| container.state.started_at.is_some());
+
+    let is_other = |container: &Container| Some(&container.record.image_id) != wanted.as_ref();
+    Ok(started.is_empty() || (options.recreate != Recreate::Never && started.iter().any(is_other)))
+}
+
+/// Removes the snapshots before releases that have expired on this host.
+///
+/// # Errors
+/// The history of a project can't be read, so that nobody knows which snapshots it needs.
+pub fn expire_snapshots(engine: &Engine) -> Result<()> {
+    let copies = engine.copies();
+    if copies.own_release_snapshots()?.is_empty() {
+        return Ok(());
+    }
+
+    let mut targets = Vec::new();
+    for name in history::projects(engine)? {
+        let runner = Runner::new(engine, &name, &|_| {});
+        // A command that is under way may need a snapshot that no record protects.
+        if runner.is_locked() {
+            return Ok(());
+        }
+        targets.extend(runner.way_back()?);
+    }
+    for (volume, place) in expired(engine, &targets, copies.room_for_snapshots()? == 0)? {
+        copies.remove(&volume, &place)?;
+    }
+    Ok(())
+}
+
+/// `targets` are the deployments to which rollbacks would lead, each with [`WayBack::is_needed`].
+fn expired(
+    engine: &Engine,
+    targets: &[(Deployment, bool)],
+    lacks_room: bool,
+) -> Result<Vec<(Volume, Place)>> {
+    let mut found = Vec::new();
+    for (id, copies) in engine.copies().own_release_snapshots()? {
+        let way_back = targets
+            .iter()
+            .find_map(|(target, is_needed)| WayBack::of(&target.snapshots, &id, *is_needed));
+        let snapshots = copies
+            .iter()
+            .map(|(name, copy)| (&**name, copy.info.taken_at));
+
+        for name in release::expired(snapshots, way_back, lacks_room, now()) {
+            found.push((copies[name].volume.clone(), copies[name].place.clone()));
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,264 @@
+//! The rules that tie a release to its data. Stacks and the projects of one host both follow them.
+//!
+//! - Before a release can change the form of data, the volumes of [`writers_to_snapshot`] are
+//!   copied. A rollback takes no snapshot, so that a full disk can't hold it up.
+//! - Each earlier deployment remembers the first snapshot of a volume that was taken after it
+//!   ([`note_snapshot`]). So neither a retry nor a later release changes what it returns to.
+//! - A rollback runs no job that [`is_awaited`], and returns data only if a person asks for that.
+//!   The snapshot then becomes the volume ([`note_restore`]), which needs no room.
+//! - Snapshots are removed when they have [`expired`].
+
+mod front_page;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use model::{DependencyCondition, ReleaseSnapshot, ServiceSpec};
+use spec::Timestamp;
+use spec::volume::{BEFORE_RELEASE, RELEASE_SNAPSHOTS_LABEL};
+
+pub use front_page::FrontPage;
+
+/// The number of snapshots that a volume keeps, besides the one for the next rollback.
+const KEPT: usize = 2;
+/// The time after which a snapshot is too old to return to.
+const MAX_AGE: Duration = Duration::from_hours(7 * 24);
+
+/// The advice for a release whose snapshot can't be taken.
+pub const TURN_OFF: &str =
+    "to deploy without a snapshot, give the service `x-snapshot: {releases: false}`";
+
+/// The effect of a release on one service.
+#[derive(Clone, Copy, Debug)]
+pub struct Effect {
+    /// Whether the service gets another image, or is new in its application.
+    pub changes_image: bool,
+    /// Whether new processes of the service start.
+    pub starts: bool,
+}
+
+/// Whether a service of the application waits for this one to complete, as for a migration.
+pub fn is_awaited(service: &ServiceSpec, application: &[&ServiceSpec]) -> bool {
+    let mut dependencies = application.iter().flat_map(|other| &other.depends_on);
+    service.schedule.is_empty()
+        && dependencies.any(|on| {
+            on.service == service.name
+                && on.condition() == DependencyCondition::CompletedSuccessfully
+        })
+}
+
+/// Returns the services whose volumes need a snapshot before the release of `service` starts.
+///
+/// A job usually reaches its database over the network, so the services that it depends on count.
+/// If none of them has a volume, any service of the application may be that database.
+pub fn writers_to_snapshot<'a>(
+    service: &'a ServiceSpec,
+    effect: Effect,
+    application: &[&'a ServiceSpec],
+    has_volumes: impl Fn(&ServiceSpec) -> bool,
+) -> Vec<&'a ServiceSpec> {
+    let mut writers = if !effect.starts || !wants_snapshots(service) {
+        Vec::new()
+    } else if is_awaited(service, application) {
+        let reached = with_dependencies(service, application);
+        if reached[1..].iter().any(|other| has_volumes(other)) {
+            reached
+        } else {
+            application.to_vec()
+        }
+    } else if effect.changes_image {
+        vec![service]
+    } else {
+        Vec::new()
+    };
+
+    writers.retain(|writer| wants_snapshots(writer) && has_volumes(writer));
+    writers
+}
+
+fn wants_snapshots(service: &ServiceSpec) -> bool {
+    let label = service.task.container.labels.get(RELEASE_SNAPSHOTS_LABEL);
+    label.is_none_or(|value| value != "false")
+}
+
+/// Returns a service, followed by all that it depends on directly or indirectly.
+fn with_dependencies<'a>(
+    service: &'a ServiceSpec,
+    application: &[&'a ServiceSpec],
+) -> Vec<&'a ServiceSpec> {
+    let mut reached = vec![service];
+    let mut next = 0;
+    while let Some(&dependent) = reached.get(next) {
+        for on in &dependent.depends_on {
+            if reached.iter().all(|known| known.name != on.service) {
+                reached.extend(application.iter().find(|other| other.name == on.service));
+            }
+        }
+        next += 1;
+    }
+    reached
+}
+
+/// Adds a new snapshot to the record of an earlier deployment, unless the volume had changed
+/// before.
+pub fn note_snapshot(record: &mut Vec<ReleaseSnapshot>, taken: &ReleaseSnapshot) {
+    record.retain(|known| known.volume_id != taken.volume_id || !known.restored);
+    if record
+        .iter()
+        .all(|known| known.volume_id != taken.volume_id)
+    {
+        record.push(taken.clone());
+    }
+}
+
+/// Notes in the record of an earlier deployment that a snapshot has become its volume. The files
+/// that it has replaced are in the snapshot `kept`, to which the newer deployments can return.
+pub fn note_restore(record: &mut Vec<ReleaseSnapshot>, restored: &ReleaseSnapshot, kept: &str) {
+    let same = record
+        .iter_mut()
+        .find(|known| known.volume_id == restored.volume_id && known.name == restored.name);
+    if let Some(known) = same {
+        known.restored = true;
+        return;
+    }
+
+    let replaced = ReleaseSnapshot {
+        name: kept.to_owned(),
+        ..restored.clone()
+    };
+    note_snapshot(record, &replaced);
+}
+
+/// Returns the snapshots in a deployment's record whose volumes may have another form by now.
+pub fn outstanding(record: &[ReleaseSnapshot]) -> impl Iterator<Item = &ReleaseSnapshot> {
+    record.iter().filter(|snapshot| !snapshot.restored)
+}
+
+/// Returns the snapshots that bring back the data of the deployment with this `number`, `record`
+/// and `application`. A volume that it doesn't mount only counts if its ID still `exists`.
+///
+/// # Errors
+/// The record names no snapshot.
+pub fn to_restore(
+    number: u64,
+    record: &[ReleaseSnapshot],
+    application: &[&ServiceSpec],
+    exists: impl Fn(&str) -> bool,
+) -> Result<Vec<ReleaseSnapshot>, Refusal> {
+    let counts = |snapshot: &&ReleaseSnapshot| {
+        let mut mounts = application
+            .iter()
+            .flat_map(|spec| &spec.task.container.mounts);
+        exists(&snapshot.volume_id) || mounts.any(|mount| mount.source == snapshot.volume)
+    };
+    if !record.iter().any(|snapshot| counts(&snapshot)) {
+        return Err(Refusal::NoSnapshots(number));
+    }
+    Ok(outstanding(record).filter(counts).cloned().collect())
+}
+
+/// The snapshot of a volume that the next `rollback --with-data` would use.
+#[derive(Clone, Copy, Debug)]
+pub struct WayBack<'a> {
+    /// The name of the snapshot.
+    pub name: &'a str,
+    /// Whether no deployment has worked since, so that it must stay however old it is.
+    pub is_needed: bool,
+}
+
+impl<'a> WayBack<'a> {
+    /// Finds it in the `record` of the deployment that a rollback returns to.
+    pub fn of(record: &'a [ReleaseSnapshot], volume_id: &str, is_needed: bool) -> Option<Self> {
+        let snapshot = outstanding(record).find(|snapshot| snapshot.volume_id == volume_id)?;
+        Some(WayBack {
+            name: &snapshot.name,
+            is_needed,
+        })
+    }
+}
+
+/// Returns the names of the snapshots of one volume that have to be removed. Only snapshots from
+/// before releases expire. `lacks_room` says that the disk can't take another one.
+pub fn expired<'a>(
+    snapshots: impl Iterator<Item = (&'a str, Option<Timestamp>)>,
+    way_back: Option<WayBack<'_>>,
+    lacks_room: bool,
+    now: Timestamp,
+) -> Vec<&'a str> {
+    let mut snapshots: Vec<_> = snapshots
+        .filter(|(name, _)| name.starts_with(BEFORE_RELEASE))
+        .collect();
+    snapshots.sort_by_key(|(_, taken_at)| Reverse(*taken_at));
+
+    let mut places = if lacks_room { 0 } else { KEPT };
+    let mut expired = Vec::new();
+    for (name, taken_at) in snapshots {
+        let is_recent = taken_at.is_some_and(|taken_at| now < taken_at + MAX_AGE);
+        match way_back.filter(|way_back| way_back.name == name) {
+            Some(way_back) if way_back.is_needed || is_recent => {}
+            None if is_recent && places > 0 => places -= 1,
+            _ => expired.push(name),
+        }
+    }
+    expired
+}
+
+/// Returns the advice for an old version that may not run on today's data; `None` if the `record`
+/// of its deployment shows no change of the data. `command` is the rollback to that deployment.
+pub fn advice(record: &[ReleaseSnapshot], command: &str) -> Option<String> {
+    let volumes: Vec<&str> = outstanding(record).map(|one| &*one.volume).collect();
+    (!volumes.is_empty()).then(|| {
+        format!(
+            "the data in {} has not gone back; if the old version can't run on it, use `{command} --with-data`",
+            volumes.join(", ")
+        )
+    })
+}
+
+/// Describes the writes that the return to a snapshot gives up.
+pub fn loss(taken_at: Timestamp, now: Timestamp) -> String {
+    let age = spec::duration::rough(now - taken_at);
+    format!("gives up all writes since {taken_at:.0} ({age} ago)")
+}
+
+/// The reason why a release or a rollback is refused because of its data.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// The disk can't take the snapshot.
+    #[error(
+        "there is no room for a snapshot of volume {volume} before the release of {service}; make room on its disk (see `minictl system df`); {TURN_OFF}"
+    )]
+    NoRoom {
+        /// The name of the volume.
+        volume: String,
+        /// The name of the service.
+        service: String,
+    },
+    /// The deployment with this number has no snapshots.
+    #[error(
+        "no snapshot was taken after deployment {0}; roll back without --with-data, and see `minictl volume restore` for other copies of the data"
+    )]
+    NoSnapshots(u64),
+    /// A snapshot no longer exists.
+    #[error(
+        "the snapshot {} of volume {} has expired, was removed, or is damaged; roll back without --with-data, and see `minictl volume restore` for other copies of the data",
+        .0.name,
+        .0.volume
+    )]
+    Gone(ReleaseSnapshot),
+    /// A snapshot exists, but can't become the volume now.
+    #[error("volume {volume} can't return to its snapshot on {node}: {why}")]
+    Blocked {
+        /// The name of the volume.
+        volume: String,
+        /// The name of the node that has the snapshot.
+        node: String,
+        /// The obstacle, for people.
+        why: String,
+    },
+    /// The rollback with this number is replacing volumes.
+    #[error("deployment {0} is returning the data; try again when that has ended")]
+    Busy(u64),
+}

@@ -1,0 +1,351 @@
+//! Takes the snapshots that releases wait for, and removes them when they have expired.
+//!
+//! The [stage](SnapshotStage) in the service says whose turn it is. The planner of the service ends
+//! `Waiting` and `Copied`. In the other two, an operation on each node copies the volumes: in
+//! `Prepare` while the old tasks run, and in `Finish` just before a new one starts.
+
+use std::time::Duration;
+
+use model::OperationKind::{RemoveSnapshot, Snapshot};
+use model::OperationPhase::{Start, Stop};
+use model::volume::Holding;
+use model::{
+    PendingSnapshot, ReleaseSnapshot, STACK_LABEL, Service, ServiceSpec, SnapshotStage, Volume,
+    VolumeOperation, VolumeRequest,
+};
+use spec::Timestamp;
+use spec::volume::BEFORE_RELEASE;
+use store::{Change, View};
+
+use super::group::{is_up, named, on_node, operations_on, relocation_of};
+use super::request::create;
+use crate::plan::{Ids, Plan};
+use crate::release::{self, Refusal, TURN_OFF, WayBack};
+use crate::{data, stack};
+
+/// How often the age of snapshots is checked.
+const EXPIRY_INTERVAL: Duration = Duration::from_hours(1);
+
+/// Returns the volumes of a service that a release can copy, and that a rollback can replace.
+pub(crate) fn written_by<'a>(view: &'a View, service: &Service) -> Vec<&'a Volume> {
+    let mut volumes = Vec::new();
+    for (name, node_id) in data::written_sources(view, service) {
+        match node_id {
+            Some(node_id) => volumes.extend(on_node(view, &name, node_id)),
+            None => volumes.extend(named(view, &name)),
+        }
+    }
+
+    let stack = service.spec.labels.get(STACK_LABEL);
+    volumes.retain(|volume| {
+        volume.is_live_on(&volume.node_id)
+            && !volume.is_stored_elsewhere()
+            && foreign_writer(view, volume, stack).is_none()
+    });
+    volumes
+}
+
+/// Returns the name of a service outside the stack with this name that writes to a volume.
+pub(super) fn foreign_writer(
+    view: &View,
+    volume: &Volume,
+    stack: Option<&String>,
+) -> Option<String> {
+    let writes = |service: &Service| {
+        let sources = data::written_sources(view, service);
+        sources.iter().any(|(name, _)| *name == volume.name)
+    };
+    data::services_of(view, volume)
+        .into_iter()
+        .filter(|service| !service.spec.is_one_off())
+        .find(|service| service.spec.labels.get(STACK_LABEL) != stack && writes(service))
+        .map(|service| service.spec.name.clone())
+}
+
+/// Returns the names of the volumes that are copied before the release of a service.
+///
+/// # Errors
+/// The disk of one has no room, and no earlier snapshot would expire to make some.
+pub(crate) fn planned_snapshots(
+    view: &View,
+    service: &Service,
+    application: &[&ServiceSpec],
+) -> Result<Vec<String>, Refusal> {
+    let Some(pending) = &service.release.pending else {
+        return Ok(Vec::new());
+    };
+
+    let mut names = Vec::new();
+    for volume in volumes_of(view, pending, application.iter().copied()) {
+        let needed = way_back(view, volume).filter(|way_back| way_back.is_needed);
+        let is_full = |holding: &Holding| {
+            holding.lacks_room && expired(holding, needed, Timestamp::MAX).is_empty()
+        };
+        if volume.on(&volume.node_id).is_some_and(is_full) {
+            return Err(Refusal::NoRoom {
+                volume: volume.name.clone(),
+                service: service.spec.name.clone(),
+            });
+        }
+        names.push(volume.name.clone());
+    }
+    Ok(names)
+}
+
+fn volumes_of<'a, 's>(
+    view: &'a View,
+    pending: &PendingSnapshot,
+    services: impl Iterator<Item = &'s ServiceSpec>,
+) -> Vec<&'a Volume> {
+    let mut volumes: Vec<&Volume> = services
+        .filter(|spec| pending.writers.contains(&spec.name))
+        .flat_map(|spec| written_by(view, &data::with_spec(view, spec)))
+        .collect();
+    volumes.sort_by_key(|volume| (&volume.name, &volume.id));
+    volumes.dedup_by_key(|volume| volume.id.clone());
+    volumes
+}
+
+/// Returns the snapshot for which an operation works, unless its service no longer waits for it.
+fn awaited<'a>(view: &'a View, operation: &VolumeOperation) -> Option<&'a PendingSnapshot> {
+    let service = view.services().get(operation.request.release.as_ref()?)?;
+    let pending = service.release.pending.as_ref()?;
+    (pending.name == operation.request.snapshot && pending.error.is_none()).then_some(pending)
+}
+
+/// Whether a new task waits for nothing but the last pass of this operation.
+pub(super) fn is_due(view: &View, operation: &VolumeOperation) -> bool {
+    awaited(view, operation).is_some_and(|pending| pending.stage() == SnapshotStage::Finishing)
+}
+
+/// Whether nodes are copying volumes for the release of a service.
+pub(crate) fn is_copying_for(view: &View, service: &Service) -> bool {
+    view.operations().iter().any(|operation| {
+        operation.request.release.as_ref() == Some(&service.id) && operation.actor().is_some()
+    })
+}
+
+/// Plans one step. It has no changes if all snapshots have to wait.
+pub(super) fn step(view: &View, now: Timestamp, ids: Ids<'_>) -> Plan {
+    let mut plan = Plan::default();
+    if let Some(operation) = view.operations().iter().find(|one| is_void(view, one)) {
+        plan.changes.push(Change::remove(&**operation));
+    } else if let Some(removal) = next_removal(view, now, &mut plan) {
+        let id = ids();
+        plan.changes = create(view, VolumeOperation { id, ..removal });
+    } else {
+        let mut services = view.services().iter();
+        let changes = services.find_map(|service| advance(view, service, now, &mut *ids));
+        plan.changes = changes.unwrap_or_default();
+    }
+    plan
+}
+
+/// Whether an operation is no longer needed, or has to begin again when its volumes are ready.
+fn is_void(view: &View, operation: &VolumeOperation) -> bool {
+    let is_ready = |id: &String| {
+        let volume = view.volumes().get(id);
+        volume.is_some_and(|volume| volume.node_id == operation.to && can_be_copied(view, volume))
+    };
+    operation.is_release_snapshot()
+        && !operation.has_ended()
+        && (awaited(view, operation).is_none() || !operation.volume_ids.iter().all(is_ready))
+}
+
+/// A relocation in its last phase waits for the very task that waits for the snapshot.
+fn can_be_copied(view: &View, volume: &Volume) -> bool {
+    is_up(view, &volume.node_id)
+        && relocation_of(view, volume).is_none_or(|relocation| relocation.phase() == Start)
+}
+
+fn advance(view: &View, known: &Service, now: Timestamp, ids: Ids<'_>) -> Option<Vec<Change>> {
+    let mut pending = known.release.pending.clone()?;
+    if pending.stage() == SnapshotStage::Waiting || pending.error.is_some() || known.removing {
+        return None;
+    }
+    let volumes = volumes_of(view, &pending, view.services().iter().map(|one| &one.spec));
+
+    // All services of one deployment share the snapshot of a volume.
+    let mut missing = Vec::new();
+    let mut running = Vec::new();
+    for &volume in &volumes {
+        let is_for_it = |operation: &&VolumeOperation| {
+            operation.is_release_snapshot() && operation.request.snapshot == pending.name
+        };
+        match operations_on(view, volume).find(is_for_it) {
+            Some(operation) if !operation.has_ended() => running.push(operation),
+            Some(operation) if !operation.error.is_empty() => {
+                pending.error = Some(format!(
+                    "the snapshot of volume {} before the release has failed: {}; {TURN_OFF}",
+                    volume.name, operation.error
+                ));
+            }
+            None if volume.snapshot(&pending.name).is_none() => missing.push(volume),
+            _ => {}
+        }
+    }
+
+    if pending.error.is_none() {
+        if !missing.is_empty() {
+            let mut operation = next_copy(view, &missing, &pending.name, now)?;
+            operation.id = ids();
+            operation.request.release = Some(known.id.clone());
+            return Some(create(view, operation));
+        }
+        if running.is_empty() {
+            return Some(conclude(view, known, &pending, &volumes));
+        }
+
+        let is_copied = running.iter().all(|operation| operation.phase() >= Stop);
+        if pending.stage() != SnapshotStage::Copying || !is_copied {
+            return None;
+        }
+        pending.set_stage(SnapshotStage::Copied);
+    }
+
+    let mut service = known.clone();
+    service.release.pending = Some(pending);
+    Some(vec![Change::update(service)])
+}
+
+/// Returns the operation for the `missing` volumes of one node, unless these are not ready.
+fn next_copy(
+    view: &View,
+    missing: &[&Volume],
+    name: &str,
+    now: Timestamp,
+) -> Option<VolumeOperation> {
+    let first = missing.first()?;
+    let mut operation = new_operation(Snapshot, first, &first.node_id, name, now);
+    operation.volume_ids.clear();
+
+    for volume in missing.iter().filter(|one| one.node_id == first.node_id) {
+        let makes_room = operations_on(view, volume)
+            .any(|other| other.kind() == RemoveSnapshot && !other.has_ended());
+        if makes_room || !can_be_copied(view, volume) {
+            return None;
+        }
+        operation.volume_ids.push(volume.id.clone());
+    }
+    Some(operation)
+}
+
+/// Lets the new tasks start. The same transaction names the snapshots in the earlier deployments.
+fn conclude(
+    view: &View,
+    known: &Service,
+    pending: &PendingSnapshot,
+    volumes: &[&Volume],
+) -> Vec<Change> {
+    let mut changes =
+        stack::edit_snapshots(view, &known.stack_id, pending.after_deployment, |record| {
+            for volume in volumes {
+                let taken = ReleaseSnapshot {
+                    volume: volume.name.clone(),
+                    volume_id: volume.id.clone(),
+                    name: pending.name.clone(),
+                    restored: false,
+                };
+                release::note_snapshot(record, &taken);
+            }
+        });
+
+    let mut service = known.clone();
+    service.release.pending = None;
+    service.release.taken = (!volumes.is_empty()).then(|| pending.name.clone());
+    changes.push(Change::update(service));
+    changes
+}
+
+/// Returns the operation that removes an expired snapshot. A host looks after those of its own
+/// projects, because only it has their records.
+fn next_removal(view: &View, now: Timestamp, timers: &mut Plan) -> Option<VolumeOperation> {
+    for volume in view.volumes().iter() {
+        let mut snapshots = volume
+            .holdings
+            .iter()
+            .flat_map(|holding| &holding.snapshots);
+        if !snapshots.any(|snapshot| snapshot.name.starts_with(BEFORE_RELEASE))
+            || !data::has_user(view, &volume.name, &volume.node_id)
+        {
+            continue;
+        }
+        timers.recheck_at(now + EXPIRY_INTERVAL);
+
+        // An operation stays for a while after its end, which is the pause before another attempt.
+        let is_free = |name: &&str| {
+            let mut pending = view.services().iter().flat_map(|one| &one.release.pending);
+            pending.all(|pending| pending.name != *name)
+                && operations_on(view, volume).all(|other| {
+                    other.request.snapshot != *name
+                        || (other.has_ended() && other.kind() != RemoveSnapshot)
+                })
+        };
+        for holding in volume.holdings.iter().filter(|on| is_up(view, &on.node_id)) {
+            let names = expired(holding, way_back(view, volume), now);
+            if let Some(name) = names.into_iter().find(is_free) {
+                return Some(new_operation(
+                    RemoveSnapshot,
+                    volume,
+                    &holding.node_id,
+                    name,
+                    now,
+                ));
+            }
+        }
+    }
+    None
+}
+
+fn expired<'a>(
+    holding: &'a Holding,
+    way_back: Option<WayBack<'_>>,
+    now: Timestamp,
+) -> Vec<&'a str> {
+    let snapshots = holding.snapshots.iter();
+    let snapshots = snapshots.map(|snapshot| (&*snapshot.name, snapshot.taken_at));
+    release::expired(snapshots, way_back, holding.lacks_room, now)
+}
+
+/// A service that was updated by itself has no deployment that would name its snapshot.
+fn way_back<'a>(view: &'a View, volume: &Volume) -> Option<WayBack<'a>> {
+    let of_stack = view.stacks().iter().find_map(|stack| {
+        let target = stack::rollback_target(view, stack)?;
+        let is_needed = stack::fallback(view, stack).is_some();
+        WayBack::of(&target.snapshots, &volume.id, is_needed)
+    });
+    of_stack.or_else(|| {
+        let services = data::services_of(view, volume).into_iter();
+        let name = services
+            .filter_map(|one| one.release.taken.as_deref())
+            .max()?;
+        Some(WayBack {
+            name,
+            is_needed: false,
+        })
+    })
+}
+
+/// Returns an operation without an ID, for the snapshot with this name on a node.
+pub(super) fn new_operation(
+    kind: model::OperationKind,
+    volume: &Volume,
+    node_id: &str,
+    snapshot: &str,
+    now: Timestamp,
+) -> VolumeOperation {
+    VolumeOperation {
+        request: VolumeRequest {
+            kind: kind.into(),
+            volume: volume.name.clone(),
+            snapshot: snapshot.to_owned(),
+            ..VolumeRequest::default()
+        },
+        automatic: kind != model::OperationKind::Restore,
+        volume_ids: vec![volume.id.clone()],
+        from: volume.node_id.clone(),
+        to: node_id.to_owned(),
+        phase_since: now,
+        ..VolumeOperation::default()
+    }
+}

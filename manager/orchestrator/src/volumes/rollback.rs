@@ -1,0 +1,179 @@
+//! Returns the volumes of a stack to their snapshots, for `rollback --with-data`.
+//!
+//! The deployment lists the snapshots that are left, and all services of its stack rest until there
+//! are none. Each restore is an ordinary operation, so a new leader goes on with it. A volume that
+//! has moved since returns to the node that has its snapshot.
+
+use model::OperationKind::Restore;
+use model::{Deployment, ReleaseSnapshot, Volume, VolumeOperation};
+use spec::Timestamp;
+use spec::volume::{BEFORE_RESTORE, snapshot_name};
+use store::{Change, View};
+
+use super::before_release::{foreign_writer, new_operation};
+use super::group::{Group, is_up};
+use super::obstacle::Obstacle;
+use super::request::create;
+use super::restore::place;
+use crate::plan::Ids;
+use crate::release::{self, Refusal};
+use crate::service::slots::{is_runnable, may_live, node_name};
+use crate::stack;
+
+/// Returns the snapshots that bring back the data of a deployment, each with a text for people.
+///
+/// # Errors
+/// It has none, or one of them can't be used.
+pub(crate) fn planned_restores(
+    view: &View,
+    target: &Deployment,
+    now: Timestamp,
+) -> Result<Vec<(ReleaseSnapshot, String)>, Refusal> {
+    let application: Vec<_> = target.spec.services.iter().collect();
+    let exists = |id: &str| view.volumes().get(id).is_some();
+    let snapshots = release::to_restore(target.number, &target.snapshots, &application, exists)?;
+
+    let mut planned = Vec::new();
+    for snapshot in &snapshots {
+        let operation = operation_for(view, &target.spec.name, snapshot, &snapshots, now)?;
+        let mut text = release::loss(operation.taken_at.unwrap_or_default(), now);
+        if operation.from != operation.to {
+            text = format!("{text}, and returns to {}", node_name(view, &operation.to));
+        }
+        planned.push((snapshot.clone(), text));
+    }
+    Ok(planned)
+}
+
+/// Plans the restore of a snapshot, together with those among `all` that were taken with it.
+fn operation_for(
+    view: &View,
+    stack: &String,
+    snapshot: &ReleaseSnapshot,
+    all: &[ReleaseSnapshot],
+    now: Timestamp,
+) -> Result<VolumeOperation, Refusal> {
+    let find = |snapshot: &ReleaseSnapshot| {
+        let volume = view.volumes().get(&snapshot.volume_id)?;
+        let (found, node_id) = volume.snapshot(&snapshot.name)?;
+        Some((volume, (&volume.node_id, node_id, found.taken_at?)))
+    };
+    let (volume, whereabouts) = find(snapshot).ok_or_else(|| Refusal::Gone(snapshot.clone()))?;
+    let (_, node_id, taken_at) = whereabouts;
+
+    let mut operation = new_operation(Restore, volume, node_id, &snapshot.name, now);
+    operation.taken_at = Some(taken_at);
+    for other in all.iter().filter(|other| *other != snapshot) {
+        if other.name == snapshot.name
+            && find(other).is_some_and(|(_, theirs)| theirs == whereabouts)
+        {
+            operation.volume_ids.push(other.volume_id.clone());
+        }
+    }
+
+    check(view, stack, volume, &operation).map_err(|obstacle| Refusal::Blocked {
+        volume: volume.name.clone(),
+        node: node_name(view, node_id),
+        why: obstacle.to_string(),
+    })?;
+    Ok(operation)
+}
+
+fn check(
+    view: &View,
+    stack: &String,
+    volume: &Volume,
+    operation: &VolumeOperation,
+) -> Result<(), Obstacle> {
+    for node_id in [&operation.to, &operation.from] {
+        if !is_up(view, node_id) {
+            let node = node_name(view, node_id);
+            return Err(Obstacle::TargetDown { node });
+        }
+    }
+    if let Some(user) = foreign_writer(view, volume, Some(stack)) {
+        return Err(Obstacle::InUse { user });
+    }
+
+    let group = Group::of(view, operation, &volume.node_id);
+    if let Some(other) = group.relocation(view) {
+        return Err(Obstacle::Busy {
+            operation: super::describe(view, other),
+            volume: volume.name.clone(),
+        });
+    }
+    place(view, &group, volume, &operation.request).map(drop)
+}
+
+/// Returns the next step of a deployment that returns data; `None` if it has to wait.
+pub(super) fn step(
+    view: &View,
+    deployment: &Deployment,
+    now: Timestamp,
+    ids: Ids<'_>,
+) -> Option<Vec<Change>> {
+    let next = deployment.restores.first()?;
+    let fail = |why: String| Some(vec![Change::update(stack::abandon(deployment, why))]);
+    let begun = view.operations().iter().find(|operation| {
+        operation.request.release.as_ref() == Some(&deployment.id)
+            && operation.volume_ids.contains(&next.volume_id)
+    });
+
+    match begun {
+        Some(operation) if !operation.has_ended() => None,
+        Some(operation) if operation.error.is_empty() => {
+            Some(conclude(view, deployment, operation))
+        }
+        Some(operation) => fail(format!(
+            "the restore of volume {} has failed: {}",
+            next.volume, operation.error
+        )),
+        None if !is_at_rest(view, &deployment.stack_id) => None,
+        None => match operation_for(view, &deployment.spec.name, next, &deployment.restores, now) {
+            Ok(mut operation) => {
+                operation.id = ids();
+                operation.request.release = Some(deployment.id.clone());
+                Some(create(view, operation))
+            }
+            Err(refusal) => fail(refusal.to_string()),
+        },
+    }
+}
+
+/// Whether no task of the newer version is left that could reach the old data.
+fn is_at_rest(view: &View, stack_id: &str) -> bool {
+    view.deployed_services_of(stack_id)
+        .flat_map(|service| view.tasks_of(&service.id))
+        .all(|task| task.status.state().is_final() || !(is_runnable(task) || may_live(view, task)))
+}
+
+fn conclude(view: &View, known: &Deployment, operation: &VolumeOperation) -> Vec<Change> {
+    let mut deployment = known.clone();
+    let restored: Vec<ReleaseSnapshot> = deployment
+        .restores
+        .extract_if(.., |snapshot| {
+            operation.volume_ids.contains(&snapshot.volume_id)
+        })
+        .collect();
+
+    let mut changes = stack::edit_snapshots(view, &known.stack_id, known.number - 1, |record| {
+        for snapshot in &restored {
+            let volume = view.volumes().get(&snapshot.volume_id);
+            let replaced_at = volume.and_then(|volume| replaced_at(volume, operation));
+            let kept = snapshot_name(BEFORE_RESTORE, replaced_at.unwrap_or(operation.phase_since));
+            release::note_restore(record, snapshot, &kept);
+        }
+    });
+    changes.push(Change::update(deployment));
+    changes
+}
+
+/// Returns the time after which a node names the snapshot of the files that a restore has replaced.
+fn replaced_at(volume: &Volume, operation: &VolumeOperation) -> Option<Timestamp> {
+    if operation.from != operation.to {
+        return volume.moved_at;
+    }
+    let snapshots = volume.on(&operation.to)?.snapshots.iter();
+    let kept = snapshots.filter(|snapshot| snapshot.name.starts_with(BEFORE_RESTORE));
+    kept.filter_map(|snapshot| snapshot.taken_at).max()
+}
