@@ -88,6 +88,10 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
     for (line, reason) in [
         ("PRIVILEGED=true minictl stack up", "option=privileged"),
         ("REPLICAS=201 minictl stack up", "--quota tasks=201"),
+        (
+            "minictl stack rollback --with-data --yes shop",
+            "can't return data",
+        ),
         ("minictl stack rollback --to 2 shop", "option=privileged"),
         ("minictl stack up blog", "only for stack `shop`"),
         (

@@ -28,6 +28,7 @@ mod placement;
 mod problems;
 mod recovery;
 mod registries;
+mod releases;
 mod reports;
 mod restarts;
 mod restores;

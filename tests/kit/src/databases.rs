@@ -14,6 +14,8 @@ use crate::{Cluster, Host, Output, Running, images};
 /// The image of the databases. It only works with [`programs`] mounted.
 pub const IMAGE: &str = "127.0.0.1:5000/databases:latest";
 
+const PATH: &str = "PATH=/usr/lib/postgresql/15/bin:/usr/sbin:/usr/bin";
+
 /// How long anything may take that waits for a lease to expire.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(150);
 
@@ -47,10 +49,14 @@ pub fn image() -> Image {
             "root::0:0::/tmp:/bin/sh\nsshd:x:9:9::/:/bin/false\npostgres:x:999:999::/tmp:/bin/sh\n",
         )
         .file("ledger.py", 0o644, include_str!("ledger.py"));
-    let path = "PATH=/usr/lib/postgresql/15/bin:/usr/sbin:/usr/bin";
     Image::new()
         .layer(layer, Compression::Gzip)
-        .configured(json!({"Env": [path]}))
+        .configured(json!({"Env": [PATH]}))
+}
+
+/// Builds a release of [`image`], which has its number in the variable `VERSION`.
+pub fn version(number: &str) -> Image {
+    image().configured(json!({"Env": [PATH, format!("VERSION={number}")]}))
 }
 
 impl Host {

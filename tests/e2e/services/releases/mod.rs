@@ -1,0 +1,156 @@
+//! A rollback returns the code, and with `--with-data` the data too, in a project and in a stack.
+
+use tests::databases::{programs, version};
+use tests::{Cluster, Running, wait};
+
+use crate::services::applications::shop_script;
+
+const SHOP: &str = include_str!("shop.yaml");
+const CACHE: &str = include_str!("cache.yaml");
+
+const FUNCTIONS: &str = r#"
+    up() { minictl up -d --wait; }
+    sql() { minictl compose exec db psql -Atc "$1"; }
+    redis() { minictl compose exec db redis-cli "$@"; }
+    page() { curl -fsS http://127.0.0.1:8080/; }
+    snapshots() { minictl volume snapshots --format '{{.Name}}' | grep "$1"; }
+    has_snapshots() { [ $(snapshots before-release | wc -l) = $1 ]; }
+    fill_cache() {
+        for version in 1 2 3; do
+            printf "FROM 127.0.0.1:5000/redis\nENV VERSION=$version" >Dockerfile
+            minictl build -q -t 127.0.0.1:5000/cache:$version .; minictl push 127.0.0.1:5000/cache:$version
+        done
+        up; redis set key first
+    }
+    open_shop() { up; sql "insert into orders (note) values ('a'), ('b'), ('c')"; }
+"#;
+
+/// Runs a script beside a compose file, in a cluster with this many nodes, or as a project for 0.
+fn check(nodes: usize, file: &str, script: &str) {
+    let Some(mut cluster) = Cluster::start(1, nodes.saturating_sub(1)) else {
+        return;
+    };
+    let registry = cluster.registry(&["node1", "node2"][..nodes.max(1)]);
+    registry.serve("redis");
+    for number in ["1", "2", "3"] {
+        registry.push("databases", number, &version(number));
+    }
+    if nodes == 0 {
+        cluster.on("node1", "cluster leave --force").ok();
+    }
+    cluster.host().write_file("shop/compose.yaml", file);
+    cluster
+        .host()
+        .write_file("shop/.env", format!("PROGRAMS={}", programs()));
+
+    let script = format!("{FUNCTIONS}{script}\nminictl down -v");
+    let mut command = cluster.command("node1", "sh");
+    command.args(["-ec", &shop_script(&cluster, &script)]);
+    Running::start(command).wait_for(wait::timeout() * 8).ok();
+}
+
+const DROPPED_COLUMN: &str = r#"
+    open_shop; up; has_snapshots 0; runs=$(sql 'select count(*) from runs')
+    export APP=2; code 2 minictl compose plan >../plan; grep snapshot ../plan
+    up; sql 'insert into orders default values'; prints 'v2: 4 orders' page
+
+    for attempt in 1 2; do refuses '--to 1 --with-data' minictl compose rollback; done
+    [ $(sql 'select count(*) from runs') = $((runs + 1)) ]
+    refuses 'shop_pgdata gives up all writes since' minictl compose rollback --with-data
+    prints 'v2: 4 orders' page
+
+    echo y | minictl compose rollback --with-data; prints 'v1: 3 orders' page
+    [ $(sql 'select count(*) from runs') = $runs ]
+    sql "insert into orders (note) values ('d'), ('e')"
+    minictl compose rollback --with-data --yes; minictl compose rollback; prints 'v1: 5 orders' page
+
+    # The writes that were given up are kept.
+    minictl compose rollback --to 2 --with-data --yes; prints 'v2: 4 orders' page
+    APP=3 up; minictl compose rollback; prints 'v2: 4 orders' page
+    minictl compose rollback --to 1 --with-data --yes; prints 'v1: 5 orders' page"#;
+
+#[test]
+fn a_project_gets_a_dropped_column_back() {
+    check(0, SHOP, DROPPED_COLUMN);
+}
+
+#[test]
+fn a_stack_gets_a_dropped_column_back() {
+    check(1, SHOP, DROPPED_COLUMN);
+}
+
+/// The old `web` runs all the time, and answers with errors.
+const RETRIED_MIGRATION: &str = r#"
+    open_shop
+    for attempt in 1 2 3 4; do APP=2 FAULT=migration refuses --with-data up; done
+    eventually has_snapshots 3
+    refuses 'answers with errors' minictl compose rollback
+
+    minictl compose rollback --with-data --yes >../log 2>&1 &
+    eventually grep -E 'Stopped|deploying' ../log; kill -9 $! || true
+    minictl compose rollback --with-data --yes; prints 'v1: 3 orders' page"#;
+
+#[test]
+fn a_project_returns_to_before_the_first_attempt_of_a_migration() {
+    let restart = "minictl compose stop; minictl compose start; eventually prints 'v1: 3' page";
+    check(0, SHOP, &format!("{RETRIED_MIGRATION}\n{restart}"));
+}
+
+#[test]
+fn a_stack_returns_to_before_the_first_attempt_of_a_migration() {
+    let as_job = SHOP.replace(
+        "restart: \"no\"",
+        "deploy: {mode: replicated-job, restart_policy: {condition: none}}",
+    );
+    check(1, &as_job, RETRIED_MIGRATION);
+}
+
+const NEW_FORMAT: &str = r#"
+    fill_cache
+    DB=2 up; redis -n 1 set key second
+    refuses --with-data minictl compose rollback
+    minictl compose rollback --with-data --yes; prints first redis get key
+
+    DB=2 CHECK='redis-cli -n 1 set key second; false' refuses --with-data up
+    minictl compose rollback --with-data --yes; prints first redis get key
+
+    DB=2 up; minictl volume rm-snapshot shop_data $(snapshots before-release)
+    refuses 'has expired' minictl compose rollback --with-data --yes
+    DB=3 SNAPSHOTS=false up; has_snapshots 0
+    refuses 'no snapshot was taken' minictl compose rollback --with-data --yes"#;
+
+#[test]
+fn a_project_gets_the_files_of_its_old_database_back() {
+    check(0, CACHE, NEW_FORMAT);
+}
+
+#[test]
+fn a_stack_gets_the_files_of_its_old_database_back() {
+    check(1, CACHE, NEW_FORMAT);
+}
+
+#[test]
+fn a_volume_that_has_moved_returns_to_its_snapshot() {
+    let script = r#"
+        fill_cache
+        minictl service update --image 127.0.0.1:5000/cache:2 shop_db; redis -n 1 set key second
+        minictl volume move shop_data
+        prints 'and returns to node' minictl stack rollback shop --to 1 --with-data --yes
+        prints first redis get key; eventually snapshots before-restore"#;
+    check(2, CACHE, script);
+}
+
+#[test]
+fn a_release_without_room_is_refused_and_a_rollback_needs_none() {
+    let script = r#"
+        volumes=$MINI_DATA_ROOT/volumes
+        mkdir -p $volumes; mount -t tmpfs -o size=100m none $volumes; trap "umount -l $volumes" EXIT
+        fill() { minictl compose exec db sh -c "head -c $1 /dev/urandom >/data/large"; }
+        fill_cache; fill 60M
+        DB=2 refuses 'no room' minictl compose plan; DB=2 refuses 'no room' up
+        prints VERSION=1 minictl compose exec db env
+
+        fill 40M; DB=2 up; DB=3 up; has_snapshots 1; redis set key second
+        minictl compose rollback --with-data --yes; prints first redis get key"#;
+    check(0, CACHE, script);
+}
