@@ -16,6 +16,7 @@ mod measure;
 mod network;
 mod reboots;
 mod recording;
+mod releases;
 mod report;
 mod row;
 mod volumes;
@@ -37,6 +38,7 @@ fn main() -> ExitCode {
         &cluster::ROWS.map(|row| row.0),
         &network::ROWS.map(|row| row.0),
         &volumes::ROWS.map(|row| row.0),
+        &releases::ROWS.map(|row| row.0),
         &backups::ROWS.map(|row| row.0),
         &distance::ROWS.map(|row| row.0),
         &applications::ROWS.map(|row| row.0),
@@ -73,6 +75,7 @@ fn main() -> ExitCode {
     }
     let others = [
         &volumes::ROWS[..],
+        &releases::ROWS,
         &backups::ROWS,
         &distance::ROWS,
         &applications::ROWS,

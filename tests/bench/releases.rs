@@ -1,0 +1,132 @@
+//! The cost of the snapshots before releases, and the way back, for a project with PostgreSQL.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use tests::Host;
+use tests::databases::{programs, version};
+
+use crate::measure::{Count, percentile};
+use crate::row::Bound::AtMost;
+use crate::row::{Bar, Row};
+use crate::volumes::{Measure, SCALE, host, number, row};
+
+pub(crate) const ROWS: [(&str, Measure); 1] = [("release-data", rows)];
+
+const SHOP: &str = include_str!("../e2e/services/releases/shop.yaml");
+const ROUNDS: Count = Count(3);
+const DEPLOYMENTS: Count = Count(9);
+
+fn rows() -> Vec<Row> {
+    let mut host = host();
+    for tag in ["1", "2"] {
+        host.registry().push("databases", tag, &version(tag));
+    }
+    host.set_env("PROGRAMS", programs());
+    host.set_env("COMPOSE_PROJECT_NAME", "shop");
+    host.write_file("compose.yaml", SHOP);
+    let _disk = host.volumes_on("ext4", "16G");
+    host.script(&format!(
+        "minictl up -d --wait; minictl compose exec db pgbench -iqs {SCALE}"
+    ))
+    .ok();
+
+    let rows = vec![rollback(&host), without_data(&host), pause(&host)];
+    host.minictl("down -v").ok();
+    rows
+}
+
+fn seconds(host: &Host, script: &str) -> f64 {
+    host.script(script).ok().took.as_secs_f64()
+}
+
+fn rollback(host: &Host) -> Row {
+    host.script("minictl compose exec db sh -ec 'pg_dump -Fc -f /tmp/dump; createdb copy'")
+        .ok();
+    let by_dump = seconds(host, "minictl compose exec db pg_restore -d copy /tmp/dump");
+    host.minictl("compose exec db dropdb copy").ok();
+
+    let mut times = Vec::new();
+    for _ in 0..ROUNDS.get() {
+        host.script("APP=2 minictl up -d --wait").ok();
+        times.push(seconds(
+            host,
+            "minictl compose rollback --with-data --yes; curl -fsS 127.0.0.1:8080 | grep v1",
+        ));
+        host.script("minictl volume rm-snapshot shop_pgdata $(minictl volume snapshots --format '{{.Name}}')").ok();
+    }
+    row(
+        "rollback --with-data, until the site answers",
+        ROUNDS,
+        percentile(&mut times, 0.5),
+        Some(("pg_restore", by_dump)),
+        "s",
+        Bar::limit(AtMost(0.2)),
+    )
+}
+
+/// The peer is the `minictl` in `MINI_BENCH_BEFORE`, or else this one with snapshots turned off.
+fn without_data(host: &Host) -> Row {
+    let (name, peer) = match std::env::var("MINI_BENCH_BEFORE") {
+        Ok(directory) => (
+            "an earlier build",
+            format!("{directory}/minictl up -f earlier.yaml"),
+        ),
+        Err(_) => ("snapshots off", "SNAPSHOTS=false minictl up".to_owned()),
+    };
+    host.script("grep -v x-snapshot compose.yaml >earlier.yaml")
+        .ok();
+
+    let mut ours = Vec::new();
+    let mut theirs = Vec::new();
+    for _ in 0..DEPLOYMENTS.get() {
+        ours.push(seconds(host, "APP=2 minictl up -d --wait --no-deps web"));
+        theirs.push(seconds(host, &format!("{peer} -d --wait --no-deps web")));
+    }
+    row(
+        "a deployment that touches no data",
+        DEPLOYMENTS,
+        percentile(&mut ours, 0.5),
+        Some((name, percentile(&mut theirs, 0.5))),
+        "s",
+        Bar::limit(AtMost(1.05)),
+    )
+}
+
+fn pause(host: &Host) -> Row {
+    let mut with = Vec::new();
+    let mut without = Vec::new();
+    for _ in 0..ROUNDS.get() {
+        with.push(longest_gap(host, "DB=2"));
+        without.push(longest_gap(host, "DB=1 SNAPSHOTS=false"));
+    }
+
+    let without = percentile(&mut without, 0.5);
+    row(
+        "pause of a database's update with its snapshot; the limit is 1.5 times, plus 1 s",
+        ROUNDS,
+        percentile(&mut with, 0.5),
+        Some(("without", without)),
+        "s",
+        Bar::limit(AtMost(1.5 + 1.0 / without)),
+    )
+}
+
+/// Returns the longest time between two commits of pgbench during an update with these variables.
+fn longest_gap(host: &Host, variables: &str) -> f64 {
+    let load = host.spawn_script(
+        r#"minictl compose exec web sh -c 'psql -c "truncate pgbench_history" -c checkpoint; touch /on; while [ -e /on ]; do timeout 0.1 pg_isready && pgbench -nc 4 -T 2 || sleep 0.02; done'"#,
+    );
+    host.script("minictl compose exec web sh -c 'until [ -e /on ]; do sleep 0.1; done'")
+        .ok();
+    sleep(Duration::from_secs(3));
+    host.script(&format!(
+        "{variables} minictl up -d --wait db; sleep 3; minictl compose exec web rm /on"
+    ))
+    .ok();
+    load.wait();
+
+    number(host.script(
+        "minictl compose exec db psql -Atc 'select extract(epoch from max(gap)) from (select mtime - lag(mtime) over (order by mtime) gap from pgbench_history) gaps'",
+    ))
+}
