@@ -3,8 +3,9 @@
 
 use model::volume::ProvenanceOrder;
 use model::{Deployment, OperationPhase, Service, Volume, VolumeOperation};
+use spec::Timestamp;
 use spec::provenance::Provenance;
-use store::View;
+use store::{Change, View};
 
 use super::group::relocation_of;
 use crate::data;
@@ -14,9 +15,10 @@ use crate::service::rerun::{self, Undone, awaited_jobs, job_id};
 /// Returns the record that a volume's node has to store. It arrives after the jobs in it have
 /// ended, so a copy may lack the record of a job, but never its work.
 pub(super) fn order(view: &View, volume: &Volume) -> Option<ProvenanceOrder> {
-    let is_replaced = relocation_of(view, volume)
-        .is_some_and(|operation| operation.phase() < OperationPhase::Start);
-    if is_replaced || !volume.is_live_on(&volume.node_id) || volume.is_outdated() {
+    if is_being_replaced(view, volume)
+        || !volume.is_live_on(&volume.node_id)
+        || volume.is_outdated()
+    {
         return None;
     }
 
@@ -32,9 +34,12 @@ pub(super) fn order(view: &View, volume: &Volume) -> Option<ProvenanceOrder> {
         jobs: done.map(job_id).collect(),
         ..last_deployment(view, &owners, |deployment| !deployment.is_pending())?
     };
-    Some(ProvenanceOrder {
+    // An order that stood for good would overwrite the record of a disk that has gone back in time,
+    // before the node could report that.
+    let provenance = current.after(&stored.jobs);
+    (provenance != stored).then(|| ProvenanceOrder {
         volume: volume.identity(),
-        provenance: current.after(&stored.jobs).into(),
+        provenance: provenance.into(),
     })
 }
 
@@ -89,6 +94,41 @@ pub(super) fn undo(view: &View, operation: &VolumeOperation, volumes: &[Volume])
     undone
 }
 
+/// Takes back the jobs that have vanished from the records in a node's report, as after its disk
+/// was restored from an image.
+pub(super) fn undo_vanished(view: &View, node_id: &str, reported: &[Volume]) -> Vec<Change> {
+    let mut vanished = Vec::new();
+    let mut all_owners = Vec::new();
+    for described in reported {
+        let Some((known, holding)) = view
+            .volumes()
+            .get(&described.id)
+            .zip(described.holdings.first())
+        else {
+            continue;
+        };
+        if known.node_id != node_id || !holding.live || is_being_replaced(view, known) {
+            continue;
+        }
+
+        let mut jobs = stored(known).unwrap_or_default().jobs;
+        jobs.retain(|job| {
+            holding
+                .provenance
+                .as_ref()
+                .is_none_or(|record| !record.jobs.contains(job))
+        });
+        if !jobs.is_empty() {
+            vanished.extend(jobs);
+            all_owners.extend(owners(view, known));
+        }
+    }
+    rerun::undo(view, &all_owners, Timestamp::MAX, |job| {
+        !vanished.contains(job)
+    })
+    .changes
+}
+
 /// Returns the problem of a volume that jobs of an unknown deployment have changed, as after the
 /// managers were restored from an older backup than the volume.
 pub fn ahead_of_code(view: &View, volume: &Volume) -> Option<String> {
@@ -114,6 +154,10 @@ fn is_ahead(view: &View, owners: &[&Service], stored: &Provenance) -> bool {
     // A record ends with the jobs of its own deployment.
     let jobs: Vec<String> = awaited_jobs(view, owners).into_iter().map(job_id).collect();
     jobs.is_empty() || !stored.jobs.ends_with(&jobs)
+}
+
+fn is_being_replaced(view: &View, volume: &Volume) -> bool {
+    relocation_of(view, volume).is_some_and(|operation| operation.phase() < OperationPhase::Start)
 }
 
 fn stored(volume: &Volume) -> Option<Provenance> {

@@ -7,6 +7,7 @@ use model::{STACK_LABEL, StepReport, Volume, VolumeOperation};
 use store::{Change, View};
 
 use super::descent::is_eligible;
+use super::provenance::undo_vanished;
 use crate::service::slots::node_name;
 
 /// How far a reported generation can be ahead of the known one. Generations follow the time in
@@ -22,7 +23,7 @@ pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepRepor
             .all(|text| spec::mount::volume_name(text).is_ok())
     });
     let mut reported: BTreeMap<&str, &Volume> = valid.map(|volume| (&*volume.id, volume)).collect();
-    let mut changes = Vec::new();
+    let mut changes = undo_vanished(view, node_id, volumes);
     for known in view.volumes().iter() {
         let described = reported.remove(&*known.id);
         let now = described.and_then(|volume| holding(node_id, volume, known.generation));

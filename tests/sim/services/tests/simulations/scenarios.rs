@@ -158,6 +158,7 @@ fn a_migration_runs_again_on_every_way_back() {
         "; clock-ahead home; snapshot; up shop version=2; restore-snapshot",
         "; snapshot; up shop version=2; scale-to-0 shop; restore-snapshot; scale-to-1 shop",
         " backup=true; backup; up shop version=2; restore-backup",
+        "; save-disk home; up shop version=2; old-disk; wait",
         " copies=2; wait; cut-off spare; cut-off copy; up shop version=2; power-off home; return-first; failover",
         " copies=2 failover=true; wait; cut-off spare; cut-off copy; up shop version=2; power-off home; return-first; wait",
     ] {
