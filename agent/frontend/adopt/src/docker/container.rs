@@ -45,6 +45,7 @@ struct State {
     running: bool,
     restarting: bool,
     pid: i64,
+    exit_code: i64,
     started_at: Option<String>,
     health: Health,
 }
@@ -115,6 +116,11 @@ impl Container {
     /// Returns whether the container runs, which includes that it is paused or restarting.
     pub(crate) fn is_running(&self) -> bool {
         self.fields.state.running
+    }
+
+    /// Returns whether SIGKILL has ended the container.
+    pub(crate) fn was_killed(&self) -> bool {
+        !self.is_running() && self.fields.state.exit_code == 137
     }
 
     pub(crate) fn is_restarting(&self) -> bool {

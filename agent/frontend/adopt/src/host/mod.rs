@@ -378,6 +378,16 @@ impl<'a> Host<'a> {
                 .into_iter()
                 .collect::<Result<()>>()?;
         }
+
+        for member in journal.group.running() {
+            let stopped = docker.find_container(member.id())?;
+            if stopped.is_some_and(|container| container.was_killed()) {
+                say(format!(
+                    "  warning: {} was killed instead of ending by itself, so its data is as after a crash",
+                    member.name
+                ));
+            }
+        }
         Ok(())
     }
 
