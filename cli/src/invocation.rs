@@ -1,7 +1,7 @@
 //! What a verb is given besides its own arguments: the global options, the daemon that they name,
 //! and the machine where they were typed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -103,6 +103,21 @@ pub(crate) trait ThisHost: std::fmt::Debug + Sync {
 
     /// Returns the directory of this host to which the files of an application are sent.
     fn uploads(&self, application: &str, invocation: &Invocation) -> Result<PathBuf, Failure>;
+
+    /// Returns the services of a stack whose images `compose pull` has fetched on this host.
+    fn pulled_services(
+        &self,
+        stack: &str,
+        invocation: &Invocation,
+    ) -> Result<BTreeSet<String>, Failure>;
+
+    /// Notes that a stack has got the images that were pulled for these services.
+    fn settle_pulls(
+        &self,
+        stack: &str,
+        services: &[String],
+        invocation: &Invocation,
+    ) -> Result<(), Failure>;
 
     /// Asks the registries for all of these images at once.
     fn look_up(

@@ -134,6 +134,35 @@ impl RegistryArgs {
     }
 }
 
+/// Gives a service the version of its image that the stack runs. A service that is new to an image
+/// gets that of the others, so that renaming a database doesn't upgrade it.
+///
+/// An image of the cluster keeps only its name, because pushing it there asks for an update.
+pub(crate) fn keep_version(spec: &mut ServiceSpec, running: &[ServiceSpec]) -> Result<(), Failure> {
+    let wanted = reference(spec)?;
+    if wanted.is_in_cluster() || wanted.digest().is_some() {
+        return Ok(());
+    }
+
+    let (own, others): (Vec<_>, Vec<_>) = running.iter().partition(|known| known.name == spec.name);
+    for known in own.into_iter().chain(others) {
+        if !known.task.container.image.contains('@') {
+            continue;
+        }
+        let name: Reference = names(known).parse().map_err(|error| Failure::of(&error))?;
+        if name.canonical() == wanted.canonical() {
+            keep_image(spec, known);
+            break;
+        }
+        // `compose adopt` has pushed it, because no registry had this version.
+        if known.name == spec.name && name.canonical() == wanted.in_cluster().canonical() {
+            names(known).clone_into(&mut spec.task.container.image);
+            break;
+        }
+    }
+    Ok(())
+}
+
 fn reference(spec: &ServiceSpec) -> Result<Reference, Failure> {
     let image = &spec.task.container.image;
     image
@@ -274,6 +303,39 @@ mod tests {
         check("redis:7", "redis:7");
         check("host:5000/team/api", "host:5000/team/api:latest");
         check("host:5000/team/api:2", "host:5000/team/api:2");
+    }
+
+    #[test]
+    fn a_service_keeps_the_version_of_an_unchanged_name() {
+        for (own, other, wanted, expected) in [
+            ("db:17@own", "db:17@other", "db:17", "db:17@own"),
+            (
+                "db:latest@own",
+                "web",
+                "docker.io/library/db",
+                "db:latest@own",
+            ),
+            ("db:17@own", "web", "db:18", "db:18"),
+            ("db:16@own", "db:17@other", "db:17", "db:17@other"),
+            (
+                "cluster.local/db:17@own",
+                "web",
+                "db:17",
+                "cluster.local/db:17",
+            ),
+            (
+                "cluster.local/db:17@own",
+                "web",
+                "cluster.local/db:17",
+                "cluster.local/db:17",
+            ),
+        ] {
+            let mut running = [spec(other), spec(own)];
+            running[0].name = "other".to_owned();
+            let mut service = spec(wanted);
+            keep_version(&mut service, &running).unwrap();
+            assert_eq!(service.task.container.image, expected);
+        }
     }
 
     #[test]

@@ -24,6 +24,7 @@ pub mod health;
 pub mod limit;
 pub mod lineage;
 pub mod log;
+pub mod merge;
 pub mod mode;
 pub mod moment;
 pub mod mount;

@@ -50,8 +50,6 @@ pub enum WriteAccess {
 pub enum Verdict {
     /// The writers belong together, or one has asked to share the volume.
     Allowed,
-    /// The writers are in two projects of one host. Docker Compose allows that too, with a warning.
-    Warned,
     /// The writers must not run at the same time.
     Refused(Conflict),
 }
@@ -88,7 +86,6 @@ pub fn judge(newer: &Writer, older: &Writer) -> Verdict {
             Verdict::Refused(Conflict::ProjectAndStack)
         }
         _ if newer.external || older.external => Verdict::Allowed,
-        (Owner::Project(_), Owner::Project(_)) => Verdict::Warned,
         _ => Verdict::Refused(Conflict::OtherOwner),
     }
 }
@@ -139,7 +136,7 @@ impl Conflict {
 #[cfg(test)]
 mod tests {
     use super::Conflict::{OtherOwner, OtherVersion, ProjectAndStack};
-    use super::Verdict::{Allowed, Refused, Warned};
+    use super::Verdict::{Allowed, Refused};
     use super::*;
 
     /// Reads `KIND NAME SERVICE VERSION [external]`. The version is `?`, or services with commas.
@@ -185,7 +182,7 @@ mod tests {
                 "project a db db external",
                 Refused(ProjectAndStack),
             ),
-            ("project b db db", "project a db db", Warned),
+            ("project b db db", "project a db db", Refused(OtherOwner)),
             ("project b db db external", "project a db db", Allowed),
         ] {
             assert_eq!(

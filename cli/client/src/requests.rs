@@ -76,6 +76,7 @@ requests! {
     certificates(v1::CertificatesRequest) -> v1::CertificatesReply;
     count_requests(v1::CountRequestsRequest) -> v1::CountRequestsReply;
     query_history(v1::HistoryQuery) -> v1::HistoryReply;
+    compare_files(v1::CompareFilesRequest) -> v1::CompareFilesReply;
     list_volumes(v1::ListVolumesRequest) -> v1::ListVolumesReply;
     begin_operation(model::volume::VolumeRequest) -> v1::OperationView;
     get_operation(v1::OperationRequest) -> v1::OperationView;

@@ -48,8 +48,8 @@ pub use environment::read_env_files;
 pub use error::{Error, Location, Warning};
 pub use file_system::{FileSystem, PathKind};
 pub use host::{
-    Build, BuildSecret, Hook, HostOptions, Network, Owner, Project, Service, Volume, WatchAction,
-    WatchRule, built_image,
+    Build, BuildSecret, Hook, HostOptions, Network, Owner, Project, SentFiles, Service, Volume,
+    WatchAction, WatchRule, built_image,
 };
 pub use request::{Request, Source, Unresolved};
 pub use spec::suggest::edits;

@@ -48,7 +48,7 @@ impl Runner<'_> {
                     Verdict::Refused(conflict) => conflict,
                     // It has run beside this service so far, but nothing says that it still may.
                     _ if replica.is_some() && !is_in_file => Conflict::OtherVersion,
-                    Verdict::Allowed | Verdict::Warned => continue,
+                    Verdict::Allowed => continue,
                 };
                 let is_updated = services.iter().any(|one| one.name == *name);
                 let Some(replica) = replica.filter(|_| is_updated) else {

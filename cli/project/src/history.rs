@@ -40,6 +40,9 @@ pub struct Deployment {
     /// The snapshots that hold its data as it was when later releases began.
     #[serde(default)]
     pub snapshots: Vec<ReleaseSnapshot>,
+    /// A line for each service that it has changed, for people: `web: image, env`.
+    #[serde(default)]
+    pub changes: Vec<String>,
     /// Why it has failed; `None` if it has worked.
     pub error: Option<String>,
     /// The services that it has brought up, and the others as they were deployed before.
@@ -66,10 +69,10 @@ pub type Versions = BTreeMap<String, Version>;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
     /// The hash of the configuration of its first replica.
-    hash: String,
+    pub(crate) hash: String,
     /// The ID of the image.
     pub image_id: String,
-    replicas: u64,
+    pub(crate) replicas: u64,
     /// The anonymous volumes, by the number of their replica.
     pub(crate) anonymous_volumes: BTreeMap<u64, Vec<Inherited>>,
 }
@@ -213,10 +216,7 @@ impl Runner<'_> {
     /// Makes a service run the image with this ID, also if its name now means another one.
     fn use_image(&self, service: &mut Service, id: &str) -> Result<()> {
         let images = self.engine.images();
-        let name = &mut service.spec.task.container.image;
-        if images.id_of(name)?.as_deref() == Some(id) {
-            return Ok(());
-        }
+        let name = &service.spec.task.container.image;
         match images.get(id) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return Err(Error::Invalid(format!(
@@ -226,7 +226,7 @@ impl Runner<'_> {
             }
             found => drop(found?),
         }
-        id.clone_into(name);
+        service.host.image_id = Some(id.to_owned());
         Ok(())
     }
 
@@ -260,12 +260,13 @@ impl Runner<'_> {
         let mut history = self.history()?;
         history.retain(|known| Some(known.number) != entry.replaces);
         let previous = history.iter().find(|known| known.error.is_none());
-        let deployment = Deployment {
+        let mut deployment = Deployment {
             number: next_number(&history),
             time: Timestamp::now(),
             reason: reason.to_owned(),
             rollback_to: entry.rollback_to,
             snapshots: Vec::new(),
+            changes: Vec::new(),
             error: error.map(first_line),
             project: completed(project, services, previous.map(|known| &known.project)),
             versions: self.versions()?,
@@ -283,6 +284,7 @@ impl Runner<'_> {
             }
             return Ok(None);
         }
+        deployment.changes = deployment.changes_since(history.first());
         self.store(&deployment)?;
         let last_good = previous.map(|known| known.number);
         for old in history.iter().skip(KEPT - 1) {
@@ -487,6 +489,7 @@ mod tests {
             reason: "up".to_owned(),
             rollback_to: None,
             snapshots: Vec::new(),
+            changes: Vec::new(),
             error: error.map(str::to_owned),
             project: Project::default(),
             versions: running(hash, 1),

@@ -22,6 +22,10 @@ pub(crate) const ONE_OFF: &str = "com.docker.compose.oneoff";
 pub(crate) const HASH: &str = "com.docker.compose.config-hash";
 /// The ID of the image.
 pub(crate) const IMAGE: &str = "com.docker.compose.image";
+/// The name that the files have for the image, if the container was created from its ID.
+pub(crate) const IMAGE_NAME: &str = "mini.compose.image-name";
+/// A digest of the writable files that were sent over ssh, so that an edit replaces the container.
+pub const SENT_FILES: &str = "mini.compose.sent-files";
 /// `SERVICE:CONDITION:RESTART`, separated by commas.
 pub const DEPENDS_ON: &str = engine::COMPOSE_DEPENDS_ON_LABEL;
 /// The ID of the container that this one was created to replace.
@@ -59,6 +63,13 @@ pub fn get<'a>(container: &'a Container, label: &str) -> &'a str {
 /// The name of the container's service.
 pub fn service(container: &Container) -> &str {
     get(container, SERVICE)
+}
+
+/// Returns the name that the files had for the container's image.
+pub fn image_name(container: &Container) -> &str {
+    container
+        .own_label(IMAGE_NAME)
+        .unwrap_or(&container.record.spec.container.image)
 }
 
 /// Returns which replica of its service the container is, from 1; 0 if it is none.

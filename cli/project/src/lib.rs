@@ -11,6 +11,7 @@
 //! come from `orchestrator` and `model`: the order of services, how many replicas meet a condition,
 //! the pace of an update (`rollout`), and what a new container has to prove (`proof`).
 
+mod changes;
 mod desired;
 mod downtime;
 mod dry_run;
@@ -18,9 +19,11 @@ mod error;
 mod handover;
 mod history;
 mod hooks;
+mod image;
 mod inherit;
 pub mod labels;
 mod lifecycle;
+mod mounts;
 mod networks;
 mod one_off;
 mod pre_start;
@@ -35,6 +38,7 @@ mod rollback;
 mod rollout;
 mod runner;
 mod scope;
+mod sent_files;
 mod site;
 mod snapshots;
 mod step;

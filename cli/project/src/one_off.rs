@@ -26,6 +26,7 @@ impl Runner<'_> {
         adjust: impl FnOnce(&mut RunSpec),
     ) -> Result<Container> {
         let _lock = self.lock()?;
+        self.check_mounts(project, &[service], false)?;
         self.prepare(project, &[service])?;
         let directory = self.directory();
         let existing = self.replicas(&[])?;

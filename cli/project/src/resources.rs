@@ -24,7 +24,6 @@ use crate::site;
 impl Runner<'_> {
     /// Creates what these services need, unless it exists.
     pub(crate) fn prepare(&self, project: &Project, services: &[&Service]) -> Result<()> {
-        self.warn_of_renamed_volumes(project, services)?;
         // External ones come first, so that nothing is created if one of them is missing.
         for external in [true, false] {
             for network in project
@@ -72,7 +71,11 @@ impl Runner<'_> {
     }
 
     /// Warns if a volume is about to be created while one of the project has left the files.
-    fn warn_of_renamed_volumes(&self, project: &Project, services: &[&Service]) -> Result<()> {
+    pub(crate) fn warn_of_renamed_volumes(
+        &self,
+        project: &Project,
+        services: &[&Service],
+    ) -> Result<()> {
         let mut own = project.volumes_of(services).filter(|one| !one.external);
         let Some(new) = own.find(|one| self.engine.volumes().get(&one.name).is_err()) else {
             return Ok(());

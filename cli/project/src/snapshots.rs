@@ -294,10 +294,11 @@ fn changes_image(
     existing: &[Container],
     options: &UpOptions,
 ) -> Result<bool> {
-    let wanted = runner
-        .engine
-        .images()
-        .id_of(&service.spec.task.container.image)?;
+    let wanted = match runner.image_of(service) {
+        // A plan pulls no image.
+        Err(Error::Engine(error)) if error.kind() == engine::ErrorKind::NotFound => None,
+        id => Some(id?),
+    };
     let mut started = of_service(existing, &service.name);
     started.retain(|container| container.state.started_at.is_some());
 

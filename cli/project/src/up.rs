@@ -184,6 +184,11 @@ impl Runner<'_> {
         self.prepare(project, services)?;
         let entry = self.begin_rollback(project, services, options)?;
         let existing = self.containers()?;
+        if options.rollback.is_some() {
+            self.return_sent_files(project)?;
+            // The next `up` must not return to a pulled image by itself.
+            engine::RequestedUpdates::of(self.engine.config(), self.name).withdraw(|_| true)?;
+        }
         let orphans = self.orphans(project, &existing, options.remove_orphans);
         try_in_parallel(orphans, |orphan| {
             self.remove(orphan, options.stop_timeout, false)
@@ -229,7 +234,7 @@ impl Runner<'_> {
                 .map_err(|error| Error::from(error).of_service(&service.name))?;
             }
         }
-        Ok(())
+        self.check_mounts(project, services, options.recreate != Recreate::Never)
     }
 
     /// Waits until the containers that the dependencies of a service have meet its conditions.
@@ -273,21 +278,18 @@ impl Runner<'_> {
             };
             owners.insert(owner.clone(), container.record.id);
         }
-        let image = self
-            .engine
-            .images()
-            .get(&service.spec.task.container.image)?;
-        let volumes = self
-            .engine
-            .images()
-            .declared_volumes(&image.id.to_string())?;
+        let images = self.engine.images();
+        let image_id = self.image_of(service)?;
+        let named = images.id_of(&service.spec.task.container.image)?;
+        let volumes = images.declared_volumes(&image_id)?;
         let template = Template {
             project,
             service,
             directory,
             salt: self.salt(project)?,
             owners,
-            image_id: image.id.to_string(),
+            has_tag_moved: named.as_ref() != Some(&image_id),
+            image_id,
         };
         Ok((template, volumes))
     }

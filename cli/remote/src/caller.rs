@@ -105,6 +105,16 @@ impl Caller {
         self.variables().remove(name)
     }
 
+    /// Returns the git commit of the project in `directory`, such as `1a2b3c4-dirty`.
+    pub fn commit(&self, directory: &Path) -> Option<String> {
+        if let Role::Server(sent, _) = &self.0 {
+            return sent.commit.clone();
+        }
+        let commit = crate::git::commit(directory);
+        self.with_outbox(|outbox| outbox.recording.commit.clone_from(&commit));
+        commit
+    }
+
     /// Returns the caller's small files.
     pub fn files(&self) -> FileSystem {
         let reader = self.clone();

@@ -28,6 +28,7 @@ mod caller;
 pub mod compose_files;
 mod error;
 mod forward;
+mod git;
 mod inputs;
 mod link;
 mod named;

@@ -224,6 +224,7 @@ impl ProjectFiles {
             build_inputs::offer_project(&project, caller);
         }
         if self.purpose == ProjectUse::Start {
+            caller.commit(&project.directory);
             attach_files(&project, caller)?;
             // The server also looks for writable mounts in the other profiles.
             let mounts = binds::of_all_profiles(&request);
@@ -240,6 +241,7 @@ fn offer_stack(mut request: Request, caller: &Caller) -> Result<(), Error> {
     let Ok(loaded) = compose::load(&request) else {
         return Ok(());
     };
+    caller.commit(&loaded.sources.directory);
     build_inputs::offer_project(&loaded.sources, caller);
     let others = binds::of_all_profiles(&request);
     let mut mounts = binds::of_stack(&loaded.stack, &loaded.sources);

@@ -16,6 +16,8 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+pub use spec::merge::below;
+use spec::merge::{self, COMPARED_MODE, Files};
 use sys::error::at;
 use sys::files::if_there;
 use sys::root::{Links, Root};
@@ -166,21 +168,38 @@ fn read_files(root: &Path, files: &[(PathBuf, Metadata)]) -> io::Result<Listing>
 /// What tells two versions of a tree apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Compared {
-    /// Its names and contents.
+    /// The changes that reach a writable copy: see [`for_merge`].
     Content,
-    /// Also its permissions: see [`Entry::identity`].
+    /// All of its permissions too: see [`Entry::identity`].
     Identity,
 }
 
 /// Returns one SHA-256 for a whole tree, which is the same for every checkout.
 pub fn fingerprint(listing: &Listing, compared: Compared) -> io::Result<String> {
-    let entries = listing.iter().map(|(path, entry)| {
-        let (content, mode, owner) = entry.identity();
-        let permissions = (compared == Compared::Identity).then_some((mode, owner));
-        (path, content, permissions)
-    });
-    let described = serde_json::to_vec(&entries.collect::<Vec<_>>())?;
+    let described = match compared {
+        Compared::Content => serde_json::to_vec(&for_merge(listing))?,
+        Compared::Identity => {
+            let entries = listing.iter().map(|(path, entry)| (path, entry.identity()));
+            serde_json::to_vec(&entries.collect::<Vec<_>>())?
+        }
+    };
     checksum(&described[..], io::sink())
+}
+
+/// Describes a tree for the comparison with a copy that containers write to.
+pub fn for_merge(listing: &Listing) -> Files {
+    let describe = |entry: &Entry| match &entry.content {
+        Content::Directory => merge::Entry::Directory,
+        Content::Link(target) => merge::Entry::Link(target.into()),
+        Content::File(checksum) => merge::Entry::File {
+            checksum: checksum.clone(),
+            mode: entry.mode & COMPARED_MODE,
+        },
+    };
+    listing
+        .iter()
+        .map(|(path, entry)| (path.clone(), describe(entry)))
+        .collect()
 }
 
 /// Opens a file of a listing. Whatever has replaced it since, no link below `root` is followed.
@@ -215,15 +234,6 @@ pub fn checksum(mut from: impl Read, mut to: impl Write) -> io::Result<String> {
 pub(crate) fn hexadecimal(hash: Sha256) -> String {
     let bytes = hash.finalize();
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// The path of an entry. Unlike `join`, it adds no slash to a root that is a file.
-pub fn below(root: &Path, name: &Path) -> PathBuf {
-    if name.as_os_str().is_empty() {
-        root.to_owned()
-    } else {
-        root.join(name)
-    }
 }
 
 /// Makes the tree at `copy` like `wanted`, and lets `write` create the files with these names.
@@ -300,7 +310,8 @@ mod tests {
         let [content, identity] = fingerprints();
 
         let file = root.path().join("7");
-        fs::set_permissions(&file, Permissions::from_mode(0o755)).unwrap();
+        let other_umask = file.metadata().unwrap().mode() ^ 0o020;
+        fs::set_permissions(&file, Permissions::from_mode(other_umask)).unwrap();
         assert_eq!(fingerprints()[0], content);
         assert_ne!(fingerprints()[1], identity);
         fs::write(&file, "two").unwrap();

@@ -27,6 +27,8 @@ pub(crate) struct Recording {
     /// The content of each file, or its [`error_number`].
     pub(crate) files: BTreeMap<PathBuf, Result<Vec<u8>, i32>>,
     pub(crate) kinds: BTreeMap<PathBuf, PathKind>,
+    /// The git commit of the project that the command deploys.
+    pub(crate) commit: Option<String>,
     /// The Dockerfiles and ignore files among the `files`. They can't use the caller's variables.
     #[serde(skip)]
     pub(crate) build_files: Vec<PathBuf>,

@@ -1,6 +1,6 @@
 //! Opens the engine of this host for a command.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use api::v1::{CertificatesReply, CertificatesRequest};
@@ -95,6 +95,24 @@ impl ThisHost for Linux {
     fn uploads(&self, application: &str, invocation: &Invocation) -> Result<PathBuf, Failure> {
         let data_root = std::path::absolute(invocation.config()?.data_root)?;
         Ok(engine::uploads::directory(&data_root, application))
+    }
+
+    fn pulled_services(
+        &self,
+        stack: &str,
+        invocation: &Invocation,
+    ) -> Result<BTreeSet<String>, Failure> {
+        Ok(engine::RequestedUpdates::of(&invocation.config()?, stack).services()?)
+    }
+
+    fn settle_pulls(
+        &self,
+        stack: &str,
+        services: &[String],
+        invocation: &Invocation,
+    ) -> Result<(), Failure> {
+        let requests = engine::RequestedUpdates::of(&invocation.config()?, stack);
+        Ok(requests.withdraw(|name| services.contains(&format!("{stack}_{name}")))?)
     }
 
     fn look_up(

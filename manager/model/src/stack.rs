@@ -53,6 +53,9 @@ pub struct Deployment {
     /// The reason for the deployment, for people: `stack up`, `rollback to 3`.
     #[prost(string, tag = "6")]
     pub reason: String,
+    /// A line for each service that it has changed, for people: `web: image, env`.
+    #[prost(string, repeated, tag = "20")]
+    pub changes: Vec<String>,
     /// How it ended and why, for people: `rolled back: shop_web: 1 of 3 tasks failed`. It is empty
     /// if the deployment is pending or has succeeded.
     #[prost(string, tag = "7")]
@@ -168,6 +171,13 @@ pub struct StackSpec {
     /// new config. In stored deployments, the content is empty.
     #[prost(message, repeated, tag = "5")]
     pub configs: Vec<ConfigSpec>,
+    /// The git commit of the files, such as `1a2b3c4` or `1a2b3c4-dirty`; empty if there is none.
+    #[prost(string, tag = "20")]
+    pub commit: String,
+    /// The services of the files that `up SERVICE` leaves as they are. A request doesn't have them
+    /// in `services`. A stored deployment has them there as they ran, for a rollback.
+    #[prost(string, repeated, tag = "21")]
+    pub untouched: Vec<String>,
     /// Whether services that are no longer listed are removed.
     #[prost(bool, tag = "6")]
     pub prune: bool,

@@ -1,5 +1,7 @@
 //! Mounts: `-v`, `--mount`, `--tmpfs`, `--volumes-from`.
 
+pub mod change;
+
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::str::FromStr;

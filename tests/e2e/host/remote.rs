@@ -172,7 +172,7 @@ END
         minictl compose restart; prints 'A B C d e f orders' shown; prints shop-web-1 minictl why
 
         mkdir data; echo samples >data/db
-        for command in 'up -d' '--dry-run up' 'run --rm web true'; do refuses 'a container can write to it' minictl compose $command; done
+        for command in 'up -d' '--dry-run up' 'run --rm web true'; do refuses 'both you and a container have changed' minictl compose $command; done
         prints 'A B C d e f orders' shown
         minictl compose -p new run --rm web sh -c 'echo more >>/data/db'
         prints 'samples more' minictl compose -p new run --rm web xargs -a /data/db; minictl compose -p new down
@@ -186,6 +186,12 @@ END
         ssh prod "head -c 900k /dev/zero >$mount_point/room; status=\$?; umount $mount_point; exit \$status"
         minictl down -v; prints orders cat $SERVER_DATA/uploads/shop/files/data/db"#,
     );
+}
+
+#[testkit::settings(tier = release)]
+#[test]
+fn writable_files_are_edited_and_rolled_back() {
+    on_laptop("minictl", include_str!("../edited-files"));
 }
 
 fn data_on_the_server_is_never_hidden_by_files_of_the_laptop(program: &str) {

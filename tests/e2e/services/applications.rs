@@ -138,7 +138,7 @@ fn the_same_verbs_work_over_ssh() {
 }
 
 #[test]
-fn files_are_versioned_and_data_is_sent_only_once() {
+fn files_are_versioned_and_data_is_never_overwritten() {
     let Some(cluster) = cluster(1, 1) else {
         return;
     };
@@ -164,7 +164,7 @@ fn files_are_versioned_and_data_is_sent_only_once() {
         minictl stack up; prints second on web cat /srv/index.html
         minictl stack rollback shop; prints first on web cat /srv/index.html
 
-        echo cache=2 >db.conf; refuses 'add :ro' minictl stack up; cp ../ci/db.conf .
+        echo mine >data/rows; refuses 'have changed ./data/rows' minictl stack up; rm data/rows
         sed 's|\./data|./other|g' compose.yaml >renamed.yaml
         refuses 'shop_files.data' minictl stack up -c renamed.yaml
         mv app.conf ..; refuses "./app.conf: the source of this read-only mount doesn't exist" minictl stack up; mv ../app.conf .
@@ -176,7 +176,7 @@ fn files_are_versioned_and_data_is_sent_only_once() {
         prints node1 minictl compose ps --format '{{.Node}}' db
         prints row minictl compose run db cat /data/rows
         minictl down; minictl container prune -f; minictl volume prune -af
-        echo cache=2 >db.conf; refuses 'add :ro' minictl up -d
+        echo mine >data/rows; refuses 'have changed ./data/rows' minictl up -d; rm data/rows
         rm db.conf; sed 's|\./data|./other|g' compose.yaml >renamed.yaml
         refuses 'the data of ./data' minictl up -d -f renamed.yaml
         minictl up -d; prints row on db cat /data/rows; prints cache=1 on db cat /etc/db.conf

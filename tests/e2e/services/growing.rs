@@ -69,7 +69,7 @@ fn a_project_that_was_deployed_over_ssh_keeps_its_data_its_image_and_its_backups
         prints 'project cache=2 page' rows; prints seed on cat /data/seed
         prints 'nothing to change' minictl up -d
         refuses 'is a stack already' minictl compose adopt --apply
-        echo cache=3 >db.conf; refuses 'add :ro' minictl up -d; echo -n cache=1 >db.conf
+        echo cache=3 >db.conf; refuses 'have changed ./db.conf' minictl up -d; echo -n cache=1 >db.conf
         minictl volume backup shop_named; [ $(minictl volume backups --format '{{{{.ID}}}}' shop_named | wc -l) = 2 ]
 
         minictl volume move shop_named node2

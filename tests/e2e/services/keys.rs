@@ -174,9 +174,9 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
 }
 
 /// The methods that a key may call at all.
-const ANSWERED: &str = "Certificates CountRequests DeployStack FindLayers GetService GetStack \
-    ListImages ListProblems ListServices ListStacks ListTasks Logs QueryHistory RollbackStack \
-    Run Upload";
+const ANSWERED: &str = "Certificates CompareFiles CountRequests DeployStack FindLayers \
+    GetService GetStack ListImages ListProblems ListServices ListStacks ListTasks Logs \
+    QueryHistory RollbackStack Run Upload";
 
 /// A script that calls each method of the proto files, claiming to forward it for an administrator,
 /// and prints those that are not refused.

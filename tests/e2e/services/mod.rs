@@ -10,6 +10,7 @@ mod bad_nodes;
 mod contexts;
 mod data;
 mod docker_api;
+mod edits;
 mod events;
 mod examples;
 mod files;

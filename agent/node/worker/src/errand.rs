@@ -8,8 +8,8 @@ use std::time::Duration;
 use api::v1::dispatcher_client::DispatcherClient;
 use api::v1::errand::What;
 use api::v1::{
-    Errand, ExecInput, ExecOutput, HealthResult, HealthResults, LogsErrand, NodeExec, NodeLogLine,
-    NodeLogs,
+    CompareFilesRequest, Errand, ExecInput, ExecOutput, HealthResult, HealthResults, LogsErrand,
+    NodeExec, NodeLogLine, NodeLogs,
 };
 use prost::Message;
 use spec::Timestamp;
@@ -116,6 +116,14 @@ impl Errands {
                     errand
                 })
             }
+            Some(What::Files(_)) => {
+                let errand = id.clone();
+                self.jobs.spawn(async move {
+                    let run = |input, output| compare_files(&*executor, input, output);
+                    call_back(dispatcher, &errand, run).await;
+                    errand
+                })
+            }
             Some(What::Docker(_)) => {
                 let errand = id.clone();
                 self.jobs.spawn(async move {
@@ -155,6 +163,29 @@ async fn health(
     };
     let message = ExecOutput {
         stdout: results.encode_to_vec().into(),
+        exit_code: Some(0),
+        ..ExecOutput::default()
+    };
+    // The caller may have gone.
+    let _ = output.send(message).await;
+    Ok(())
+}
+
+async fn compare_files(
+    executor: &dyn Executor,
+    mut input: mpsc::Receiver<ExecInput>,
+    output: mpsc::Sender<ExecOutput>,
+) -> Result<(), Failure> {
+    let mut encoded = Vec::new();
+    while let Some(piece) = input.recv().await.filter(|piece| !piece.stdin_closed) {
+        encoded.extend_from_slice(&piece.stdin);
+    }
+    let request = CompareFilesRequest::decode(&encoded[..])
+        .map_err(|error| Failure::Invalid(error.to_string()))?;
+
+    let reply = executor.compare_files(request).await?;
+    let message = ExecOutput {
+        stdout: reply.encode_to_vec().into(),
         exit_code: Some(0),
         ..ExecOutput::default()
     };

@@ -7,7 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::v1::task_access::What;
-use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec, Problem, TaskSockets};
+use api::v1::{
+    ArchivedLogs, CompareFilesReply, CompareFilesRequest, ExecInput, ExecOutput, ExecSpec, Problem,
+    TaskSockets,
+};
 use bytes::Bytes;
 use model::{Listening, TaskAddress};
 use spec::Timestamp;
@@ -129,6 +132,11 @@ pub trait Executor: Send + Sync + 'static {
     /// Moves, replicates and backs up this node's volumes; `None` if it can't have any.
     fn volumes(&self) -> Option<Arc<Volumes>> {
         None
+    }
+
+    /// Compares a volume with new files of its project, and changes nothing.
+    async fn compare_files(&self, _: CompareFilesRequest) -> Result<CompareFilesReply, Failure> {
+        Err(Failure::Invalid("this node has no volumes".to_owned()))
     }
 
     /// Returns the reader of this node's history; `None` if it records none.

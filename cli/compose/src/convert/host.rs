@@ -61,6 +61,9 @@ pub(super) fn options(
     }
     let annotations = fields.or_default("annotations", View::pairs)?.into_iter();
     Ok(HostOptions {
+        image_id: None,
+        is_built_elsewhere: false,
+        sent_files: Vec::new(),
         container_name: fields.maybe("container_name", View::string)?,
         restart: RestartPolicy::No,
         ports: ports::of_host(fields)?,

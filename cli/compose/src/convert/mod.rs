@@ -55,6 +55,8 @@ pub(crate) fn convert(
         networks: tables.networks.used(),
         secrets: tables.secrets.secrets(),
         configs: tables.configs.configs(),
+        commit: String::new(),
+        untouched: Vec::new(),
         prune: false,
         allow_dip: false,
     };

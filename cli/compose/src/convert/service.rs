@@ -96,6 +96,8 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
         host = host::options(&fields, tables, &mut dependencies)?;
     } else if let (None, Some(view)) = (&image, &build) {
         host.build = Some(super::build::read(view, tables)?);
+    } else {
+        host.is_built_elsewhere = build.is_some();
     }
     names.imply_dependencies(&mut dependencies, view.on_host());
     unsupported::service(&fields)?;

@@ -189,6 +189,8 @@ pub(crate) struct Template<'a> {
     /// The ID of each container whose namespaces or volumes it uses.
     pub(crate) owners: BTreeMap<Owner, String>,
     pub(crate) image_id: String,
+    /// Whether the name in the files means another image by now.
+    pub(crate) has_tag_moved: bool,
 }
 
 impl Template<'_> {
@@ -199,6 +201,12 @@ impl Template<'_> {
         let name = container_name(project, service, number);
         let mut spec = self.configuration(&name)?;
         let hash = hash(&spec);
+        if self.has_tag_moved {
+            let name = std::mem::replace(&mut spec.container.image, self.image_id.clone());
+            spec.container
+                .labels
+                .insert(labels::IMAGE_NAME.to_owned(), name);
+        }
         let list = |files: &[PathBuf]| {
             files
                 .iter()
@@ -272,6 +280,9 @@ impl Template<'_> {
             external_links: _,
             links: _,
             // These say what commands do with the container.
+            image_id: _,
+            is_built_elsewhere: _,
+            sent_files: _,
             is_detached: _,
             build: _,
             pre_start: _,

@@ -22,6 +22,7 @@ fn project(keys: &str) -> Project {
 fn replica(keys: &str, number: u64) -> RunSpec {
     let project = project(keys);
     let template = Template {
+        has_tag_moved: false,
         project: &project,
         service: &project.services[1],
         directory: Path::new("/files"),

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use engine::{Container, MountKind, Release, RunSpec};
+use engine::{Container, Release, RunSpec};
 use model::SiteBaseline;
 use spec::mount::{MountSource, MountSpec};
 
@@ -17,7 +17,7 @@ use crate::inherit::{Inherited, same_volume};
 use crate::labels;
 use crate::pre_start::PreStart;
 use crate::proof;
-use crate::runner::{Runner, has_files, is_active};
+use crate::runner::{Runner, is_active};
 use crate::step::{self, Goal, Observed, Step};
 use crate::stopping::RestartTurns;
 
@@ -305,44 +305,25 @@ impl<'a> Replica<'a> {
             .networks()
             .inherit_addresses(&new.record, &old.record)?;
         self.warn_of_lost_volumes(old, &new);
-        self.warn_of_lost_directories(old, &new);
         self.containers.push(new);
         Ok(())
     }
 
-    /// Names the volumes that the old container wrote to, and that the new one doesn't have.
+    /// Names the volumes that the old container wrote to, and that the new one doesn't have. Most
+    /// named ones were reported before the update began.
     fn warn_of_lost_volumes(&self, old: &Container, new: &Container) {
         let kept: Vec<_> = new.record.mounts.iter().filter_map(same_volume).collect();
         for (name, mount) in old.record.mounts.iter().filter_map(same_volume) {
-            let is_renewed = !self.rules.keeps_anonymous_volumes && self.runner.is_anonymous(&name);
-            if !mount.read_only && !is_renewed && kept.iter().all(|(own, _)| *own != name) {
+            let is_news = if self.runner.is_anonymous(&name) {
+                self.rules.keeps_anonymous_volumes
+            } else {
+                !self.spec.volumes_from.is_empty()
+            };
+            if !mount.read_only && is_news && kept.iter().all(|(own, _)| *own != name) {
                 self.runner.warn(&format!(
                     "{} no longer has volume {name} at {}; its files stay in that volume",
                     self.name,
                     mount.target.display()
-                ));
-            }
-        }
-    }
-
-    /// Names the directories with files in whose place the new container gets an empty one, as when
-    /// a project is started from another folder.
-    fn warn_of_lost_directories(&self, old: &Container, new: &Container) {
-        for mount in old.record.mounts.iter().filter(|mount| !mount.read_only) {
-            let mut successors = new.record.mounts.iter();
-            let successor = successors.find(|other| other.target == mount.target);
-            if let MountKind::Bind { source, .. } = &mount.kind
-                && let Some(MountKind::Bind { source: next, .. }) =
-                    successor.map(|successor| &successor.kind)
-                && has_files(source)
-                && !has_files(next)
-            {
-                self.runner.warn(&format!(
-                    "{} gets the empty {} at {}; its files stay in {}",
-                    self.name,
-                    next.display(),
-                    mount.target.display(),
-                    source.display()
                 ));
             }
         }

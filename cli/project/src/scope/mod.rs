@@ -62,7 +62,7 @@ impl<'a> Member<'a> {
     pub(crate) fn of(container: &'a Container) -> Self {
         Member {
             service: labels::service(container),
-            image: &container.record.spec.container.image,
+            image: labels::image_name(container),
             is_one_off: labels::is_one_off(container),
             has_exited: container.state.status == Status::Exited,
             dependencies: labels::dependencies(container),

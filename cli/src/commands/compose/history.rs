@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::source::ProjectSource;
 use crate::arguments::compose::deployments::HistoryArgs;
-use crate::commands::stack::history::COLUMNS;
+use crate::commands::stack::history::{COLUMNS, changes};
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::age::{ago, moment_of};
@@ -50,18 +50,14 @@ fn row(deployment: &Deployment, status: &str, is_running: bool, is_for_people: b
     };
     let services = &deployment.project.services;
     let names = services.iter().map(|one| &one.spec.task.container.image);
-    // After a rollback, an image may be known by its ID alone.
-    let images: BTreeSet<String> = names
-        .map(|name| match name.strip_prefix("sha256:") {
-            Some(id) => format!("{id:.12}"),
-            None => name.clone(),
-        })
-        .collect();
+    let images: BTreeSet<String> = names.cloned().collect();
     json!({
         "Deployment": format!("{}{star}", deployment.number),
         "CreatedAt": ago(deployment.time, Timestamp::now()),
         "By": "",
         "Reason": deployment.reason,
+        "Commit": deployment.project.commit.as_deref().unwrap_or_default(),
+        "Changes": changes(&deployment.changes, is_for_people),
         "Services": services.len(),
         "Status": status,
         "Images": images.into_iter().collect::<Vec<_>>().join(","),

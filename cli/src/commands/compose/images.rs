@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use builder::{Dockerfile, Source};
 use compose::{Build, Project, Service};
 use engine::Engine;
-use project::Event;
+use project::{Event, Runner};
 use remote::Caller;
 use spec::mode::PullPolicy;
 use spec::network::NetworkAttach;
@@ -92,7 +92,7 @@ impl ImageArgs {
             report_each(&to_build(), "Would be built");
             return Ok(());
         }
-        for (name, failure) in pull_all(engine, &to_pull, self.quiet_pull) {
+        for (name, failure) in pull_all(engine, project, &to_pull, self.quiet_pull) {
             if builders(name).is_empty() {
                 return Err(failure);
             }
@@ -106,7 +106,14 @@ impl ImageArgs {
         )?;
         // Two services may want one name for different platforms. No container is touched then.
         for service in services {
-            find(service)?;
+            let named = find(service)?.id.to_string();
+            if Runner::new(engine, &project.name, &report).image_of(service)? != named {
+                report(Event::Progress {
+                    kind: "Service",
+                    name: &service.name,
+                    text: "Keeps its version of the image; update it with `minictl compose pull`",
+                });
+            }
             engine.images().find_for_task(image_of(service))?;
         }
         Ok(())
@@ -292,6 +299,7 @@ fn request(
 /// the reason.
 pub(super) fn pull_all<'a>(
     engine: &Engine,
+    project: &Project,
     services: &[&'a Service],
     quiet: bool,
 ) -> Vec<(&'a str, Failure)> {
@@ -327,9 +335,30 @@ pub(super) fn pull_all<'a>(
         let pulled =
             options.and_then(|options| engine.images().pull_for_task(name, &options, &progress));
         progress.finish();
+        let pulled = pulled.and_then(|()| request_updates(engine, project, services, name));
         let error = pulled.inspect(|_| tell("Pulled")).err()?;
         Some((name, Failure::from(error)))
     };
     let failures = sys::parallel::at_most(Settings::current().parallel_pulls(), images, pull_one);
     failures.into_iter().flatten().collect()
+}
+
+/// Lets the next `up` give an image to the services that name it, in a project or in a stack.
+fn request_updates(
+    engine: &Engine,
+    project: &Project,
+    pulled: &[&Service],
+    name: &str,
+) -> engine::Result<()> {
+    let all = project.services.iter().chain(pulled.iter().copied());
+    let users: BTreeSet<&String> = all
+        .filter(|service| image_of(service) == name)
+        .map(|service| &service.name)
+        .collect();
+    for service in users {
+        engine
+            .images()
+            .request_update(&project.name, service, name)?;
+    }
+    Ok(())
 }

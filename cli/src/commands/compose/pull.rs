@@ -25,7 +25,7 @@ pub(super) fn pull(args: &PullArgs, source: &ProjectSource, invocation: &Invocat
         report_each(&services, "Would be pulled");
         return Ok(0);
     }
-    let failures = pull_all(&engine, &services, args.quiet);
+    let failures = pull_all(&engine, &project, &services, args.quiet);
     let code = i32::from(!failures.is_empty() && !args.ignore_pull_failures);
     for (_, failure) in failures {
         failure.report();

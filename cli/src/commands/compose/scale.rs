@@ -1,7 +1,8 @@
 //! `minictl compose scale`.
 
-use project::{Recreate, UpOptions};
+use project::{Recreate, Runner, UpOptions};
 
+use super::source::report;
 use super::up::detached;
 use crate::arguments::compose::lifecycle::ScaleArgs;
 use crate::arguments::compose::project::ImageArgs;
@@ -11,10 +12,19 @@ use crate::invocation::Invocation;
 
 pub(super) fn scale(args: &ScaleArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
     let names: Vec<String> = args.numbers.iter().map(|(name, _)| name.clone()).collect();
-    let (project, uploads) = super::images::load_to_run(source, &names, invocation)?;
-    let services = project::select(&project, &names, !args.no_deps)?;
+    let (mut project, uploads) = super::images::load_to_run(source, &names, invocation)?;
     let engine = invocation.engine()?;
-    ImageArgs::default().ensure(&engine, &project, &services, &invocation.caller)?;
+
+    // New replicas get the image of the existing ones.
+    let runner = Runner::new(&engine, &project.name, &report);
+    for service in &mut project.services {
+        service.host.image_id = runner.running_image(service)?;
+    }
+
+    let services = project::select(&project, &names, !args.no_deps)?;
+    let mut new = services.clone();
+    new.retain(|service| service.host.image_id.is_none() || !service.host.pre_start.is_empty());
+    ImageArgs::default().ensure(&engine, &project, &new, &invocation.caller)?;
     uploads.send(&engine, &project, &services)?;
     let options = UpOptions {
         scale: args.numbers.iter().cloned().collect(),

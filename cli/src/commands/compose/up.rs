@@ -110,7 +110,8 @@ pub(super) fn time_limit(seconds: Option<u64>) -> Option<Duration> {
 pub(crate) fn up(mut args: UpArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
     args.create.remove_orphans |= source.removes_orphans()?;
     args.style.separate_stderr = true;
-    let (project, uploads) = super::images::load_to_run(source, &args.services, invocation)?;
+    let (mut project, uploads) = super::images::load_to_run(source, &args.services, invocation)?;
+    project.commit = invocation.caller.commit(&project.directory);
     let services = project::select(&project, &args.services, !args.no_deps)?;
     for (option, names) in [
         ("--exit-code-from", args.exit_code_from.as_slice()),

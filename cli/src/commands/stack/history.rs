@@ -19,6 +19,8 @@ pub(crate) const COLUMNS: Columns = Columns {
         ("CreatedAt", "DEPLOYED"),
         ("By", "BY"),
         ("Reason", "REASON"),
+        ("Commit", "COMMIT"),
+        ("Changes", "CHANGES"),
         ("Services", "SERVICES"),
         ("Status", "STATUS"),
         ("Images", "IMAGES"),
@@ -31,8 +33,9 @@ pub(crate) const COLUMNS: Columns = Columns {
         "CreatedAt",
         "By",
         "Reason",
-        "Services",
+        "Commit",
         "Status",
+        "Changes",
         "Images",
         "Error",
     ],
@@ -71,6 +74,20 @@ pub(crate) fn show(view: &StackView, format: Option<&str>) -> Outcome {
         .collect();
     print(&listing(&rows, &COLUMNS, format)?)?;
     Ok(0)
+}
+
+/// Joins the changes of a deployment. A table for people has only those of the first services.
+pub(crate) fn changes(lines: &[String], is_for_people: bool) -> String {
+    const SHOWN: usize = 3;
+    if is_for_people && lines.len() > SHOWN {
+        format!(
+            "{}; {} more",
+            lines[..SHOWN].join("; "),
+            lines.len() - SHOWN
+        )
+    } else {
+        lines.join("; ")
+    }
 }
 
 /// The status of a deployment, and its error.
@@ -114,6 +131,8 @@ fn row(deployment: &Deployment, view: &StackView, plain: bool) -> Value {
         "CreatedAt": ago(created, Timestamp::now()),
         "By": deployment.actor,
         "Reason": deployment.reason,
+        "Commit": deployment.spec.commit,
+        "Changes": changes(&deployment.changes, plain),
         "Services": deployment.spec.services.len(),
         "Status": status,
         "Images": images.join(","),

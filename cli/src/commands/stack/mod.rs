@@ -3,6 +3,7 @@
 #[cfg(target_os = "linux")]
 pub(crate) mod build;
 mod config;
+mod deploy;
 pub(crate) mod down;
 pub(crate) mod files;
 pub(crate) mod history;
@@ -27,8 +28,8 @@ use crate::invocation::Invocation;
 /// Manage stacks
 #[derive(Debug, Subcommand)]
 pub(crate) enum StackCommand {
-    #[command(visible_alias = "deploy")]
     Up(up::Args),
+    Deploy(deploy::Args),
     Plan(plan::Args),
     #[command(visible_alias = "list")]
     Ls(ls::Args),
@@ -47,6 +48,7 @@ impl StackCommand {
     pub(crate) fn reach(&self) -> Reach {
         match self {
             Self::Up(args) => args.reach(),
+            Self::Deploy(args) => args.up.reach(),
             Self::Plan(args) => args.reach(),
             Self::Config(_) => Reach::no_host(),
             Self::Ls(_)
@@ -63,6 +65,7 @@ impl StackCommand {
 pub(crate) fn perform(command: StackCommand, invocation: &Invocation) -> Outcome {
     match command {
         StackCommand::Up(args) => up::up(&args, invocation),
+        StackCommand::Deploy(args) => deploy::deploy(args, invocation),
         StackCommand::Plan(args) => plan::plan(&args, invocation),
         StackCommand::Ls(args) => ls::list(&args, invocation),
         StackCommand::Ps(args) => ps::list(&args, invocation),

@@ -15,7 +15,7 @@ use super::files::{DataFiles, Sender};
 use crate::arguments::reach::Reach;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
-use crate::registry::{RegistryArgs, Resolve, resolve};
+use crate::registry::{RegistryArgs, Resolve, keep_version, resolve};
 
 /// Flags that say what is deployed.
 #[derive(Debug, clap::Args)]
@@ -48,7 +48,7 @@ pub(super) struct DeployArgs {
     #[command(flatten)]
     files: FileArgs,
     #[command(flatten)]
-    options: DeployOptions,
+    pub(super) options: DeployOptions,
 }
 
 /// The options of a deployment that are not in its files.
@@ -57,14 +57,57 @@ pub(crate) struct DeployOptions {
     /// Remove services that are no longer in the files
     #[arg(long)]
     pub(crate) prune: bool,
-    /// Resolve images to digests: always, changed or never
-    #[arg(long, value_name = "WHEN", default_value = "always", value_parser = resolve)]
-    pub(crate) resolve_image: Resolve,
+    /// Resolve images to digests: always, changed or never (default: as pull_policy says; always
+    /// for 'stack deploy')
+    #[arg(long, value_name = "WHEN", value_parser = resolve)]
+    pub(crate) resolve_image: Option<Resolve>,
     #[command(flatten)]
     pub(crate) registry: RegistryArgs,
     /// Stop old tasks first where old and new ones can't run at the same time
     #[arg(long)]
     pub(crate) allow_dip: bool,
+}
+
+/// The options of `minictl up` that choose which parts of the files are deployed.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Selection<'a> {
+    /// The services by their names in the files; all if there are none.
+    pub(crate) services: &'a [String],
+    /// Whether the services that these depend on are left as they are.
+    pub(crate) no_deps: bool,
+    /// Whether the folders are sent that were too large for `compose adopt`.
+    pub(crate) sends_adopted: bool,
+}
+
+impl Selection<'_> {
+    /// Takes the other services out of a stack and its `sources`, and lists them as untouched.
+    fn narrow(self, spec: &mut StackSpec, sources: &mut compose::Project) -> Result<(), Failure> {
+        if self.services.is_empty() {
+            return Ok(());
+        }
+        let is_unknown = |name: &&String| {
+            sources
+                .services
+                .iter()
+                .all(|service| service.name != **name)
+        };
+        if let Some(name) = self.services.iter().find(is_unknown) {
+            return Err(Failure::new(format!("no such service: {name}")));
+        }
+
+        let chosen = if self.no_deps {
+            self.services.iter().cloned().collect()
+        } else {
+            sources.with_dependencies(self.services)
+        };
+        let others = sources
+            .services
+            .extract_if(.., |service| !chosen.contains(&service.name));
+        spec.untouched = others.map(|service| service.spec.name).collect();
+        spec.services
+            .retain(|service| !spec.untouched.contains(&service.name));
+        Ok(())
+    }
 }
 
 impl FileArgs {
@@ -134,7 +177,8 @@ impl DeployArgs {
         invocation: &Invocation,
     ) -> Result<StackSpec, Failure> {
         let request = self.files.request(&invocation.caller)?;
-        self.options.spec(&request, client, is_plan, invocation)
+        self.options
+            .spec(&request, Selection::default(), client, is_plan, invocation)
     }
 }
 
@@ -144,17 +188,27 @@ impl DeployOptions {
     pub(crate) fn spec(
         &self,
         request: &Request,
+        selection: Selection<'_>,
         client: &Client,
         is_plan: bool,
         invocation: &Invocation,
     ) -> Result<StackSpec, Failure> {
         let compose::Loaded {
             stack: mut spec,
-            sources,
+            mut sources,
             ..
         } = load(request)?;
+        let whole = spec.clone();
+        selection.narrow(&mut spec, &mut sources)?;
         let running = running(client, &spec.name)?;
+        if self.resolve_image.is_none() {
+            keep_versions(&mut spec, &sources, &running, invocation)?;
+        }
         self.provide_images(&mut spec, &sources, &running, is_plan, invocation)?;
+        spec.commit = invocation
+            .caller
+            .commit(&sources.directory)
+            .unwrap_or_default();
         spec.prune = self.prune;
         spec.allow_dip = self.allow_dip;
         let sender = Sender {
@@ -162,9 +216,13 @@ impl DeployOptions {
             invocation,
             running: &running,
             is_plan,
-            data: DataFiles::SentExcept(&BTreeSet::new()),
+            data: if selection.sends_adopted {
+                DataFiles::All
+            } else {
+                DataFiles::Changed
+            },
         };
-        sender.send(&mut spec, &sources, request)?;
+        sender.send(&mut spec, &whole, &sources, request)?;
         Ok(spec)
     }
 
@@ -183,9 +241,45 @@ impl DeployOptions {
             host.build(sources, spec, is_plan, invocation)?;
         }
         let services = &mut spec.services;
-        self.registry
-            .prepare(services, running, self.resolve_image, invocation)
+        self.registry.prepare(
+            services,
+            running,
+            self.resolve_image.unwrap_or(Resolve::Always),
+            invocation,
+        )
     }
+}
+
+/// Keeps the images that run, except where `pull_policy` or a `compose pull` asks for the newest,
+/// or where the project builds and pushes the image itself.
+fn keep_versions(
+    spec: &mut StackSpec,
+    sources: &compose::Project,
+    running: &[ServiceSpec],
+    invocation: &Invocation,
+) -> Result<(), Failure> {
+    let pulled = match invocation.this_host.filter(|_| invocation.is_local()) {
+        Some(host) => host.pulled_services(&spec.name, invocation)?,
+        None => BTreeSet::new(),
+    };
+    let built = sources
+        .services
+        .iter()
+        .filter(|service| service.host.is_built_elsewhere);
+    let own_images: Vec<&String> = built
+        .map(|service| &service.spec.task.container.image)
+        .collect();
+
+    for service in &mut spec.services {
+        let container = &service.task.container;
+        let is_asked = container.pull == "always"
+            || pulled.contains(sources.short_name(&service.name))
+            || own_images.contains(&&container.image);
+        if !is_asked {
+            keep_version(service, running)?;
+        }
+    }
+    Ok(())
 }
 
 /// The services of a stack as they are; none of a new one.

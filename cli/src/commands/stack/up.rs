@@ -26,14 +26,14 @@ use crate::output::age::parse_age;
 Examples:
   minictl stack up
   minictl stack up -c compose.yaml -c production.yaml --prune blog
-  minictl stack deploy -d -c - blog < compose.yaml
+  minictl stack up -d -c - blog < compose.yaml
   minictl stack up --wait-timeout 2m --with-registry-auth blog
 
 Ctrl-C stops waiting, not the deployment. Exit codes: 0 all services have converged, 1 a service failed or got no certificate, 2 timed out, 3 a service \
 was rolled back, 4 a later deployment or command came before the result was known.")]
 pub(crate) struct Args {
     #[command(flatten)]
-    deploy: DeployArgs,
+    pub(super) deploy: DeployArgs,
     #[command(flatten)]
     wait: WaitArgs,
     /// Print what would change, and change nothing
@@ -83,7 +83,7 @@ pub(crate) fn up(args: &Args, invocation: &Invocation) -> Outcome {
     if args.dry_run {
         return show_plan(&client, spec);
     }
-    deploy_and_wait(&client, spec, args.wait)
+    deploy_and_wait(&client, spec, args.wait, invocation)
 }
 
 /// Prints what a deployment would change. The exit code says whether there is anything.
@@ -94,13 +94,27 @@ pub(crate) fn show_plan(client: &Client, spec: StackSpec) -> Outcome {
 }
 
 /// Deploys a stack, and waits for its services and their certificates.
-pub(crate) fn deploy_and_wait(client: &Client, spec: StackSpec, wait: WaitArgs) -> Outcome {
+pub(crate) fn deploy_and_wait(
+    client: &Client,
+    spec: StackSpec,
+    wait: WaitArgs,
+    invocation: &Invocation,
+) -> Outcome {
     let name = spec.name.clone();
     let is_watched = !wait.detach && spec.services.iter().any(Site::is_served);
     let hosts = scope::names(&spec.services);
+    let services: Vec<String> = spec
+        .services
+        .iter()
+        .map(|service| service.name.clone())
+        .collect();
     let began = Instant::now();
     let before = is_watched.then(|| requests::count(client, &name)).flatten();
     let reply = deploy(client, spec, false)?;
+    // A pull counts for one deployment, so that `up` doesn't repeat an update that was rolled back.
+    if let Some(host) = invocation.this_host.filter(|_| invocation.is_local()) {
+        host.settle_pulls(&name, &services, invocation)?;
+    }
     let code = follow(client, &name, &reply, wait, before)?;
     if !is_watched || code != 0 {
         return Ok(code);

@@ -250,6 +250,16 @@ pub struct MountSpec {
 }
 
 impl MountSpec {
+    /// Returns whether both mounts show the same volume or path, and the same part of that.
+    pub fn has_source_of(&self, other: &MountSpec) -> bool {
+        self.source == other.source && self.subpath() == other.subpath()
+    }
+
+    /// Returns the part of a project's directory that is mounted; `None` for all of it.
+    pub fn subpath(&self) -> Option<&str> {
+        self.files.as_ref()?.subpath.as_deref()
+    }
+
     /// Returns the name and the settings of the volume that stands for its path, if it has one.
     pub fn volume_for_directory(&self) -> Option<(&str, VolumeSpec)> {
         let name = self.directory_volume.as_deref()?;

@@ -1,9 +1,13 @@
 //! Files of a compose project that a stack takes to its nodes.
 
+use std::path::PathBuf;
+
+use spec::merge::FilesVersion;
+
 /// A file or directory of a project that a mount shows.
 ///
 /// What is only read is a mount of the kind [`Files`](super::MountKind::Files). What a service can
-/// write to is a volume, which starts with these files and is never filled again.
+/// write to is a volume, which starts with these files and gets their later changes.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct ProjectFiles {
     /// The path from the directory of the project, for people: `./html`.
@@ -25,19 +29,21 @@ pub struct FilesContent {
     pub checksum: String,
     /// The image of the cluster that carries it, with its ID. The image has one layer, whose
     /// directory `files` has the content of a directory, or a single file under its own name.
-    /// `None` for data that a project has brought along when it became a stack.
+    /// `None` for a large folder that a project has brought along when it became a stack.
     #[prost(string, optional, tag = "2")]
     pub image: Option<String>,
     /// Its name, if it is a single file.
     #[prost(string, optional, tag = "3")]
     pub file_name: Option<String>,
+    /// The paths in it that have mounts of their own, and that the project lacks. A volume keeps
+    /// what it has there.
+    #[prost(string, repeated, tag = "4")]
+    pub absent: Vec<String>,
 }
 
 impl ProjectFiles {
     /// What follows the name of the stack in the names of the images that carry files.
     pub const IMAGE_NAME: &str = "project-files";
-    /// The label of a volume that has the [`checksum`](Self::checksum) of what it was filled with.
-    pub const CHECKSUM_LABEL: &str = "mini.files.checksum";
     /// The label of a volume that has the [`path`](Self::path) for which it was created.
     pub const PATH_LABEL: &str = spec::PROJECT_PATH_LABEL;
     /// The label of a volume that has the name of the single file for which it was created. A later
@@ -48,11 +54,25 @@ impl ProjectFiles {
     pub fn volume_labels(&self) -> impl Iterator<Item = (String, String)> {
         let labels = [
             (Self::PATH_LABEL, Some(self.path.as_str())),
-            (Self::CHECKSUM_LABEL, self.checksum()),
             (Self::FILE_LABEL, self.file_name()),
         ];
         let labels = labels.into_iter();
         labels.filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned())))
+    }
+
+    /// Returns the version that a volume with these files has; `None` if there is no content.
+    pub fn version(&self) -> Option<FilesVersion> {
+        let content = self.content.as_ref()?;
+        let mut directory = PathBuf::from(&self.path);
+        if content.file_name.is_some() {
+            directory.pop();
+        }
+        Some(FilesVersion {
+            checksum: content.checksum.clone(),
+            image: content.image.clone(),
+            directory,
+            absent: content.absent.iter().map(PathBuf::from).collect(),
+        })
     }
 
     /// Returns the name of the content, if that is a single file.

@@ -1,9 +1,15 @@
 //! What a person is told about the data of a service before it is created or updated.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use super::error::DataError;
-use model::{DataAccess, DataClaim, MountSpec, Node, NodeState, Service, ServiceSpec, UpdateOrder};
+use model::{
+    DataAccess, DataClaim, MountKind, MountSpec, Node, NodeState, STACK_LABEL, Service,
+    ServiceSpec, StackSpec, UpdateOrder,
+};
+use spec::merge::below;
+use spec::mount::change::DataMount;
 use store::View;
 
 use super::storage::holders;
@@ -27,6 +33,7 @@ pub(crate) fn check(
     missing_sources(view, &service, warnings)?;
     doubtful_start(view, &service)?;
     warnings.extend(left_behind(view, spec));
+    warnings.extend(docker_socket(view, spec));
     if !spec.is_global() && !mounts(view, &service, &spec.task, 1).is_empty() {
         let locator = Locator::new(view);
         waiting_slots(view, &locator, &service, warnings);
@@ -128,7 +135,79 @@ pub(crate) fn left_behind(view: &View, spec: &ServiceSpec) -> Vec<String> {
             ));
         }
     }
+
+    // The claims say nothing about a mount that has moved, or about a global service.
+    if let Some(known) = view.services().named(&spec.name) {
+        let new = data_mounts(spec);
+        let is_named = |old: &DataMount| {
+            let mut claims = view.claims_of(&spec.name);
+            claims.any(|claim| {
+                old.source.starts_with(&claim.source) && !is_mounted(view, service, claim)
+            })
+        };
+        for old in data_mounts(&known.spec).iter().filter(|old| !is_named(old)) {
+            warnings.extend(old.loss(&new).map(|loss| format!("it {loss}")));
+        }
+    }
     warnings
+}
+
+fn data_mounts(spec: &ServiceSpec) -> Vec<DataMount> {
+    let describe = |mount: &MountSpec| {
+        let part = Path::new(mount.subpath().unwrap_or_default());
+        Some(DataMount {
+            source: below(Path::new(&mount.local_source()?), part),
+            target: mount.target.clone().into(),
+            is_writable: !mount.read_only,
+        })
+    };
+    spec.task
+        .container
+        .mounts
+        .iter()
+        .filter_map(describe)
+        .collect()
+}
+
+/// Warns if a stack that was down comes back with a new volume, and without one that it had.
+pub(crate) fn renamed_volumes(view: &View, stack: &StackSpec) -> Vec<String> {
+    let services = stack.services.iter().map(|spec| with_spec(view, spec));
+    let sources: BTreeSet<String> = services
+        .flat_map(|service| super::sources(&service))
+        .collect();
+    let is_new = |source: &&String| !is_path(source) && holders(view, source).is_empty();
+    let Some(new) = sources.iter().find(is_new) else {
+        return Vec::new();
+    };
+
+    let left = view.volumes().iter().filter(|volume| {
+        volume.labels.get(STACK_LABEL) == Some(&stack.name)
+            && !volume.labels.contains_key(spec::volume::TARGET_LABEL)
+            && !sources.contains(&volume.name)
+    });
+    left.map(|old| {
+        format!(
+            "volume `{new}` is new, and no service mounts volume `{0}` on {1}; if you have renamed it, give it `name: {0}`",
+            old.name, old.node_name
+        )
+    })
+    .collect()
+}
+
+/// Warns of a service that manages containers through Docker's socket, and may run on any node.
+fn docker_socket(view: &View, spec: &ServiceSpec) -> Option<String> {
+    let mut mounts = spec.task.container.mounts.iter();
+    let socket = mounts.find(|mount| {
+        let mut paths = [&mount.source, &mount.target].into_iter();
+        mount.kind() == MountKind::Bind && paths.any(|path| path.ends_with("/docker.sock"))
+    })?;
+    let is_placed = spec.is_global() || !spec.task.placement.constraints.is_empty();
+    (view.nodes().len() > 1 && !is_placed).then(|| {
+        format!(
+            "{} shows only the containers of one node, and the other services may run elsewhere; constrain them all to one node, make this service global, or constrain it to managers with `docker-view = \"cluster\"`",
+            socket.source
+        )
+    })
 }
 
 /// Names the data of `removed` services that none of the `remaining` ones mounts. A renamed service

@@ -20,15 +20,19 @@ pub(crate) enum DataError {
     )]
     SeparateCopies { data: String },
     #[error(
-        "{path} has changed, but its copy in volume `{volume}` is not replaced, because a container can write to it.\nIf it is code or configuration, add :ro to its mounts, and to all mounts above and below it.\nIf it is data, move these local files out of the project, and keep the mount"
+        "it has data in {data}, and would get a new copy of {path} instead; keep the old source, or take the data along: deploy with the old mount and with the new source at another path, copy the files from {target} there with `minictl compose exec`, and then replace the old mount"
     )]
-    FilesChanged { path: String, volume: String },
+    ReplacesData {
+        data: String,
+        target: String,
+        path: String,
+    },
     #[error(
         "it has data in {data}, and would get a new copy of {path} instead; write the source that you want in the compose file"
     )]
     HidesData { data: String, path: String },
     #[error(
-        "{path} would become a new volume, and the data of {old_path} in volume `{volume}` would not be mounted; if they are the same, go on writing {old_path}; if that belongs to another profile, enable it too; if you no longer need its data, first deploy without {path}, and run `minictl volume rm --node {node} {volume}`"
+        "{path} would become a new volume, and the data of {old_path} in volume `{volume}` would not be mounted; if they are the same, go on writing {old_path}, or mount both for one deployment and copy the data with `minictl compose exec`; if that belongs to another profile, enable it too; if you no longer need its data, first deploy without {path}, and run `minictl volume rm --node {node} {volume}`"
     )]
     UnmountedData {
         path: String,

@@ -47,13 +47,14 @@ use store::View;
 pub use adoption::{Adoption, AnonymousVolume};
 pub use advice::DataWait;
 pub(crate) use advice::{outdated, unknown_copy};
-pub(crate) use check::{abandoned, check, left_behind};
+pub(crate) use check::{abandoned, check, left_behind, renamed_volumes};
 pub(crate) use claims::{claim_for, claim_on, put, record};
 pub(crate) use error::DataError;
 pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, is_relocated};
 pub use location::{kept_by_drain, wait_of};
 pub use moves::{MoveError, Moved, move_slot};
 pub(crate) use project_files::check_renamed;
+pub use project_files::nodes_with_files;
 pub(crate) use storage::sources;
 pub use storage::{has_unclaimed_volume, mounted_paths, new_sources, report};
 pub(crate) use users::{

@@ -1,14 +1,28 @@
-//! The volumes that start with files of a project. Such a volume is filled only once, so a service
-//! is refused if it would not see what its author expects there.
+//! The volumes that start with files of a project. A service is refused if it would get a new
+//! one in place of its data.
 
-use model::{MountKind, MountSpec, ProjectFiles, STACK_LABEL, Service, ServiceSpec, StackSpec};
+use model::{
+    MountKind, MountSpec, Node, ProjectFiles, STACK_LABEL, Service, ServiceSpec, StackSpec,
+};
 use store::View;
 
 use super::error::DataError;
-use super::storage::holders;
+use super::storage::{holders, is_superseded};
 
-/// Refuses a service whose files have changed after they were put into a volume, and one that
-/// would get a new copy of them in place of its data.
+/// Returns the nodes that have a volume with files of this stack, or may have just created it.
+pub fn nodes_with_files<'a>(view: &'a View, stack: &str, volume: &str) -> Vec<&'a Node> {
+    if !volume.starts_with(&format!("{stack}_")) {
+        return Vec::new();
+    }
+    let is_claimed = |node: &Node| view.claims_to(volume).any(|claim| claim.node_id == node.id);
+    let nodes = view.nodes().iter().map(AsRef::as_ref);
+    nodes
+        .filter(|node: &&Node| node.has_data(volume) || is_claimed(node))
+        .filter(|node| !is_superseded(view, volume, node))
+        .collect()
+}
+
+/// Refuses a service that would get a new copy of files in place of its data.
 pub(super) fn check(view: &View, spec: &ServiceSpec) -> Result<(), DataError> {
     let known = view.services().named(&spec.name);
     let before = known.map_or(&[][..], |known| &known.spec.task.container.mounts);
@@ -16,19 +30,15 @@ pub(super) fn check(view: &View, spec: &ServiceSpec) -> Result<(), DataError> {
         let Some(files) = &mount.files else {
             continue;
         };
-        if mount.kind() != MountKind::Volume || before.contains(mount) {
+        // Files that it has mounted before may have been given the data.
+        if mount.kind() != MountKind::Volume || before.iter().any(|old| old.has_source_of(mount)) {
             continue;
         }
         if let Some(old) = before.iter().find(|old| is_hidden_by(old, mount)) {
-            return Err(DataError::HidesData {
+            return Err(DataError::ReplacesData {
                 data: super::Source(&old.source).to_string(),
+                target: mount.target.clone(),
                 path: files.path.clone(),
-            });
-        }
-        if has_changed(view, before, &mount.source, files) {
-            return Err(DataError::FilesChanged {
-                path: files.path.clone(),
-                volume: mount.source.clone(),
             });
         }
         if holders(view, &mount.source).is_empty() {
@@ -88,28 +98,6 @@ pub(crate) fn check_renamed(
 fn is_hidden_by(old: &MountSpec, new: &MountSpec) -> bool {
     let was_path = old.kind() == MountKind::Bind || old.files.is_some();
     was_path && !old.read_only && old.target == new.target && old.source != new.source
-}
-
-/// Whether a volume was filled with other files, or is about to be.
-fn has_changed(view: &View, before: &[MountSpec], volume: &str, files: &ProjectFiles) -> bool {
-    // Without an image, the files are those that the volume has got on its node.
-    let Some(checksum) = files.checksum().filter(|_| files.image().is_some()) else {
-        return false;
-    };
-    let existing = view.volumes_named(volume).map(|existing| {
-        let label = existing.labels.get(ProjectFiles::CHECKSUM_LABEL);
-        label.map(String::as_str)
-    });
-    let filled_with: Vec<Option<&str>> = existing.collect();
-    if !filled_with.is_empty() {
-        return filled_with.iter().any(|other| *other != Some(checksum));
-    }
-    // A node reports a new volume a little later.
-    let mounted = before.iter().filter(|old| old.source == volume);
-    view.claims_to(volume).next().is_some()
-        && mounted
-            .filter_map(|old| old.files.as_ref())
-            .any(|old| old.checksum() != Some(checksum))
 }
 
 /// Refuses a new volume if a project with the name of the stack has left data on a node.

@@ -63,7 +63,7 @@ pub(crate) fn check_owner(view: &View, spec: &ServiceSpec) -> Result<(), DataErr
         let writer = unversioned(view, &service, *own.get(volume)?);
         match judge(&writer, other) {
             Verdict::Refused(conflict) => Some(conflict.explain(other)),
-            Verdict::Allowed | Verdict::Warned => None,
+            Verdict::Allowed => None,
         }
     };
     for other in view

@@ -34,6 +34,8 @@ pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
         networks,
         secrets,
         configs,
+        commit: _,
+        untouched: _,
         prune: _,
         allow_dip: _,
     } = spec;

@@ -11,8 +11,8 @@ use spec::Timestamp;
 use store::{Change, Transaction, View};
 
 use super::{
-    ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, objects,
-    outcome, records, waves,
+    ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, history,
+    objects, outcome, records, selection, waves,
 };
 use crate::plan::Ids;
 use crate::release::Refusal;
@@ -43,6 +43,8 @@ pub(super) struct Draft<'a, 'i> {
     pub(super) stack_name: String,
     pub(super) changes: Vec<Change>,
     planned: Vec<PlannedChange>,
+    /// A line of the history for each service that changes.
+    summaries: Vec<String>,
     /// How many of them only store new registry credentials, which makes no new deployment.
     renewals: usize,
     /// The generation that each service will have, by name.
@@ -62,7 +64,8 @@ pub(super) fn run(
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
     check_name(view, &spec.name)?;
-    let spec = labelled(spec);
+    let mut spec = labelled(spec);
+    selection::complete(view, &mut spec);
     check_names(&spec)?;
     check_ports(&spec)?;
     let known = view.stacks().named(&spec.name);
@@ -82,6 +85,7 @@ pub(super) fn run(
         stack_name: spec.name.clone(),
         changes: Vec::new(),
         planned: Vec::new(),
+        summaries: Vec::new(),
         warnings: Vec::new(),
         renewals: 0,
         generations: BTreeMap::new(),
@@ -115,6 +119,9 @@ pub(super) fn run(
             );
         }
     }
+    if known.is_none() {
+        draft.warnings.extend(data::renamed_volumes(view, &spec));
+    }
     objects::networks(&mut draft, &spec)?;
     let by_name = matches!(origin, Origin::Kept { .. });
     objects::files::<Secret>(&mut draft, &spec.secrets, by_name)?;
@@ -124,7 +131,9 @@ pub(super) fn run(
         let number = u32::try_from(number).unwrap_or(u32::MAX).saturating_add(1);
         for place in wave {
             let requested = &spec.services[*place];
-            deploy_service(&mut draft, &ahead, &spec, requested, number, origin)?;
+            if !spec.untouched.contains(&requested.name) {
+                deploy_service(&mut draft, &ahead, &spec, requested, number, origin)?;
+            }
         }
     }
     draft.take_away(&gone, &spec);
@@ -176,6 +185,12 @@ impl Draft<'_, '_> {
         });
     }
 
+    fn summarize(&mut self, service: &str, details: &[String]) {
+        let short = service.strip_prefix(&format!("{}_", self.stack_name));
+        let line = history::summary(short.unwrap_or(service), details);
+        self.summaries.push(line);
+    }
+
     pub(super) fn taken(&self, noun: &'static str, name: &str) -> StackError {
         StackError::Taken {
             noun,
@@ -208,6 +223,7 @@ impl Draft<'_, '_> {
             {
                 self.changes.extend(service::remove(known));
                 self.change(ChangeKind::Remove, "service", name, Vec::new());
+                self.summarize(name, &["removed".to_owned()]);
             }
         }
         let newest = records::newest(self.view, &self.stack_id);
@@ -254,6 +270,7 @@ impl Draft<'_, '_> {
             id: Deployment::id_of(&stack.id, number),
             stack_id: stack.id.clone(),
             number,
+            changes: std::mem::take(&mut self.summaries),
             spec: kept,
             reason: reason.to_owned(),
             outcome: DeploymentOutcome::Pending.into(),
@@ -385,6 +402,10 @@ fn deploy_service(
             service: requested.name.clone(),
             reason,
         });
+    }
+    match known {
+        Some(_) => draft.summarize(&requested.name, &specified.details),
+        None => draft.summarize(&requested.name, &["added".to_owned()]),
     }
     for volume in volumes::planned_snapshots(ahead, &specified.service, &application)? {
         specified

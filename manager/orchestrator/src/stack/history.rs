@@ -24,6 +24,26 @@ pub fn changes(before: &[ServiceSpec], after: &[ServiceSpec]) -> Vec<String> {
     lines
 }
 
+/// Shortens the [changes](service::changes) of a service to the names of its settings, for a
+/// history: `web: image, env`.
+pub fn summary(service: &str, details: &[String]) -> String {
+    let has_new_files = details.iter().any(|line| line.starts_with("files of "));
+    let mut settings = Vec::new();
+    for line in details {
+        let setting = line
+            .split_once(": ")
+            .map_or(line.as_str(), |(name, _)| name);
+        let is_implied = has_new_files && line == "mounts: changed";
+        if !is_implied && !settings.contains(&setting) {
+            settings.push(setting);
+        }
+    }
+    if settings.is_empty() {
+        settings.push("settings");
+    }
+    format!("{service}: {}", settings.join(", "))
+}
+
 /// The newest deployment that matches the running services; `None` if a service was changed since.
 pub fn running(view: &View, stack: &Stack) -> Option<u64> {
     let runs = |deployment: &&Arc<Deployment>| {

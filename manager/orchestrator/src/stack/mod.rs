@@ -25,6 +25,7 @@ mod points;
 mod records;
 mod removal;
 mod secrets;
+mod selection;
 #[cfg(test)]
 mod tests;
 mod traffic;
@@ -32,7 +33,7 @@ mod waves;
 
 pub(crate) use deploy::{check_name, check_overlap};
 pub use error::StackError;
-pub use history::{changes, running};
+pub use history::{changes, running, summary};
 pub use implicit::join;
 pub(crate) use objects::files_of;
 pub(crate) use outcome::abandon;

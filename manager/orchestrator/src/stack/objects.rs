@@ -293,6 +293,8 @@ pub(super) fn kept(spec: &StackSpec) -> StackSpec {
 /// Whether two deployments request the same.
 pub(super) fn is_same(one: &Deployment, other: &StackSpec) -> bool {
     let compared = |spec: &StackSpec| StackSpec {
+        commit: String::new(),
+        untouched: Vec::new(),
         prune: false,
         allow_dip: false,
         ..spec.clone()

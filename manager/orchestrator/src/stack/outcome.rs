@@ -292,6 +292,7 @@ fn states(
 ) -> Vec<ServiceState> {
     let services = deployment.spec.services.iter();
     services
+        .filter(|requested| !deployment.spec.untouched.contains(&requested.name))
         .map(|requested| state_of(view, deployment, requested, status_of))
         .collect()
 }

@@ -7,6 +7,7 @@
 //! caller gets an error.
 
 pub(crate) mod exec;
+pub(crate) mod files;
 pub(crate) mod history;
 pub(crate) mod logs;
 mod merge;

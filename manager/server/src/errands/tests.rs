@@ -25,6 +25,7 @@ fn heard(streams: &SessionStreams) -> Vec<&'static str> {
             Some(errand::What::Cancel(_)) => "cancel",
             Some(errand::What::Health(_)) => "health",
             Some(errand::What::Access(_)) => "access",
+            Some(errand::What::Files(_)) => "files",
             Some(errand::What::History(_)) => "history",
             None => "nothing",
         })

@@ -102,6 +102,15 @@ impl Service for Control {
             .map(Response::new)
     }
 
+    async fn compare_files(
+        &self,
+        request: Request<CompareFilesRequest>,
+    ) -> Answer<CompareFilesReply> {
+        crate::errands::files::compare(&self.0, request.get_ref())
+            .await
+            .map(Response::new)
+    }
+
     async fn list_volumes(&self, _: Request<ListVolumesRequest>) -> Answer<ListVolumesReply> {
         volumes::list(&self.0).await.map(Response::new)
     }

@@ -28,7 +28,7 @@ use super::{certificates, diagnose, images, run, services, stacks, strip, tasks}
 use crate::access::not_for_keys;
 use crate::actor;
 use crate::budget::{Budget, Work};
-use crate::errands::{history, logs};
+use crate::errands::{files, history, logs};
 use crate::leader::requests;
 use crate::manager::Manager;
 
@@ -73,6 +73,7 @@ impl KeyApi {
         Ok(match path.strip_prefix("/mini.v1.").unwrap_or_default() {
             "Control/DeployStack" => self.unary(request, Self::deploy).await,
             "Control/RollbackStack" => self.unary(request, Self::roll_back).await,
+            "Control/CompareFiles" => self.unary(request, Self::compare_files).await,
             "Control/GetStack" => self.unary(request, Self::stack).await,
             "Control/ListStacks" => self.unary(request, Self::stacks).await,
             "Control/GetService" => self.unary(request, Self::service).await,
@@ -115,7 +116,7 @@ impl KeyApi {
         F: Future<Output = Result<A, Status>>,
     {
         let path = request.uri().path();
-        let (work, limit) = if path.ends_with("/DeployStack") {
+        let (work, limit) = if path.ends_with("/DeployStack") || path.ends_with("/CompareFiles") {
             (Work::Deployment, api::MAX_MESSAGE_BYTES)
         } else if path.ends_with("/RollbackStack") || path.ends_with("/QueryHistory") {
             (Work::Deployment, MAX_QUESTION_BYTES)
@@ -205,6 +206,19 @@ impl KeyApi {
         } else {
             self.budget.pace(work).await
         }
+    }
+
+    async fn compare_files(
+        self,
+        request: Request<CompareFilesRequest>,
+    ) -> Result<CompareFilesReply, Status> {
+        let request = request.get_ref();
+        keys::check_stack(&self.key, &request.stack, false).map_err(status)?;
+        // An answer would let it test guesses. Its plan says that files were not compared.
+        if self.key.read_only {
+            return Ok(CompareFilesReply::default());
+        }
+        files::compare(&self.manager, request).await
     }
 
     async fn stack(self, request: Request<GetStackRequest>) -> Result<StackView, Status> {

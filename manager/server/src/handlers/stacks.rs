@@ -39,6 +39,9 @@ pub(crate) async fn deploy(
         .spec
         .ok_or_else(|| Status::invalid_argument("no stack given"))?;
     check_name("stack", &spec.name)?;
+    if !spec.commit.is_empty() {
+        check_name("commit", &spec.commit)?;
+    }
     let adoption = request.adoption.map(adoption);
     let checked = |view: &View| -> Result<(StackSpec, Contents), Status> {
         let key = key_id.map(|id| keys::valid(view, id)).transpose()?;

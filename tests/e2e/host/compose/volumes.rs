@@ -64,12 +64,18 @@ fn services_of_one_file_and_commands_typed_by_hand_share_a_volume() {
         .prints("row");
     shop.run("volume ls -q").ok().prints("rows");
 
-    let second = shop.run("compose -p preview up -d").ok();
-    says(&second, "created for project shop");
-    says(
-        &second,
-        "service db of project shop also writes to volume rows",
+    // Another project gets it neither beside its owner, nor while that is stopped.
+    for verb in ["stop", "start"] {
+        shop.run("compose -p preview up -d")
+            .refused(1, &["volume rows", "of project shop writes to it"]);
+        shop.run(&format!("compose {verb}")).ok();
+    }
+    shop.write_as(
+        "shared.yaml",
+        "volumes: {data: {name: rows, external: true}}",
     );
+    shop.run("compose -p preview -f compose.yaml -f shared.yaml up -d")
+        .ok();
     shop.run("compose -p preview down").ok();
 
     // The volume goes to another service.

@@ -110,26 +110,40 @@ impl Images<'_> {
     /// Copies the files of a project out of the image that carries them, into an empty directory,
     /// and syncs them. The image is not trusted.
     pub fn copy_project_files(&self, name: &str, directory: &Path) -> Result<()> {
+        self.with_project_files(name, |path| {
+            let files = File::options()
+                .read(true)
+                .custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW)
+                .open(path)
+                .map_err(Error::io("open", path))?;
+            let root = File::open(directory).map_err(Error::io("open", directory))?;
+            let extractor = Extractor::new(root.as_fd(), Path::new("/"), Owner::Original);
+            Ok(extractor
+                .without_devices()
+                .durable()
+                .mirror(files.as_fd())?)
+        })
+    }
+
+    /// Lets `read` use the directory in which an image has the files of a project.
+    pub(crate) fn with_project_files<T>(
+        &self,
+        name: &str,
+        read: impl FnOnce(&Path) -> Result<T>,
+    ) -> Result<T> {
         let store = self.base.store()?;
         let lease = store.lease(&format!("files of {name}"))?;
         let image = self.get(name)?;
         lease.add(&image.layers)?;
-        let [layer] = image.layers.as_slice() else {
-            let why = format!("image {name} does not carry the files of a project");
-            return Err(Error::Invalid(why));
-        };
-        let path = store.layer_files(layer).join(spec::PROJECT_FILES_DIRECTORY);
-        let files = File::options()
-            .read(true)
-            .custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW)
-            .open(&path)
-            .map_err(Error::io("open", &path))?;
-        let root = File::open(directory).map_err(Error::io("open", directory))?;
-        let extractor = Extractor::new(root.as_fd(), Path::new("/"), Owner::Original);
-        Ok(extractor
-            .without_devices()
-            .durable()
-            .mirror(files.as_fd())?)
+        if let [layer] = image.layers.as_slice() {
+            let path = store.layer_files(layer).join(spec::PROJECT_FILES_DIRECTORY);
+            let status = path.symlink_metadata().map_err(Error::io("open", &path))?;
+            if status.is_dir() {
+                return read(&path);
+            }
+        }
+        let why = format!("image {name} does not carry the files of a project");
+        Err(Error::Invalid(why))
     }
 
     /// Unpacks an image whose blobs this host has, and gives it a name.

@@ -16,10 +16,12 @@ use serde::{Deserialize, Serialize};
 use spec::disk::CacheLimits;
 use sys::files::Durable;
 
+use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::image::{Images, parse, rollbacks};
 use crate::record::records;
 use crate::state::json;
+use crate::state::layout::Layout;
 use crate::state::lock::Lock;
 use crate::state::private::private_directory;
 
@@ -52,6 +54,10 @@ struct PullRecord {
     /// The canonical names that it has as the newest build of a service, by `PROJECT/SERVICE`.
     #[serde(default)]
     newest_builds: BTreeMap<String, BTreeSet<String>>,
+    /// The canonical names under which applications have pulled it, each with the services that
+    /// are to be updated to it, as `APPLICATION/SERVICE`.
+    #[serde(default)]
+    updates: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Images<'_> {
@@ -96,6 +102,37 @@ impl Images<'_> {
             .extend(reference.as_ref().map(Reference::canonical));
         record.requested.insert(name.to_owned());
         json::write(&path, &record, Durable::Yes)
+    }
+
+    /// Notes that a service has asked for the image that a name means now.
+    pub fn request_update(&self, application: &str, service: &str, name: &str) -> Result<()> {
+        let all = self.base.layout.task_images();
+        private_directory(&all).map_err(Error::io("make", &all))?;
+        let _lock = Lock::wait(&all)?;
+
+        let path = self.pull_record(&self.get(name)?.id);
+        let mut record: PullRecord = json::read(&path)?.unwrap_or_default();
+        let services = record.updates.entry(parse(name)?.canonical()).or_default();
+        services.insert(format!("{application}/{service}"));
+        json::write(&path, &record, Durable::Yes)
+    }
+
+    /// Returns whether an image has got its name by a pull that this service has not asked for.
+    pub fn is_pulled_for_others(
+        &self,
+        application: &str,
+        service: &str,
+        image: &Image,
+    ) -> Result<bool> {
+        let record = json::read::<PullRecord>(&self.pull_record(&image.id))?;
+        let (Some(record), Some(name)) = (record, &image.reference) else {
+            return Ok(false);
+        };
+        let services = record.updates.get(&name.canonical());
+        Ok(
+            services
+                .is_some_and(|services| !services.contains(&format!("{application}/{service}"))),
+        )
     }
 
     /// Notes that an image with these names was built for a service of a project or a stack. The
@@ -241,6 +278,71 @@ impl Images<'_> {
 
     fn pull_record(&self, id: &Digest) -> PathBuf {
         self.base.layout.task_images().join(id.hex())
+    }
+}
+
+/// The [requests](Images::request_update) of one application for newer images. They can be read
+/// without opening the engine, which a deployment to a cluster doesn't need.
+#[derive(Debug)]
+pub struct RequestedUpdates {
+    records: PathBuf,
+    prefix: String,
+}
+
+impl RequestedUpdates {
+    /// Finds the requests of a project or a stack.
+    pub fn of(config: &Config, application: &str) -> Self {
+        RequestedUpdates {
+            records: Layout::new(config).task_images(),
+            prefix: format!("{application}/"),
+        }
+    }
+
+    /// Returns the services that have asked.
+    pub fn services(&self) -> Result<BTreeSet<String>> {
+        let mut services = BTreeSet::new();
+        for (_, record) in self.read()? {
+            let all = record.updates.values().flatten();
+            services.extend(
+                all.filter_map(|name| name.strip_prefix(&self.prefix))
+                    .map(str::to_owned),
+            );
+        }
+        Ok(services)
+    }
+
+    /// Withdraws the requests of the services that `is_settled` accepts.
+    pub fn withdraw(&self, is_settled: impl Fn(&str) -> bool) -> Result<()> {
+        if !self.services()?.iter().any(|service| is_settled(service)) {
+            return Ok(());
+        }
+
+        let _lock = Lock::wait(&self.records)?;
+        for (path, mut record) in self.read()? {
+            let before = record.updates.clone();
+            for services in record.updates.values_mut() {
+                services.retain(|name| !name.strip_prefix(&self.prefix).is_some_and(&is_settled));
+            }
+            if record.updates != before {
+                json::write(&path, &record, Durable::Yes)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn read(&self) -> Result<Vec<(PathBuf, PullRecord)>> {
+        let names = match sys::files::names(&self.records) {
+            // Other users of a manager deploy stacks too, but can't pull to its store.
+            Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => Vec::new(),
+            names => names.map_err(Error::io("list", &self.records))?,
+        };
+
+        let mut records = Vec::new();
+        for name in names.iter().filter(|name| !name.starts_with('.')) {
+            let path = self.records.join(name);
+            records.extend(json::read(&path)?.map(|record| (path, record)));
+        }
+        Ok(records)
     }
 }
 

@@ -24,8 +24,6 @@ pub(crate) struct Admission {
     pub(crate) turn: Option<Lock>,
     /// The lease that the container runs under, if it needs one.
     pub(crate) lease_file: Option<PathBuf>,
-    /// One warning for each other project that writes to the container's volumes.
-    pub(crate) warnings: Vec<String>,
 }
 
 impl Admission {
@@ -75,18 +73,10 @@ pub(crate) fn admit(base: &Base, record: &Record) -> Result<Admission> {
         } else {
             judge(&other.writer, writer)
         };
-        match verdict {
-            Verdict::Allowed => {}
-            Verdict::Warned => admission
-                .warnings
-                .push(format!("{} also writes to volume {volume}", other.writer)),
-            Verdict::Refused(conflict) => {
-                return Err(refusal(volume, conflict.explain(&other.writer)));
-            }
+        if let Verdict::Refused(conflict) = verdict {
+            return Err(refusal(volume, conflict.explain(&other.writer)));
         }
     }
-    admission.warnings.sort();
-    admission.warnings.dedup();
     Ok(admission)
 }
 

@@ -113,6 +113,8 @@ impl Inner {
             data::require_existing(&self.engine, mounts, assigned, values)
         })?;
         self.copies.provide(&self.engine, assigned, mounts)?;
+        self.writable_files
+            .provide(&self.engine, assigned, &mut spec.container)?;
         let requested = assigned.revision.task.container.mounts.iter();
         for (name, volume) in requested.filter_map(model::MountSpec::volume_for_directory) {
             self.engine.volumes().ensure_for_directory(name, &volume)?;

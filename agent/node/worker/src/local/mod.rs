@@ -29,6 +29,7 @@ mod stop;
 mod streams;
 mod tunnel;
 mod watch;
+mod writable_files;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -37,9 +38,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use api::v1::task_access::What;
-use api::v1::{ArchivedLogs, ExecInput, ExecOutput, ExecSpec};
+use api::v1::{
+    ArchivedLogs, CompareFilesReply, CompareFilesRequest, ExecInput, ExecOutput, ExecSpec,
+};
 use engine::{Config, Engine, TASK_LABEL};
-use spec::mode::PullPolicy;
 use spec::stop::Traffic;
 use tokio::sync::{Semaphore, mpsc};
 
@@ -64,6 +66,7 @@ use proxy::Proxy;
 use pull::Pulls;
 use streams::{Streams, WaitingStreams};
 use watch::{Process, Replacements};
+use writable_files::WritableFiles;
 
 pub use host_network::{keep_repaired, open_node_ports, used_ranges};
 pub use network_changes::AddressChanges;
@@ -83,6 +86,7 @@ struct Inner {
     node: NodeInfoSource,
     files: MemoryFiles,
     copies: FileCopies,
+    writable_files: WritableFiles,
     streams: WaitingStreams,
     networks: Networks,
     pulls: Arc<Pulls>,
@@ -148,6 +152,7 @@ impl EngineExecutor {
             node: NodeInfoSource(Box::new(node)),
             files: MemoryFiles::at(secrets),
             copies: FileCopies::at(copies),
+            writable_files: WritableFiles::default(),
             streams: WaitingStreams::default(),
             networks: Networks::default(),
             replacements: Replacements::default(),
@@ -206,20 +211,6 @@ impl EngineExecutor {
         Ok(())
     }
 
-    /// Withdraws a container as soon as its process has exited. One that we stopped already gets no
-    /// new connections, and its last bytes may still be in flight.
-    async fn ended(&self, container: &str) {
-        if self.0.stopping().contains(container) {
-            return;
-        }
-        let Some(task) = self.0.tasks().get(container).cloned() else {
-            return;
-        };
-        if let Err(failure) = self.withdraw(&task).await {
-            tracing::warn!(task, %failure, "a task that has ended may still be sent to");
-        }
-    }
-
     /// The process of a container, and where its health is written. None when there is no process.
     async fn process(
         &self,
@@ -247,17 +238,6 @@ impl EngineExecutor {
                 drop(inner.streams.take(&container));
             }
         });
-    }
-
-    /// Waits until a container's exit is recorded, and returns its state.
-    async fn end_of(&self, container: &str) -> Result<Container, Failure> {
-        let id = container.to_owned();
-        let wait = move |inner: &Inner| {
-            absent(inner.engine.containers().wait(&id))?;
-            inner.forget_files(&id)?;
-            inner.look(&id)
-        };
-        self.blocking("waiting for a container", wait).await
     }
 }
 
@@ -295,14 +275,27 @@ impl Executor for EngineExecutor {
         let container = &assigned.revision.task.container;
         let policy = container.pull_policy().map_err(engine::Error::from)?;
         self.0.pulls.pull(container, policy).await?;
-        for image in project_files::needed_images(&self.0.engine, assigned) {
-            let carrier = model::ContainerSpec {
-                image,
-                ..model::ContainerSpec::default()
-            };
-            self.0.pulls.pull(&carrier, PullPolicy::Missing).await?;
+        let for_volumes = writable_files::needed_images(&self.0.engine, assigned)?;
+        for image in project_files::needed_images(assigned)
+            .into_iter()
+            .chain(for_volumes)
+        {
+            self.0.pulls.pull_files(image).await?;
         }
         Ok(())
+    }
+
+    async fn compare_files(
+        &self,
+        request: CompareFilesRequest,
+    ) -> Result<CompareFilesReply, Failure> {
+        if let Some(image) = writable_files::image_to_compare(&self.0.engine, &request)?
+            && let Err(failure) = self.0.pulls.pull_files(image).await
+        {
+            tracing::debug!(%failure, "files are compared by their seals alone");
+        }
+        let compare = move |inner: &Inner| writable_files::compare(&inner.engine, &request);
+        self.blocking("comparing files", compare).await
     }
 
     async fn prepare(&self, assigned: &AssignedTask) -> Result<Container, Failure> {
@@ -318,6 +311,10 @@ impl Executor for EngineExecutor {
 
     async fn start(&self, assigned: &AssignedTask, container: &str) -> Result<Container, Failure> {
         self.0.volumes.require_current_mounts(container).await?;
+        // A volume may have got older files since the container was created.
+        for image in writable_files::needed_images(&self.0.engine, assigned)? {
+            self.0.pulls.pull_files(image).await?;
+        }
         if assigned.needs_lease() {
             self.0.volumes.acquire_lease(&assigned.task.id).await?;
         }
@@ -328,6 +325,7 @@ impl Executor for EngineExecutor {
             inner.stopping().remove(&id);
             // They are gone after a reboot.
             inner.files.write(&assigned)?;
+            let _turn = inner.writable_files.update(&inner.engine, &assigned)?;
             let started = inner
                 .engine
                 .containers()

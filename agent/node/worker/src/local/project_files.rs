@@ -1,4 +1,4 @@
-//! This node's copies of the files that stacks have brought from their projects.
+//! This node's copies of the read-only files that stacks have brought from their projects.
 //!
 //! Tasks that only read the same files share a copy, which is removed with the last of them.
 //!
@@ -38,7 +38,7 @@ impl FileCopies {
         }
     }
 
-    /// Creates the copies and the volumes with the files of a task, and points its `mounts` to
+    /// Creates the copies of the read-only files of a task, and points its `mounts` to
     /// them. These are in the order of the task's specification.
     pub(super) fn provide(
         &self,
@@ -56,25 +56,6 @@ impl FileCopies {
                     create: false,
                     recursive: false,
                 };
-            } else if let MountSource::Volume {
-                name: Some(name),
-                made,
-                ..
-            } = &mount.source
-            {
-                let mut spec = made.clone();
-                spec.labels.extend(files.volume_labels());
-                let subpath = mount.subpath.as_deref();
-                let volumes = engine.volumes();
-                let fill = |directory: &Path| match files.image() {
-                    Some(image) => engine.images().copy_project_files(image, directory),
-                    None => Ok(()),
-                };
-                let volume = volumes.ensure_with_files(name, &spec, subpath, fill)?;
-                if let Some(file) = volume.labels.get(ProjectFiles::FILE_LABEL) {
-                    *mount = (mount.clone().with_subpath(file.into()))
-                        .map_err(|why| Failure::Invalid(why.to_string()))?;
-                }
             }
         }
         Ok(())
@@ -150,15 +131,11 @@ fn add_user(users: &Path, task: &str) -> io::Result<()> {
     File::open(users)?.sync_all()
 }
 
-/// Returns the images with files that a task needs. A volume that exists is not filled again.
-pub(super) fn needed_images(engine: &Engine, assigned: &AssignedTask) -> Vec<String> {
+/// Returns the images with the read-only files of a task.
+pub(super) fn needed_images(assigned: &AssignedTask) -> Vec<String> {
     let mounts = assigned.revision.task.container.mounts.iter();
     mounts
-        .filter(|mount| {
-            mount.files.is_some()
-                && (mount.kind() == MountKind::Files
-                    || engine.volumes().get(&mount.source).is_err())
-        })
+        .filter(|mount| mount.kind() == MountKind::Files)
         .filter_map(|mount| Some(mount.files.as_ref()?.image()?.to_owned()))
         .collect()
 }

@@ -74,6 +74,15 @@ impl Pulls {
         self.pull_alone(container, policy).await
     }
 
+    /// Ensures that an image with the files of a project is here.
+    pub(crate) async fn pull_files(&self, image: String) -> Result<(), Failure> {
+        let carrier = ContainerSpec {
+            image,
+            ..ContainerSpec::default()
+        };
+        self.pull(&carrier, PullPolicy::Missing).await
+    }
+
     async fn pull_alone(
         &self,
         container: &ContainerSpec,

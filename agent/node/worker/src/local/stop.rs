@@ -1,4 +1,4 @@
-//! Signals a task's container, and kills it when its time is over.
+//! Signals a task's container, kills it when its time is over, and tidies up after its end.
 
 use std::time::Duration;
 
@@ -8,13 +8,41 @@ use tokio::time::timeout;
 
 use super::watch::Process;
 use super::{EngineExecutor, Inner};
-use crate::executor::MayGoOn;
+use crate::executor::{Container, Executor, MayGoOn};
 use crate::failure::{Failure, absent, ended_is_fine};
 
 /// How often it is decided again whether a container in overtime may go on.
 const INTERVAL: Duration = Duration::from_millis(500);
 
 impl EngineExecutor {
+    /// Withdraws a container as soon as its process has exited. One that we stopped already gets no
+    /// new connections, and its last bytes may still be in flight.
+    pub(super) async fn ended(&self, container: &str) {
+        if self.0.stopping().contains(container) {
+            return;
+        }
+        let Some(task) = self.0.tasks().get(container).cloned() else {
+            return;
+        };
+        if let Err(failure) = self.withdraw(&task).await {
+            tracing::warn!(task, %failure, "a task that has ended may still be sent to");
+        }
+    }
+
+    /// Waits until a container's exit is recorded, and returns its state.
+    pub(super) async fn end_of(&self, container: &str) -> Result<Container, Failure> {
+        let id = container.to_owned();
+        let wait = move |inner: &Inner| {
+            absent(inner.engine.containers().wait(&id))?;
+            inner.forget_files(&id)?;
+            if let Err(failure) = inner.writable_files.hand_back(&inner.engine, &id) {
+                tracing::warn!(%failure, "running tasks keep the files of one that has ended");
+            }
+            inner.look(&id)
+        };
+        self.blocking("waiting for a container", wait).await
+    }
+
     /// Carries out [`Executor::stop`](crate::Executor::stop) for a container that runs.
     pub(super) async fn terminate(
         &self,

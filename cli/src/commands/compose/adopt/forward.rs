@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use api::v1::DeployStackReply;
 use console::warn;
 use engine::journal::{self, Journal, Phase};
-use engine::{ADOPTED_LABEL, Container, Volume, changed_since};
+use engine::merge::{Provenance, VolumeFiles};
+use engine::{ADOPTED_LABEL, Container, RequestedUpdates, Volume, changed_since};
 use jiff::Timestamp;
 use model::{ProjectFiles, STACK_LABEL, StackSpec};
 use project::{DownOptions, Event, Selection, labels};
@@ -126,9 +127,21 @@ impl Move<'_> {
             journal.enter(Phase::Stopping)?;
             self.stop_for_good(&containers)?;
         }
-        let spec = early_spec.map_or_else(|| self.final_spec(prepared, &sent), Ok)?;
+        let (spec, listings) = early_spec.map_or_else(|| self.final_spec(prepared, &sent), Ok)?;
         for (copy, draft) in plan.copies.iter().zip(drafts) {
             draft.publish(&copy.volume, volume_labels(copy, &spec, &journal.id))?;
+            if let Some(version) = files_of(copy, &spec).and_then(ProjectFiles::version)
+                && let Some(files) = listings.get(&copy.volume)
+            {
+                let provenance = if copy.source.starts_with(&uploads) {
+                    Provenance::Sent
+                } else {
+                    Provenance::Adopted
+                };
+                let volume = self.engine.volumes().get(&copy.volume)?;
+                VolumeFiles::new(self.engine.images(), &volume.path)?
+                    .begin(&version, files, provenance)?;
+            }
             tell("Volume", &copy.volume, "Copied");
         }
         if signals.take().is_some() {
@@ -190,6 +203,7 @@ impl Move<'_> {
             self.hand_over_volume(&volume, plan)?;
         }
         self.remove_originals(plan)?;
+        RequestedUpdates::of(self.engine.config(), &self.name).withdraw(|_| true)?;
         journal.remove()?;
         print(&format!("{} is a stack now\n", self.name))
     }
@@ -237,7 +251,7 @@ impl Move<'_> {
                 Origin::AnonymousVolume { name, .. } => volumes.remove(name, true)?,
                 Origin::Files(_) if source.starts_with(&base) => uploaded.push(source.as_path()),
                 Origin::Files(path) => print(&format!(
-                    "{path} is no longer used: its data is in volume {volume} now. Move it out of the project, and keep its mount\n"
+                    "{path} is no longer used: its data is in volume {volume} now. `up` sends your edits there. If it is only data, move it out of the project, and keep its mount\n"
                 ))?,
             }
         }
@@ -265,10 +279,7 @@ fn volume_labels(copy: &DataCopy, spec: &StackSpec, attempt: &str) -> BTreeMap<S
         labels.insert(TARGET_LABEL.to_owned(), target.clone());
         return labels;
     }
-    let services = spec.services.iter();
-    let mut mounts = services.flat_map(|service| &service.task.container.mounts);
-    let mount = mounts.find(|mount| mount.source == copy.volume);
-    let files = mount.iter().flat_map(|mount| &mount.files);
+    let files = files_of(copy, spec).into_iter();
     labels.extend(files.flat_map(ProjectFiles::volume_labels));
     // The caller's checkout need not have this file.
     if let Some(name) = copy.source.file_name().filter(|_| copy.source.is_file()) {
@@ -276,4 +287,14 @@ fn volume_labels(copy: &DataCopy, spec: &StackSpec, attempt: &str) -> BTreeMap<S
         labels.insert(ProjectFiles::FILE_LABEL.to_owned(), name);
     }
     labels
+}
+
+/// Returns the files of the project that the stack mounts from the volume of a copy.
+fn files_of<'a>(copy: &DataCopy, spec: &'a StackSpec) -> Option<&'a ProjectFiles> {
+    let services = spec.services.iter();
+    let mut mounts = services.flat_map(|service| &service.task.container.mounts);
+    mounts
+        .find(|mount| mount.source == copy.volume)?
+        .files
+        .as_ref()
 }

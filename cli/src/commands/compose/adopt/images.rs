@@ -32,7 +32,12 @@ impl Move<'_> {
                 continue;
             };
             let name = &service.spec.task.container.image;
-            let image = self.engine.images().get(name)?;
+            let mut image = self.engine.images().get(name)?;
+            let chosen = self.runner().image_of(service)?;
+            let has_tag_moved = image.id.to_string() != chosen;
+            if has_tag_moved {
+                image = self.engine.images().get(&chosen)?;
+            }
             if image.id.to_string() != container.record.image_id {
                 return Err(Failure::new(format!(
                     "{} doesn't run the current version of image {name}, as after a rollback; deploy that with `minictl up -d`, or keep the running one with `minictl tag {:.12} {name}`",
@@ -55,6 +60,13 @@ impl Move<'_> {
             let platforms = [model::Platform { os, architecture }];
             let in_cluster = reference.in_cluster().to_string();
             pin(wanted, &in_cluster, &image.id, &platforms);
+            if has_tag_moved {
+                return Err(Failure::new(format!(
+                    "{} runs a version of image {name} that its registry no longer has; keep it with `minictl tag {:.12} {name}`, or update it with `minictl up -d --pull always`",
+                    container.name(),
+                    image.id.hex()
+                )));
+            }
             pushed.insert(reference);
             sources.services.retain(|one| one.name != service.name);
         }
@@ -62,7 +74,7 @@ impl Move<'_> {
         // Services without a container get their images as in any deployment.
         let options = DeployOptions {
             prune: false,
-            resolve_image: Resolve::Always,
+            resolve_image: Some(Resolve::Always),
             registry: RegistryArgs {
                 with_registry_auth: self.args.with_registry_auth,
             },

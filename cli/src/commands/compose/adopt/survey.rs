@@ -16,8 +16,11 @@ use super::plan::{Data, DataCopy, Member, Mounted, Origin, Plan};
 use crate::commands::compose::uploads::Uploads;
 use crate::commands::image::upload;
 use crate::commands::stack;
-use crate::commands::stack::files::{DataFiles, Sender};
+use crate::commands::stack::files::{DataFiles, Listings, Sender};
 use crate::failure::{Failure, print};
+
+/// A larger folder of this host is not sent to the managers, because the project pauses meanwhile.
+const MAX_SENT_BYTES: u64 = 32 << 20;
 
 /// All that a move needs.
 pub(super) struct Prepared {
@@ -44,12 +47,17 @@ impl Move<'_> {
         let mut spec = loaded.stack;
         let mut sources = loaded.sources;
         let images = self.keep_images(&project, &replicas, &mut spec, &mut sources)?;
+        spec.commit = self
+            .invocation
+            .caller
+            .commit(&sources.directory)
+            .unwrap_or_default();
         let mut planned = spec.clone();
         let sender = Sender {
             is_plan: true,
             ..self.sender(&[], DataFiles::Ignored)
         };
-        sender.send(&mut planned, &sources, &request)?;
+        sender.send(&mut planned, &spec, &sources, &request)?;
 
         let members = replicas.iter().map(|container| self.member(container));
         let data_root = std::path::absolute(&self.engine.config().data_root)?;
@@ -67,6 +75,13 @@ impl Move<'_> {
         }
         plan.networks = self.own_networks(&project)?;
         self.check_neighbours(&plan, &data_root)?;
+
+        for copy in plan.copies.iter().filter(|copy| self.is_too_large(copy)) {
+            warn(&format!(
+                "{} is too large to send to the cluster now; if replicas on other nodes are to start with it, run `minictl up -d --force-recreate` afterwards",
+                copy.origin
+            ));
+        }
 
         let reply = self.deploy(planned, &plan, true)?;
         reply.warnings.iter().for_each(|warning| warn(warning));
@@ -92,19 +107,28 @@ impl Move<'_> {
         }
         let mut spec = prepared.spec.clone();
         let sender = self.sender(&[], DataFiles::Ignored);
-        sender.send(&mut spec, &prepared.sources, &prepared.request)?;
+        sender.send(
+            &mut spec,
+            &prepared.spec,
+            &prepared.sources,
+            &prepared.request,
+        )?;
         Ok(spec.services)
     }
 
-    /// Returns the stack as it is deployed. Data that is copied on this host is not sent, but read:
-    /// a later `up` has to know whether the files of the project have changed since.
+    /// Returns the stack as it is deployed. Its files are sent, so that other nodes can start with
+    /// them. Large folders are only read: a later `up` has to know whether they have changed.
     /// `sent` is the result of [`send_ahead`](Self::send_ahead).
     pub(super) fn final_spec(
         &self,
         prepared: &Prepared,
         sent: &[ServiceSpec],
-    ) -> Result<StackSpec, Failure> {
-        let copies = prepared.plan.copies.iter();
+    ) -> Result<(StackSpec, Listings), Failure> {
+        let copies = prepared
+            .plan
+            .copies
+            .iter()
+            .filter(|copy| self.is_too_large(copy));
         let mut copied: BTreeSet<String> = copies.map(|copy| copy.volume.clone()).collect();
         // The other nodes of a global service start with the files, as in any deployment.
         let global = sent.iter().filter(|service| service.is_global());
@@ -113,8 +137,19 @@ impl Move<'_> {
         }
         let mut spec = prepared.spec.clone();
         let sender = self.sender(sent, DataFiles::SentExcept(&copied));
-        sender.send(&mut spec, &prepared.sources, &prepared.request)?;
-        Ok(spec)
+        let listings = sender.send(
+            &mut spec,
+            &prepared.spec,
+            &prepared.sources,
+            &prepared.request,
+        )?;
+        Ok((spec, listings))
+    }
+
+    fn is_too_large(&self, copy: &DataCopy) -> bool {
+        matches!(copy.origin, Origin::Files(_))
+            && self.invocation.caller.link().is_none()
+            && size(copy) > MAX_SENT_BYTES
     }
 
     /// Deploys the stack in place of the project, or plans that.
@@ -299,6 +334,13 @@ impl Move<'_> {
     }
 }
 
+fn size(copy: &DataCopy) -> u64 {
+    match copy.source.metadata() {
+        Ok(file) if file.is_file() => file.len(),
+        _ => engine::size_of_tree(&copy.source),
+    }
+}
+
 /// `pushed` are the images that only this host has.
 fn describe(plan: &Plan, pushed: &BTreeSet<Reference>) -> String {
     let mut lines = vec![match &plan.pause {
@@ -311,10 +353,7 @@ fn describe(plan: &Plan, pushed: &BTreeSet<Reference>) -> String {
         lines.push(format!("volume {volume} stays on this node"));
     }
     for copy in &plan.copies {
-        let size = spec::units::decimal(match copy.source.metadata() {
-            Ok(file) if file.is_file() => file.len(),
-            _ => engine::size_of_tree(&copy.source),
-        });
+        let size = spec::units::decimal(size(copy));
         lines.push(format!(
             "{} is copied to volume {} on this node ({size})",
             copy.origin, copy.volume

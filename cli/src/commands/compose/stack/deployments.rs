@@ -9,12 +9,12 @@ use crate::arguments::compose::deployments::{HistoryArgs, PlanArgs, RollbackArgs
 use crate::arguments::compose::project::{Progress, Settings};
 use crate::commands::compose::source::{ProjectSource, outline};
 use crate::commands::compose::up::time_limit;
-use crate::commands::stack::source::DeployOptions;
+use crate::commands::stack::source::{DeployOptions, Selection};
 use crate::commands::stack::up::{WaitArgs, show_plan};
 use crate::commands::stack::{history, rollback};
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
-use crate::registry::{RegistryArgs, Resolve};
+use crate::registry::RegistryArgs;
 
 pub(super) fn plan(
     args: &PlanArgs,
@@ -25,7 +25,7 @@ pub(super) fn plan(
     let PlanArgs { remove_orphans } = args;
     let options = DeployOptions {
         prune: *remove_orphans || source.removes_orphans()?,
-        resolve_image: Resolve::Always,
+        resolve_image: None,
         registry: RegistryArgs {
             with_registry_auth: false,
         },
@@ -38,7 +38,13 @@ pub(super) fn plan(
     if options.prune {
         check_files(stack, &outline(request.clone())?, false, true)?;
     }
-    let spec = options.spec(&request, &stack.client, true, invocation)?;
+    let spec = options.spec(
+        &request,
+        Selection::default(),
+        &stack.client,
+        true,
+        invocation,
+    )?;
     show_plan(&stack.client, spec)
 }
 

@@ -3,7 +3,7 @@
 use compose::{Project, Request, Service};
 use console::print_stderr;
 use jiff::Timestamp;
-use model::StackSpec;
+use model::{ServiceSpec, StackSpec};
 
 use super::deployed::Stack;
 use crate::arguments::compose::lifecycle::{CreateOptions, UpArgs};
@@ -12,13 +12,13 @@ use crate::arguments::container::information::LogArgs;
 use crate::commands::compose::source::{ProjectSource, outline};
 use crate::commands::compose::up::time_limit;
 use crate::commands::service::scale;
-use crate::commands::stack::source::DeployOptions;
+use crate::commands::stack::source::{DeployOptions, Selection};
 use crate::commands::stack::up::{WaitArgs, deploy_and_wait, show_plan};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 use crate::registry::{RegistryArgs, Resolve};
 
-const AS_A_WHOLE: &str = "a stack is deployed as a whole, and only what has changed is replaced";
+const ONLY_CHANGES: &str = "name the services to deploy; only those that have changed are replaced";
 const FOR_A_JOB: &str = "use `minictl up -d` and `minictl compose run`";
 
 pub(super) fn up(
@@ -58,8 +58,7 @@ pub(super) fn up(
         abort_on_container_failure,
         exit_code_from,
         watch,
-        // Without names of services, all are shown anyway.
-        attach_dependencies: _,
+        attach_dependencies,
         attach,
         no_attach,
         _menu: _,
@@ -69,10 +68,8 @@ pub(super) fn up(
         services,
     } = args;
     stack.refuse(&[
-        (!services.is_empty(), "naming services", AS_A_WHOLE),
-        (no_deps, "--no-deps", AS_A_WHOLE),
-        (no_recreate, "--no-recreate", AS_A_WHOLE),
-        (always_recreate_deps, "--always-recreate-deps", AS_A_WHOLE),
+        (no_recreate, "--no-recreate", ONLY_CHANGES),
+        (always_recreate_deps, "--always-recreate-deps", ONLY_CHANGES),
         (no_start, "--no-start", "use --dry-run"),
         (no_build, "--no-build", "give the service an `image`"),
         (pull == "never", "--pull never", "set `pull_policy`"),
@@ -103,21 +100,27 @@ pub(super) fn up(
     let options = DeployOptions {
         prune: remove_orphans || source.removes_orphans()?,
         resolve_image: match pull.as_str() {
-            "missing" | "if_not_present" => Resolve::Changed,
-            _ => Resolve::Always,
+            "missing" | "if_not_present" => Some(Resolve::Changed),
+            "always" => Some(Resolve::Always),
+            _ => None,
         },
         registry: RegistryArgs { with_registry_auth },
         allow_dip: false,
     };
     let request = Request {
         stack: stack.name.clone(),
-        ..source.request(&[])?
+        ..source.request(&services)?
     };
     if build || options.prune {
         check_files(stack, &outline(request.clone())?, build, options.prune)?;
     }
     let is_plan = source.args.dry_run;
-    let mut spec = options.spec(&request, &stack.client, is_plan, invocation)?;
+    let selection = Selection {
+        services: &services,
+        no_deps,
+        sends_adopted: force_recreate,
+    };
+    let mut spec = options.spec(&request, selection, &stack.client, is_plan, invocation)?;
     for name in attach.iter().chain(&no_attach) {
         position(stack, &spec, name)?;
     }
@@ -126,20 +129,30 @@ pub(super) fn up(
         scale::set(&mut spec.services[index], *number)?;
     }
     if force_recreate {
-        force(stack, &mut spec);
+        force(stack, &mut spec, &services);
     }
     if is_plan {
         // As for a project, changes are no failure.
         return show_plan(&stack.client, spec).map(|_| 0);
     }
 
+    let shown = if !attach.is_empty() {
+        attach
+    } else if attach_dependencies {
+        spec.services
+            .iter()
+            .map(|service| stack.short_name(&service.name).to_owned())
+            .collect()
+    } else {
+        services
+    };
     let began = Timestamp::now();
     let waiting = WaitArgs {
         detach: false,
         wait_timeout: time_limit(wait_timeout),
         quiet: Settings::current().progress == Progress::Quiet,
     };
-    let code = deploy_and_wait(&stack.client, spec, waiting)?;
+    let code = deploy_and_wait(&stack.client, spec, waiting, invocation)?;
     if code != 0 || detach || wait {
         return Ok(code);
     }
@@ -153,7 +166,7 @@ pub(super) fn up(
     };
     super::logs::show(stack, log, style, |service, _| {
         let is_in = |names: &[String]| names.iter().any(|name| name == service);
-        (attach.is_empty() || is_in(&attach)) && !is_in(&no_attach)
+        (shown.is_empty() || is_in(&shown)) && !is_in(&no_attach)
     })
 }
 
@@ -191,9 +204,15 @@ fn position(stack: &Stack, spec: &StackSpec, name: &str) -> Result<usize, Failur
     found.ok_or_else(|| Failure::new(format!("no such service: {name}")))
 }
 
-/// Makes a deployment replace all tasks, without running jobs again.
-fn force(stack: &Stack, spec: &mut StackSpec) {
-    for service in spec.services.iter_mut().filter(|service| !service.is_job()) {
+/// Makes a deployment replace the tasks of the `named` services, or else of all but the jobs.
+fn force(stack: &Stack, spec: &mut StackSpec, named: &[String]) {
+    let is_forced = |service: &&mut ServiceSpec| match named {
+        [] => !service.is_job(),
+        _ => named
+            .iter()
+            .any(|name| name == stack.short_name(&service.name)),
+    };
+    for service in spec.services.iter_mut().filter(is_forced) {
         if let Some(known) = stack
             .deployed()
             .find(|known| known.spec.name == service.name)

@@ -5,13 +5,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use compose::{Project, Service};
+use console::warn;
 use engine::Engine;
 use project::Runner;
 use remote::binds::{binds, is_relative, overlap};
-use remote::tree::{self, Content, Listing};
+use remote::tree;
+use spec::merge::{Entry, Files, same_content};
 use sys::files;
 
-use super::{Upload, Uploads};
+use super::{Access, Uploads};
 use crate::commands::compose::source::report;
 use crate::failure::Failure;
 
@@ -27,23 +29,21 @@ impl Uploads {
             return Ok(());
         }
         self.refuse_moves(engine, project, services)?;
-        let sent = self.sent()?;
+        let sent = self.copy(Path::new("")).sent()?;
         for upload in self.needed(services) {
             let source = upload.source.display();
             let place = self.base.join(&upload.writable_name);
-            let hidden = match upload.latest {
-                Some(_) => self
+            let hidden = match upload.access {
+                Access::Read => self
                     .has_data(&upload.writable_name, &sent)?
                     .then_some(place),
-                None if !place.try_exists()? => self.unmounted_data(&sent)?,
-                None if upload.wanted.is_empty() || upload.is_as_sent(&sent) => None,
-                None => {
-                    return Err(Failure::new(format!(
-                        "{source} has changed, but its copy on the server is not replaced, because a container can write to it\n\
-                     If it is code or configuration, add :ro to its mounts, and to all mounts above and below it.\n\
-                     If it is data, write the source of the mount as {}.",
-                        place.display()
-                    )));
+                Access::Write if !place.try_exists()? => self.unmounted_data(&sent)?,
+                Access::Write if upload.wanted.is_empty() => None,
+                Access::Write => {
+                    for warning in self.compare(upload)?.warnings(&upload.source) {
+                        warn(&warning);
+                    }
+                    None
                 }
             };
             if let Some(data) = hidden {
@@ -54,7 +54,7 @@ impl Uploads {
                     self.base.display()
                 )));
             }
-            if upload.latest.is_some() && upload.wanted.is_empty() {
+            if upload.access == Access::Read && upload.wanted.is_empty() {
                 return Err(format!("the source of the read-only mount {source} doesn't exist on your machine; create it").into());
             }
         }
@@ -62,25 +62,21 @@ impl Uploads {
     }
 
     /// Whether a writable copy has files that were not sent like this.
-    fn has_data(&self, name: &Path, sent: &Listing) -> io::Result<bool> {
+    fn has_data(&self, name: &Path, sent: &Files) -> io::Result<bool> {
         let mut has_new = false;
         // New files are not read, because they may be a whole database.
         let found = tree::list(&self.base.join(name), false, |path, status| {
             has_new |= !status.is_dir() && !sent.contains_key(&name.join(path));
             !has_new
         })?;
-        let mut files = found
-            .iter()
-            .filter(|(_, entry)| entry.content != Content::Directory);
-        Ok(has_new
-            || files.any(|(path, now)| {
-                sent.get(&tree::below(name, path))
-                    .is_none_or(|entry| entry.content != now.content)
-            }))
+        let is_changed = |(path, now): (&PathBuf, &Entry)| {
+            *now != Entry::Directory && !same_content(sent.get(&tree::below(name, path)), Some(now))
+        };
+        Ok(has_new || tree::for_merge(&found).iter().any(is_changed))
     }
 
     /// Data that no service mounts any more. A new mount may be the same under another name.
-    fn unmounted_data(&self, sent: &Listing) -> io::Result<Option<PathBuf>> {
+    fn unmounted_data(&self, sent: &Files) -> io::Result<Option<PathBuf>> {
         let tops = files::names(&self.base)?
             .into_iter()
             .filter(|name| engine::uploads::is_writable(name));
@@ -134,22 +130,5 @@ impl Uploads {
             }
         }
         Ok(())
-    }
-}
-
-impl Upload {
-    /// Whether the caller still has what it has sent.
-    fn is_as_sent(&self, sent: &Listing) -> bool {
-        let before = sent.iter().filter_map(|(path, entry)| {
-            Some((
-                path.strip_prefix(&self.name).ok()?,
-                &entry.content,
-                entry.mode,
-            ))
-        });
-        before.eq(self
-            .wanted
-            .iter()
-            .map(|(path, entry)| (&**path, &entry.content, entry.mode)))
     }
 }

@@ -1,17 +1,18 @@
 //! The bind mounts of a project that is deployed from another machine.
 //!
-//! Relative sources are copied to `uploads/PROJECT` in the data root. A copy that a container can
-//! see is never changed, because the container may be using it, or keep its data there.
+//! Relative sources are copied to `uploads/PROJECT` in the data root. A read-only copy is never
+//! changed. One that a container can write to gets edits file by file, from [`engine::merge`].
 //!
 //! ```text
-//! files/PATH, parent-N/PATH   what a container can write to: sent once, and never removed
+//! files/PATH, parent-N/PATH   what a container can write to: never removed as a whole
 //! sent.json                   the listing of what was sent there
-//! versions/CHECKSUM           what is only read: a new copy for each content
+//! versions/CHECKSUM           each content as it was sent, for read-only mounts and rollbacks
 //! latest/CHECKSUM             the same by the checksum of its path, so that only changes are sent
 //! ```
 
 mod check;
 mod places;
+mod writable;
 
 use std::cell::OnceCell;
 use std::fs::{self, File};
@@ -28,7 +29,7 @@ use remote::tree::{self, Listing};
 use remote::{Caller, Link};
 use rustix::fs::{CWD, RenameFlags, renameat_with, syncfs};
 use sys::error::at;
-use sys::files::{self, Durable, beneath, if_there};
+use sys::files::{self, beneath};
 use sys::lock::{self, Lock};
 
 use super::source::report;
@@ -39,7 +40,7 @@ use places::{Mounts, Sources, Tree};
 
 const VERSIONS: &str = "versions";
 const LATEST: &str = "latest";
-const SENT: &str = "sent.json";
+const STAGING: &str = "staging";
 
 /// The trees that the containers of a project need from the caller.
 pub(super) struct Uploads {
@@ -56,13 +57,24 @@ pub(super) struct Uploads {
 struct Upload {
     /// Its path on the caller's machine.
     source: PathBuf,
-    /// The path of its copy below the base.
-    name: PathBuf,
-    /// That path for a copy that can be written to.
+    /// The path below the base that its copy has if it can be written to.
     writable_name: PathBuf,
-    /// Its place in [`LATEST`], if it is only read.
-    latest: Option<PathBuf>,
+    /// The path of this content below the base, in [`VERSIONS`].
+    version: PathBuf,
+    /// Its place in [`LATEST`].
+    latest: PathBuf,
+    access: Access,
     wanted: Listing,
+}
+
+impl Upload {
+    /// Returns the path below the base of the copy that containers mount.
+    fn name(&self) -> &Path {
+        match self.access {
+            Access::Read => &self.version,
+            Access::Write => &self.writable_name,
+        }
+    }
 }
 
 /// What containers may do with a copy.
@@ -133,38 +145,37 @@ impl Uploads {
             mount.source = copy.display().to_string();
         }
         uploads.places = all.places;
+        for service in &mut project.services {
+            uploads.note_files(service)?;
+        }
         Ok(uploads)
     }
 
     /// Adds a tree to those that are sent, and returns the path of its copy.
     fn add(&mut self, link: &Link, tree: Tree, access: Access) -> io::Result<PathBuf> {
-        let Tree { source, mut name } = tree;
+        let Tree { source, name } = tree;
         if let Some(known) = self.trees.iter().find(|tree| tree.source == source) {
-            return Ok(self.base.join(&known.name));
+            return Ok(self.base.join(known.name()));
         }
         let wanted = link.list(&source, Vec::new())?;
-        let mut latest = None;
-        let writable_name = name.clone();
-        if access == Access::Read {
-            let content: Vec<_> = wanted
-                .iter()
-                .map(|(path, entry)| (path, entry.identity()))
-                .collect();
-            latest = Some(self.base.join(LATEST).join(checksum(&name)?));
-            name = Path::new(VERSIONS).join(checksum(&(&name, content))?);
-        }
-        let copy = self.base.join(&name);
-        self.trees.push(Upload {
+        let content: Vec<_> = wanted
+            .iter()
+            .map(|(path, entry)| (path, entry.identity()))
+            .collect();
+        let upload = Upload {
             source,
-            name,
-            writable_name,
-            latest,
+            version: Path::new(VERSIONS).join(checksum(&(&name, content))?),
+            latest: self.base.join(LATEST).join(checksum(&name)?),
+            writable_name: name,
+            access,
             wanted,
-        });
+        };
+        let copy = self.base.join(upload.name());
+        self.trees.push(upload);
         Ok(copy)
     }
 
-    /// Creates the missing copies that these services mount.
+    /// Creates or updates the copies that these services mount.
     pub(super) fn send(
         &self,
         engine: &Engine,
@@ -184,8 +195,12 @@ impl Uploads {
         }
         let shared = Lock::share(lock::open(&in_use)?)?;
         self.in_use.get_or_init(|| shared);
-        for upload in self.needed(services) {
-            if !upload.wanted.is_empty() && !self.base.join(&upload.name).try_exists()? {
+        let needed = || {
+            self.needed(services)
+                .filter(|upload| !upload.wanted.is_empty())
+        };
+        for upload in needed() {
+            if !self.base.join(&upload.version).try_exists()? {
                 let name = &upload.source.to_string_lossy();
                 self.create(link, upload)
                     .map_err(|error| format!("send {name} to the server: {error}"))?;
@@ -196,55 +211,45 @@ impl Uploads {
                 });
             }
         }
+
+        // Nothing that containers see is changed before all files have arrived.
+        for upload in needed().filter(|upload| upload.access == Access::Write) {
+            self.update_copy(upload)?;
+        }
         Ok(())
     }
 
     fn needed(&self, services: &[&Service]) -> impl Iterator<Item = &Upload> {
         self.trees.iter().filter(move |upload| {
-            let copy = self.base.join(&upload.name);
+            let copy = self.base.join(upload.name());
             binds(services.iter().copied()).any(|mount| Path::new(&mount.source).starts_with(&copy))
         })
     }
 
-    fn sent(&self) -> io::Result<Listing> {
-        let path = self.base.join(SENT);
-        let read = || {
-            if_there(fs::read(&path))?.map_or(Ok(Listing::new()), |bytes| {
-                Ok(serde_json::from_slice(&bytes)?)
-            })
+    /// Fetches the version of a tree that the caller has.
+    fn create(&self, link: &Link, upload: &Upload) -> io::Result<()> {
+        let staging = self.base.join(STAGING);
+        files::remove_tree(&staging)?;
+        link.update(&upload.source, &upload.wanted, &upload.latest)?;
+
+        let share = |name: &&PathBuf| {
+            fs::hard_link(
+                tree::below(&upload.latest, name),
+                tree::below(&staging, name),
+            )
         };
-        read().map_err(at(&path))
+        tree::update(&staging, &upload.wanted, |names| {
+            names.iter().try_for_each(share)
+        })?;
+        self.publish(&upload.version)
     }
 
-    /// The copy gets its name only when it is complete and on the disk.
-    fn create(&self, link: &Link, upload: &Upload) -> io::Result<()> {
-        let staging = self.base.join("staging");
-        let wanted = &upload.wanted;
-        files::remove_tree(&staging)?;
-        if let Some(latest) = &upload.latest {
-            link.update(&upload.source, wanted, latest)?;
-            let share = |name: &&PathBuf| {
-                fs::hard_link(tree::below(latest, name), tree::below(&staging, name))
-            };
-            tree::update(&staging, wanted, |names| names.iter().try_for_each(share))?;
-        } else {
-            link.update(&upload.source, wanted, &staging)?;
-            let mut sent = self.sent()?;
-            sent.retain(|path, _| !path.starts_with(&upload.name));
-            sent.extend(
-                wanted
-                    .iter()
-                    .map(|(path, entry)| (tree::below(&upload.name, path), entry.clone())),
-            );
-            files::replace(
-                &self.base.join(SENT),
-                &serde_json::to_vec(&sent)?,
-                Durable::Yes,
-            )?;
-        }
+    /// Gives the complete copy in [`STAGING`] its name, once it is on the disk.
+    fn publish(&self, name: &Path) -> io::Result<()> {
+        let staging = self.base.join(STAGING);
         // A container may write to the directories above it, so no link is followed.
         let mut parent = File::open(&self.base)?;
-        let mut parts = upload.name.iter();
+        let mut parts = name.iter();
         let last = parts.next_back().unwrap_or_default();
         for part in parts {
             let path = beneath(&parent, part);
@@ -269,12 +274,7 @@ impl Uploads {
         let mut used: Vec<_> = self
             .trees
             .iter()
-            .flat_map(|tree| {
-                tree.latest
-                    .clone()
-                    .into_iter()
-                    .chain([self.base.join(&tree.name)])
-            })
+            .flat_map(|tree| [tree.latest.clone(), self.base.join(&tree.version)])
             .collect();
         for mount in engine
             .containers()
@@ -287,8 +287,10 @@ impl Uploads {
             }
         }
         let earlier = history.iter().flat_map(|known| &known.project.services);
+        let sent = earlier.clone().flat_map(|service| &service.host.sent_files);
+        used.extend(sent.map(|files| self.base.join(&files.version)));
         used.extend(binds(earlier).map(|mount| PathBuf::from(&mount.source)));
-        let staging = self.base.join("staging");
+        let staging = self.base.join(STAGING);
         for directory in [VERSIONS, LATEST].map(|name| self.base.join(name)) {
             for path in files::names(&directory)?
                 .iter()

@@ -12,7 +12,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use api::v1::UploadRequest;
+use api::v1::{CompareFilesRequest, UploadRequest};
 use client::Client;
 use compose::{Project, Request};
 use console::{print_stderr, warn};
@@ -22,6 +22,7 @@ use model::{
 };
 use remote::tree::{self, Compared, Content, Listing};
 use remote::{archive, binds};
+use spec::merge::{Entry, Files};
 use sys::error::at;
 use sys::lock::{self, Lock};
 
@@ -32,6 +33,12 @@ use trees::Tree;
 
 /// The bytes of an archive that one message carries.
 const PIECE: u64 = 256 << 10;
+
+/// The largest listing that the nodes compare before a deployment: about 50,000 files.
+const MAX_LISTING_BYTES: usize = api::MAX_MESSAGE_BYTES / 2;
+
+/// The files that were read for volumes, by the names of these.
+pub(crate) type Listings = BTreeMap<String, Files>;
 
 /// Sends the files of a stack.
 pub(crate) struct Sender<'a> {
@@ -47,6 +54,10 @@ pub(crate) struct Sender<'a> {
 /// What happens to the files that become volumes.
 #[derive(Clone, Copy)]
 pub(crate) enum DataFiles<'a> {
+    /// They are sent if they have changed.
+    Changed,
+    /// They are also sent if the cluster has only their checksum.
+    All,
     /// They are sent, except for the volumes with these names, which are filled on their node.
     SentExcept(&'a BTreeSet<String>),
     /// They are not even read.
@@ -55,18 +66,19 @@ pub(crate) enum DataFiles<'a> {
 
 impl Sender<'_> {
     /// Sends what the services of a stack mount from their project, and replaces these mounts.
-    /// `request` has loaded the stack and its `sources`.
+    /// `request` has loaded its `sources` and the `original` stack, which may have more services.
     pub(crate) fn send(
         &self,
         stack: &mut StackSpec,
+        original: &StackSpec,
         sources: &Project,
         request: &Request,
-    ) -> Result<(), Failure> {
+    ) -> Result<Listings, Failure> {
         self.check_paths_of_nodes(stack, sources)?;
-        let original = stack.clone();
-        let mut relative = binds::of_stack(&original, sources);
+        let mut listings = Listings::new();
+        let mut relative = binds::of_stack(original, sources);
         if relative.is_empty() {
-            return Ok(());
+            return Ok(listings);
         }
         // What is data must not depend on the profiles that are active.
         let of_all_profiles = binds::of_all_profiles(request);
@@ -85,7 +97,7 @@ impl Sender<'_> {
                 let tree = Tree::of(mount, &relative, &sources.directory)?;
                 if !sent.contains_key(&tree) {
                     let content = self
-                        .send_tree(&tree, &original.name, &reusable)
+                        .send_tree(&tree, &original.name, &reusable, &mut listings)
                         .map_err(|failure| format!("send {}: {failure}", tree.path))?;
                     sent.insert(tree.clone(), content);
                 }
@@ -93,7 +105,7 @@ impl Sender<'_> {
                 *mount = tree.mount(mount, &original.name, sent[&tree].clone());
             }
         }
-        Ok(())
+        Ok(listings)
     }
 
     /// Returns the mounts of the stack as it is now.
@@ -109,6 +121,9 @@ impl Sender<'_> {
         let mut contents: Vec<&FilesContent> = mounts
             .filter_map(|mount| mount.files.as_ref()?.content.as_ref())
             .collect();
+        if matches!(self.data, DataFiles::All) {
+            contents.retain(|content| content.image.is_some());
+        }
         if !contents.is_empty() {
             let images = list(self.client, "")?.into_iter();
             let images: Vec<_> = images.filter_map(|view| view.image).collect();
@@ -127,13 +142,15 @@ impl Sender<'_> {
         tree: &Tree,
         stack: &str,
         reusable: &[&FilesContent],
+        listings: &mut Listings,
     ) -> Result<Option<FilesContent>, Failure> {
         let is_sent = match self.data {
             _ if !tree.is_data => true,
+            DataFiles::Changed | DataFiles::All => true,
             DataFiles::SentExcept(volumes) => !volumes.contains(&tree.volume(stack)),
             DataFiles::Ignored => return Ok(None),
         };
-        // Data is sent only once, so a checkout with another umask must not count as a change.
+        // A checkout with another umask must not restart a database.
         let compared = if tree.is_data {
             Compared::Content
         } else {
@@ -171,12 +188,66 @@ impl Sender<'_> {
         let file_name = tree.source.file_name();
         let file_name = file_name.filter(|_| top.content != Content::Directory);
         let file_name = file_name.map(|name| name.to_string_lossy().into_owned());
-        let push = || self.push(tree, &listing, file_name.as_deref(), stack);
-        Ok(Some(FilesContent {
+        let absent = tree
+            .mounted
+            .iter()
+            .filter(|path| !listing.contains_key(*path));
+        let mut content = FilesContent {
             checksum,
-            image: is_sent.then(push).transpose()?,
+            image: None,
             file_name,
-        }))
+            absent: absent.map(|path| path.display().to_string()).collect(),
+        };
+
+        if tree.is_data {
+            let files = self.compare(tree, &listing, &content, stack)?;
+            listings.insert(tree.volume(stack), files);
+        }
+        if is_sent {
+            content.image = Some(self.push(tree, &listing, content.file_name.as_deref(), stack)?);
+        }
+        Ok(Some(content))
+    }
+
+    /// Fails if a file has changed both in a tree and in its volume on some node. Returns the files
+    /// as the volume has them.
+    fn compare(
+        &self,
+        tree: &Tree,
+        listing: &Listing,
+        content: &FilesContent,
+        stack: &str,
+    ) -> Result<Files, Failure> {
+        let mut files = tree::for_merge(listing);
+        let mut directory = PathBuf::from(&tree.path);
+        if let Some(name) = &content.file_name {
+            let file = files.insert(PathBuf::new(), Entry::Directory);
+            files.extend(file.map(|file| (name.into(), file)));
+            directory.pop();
+        }
+
+        let encoded = serde_json::to_vec(&files).map_err(io::Error::from)?;
+        if encoded.len() > MAX_LISTING_BYTES {
+            warn(&format!(
+                "{} has so many files that a conflict is not found until a task starts",
+                tree.path
+            ));
+            return Ok(files);
+        }
+        let reply = self.client.compare_files(CompareFilesRequest {
+            stack: stack.to_owned(),
+            volume: tree.volume(stack),
+            directory: directory.display().to_string(),
+            files: encoded.into(),
+            absent: content.absent.clone(),
+        })?;
+        if let Some(refusal) = reply.refusal {
+            return Err(Failure::new(refusal));
+        }
+        for warning in &reply.warnings {
+            warn(warning);
+        }
+        Ok(files)
     }
 
     /// Pushes the image that carries a tree, and returns its name with its ID.

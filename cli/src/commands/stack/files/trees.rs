@@ -1,5 +1,6 @@
 //! Decides which files of a project a stack takes along, and how its services mount them.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -21,6 +22,8 @@ pub(super) struct Tree {
     pub(super) key: String,
     /// Whether a service may write to it, so that it becomes a volume.
     pub(super) is_data: bool,
+    /// The paths in such a volume that have mounts of their own.
+    pub(super) mounted: BTreeSet<PathBuf>,
 }
 
 impl Tree {
@@ -35,12 +38,16 @@ impl Tree {
         let outermost = sources.filter(|other| is_data && own.starts_with(other));
         let source = outermost.min().unwrap_or(own);
 
+        let inner = all
+            .iter()
+            .filter_map(|other| Path::new(&other.source).strip_prefix(source).ok());
         let name = copy_name(directory, source).ok_or(io::ErrorKind::InvalidInput)?;
         Ok(Tree {
             source: source.to_owned(),
             path: relative_path(directory, source),
             key: key(&name)?,
             is_data,
+            mounted: inner.filter(|_| is_data).map(Path::to_owned).collect(),
         })
     }
 

@@ -317,7 +317,6 @@ fn run_once(
     let limits = &record.spec.container.resources;
     let ignored = run::ignored_limit(&base.runtime, &record.id, limits);
     network.warnings.extend(ignored);
-    network.warnings.extend(admission.warnings);
     network.warnings.extend(emptied);
     network.warnings.extend(
         Sites::new(base)

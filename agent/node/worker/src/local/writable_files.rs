@@ -1,0 +1,257 @@
+//! This node's volumes with those files of projects that containers can write to.
+//!
+//! A volume gets the files of a task just before that starts, so an update, a rollback, a restore
+//! and the return of a node all take the same way. If the task ends while only tasks with other
+//! files run, as a failed migration does, those get their files back.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use api::v1::{CompareFilesReply, CompareFilesRequest};
+use engine::Engine;
+use engine::merge::{self, Provenance, VolumeFiles};
+use model::{MountKind, ProjectFiles, STACK_LABEL};
+use spec::ContainerConfig;
+use spec::merge::FilesVersion;
+use spec::mount::MountSource;
+use spec::volume::VolumeSpec;
+use sys::root::{Links, OFlag, Root};
+
+use crate::assigned_task::AssignedTask;
+use crate::failure::{Failure, absent};
+
+/// The label of a container that has its [`Versions`] as JSON.
+const LABEL: &str = "mini.files.versions";
+
+/// The files of a task, by the names of their volumes.
+type Versions = BTreeMap<String, FilesVersion>;
+
+/// Lets the tasks of this node take turns to change the files in volumes.
+#[derive(Debug, Default)]
+pub(super) struct WritableFiles(Mutex<()>);
+
+impl WritableFiles {
+    /// Creates the volumes with the files of a task, and points its container to them.
+    pub(super) fn provide(
+        &self,
+        engine: &Engine,
+        assigned: &AssignedTask,
+        container: &mut ContainerConfig,
+    ) -> Result<(), Failure> {
+        let versions = versions_of(assigned);
+        // A service must not name the volumes and images of others by setting the label itself.
+        container.labels.remove(LABEL);
+        if !versions.is_empty() {
+            let text = serde_json::to_string(&versions).map_err(invalid)?;
+            container.labels.insert(LABEL.to_owned(), text);
+        }
+
+        let requested = assigned.revision.task.container.mounts.iter();
+        for (requested, mount) in requested.zip(&mut container.mounts) {
+            let (
+                Some(files),
+                MountSource::Volume {
+                    name: Some(name),
+                    made,
+                    ..
+                },
+            ) = (&requested.files, &mount.source)
+            else {
+                continue;
+            };
+            let mut spec = made.clone();
+            spec.labels.extend(files.volume_labels());
+            let version = versions.get(name);
+
+            // A container can't be created before the part that it mounts exists.
+            let subpath = mount.subpath.as_deref();
+            if let Some(part) = subpath.or(files.file_name().map(Path::new))
+                && let Some(version) = version
+                && let Some(volume) = absent(engine.volumes().get(name))?
+                && !has_entry(&volume.path, part)?
+            {
+                let _turn = self.turn();
+                update(engine, name, version)?;
+            }
+            let volume = ensure(engine, name, &spec, subpath, version)?;
+
+            let file = match &files.content {
+                Some(content) => content.file_name.as_ref(),
+                None => volume.labels.get(ProjectFiles::FILE_LABEL),
+            };
+            if let Some(file) = file {
+                *mount = mount.clone().with_subpath(file.into()).map_err(invalid)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the volumes of a task its files. The result must be held until its container runs.
+    pub(super) fn update(
+        &self,
+        engine: &Engine,
+        assigned: &AssignedTask,
+    ) -> Result<Option<MutexGuard<'_, ()>>, Failure> {
+        let versions = versions_of(assigned);
+        let turn = (!versions.is_empty()).then(|| self.turn());
+        for (name, version) in &versions {
+            update(engine, name, version)?;
+        }
+        Ok(turn)
+    }
+
+    /// Gives the running tasks their files back, if a container that has ended had replaced them.
+    pub(super) fn hand_back(&self, engine: &Engine, ended: &str) -> Result<(), Failure> {
+        let Some(ended) = absent(engine.containers().get(ended))? else {
+            return Ok(());
+        };
+        for (name, version) in labelled_versions(&ended)? {
+            let _turn = self.turn();
+            let mut running = engine.containers().list(false)?;
+            running.retain(|other| other.record.spec.of_cluster && other.id() != ended.id());
+            running.sort_by_key(|other| other.state.started_at);
+
+            let mut others = Vec::new();
+            for container in &running {
+                others.extend(labelled_versions(container)?.remove(&name));
+            }
+            if let Some(newest) = others.last()
+                && others
+                    .iter()
+                    .all(|other| other.checksum != version.checksum)
+                && files_in(engine, &name)?.has(&version)?
+            {
+                update(engine, &name, newest)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn turn(&self) -> MutexGuard<'_, ()> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the images with those files of a task that its volumes don't have yet.
+pub(super) fn needed_images(
+    engine: &Engine,
+    assigned: &AssignedTask,
+) -> Result<Vec<String>, Failure> {
+    let mut images = Vec::new();
+    for (name, version) in versions_of(assigned) {
+        match absent(files_in(engine, &name))? {
+            Some(files) if files.has(&version)? => {}
+            _ => images.extend(version.image),
+        }
+    }
+    Ok(images)
+}
+
+/// Returns the image that tells [`compare`] what was last sent, if this node has no record of that.
+pub(super) fn image_to_compare(
+    engine: &Engine,
+    request: &CompareFilesRequest,
+) -> Result<Option<String>, Failure> {
+    match compared_files(engine, request)? {
+        Some(files) => Ok(files.image_for_record()?),
+        None => Ok(None),
+    }
+}
+
+/// Compares a volume with new files of its project.
+pub(super) fn compare(
+    engine: &Engine,
+    request: &CompareFilesRequest,
+) -> Result<CompareFilesReply, Failure> {
+    let Some(files) = compared_files(engine, request)? else {
+        return Ok(CompareFilesReply::default());
+    };
+    let wanted = serde_json::from_slice(&request.files).map_err(invalid)?;
+    let absent: Vec<PathBuf> = request.absent.iter().map(PathBuf::from).collect();
+
+    let comparison = files.compare(wanted, &absent)?;
+    let directory = Path::new(&request.directory);
+    Ok(CompareFilesReply {
+        refusal: comparison.refusal(directory),
+        warnings: comparison.warnings(directory),
+    })
+}
+
+/// Returns the files that a request is about, if this node has such a volume of its stack.
+fn compared_files<'a>(
+    engine: &'a Engine,
+    request: &CompareFilesRequest,
+) -> Result<Option<VolumeFiles<'a>>, Failure> {
+    let volume = absent(engine.volumes().get(&request.volume))?;
+    let own = volume.filter(|volume| volume.labels.get(STACK_LABEL) == Some(&request.stack));
+    Ok(own
+        .map(|volume| VolumeFiles::new(engine.images(), &volume.path))
+        .transpose()?)
+}
+
+/// Creates a volume with a version of the files, unless it exists.
+fn ensure(
+    engine: &Engine,
+    name: &str,
+    spec: &VolumeSpec,
+    subpath: Option<&Path>,
+    version: Option<&FilesVersion>,
+) -> engine::Result<engine::Volume> {
+    let fill = |directory: &Path| {
+        let Some(version) = version else {
+            return Ok(());
+        };
+        let image = version.image.as_ref().ok_or_else(|| {
+            engine::Error::Invalid(format!(
+                "volume {name} would start empty, because its files were too large for `compose adopt` to send; send them with `minictl up -d --force-recreate`, from a project that has them or an empty folder in their place"
+            ))
+        })?;
+        engine.images().copy_project_files(image, directory)?;
+        VolumeFiles::new(engine.images(), directory)?.begin(
+            version,
+            &merge::list(directory)?,
+            Provenance::Sent,
+        )
+    };
+    engine
+        .volumes()
+        .ensure_with_files(name, spec, subpath, fill)
+}
+
+fn update(engine: &Engine, volume: &str, version: &FilesVersion) -> Result<(), Failure> {
+    let kept = files_in(engine, volume)?.update(version)?;
+    if !kept.is_empty() {
+        let files = spec::merge::name_some(&version.directory, &kept);
+        tracing::warn!(volume, files, "files stay as a container has changed them");
+    }
+    Ok(())
+}
+
+fn files_in<'a>(engine: &'a Engine, volume: &str) -> engine::Result<VolumeFiles<'a>> {
+    VolumeFiles::new(engine.images(), &engine.volumes().get(volume)?.path)
+}
+
+fn has_entry(volume: &Path, path: &Path) -> Result<bool, Failure> {
+    let root = Root::at(volume, Links::Refuse).map_err(Failure::io("open", volume.display()))?;
+    Ok(root.open(path, OFlag::O_PATH).is_ok())
+}
+
+fn versions_of(assigned: &AssignedTask) -> Versions {
+    let mounts = assigned.revision.task.container.mounts.iter();
+    mounts
+        .filter(|mount| mount.kind() == MountKind::Volume)
+        .filter_map(|mount| Some((mount.source.clone(), mount.files.as_ref()?.version()?)))
+        .collect()
+}
+
+fn labelled_versions(container: &engine::Container) -> Result<Versions, Failure> {
+    match container.own_label(LABEL) {
+        Some(text) => serde_json::from_str(text).map_err(invalid),
+        None => Ok(Versions::new()),
+    }
+}
+
+fn invalid(why: impl std::fmt::Display) -> Failure {
+    Failure::Invalid(format!("the files of a project: {why}"))
+}

@@ -1,0 +1,86 @@
+//! Completes a deployment of some services with the others, as they run.
+
+use std::collections::BTreeSet;
+
+use model::{MountKind, ServiceSpec, StackSpec};
+use store::View;
+
+use crate::allocator::INGRESS;
+
+/// Adds the `untouched` services to a request, so that its record describes the whole stack. One
+/// that shares a volume with edited files sees these anyway, so it gets them and is updated.
+pub(super) fn complete(view: &View, spec: &mut StackSpec) {
+    let names: BTreeSet<String> = spec.untouched.drain(..).collect();
+    let Some(stack) = view
+        .stacks()
+        .named(&spec.name)
+        .filter(|_| !names.is_empty())
+    else {
+        return;
+    };
+
+    let selected = spec.services.clone();
+    for known in view.deployed_services_of(&stack.id) {
+        let name = &known.spec.name;
+        if known.removing
+            || !names.contains(name)
+            || selected.iter().any(|service| service.name == *name)
+        {
+            continue;
+        }
+        let mut service = known.spec.clone();
+        share_files(&mut service, &selected);
+        if service == known.spec {
+            spec.untouched.push(name.clone());
+        }
+        // The managers attach this network themselves.
+        service
+            .task
+            .networks
+            .retain(|attached| attached.network != INGRESS);
+        spec.services.push(service);
+    }
+    spec.services
+        .sort_by(|one, other| one.name.cmp(&other.name));
+}
+
+fn share_files(service: &mut ServiceSpec, selected: &[ServiceSpec]) {
+    let mounts = selected
+        .iter()
+        .flat_map(|other| &other.task.container.mounts);
+    for new in mounts.filter(|mount| mount.kind() == MountKind::Volume) {
+        for own in &mut service.task.container.mounts {
+            if own.source == new.source
+                && let (Some(own), Some(new)) = (&mut own.files, &new.files)
+            {
+                own.content.clone_from(&new.content);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::gate::scene::Scene;
+    use crate::stack::records::newest;
+    use crate::stack::tests::{known, service, stack, up};
+
+    #[test]
+    fn other_services_stay_as_they_are_and_are_recorded() {
+        let mut scene = Scene::new();
+        let mut web = service("web");
+        up(&mut scene, &stack(vec![service("db"), web.clone()]));
+
+        web.task.container.env.push("TOKEN=secret".into());
+        let mut spec = stack(vec![web]);
+        spec.untouched = vec!["shop_db".into(), "shop_new".into()];
+        spec.prune = true;
+        assert_eq!(up(&mut scene, &spec), ["update service shop_web in wave 1"]);
+
+        spec.commit = "1a2b3c4".into();
+        assert!(up(&mut scene, &spec).is_empty());
+        let record = newest(&scene.state, &known(&scene).id).unwrap();
+        assert_eq!((record.number, record.spec.services.len()), (2, 2));
+        assert_eq!(record.changes, ["web: env"]);
+    }
+}
