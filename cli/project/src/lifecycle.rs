@@ -226,7 +226,10 @@ impl Runner<'_> {
                 .iter()
                 .filter(|one| labels::service(one) == on.service);
             let others: Vec<Container> = others.cloned().collect();
-            if others.is_empty() && other.is_some_and(|one| desired::replicas(one) > 0) {
+            if others.is_empty()
+                && other.is_some_and(|one| desired::replicas(one) > 0)
+                && !self.was_left_out(&on.service)?
+            {
                 return self.dependency_failed(
                     service,
                     on,

@@ -195,6 +195,14 @@ impl Runner<'_> {
         Ok(containers)
     }
 
+    /// Whether the last deployment is a rollback that had no use for a container of this service.
+    pub(crate) fn was_left_out(&self, name: &str) -> Result<bool> {
+        let history = self.history()?;
+        Ok(history.first().is_some_and(|newest| {
+            newest.rollback_to.is_some() && !newest.versions.contains_key(name)
+        }))
+    }
+
     /// Waits until a service has shown that it works, if its data may have changed its form.
     pub(crate) fn check_old_version(
         &self,

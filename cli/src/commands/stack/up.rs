@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use api::v1::planned_change::What;
-use api::v1::{CountRequestsReply, DeployStackReply};
+use api::v1::{CountRequestsReply, DeployStackReply, GetStackRequest};
 use client::Client;
 use model::StackSpec;
 use model::http::Site;
@@ -166,11 +166,42 @@ pub(crate) fn follow(
         tell("deployed")?;
     }
     let code = report_stack(&format!("stack {stack}"), "the deployment", &ended);
+    if matches!(ended, WaitOutcome::Failed(_) | WaitOutcome::RolledBack(_))
+        && let Err(failure) = advise_on_data(client, stack, reply.deployment)
+    {
+        console::warn(failure.message());
+    }
     let is_own = !matches!(ended, WaitOutcome::Interrupted | WaitOutcome::Replaced(_));
     if let Some(before) = before.filter(|_| is_own && !nothing) {
         requests::report(client, stack, &before)?;
     }
     Ok(code)
+}
+
+/// Says how the data can go back, if it has changed since the version that a deployment with this
+/// number has failed to replace or to restore.
+fn advise_on_data(client: &Client, stack: &str, failed: u64) -> Result<(), Failure> {
+    let request = GetStackRequest {
+        stack: stack.to_owned(),
+    };
+    let history = client.get_stack(request)?.deployments;
+    let own = history.iter().find(|known| known.number == failed);
+    let target = history
+        .iter()
+        .find(|known| match own.and_then(|own| own.rollback_to) {
+            Some(number) => known.number == number,
+            None => known.number < failed && known.has_worked(),
+        });
+
+    if let Some(target) = target
+        && target.snapshots.iter().any(|snapshot| !snapshot.restored)
+    {
+        console::warn(&format!(
+            "the data has not gone back; if the old version can't run on it, use `minictl stack rollback {stack} --to {} --with-data`",
+            target.number
+        ));
+    }
+    Ok(())
 }
 
 /// The services whose tasks are created or replaced.

@@ -16,7 +16,6 @@ use store::{Change, View};
 
 use super::traffic::{Answers, SiteCount, SiteWatch};
 use super::{history, records};
-use crate::release;
 use crate::rollout::trial::{Verdict, margin_of};
 use crate::service::{self, slots};
 use crate::status::{self, ServiceStatus};
@@ -134,17 +133,7 @@ impl Judge {
             if !failing.is_empty() {
                 ending = Some(Ending::new(DeploymentOutcome::RequestsFailed, failing));
             }
-            if let Some(mut ending) = ending {
-                if !matches!(
-                    ending.outcome,
-                    DeploymentOutcome::Succeeded | DeploymentOutcome::Replaced
-                ) && let Some(target) = target_of(view, deployment)
-                {
-                    let command = records::rollback_command(target);
-                    ending
-                        .reasons
-                        .extend(release::advice(&target.snapshots, &command));
-                }
+            if let Some(ending) = ending {
                 let decided = ending.record_in(deployment);
                 decisions.changes.push(Change::update(decided));
             }

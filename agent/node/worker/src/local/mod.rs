@@ -311,6 +311,10 @@ impl Executor for EngineExecutor {
 
     async fn start(&self, assigned: &AssignedTask, container: &str) -> Result<Container, Failure> {
         self.0.volumes.require_current_mounts(container).await?;
+        // The next release can only take a snapshot of a volume that the managers know of.
+        if !assigned.task.writes.is_empty() {
+            self.0.volumes.report_at_once();
+        }
         // A volume may have got older files since the container was created.
         for image in writable_files::needed_images(&self.0.engine, assigned)? {
             self.0.pulls.pull_files(image).await?;

@@ -25,6 +25,11 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Volumes {
+    /// Reports now, and not at the next look at the disk.
+    pub(crate) fn report_at_once(&self) {
+        self.changed.notify_one();
+    }
+
     pub(super) async fn keep_reporting(&self) {
         let mut link = self.link.subscribe();
         let mut sent = None;
