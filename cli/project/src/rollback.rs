@@ -253,7 +253,10 @@ impl Runner<'_> {
     /// Says how the data can go back too, if it has changed since the target of a rollback.
     pub(crate) fn advise_on_data(&self) -> Result<()> {
         if let Some((target, _)) = self.way_back()? {
-            let command = format!("minictl compose rollback --to {}", target.number);
+            let command = format!(
+                "minictl compose -p {} rollback --to {}",
+                self.name, target.number
+            );
             if let Some(advice) = release::advice(&target.snapshots, &command) {
                 self.warn(&advice);
             }

@@ -2,18 +2,21 @@
 //! those of a cluster: see [`orchestrator::release`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use compose::{Project, Service};
 use engine::copies::{Capture, Place};
-use engine::{Container, Engine, Volume};
+use engine::{Container, Engine, MountKind, Volume};
 use model::{ReleaseSnapshot, ServiceSpec};
 use orchestrator::release::{self, Effect, Refusal, WayBack};
 use spec::Timestamp;
+use spec::mount::is_system_path;
 use spec::volume::{BEFORE_RELEASE, snapshot_name};
 
 use crate::error::{Error, Result};
 use crate::history::{self, Deployment};
+use crate::labels;
 use crate::runner::{Runner, has_completed};
 use crate::up::{Recreate, UpOptions, of_service};
 use crate::writers::written;
@@ -51,13 +54,16 @@ impl Snapshots {
         }
         let existing = runner.replicas(&[])?;
         let volumes = written_volumes(runner.engine, project, &existing)?;
-        if volumes.is_empty() {
+        let folders = folders_without_snapshots(project, &existing, &volumes);
+        if volumes.is_empty() && folders.is_empty() {
             return Ok(snapshots);
         }
 
         let application: Vec<&ServiceSpec> = project.services.iter().map(|one| &one.spec).collect();
         let has_volumes = |spec: &ServiceSpec| volumes.contains_key(&*spec.name);
         let starts = is_release(runner, project, services, &existing, options)?;
+        let has_data = |spec: &ServiceSpec| has_volumes(spec) || folders.contains_key(&*spec.name);
+        let mut unprotected = BTreeSet::<&Path>::new();
         for service in services {
             let effect = Effect {
                 changes_image: changes_image(runner, service, &existing, options)?,
@@ -67,6 +73,19 @@ impl Snapshots {
                 release::writers_to_snapshot(&service.spec, effect, &application, has_volumes);
             let due = writers.iter().flat_map(|writer| &volumes[&*writer.name]);
             snapshots.add(service, due.cloned().collect());
+
+            for writer in
+                release::writers_to_snapshot(&service.spec, effect, &application, has_data)
+            {
+                unprotected.extend(folders.get(&*writer.name).into_iter().flatten());
+            }
+        }
+
+        for folder in unprotected {
+            runner.warn(&format!(
+                "{} gets no snapshot before this release, so no rollback can return its files; if they are data, give the mount `x-backup`",
+                folder.display()
+            ));
         }
         Ok(snapshots)
     }
@@ -261,6 +280,38 @@ fn written_volumes<'a>(
         }
     }
     Ok(by_service)
+}
+
+/// Returns the directories of the host that each service writes to, and for which none of its
+/// `volumes` stands.
+fn folders_without_snapshots<'a>(
+    project: &'a Project,
+    existing: &'a [Container],
+    volumes: &BTreeMap<&str, Vec<Volume>>,
+) -> BTreeMap<&'a str, Vec<&'a Path>> {
+    let mut by_service = BTreeMap::<_, Vec<_>>::new();
+    for service in &project.services {
+        let name = &*service.spec.name;
+        let own = existing
+            .iter()
+            .filter(|container| labels::service(container) == service.name);
+        for mount in own.flat_map(|container| &container.record.mounts) {
+            let mut protected = volumes
+                .get(name)
+                .into_iter()
+                .flatten()
+                .filter_map(Volume::directory);
+            if let MountKind::Bind { source, .. } = &mount.kind
+                && !mount.read_only
+                && !is_system_path(source)
+                && source.is_dir()
+                && !protected.any(|directory| source.starts_with(directory))
+            {
+                by_service.entry(name).or_default().push(source.as_path());
+            }
+        }
+    }
+    by_service
 }
 
 /// Whether `up` does more than repeat jobs that have completed, as it does each time.

@@ -8,9 +8,9 @@ use model::TaskAnswers;
 use crate::rollout::trial::Verdict;
 
 /// How long a site may answer with errors, for instance because its pool of connections is stale.
-const ERROR_PATIENCE: Duration = Duration::from_secs(15);
+const ERROR_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a site may take to answer at all.
-const START_PATIENCE: Duration = Duration::from_mins(1);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Follows the probes of one site's front page.
 #[derive(Debug, Default)]
@@ -27,9 +27,9 @@ impl FrontPage {
 
         if self.has_answered {
             Verdict::Ready
-        } else if news.failed_probes > 0 && waited >= ERROR_PATIENCE {
+        } else if news.failed_probes > 0 && waited >= ERROR_TIMEOUT {
             Verdict::Failed(format!("the front page of {site} answers with errors"))
-        } else if waited >= START_PATIENCE {
+        } else if waited >= START_TIMEOUT {
             Verdict::Failed(format!("the front page of {site} does not answer"))
         } else {
             Verdict::Waiting(format!("{site} does not answer yet"))
