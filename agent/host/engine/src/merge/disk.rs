@@ -26,7 +26,7 @@ const DRAFT: &str = "draft";
 
 /// Says how a file has got into a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Provenance {
+pub enum FileOrigin {
     /// A deployment has sent it.
     Sent,
     /// It was in a folder that containers wrote to. It may be their data, so it is never removed.
@@ -38,7 +38,7 @@ struct Seal {
     /// A digest of the path, so that the seal doesn't hold for a file that was copied or renamed.
     path: String,
     entry: Entry,
-    provenance: Provenance,
+    origin: FileOrigin,
 }
 
 /// The entries of a copy, of which only directories are told apart.
@@ -92,24 +92,24 @@ impl<'a> Tree<'a> {
     /// Lists the copy. It enters only the directories that are sealed or known.
     pub(super) fn scan(&self, is_known: impl Fn(&Path) -> bool) -> io::Result<Scan> {
         let mut scan = Scan::default();
-        let mut pending = vec![(PathBuf::new(), Provenance::Sent)];
+        let mut pending = vec![(PathBuf::new(), FileOrigin::Sent)];
         while let Some((path, inherited)) = pending.pop() {
             let Some((place, status)) = self.find(&path)? else {
                 continue;
             };
             let seal = if_there(read_attribute::<Seal>(&place.path, SEAL))?.flatten();
             let seal = seal.filter(|seal| seal.path == digest(&path));
-            let provenance = seal.as_ref().map_or(inherited, |seal| seal.provenance);
+            let origin = seal.as_ref().map_or(inherited, |seal| seal.origin);
 
             if status.is_dir() && (seal.is_some() || is_known(&path)) {
                 let directory = self
                     .base
                     .open(&below(self.top, &path), OFlag::O_DIRECTORY)?;
                 for child in fs::read_dir(beneath(&directory, ""))? {
-                    pending.push((path.join(child?.file_name()), provenance));
+                    pending.push((path.join(child?.file_name()), origin));
                 }
             }
-            if provenance == Provenance::Adopted {
+            if origin == FileOrigin::Adopted {
                 scan.adopted.push(path.clone());
             }
             scan.seals
@@ -145,15 +145,10 @@ impl<'a> Tree<'a> {
     }
 
     /// Seals an entry, if it exists and can have attributes.
-    pub(super) fn seal(
-        &self,
-        path: &Path,
-        entry: &Entry,
-        provenance: Provenance,
-    ) -> io::Result<()> {
+    pub(super) fn seal(&self, path: &Path, entry: &Entry, origin: FileOrigin) -> io::Result<()> {
         match self.find(path)? {
             Some((place, status)) if status.is_file() || status.is_dir() => {
-                seal(&place.path, path, entry, provenance)
+                seal(&place.path, path, entry, origin)
             }
             _ => Ok(()),
         }
@@ -197,7 +192,7 @@ impl<'a> Tree<'a> {
         }
         lchown(&self.draft, Some(owner.uid()), Some(owner.gid()))?;
         if !matches!(wanted, Entry::Link(_)) {
-            seal(&self.draft, path, wanted, Provenance::Sent)?;
+            seal(&self.draft, path, wanted, FileOrigin::Sent)?;
             let model = if has_new_mode(sent, wanted) {
                 &original
             } else {
@@ -227,8 +222,8 @@ impl<'a> Tree<'a> {
 
         let place = self.place(path)?;
         let old = read_attribute::<Seal>(&place.path, SEAL)?;
-        let provenance = old.map_or(Provenance::Sent, |seal| seal.provenance);
-        seal(&place.path, path, wanted, provenance)?;
+        let origin = old.map_or(FileOrigin::Sent, |seal| seal.origin);
+        seal(&place.path, path, wanted, origin)?;
         file.sync_all()
     }
 
@@ -282,11 +277,11 @@ fn has_new_mode(sent: Option<&Entry>, wanted: &Entry) -> bool {
     matches!((sent, wanted), (Some(Entry::File { mode: old, .. }), Entry::File { mode, .. }) if old != mode)
 }
 
-fn seal(file: &Path, path: &Path, entry: &Entry, provenance: Provenance) -> io::Result<()> {
+fn seal(file: &Path, path: &Path, entry: &Entry, origin: FileOrigin) -> io::Result<()> {
     let seal = Seal {
         path: digest(path),
         entry: entry.clone(),
-        provenance,
+        origin,
     };
     write_attribute(file, SEAL, &seal)
 }

@@ -23,7 +23,7 @@ use sys::files::Durable;
 use crate::error::{Error, Result};
 use crate::state::json;
 use disk::Tree;
-pub use disk::{Provenance, list};
+pub use disk::{FileOrigin, list};
 pub use volume::VolumeFiles;
 
 const RECORD: &str = "sent.json";
@@ -79,10 +79,10 @@ impl WritableCopy {
     }
 
     /// Seals the entries of a new copy that has started with these files.
-    pub fn seal(&self, files: &Files, provenance: Provenance) -> Result<()> {
+    pub fn seal(&self, files: &Files, origin: FileOrigin) -> Result<()> {
         let tree = self.open()?;
         for (path, entry) in files {
-            tree.seal(path, entry, provenance)
+            tree.seal(path, entry, origin)
                 .map_err(self.failed("mark", path))?;
         }
         Ok(())

@@ -9,11 +9,11 @@ use super::*;
 struct Scene(TempDir);
 
 impl Scene {
-    fn new(provenance: Provenance) -> Scene {
+    fn new(origin: FileOrigin) -> Scene {
         let scene = Scene(tempfile::tempdir().unwrap());
         scene.sh("mkdir -p outside project/d; echo 1 | tee outside/a project/a project/b project/d/a; ln -s a project/link; cp -a project copy");
         let files = list(&scene.project()).unwrap();
-        scene.copy().seal(&files, provenance).unwrap();
+        scene.copy().seal(&files, origin).unwrap();
         scene.copy().record(&files).unwrap();
         scene
     }
@@ -71,7 +71,7 @@ const SAME: &str = "diff -r --no-dereference project copy";
 
 #[test]
 fn edits_arrive_beside_those_of_a_container() {
-    let scene = Scene::new(Provenance::Sent);
+    let scene = Scene::new(FileOrigin::Sent);
     scene.sh("echo 2 >project/a; chmod 755 project/b; cd copy; chmod 600 a; echo own >b; mv d/a d/moved; mkfifo pipe");
     scene.update();
     scene.sh("cd copy; test \"$(echo $(cat a b; stat -c %a a b; ls d))\" = '2 own 600 755 moved'");
@@ -81,7 +81,7 @@ fn edits_arrive_beside_those_of_a_container() {
 fn an_interrupted_update_is_completed_or_undone() {
     for missing in ["a", "b/new", "d", "z"] {
         for next in ["old", "new"] {
-            let scene = Scene::new(Provenance::Sent);
+            let scene = Scene::new(FileOrigin::Sent);
             scene.sh(&format!("cp -a project old; ({EDIT}); cp -a project new"));
             let comparison = scene.compare();
             fs::remove_file(scene.project().join(missing)).unwrap();
@@ -105,7 +105,7 @@ fn a_link_that_appears_during_an_update_is_not_followed() {
         "chmod +x project/d/a",
     ] {
         for plant in ["rm -r d; ln -s ../outside d", "ln -sf ../../outside/a d/a"] {
-            let scene = Scene::new(Provenance::Sent);
+            let scene = Scene::new(FileOrigin::Sent);
             scene.sh(edit);
             let comparison = scene.compare();
             scene.sh(&format!("cd copy; {plant}"));
@@ -120,7 +120,7 @@ fn a_link_that_appears_during_an_update_is_not_followed() {
 
 #[test]
 fn restored_files_are_brought_up_to_date_without_a_record() {
-    let scene = Scene::new(Provenance::Sent);
+    let scene = Scene::new(FileOrigin::Sent);
     if scene.has_seals() {
         scene.sh("rm sent.json; cd project; echo 2 | tee a new; rm -r d");
         scene.update();
@@ -130,7 +130,7 @@ fn restored_files_are_brought_up_to_date_without_a_record() {
 
 #[test]
 fn adopted_files_are_edited_but_never_removed() {
-    let scene = Scene::new(Provenance::Adopted);
+    let scene = Scene::new(FileOrigin::Adopted);
     if scene.has_seals() {
         scene.sh("cd project; echo 2 >a; rm -r d link");
         assert_eq!(scene.compare().kept, ["d", "link"].map(PathBuf::from));

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use spec::merge::{Files, FilesVersion};
 
-use super::disk::{Provenance, list, read_attribute, write_attribute};
+use super::disk::{FileOrigin, list, read_attribute, write_attribute};
 use super::{Comparison, Record, WritableCopy};
 use crate::error::{Error, Result};
 use crate::image::Images;
@@ -63,13 +63,8 @@ impl<'a> VolumeFiles<'a> {
     }
 
     /// Notes that a new volume starts with these files.
-    pub fn begin(
-        &self,
-        version: &FilesVersion,
-        files: &Files,
-        provenance: Provenance,
-    ) -> Result<()> {
-        self.copy.seal(files, provenance)?;
+    pub fn begin(&self, version: &FilesVersion, files: &Files, origin: FileOrigin) -> Result<()> {
+        self.copy.seal(files, origin)?;
         self.finish(Record::default(), version, files)
     }
 

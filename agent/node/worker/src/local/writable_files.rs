@@ -10,7 +10,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use api::v1::{CompareFilesReply, CompareFilesRequest};
 use engine::Engine;
-use engine::merge::{self, Provenance, VolumeFiles};
+use engine::merge::{self, FileOrigin, VolumeFiles};
+use model::image::CLUSTER_PREFIX;
 use model::{MountKind, ProjectFiles, STACK_LABEL};
 use spec::ContainerConfig;
 use spec::merge::FilesVersion;
@@ -153,10 +154,19 @@ pub(super) fn image_to_compare(
     engine: &Engine,
     request: &CompareFilesRequest,
 ) -> Result<Option<String>, Failure> {
-    match compared_files(engine, request)? {
-        Some(files) => Ok(files.image_for_record()?),
-        None => Ok(None),
-    }
+    let Some(files) = compared_files(engine, request)? else {
+        return Ok(None);
+    };
+
+    // A container can forge the name, and must not choose what this node downloads.
+    let own = format!(
+        "{CLUSTER_PREFIX}{}-{}:",
+        request.stack.to_lowercase(),
+        ProjectFiles::IMAGE_NAME
+    );
+    Ok(files
+        .image_for_record()?
+        .filter(|image| image.starts_with(&own)))
 }
 
 /// Compares a volume with new files of its project.
@@ -211,7 +221,7 @@ fn ensure(
         VolumeFiles::new(engine.images(), directory)?.begin(
             version,
             &merge::list(directory)?,
-            Provenance::Sent,
+            FileOrigin::Sent,
         )
     };
     engine

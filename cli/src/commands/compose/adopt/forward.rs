@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use api::v1::DeployStackReply;
 use console::warn;
 use engine::journal::{self, Journal, Phase};
-use engine::merge::{Provenance, VolumeFiles};
+use engine::merge::{FileOrigin, VolumeFiles};
 use engine::{ADOPTED_LABEL, Container, RequestedUpdates, Volume, changed_since};
 use jiff::Timestamp;
 use model::{ProjectFiles, STACK_LABEL, StackSpec};
@@ -133,14 +133,14 @@ impl Move<'_> {
             if let Some(version) = files_of(copy, &spec).and_then(ProjectFiles::version)
                 && let Some(files) = listings.get(&copy.volume)
             {
-                let provenance = if copy.source.starts_with(&uploads) {
-                    Provenance::Sent
+                let origin = if copy.source.starts_with(&uploads) {
+                    FileOrigin::Sent
                 } else {
-                    Provenance::Adopted
+                    FileOrigin::Adopted
                 };
                 let volume = self.engine.volumes().get(&copy.volume)?;
                 VolumeFiles::new(self.engine.images(), &volume.path)?
-                    .begin(&version, files, provenance)?;
+                    .begin(&version, files, origin)?;
             }
             tell("Volume", &copy.volume, "Copied");
         }

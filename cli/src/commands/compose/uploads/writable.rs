@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use compose::{SentFiles, Service};
-use engine::merge::{Comparison, Provenance, WritableCopy};
+use engine::merge::{Comparison, FileOrigin, WritableCopy};
 use project::labels;
 use remote::binds::binds;
 use remote::tree;
@@ -91,7 +91,7 @@ impl Uploads {
 
         let files = tree::for_merge(&upload.wanted);
         self.copy(Path::new(STAGING))
-            .seal(&files, Provenance::Sent)?;
+            .seal(&files, FileOrigin::Sent)?;
         copy.record(&files)?;
         Ok(self.publish(upload.name())?)
     }
