@@ -8,7 +8,7 @@ pub(crate) use orchestrator::rollout::trial::Verdict;
 
 /// A container that has been restarted this often is not waited for any longer. With the back-off,
 /// that takes about half a minute.
-const MAX_RESTARTS: u32 = 8;
+pub(crate) const MAX_RESTARTS: u32 = 8;
 
 /// How long a container without a health check must have run for `up --wait`. Docker Compose takes
 /// its first look after the same time.

@@ -9,6 +9,7 @@ use super::Replica;
 use crate::error::{Error, Result};
 use crate::labels;
 use crate::proof::{Proof, Replacement};
+use crate::readiness::MAX_RESTARTS;
 use crate::runner::is_active;
 
 impl<'a> Replica<'a> {
@@ -245,6 +246,8 @@ impl<'a> Replica<'a> {
             let now = runner.engine.containers().get(old.id())?;
             Ok(if listens(&now) || runner.check_cancelled().is_err() {
                 Verdict::Ready
+            } else if now.state.restart_count() >= MAX_RESTARTS {
+                Verdict::Failed("it keeps exiting".to_owned())
             } else if is_active(&now) {
                 Verdict::Waiting("the old container doesn't listen yet".to_owned())
             } else {
