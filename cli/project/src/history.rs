@@ -12,6 +12,7 @@ use compose::{Project, Service};
 use engine::{Container, Engine, ErrorKind, Release, RunSpec};
 use jiff::Timestamp;
 use model::ReleaseSnapshot;
+use orchestrator::release;
 use serde::{Deserialize, Serialize};
 use sys::files::{self, Durable};
 
@@ -157,7 +158,7 @@ impl Runner<'_> {
             Vec::new()
         };
         let options = UpOptions {
-            reason: Some(format!("rollback to {}", target.number)),
+            reason: Some(release::rollback_reason(target.number, with_data)),
             rollback: Some(RollbackTarget {
                 number: target.number,
                 snapshots: target.snapshots.clone(),

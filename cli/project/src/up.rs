@@ -116,7 +116,10 @@ impl Runner<'_> {
             let error = results.iter().find_map(|result| result.as_ref().err());
             self.warn_if_unrecorded(self.record(project, services, reason, error, entry))?
         });
-        if let Some(newest) = recorded.iter().chain(run.history.iter().flatten()).next() {
+        // After a rollback that has failed, the data still belongs to the version that runs.
+        if let Some(newest) = recorded.iter().chain(run.history.iter().flatten()).next()
+            && (!is_rollback || newest.error.is_none())
+        {
             self.note_deployment(newest, is_rollback);
         }
         drop(lock);

@@ -217,6 +217,12 @@ pub fn advice(record: &[ReleaseSnapshot], command: &str) -> Option<String> {
     })
 }
 
+/// Returns the reason that the history shows for a rollback to the deployment with this number.
+pub fn rollback_reason(number: u64, with_data: bool) -> String {
+    let data = if with_data { " with data" } else { "" };
+    format!("rollback to {number}{data}")
+}
+
 /// Describes the writes that the return to a snapshot gives up.
 pub fn loss(taken_at: Timestamp, now: Timestamp) -> String {
     let age = spec::duration::rough(now - taken_at);

@@ -182,7 +182,7 @@ fn plan_rollback(
             later.remove(&name);
         }
     }
-    let reason = format!("rollback to {}", target.number);
+    let reason = release::rollback_reason(target.number, with_data);
     let mut spec = target.spec.clone();
     for name in after.iter().flat_map(names) {
         if !later.contains(&name) && view.services().named(&name).is_some() {

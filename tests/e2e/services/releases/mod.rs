@@ -64,7 +64,12 @@ const DROPPED_COLUMN: &str = r#"
     sql "insert into orders (note) values ('d'), ('e')"
     minictl compose rollback --with-data --yes; minictl compose rollback; prints 'v1: 5 orders' page
 
-    # The writes that were given up are kept.
+    # The writes that were given up are kept, and can be read as the guide says.
+    minictl up -d --wait -p rescue db; minictl down -p rescue
+    minictl volume restore --from shop_pgdata --only rescue_pgdata $(snapshots before-restore)
+    minictl up -d --wait -p rescue db
+    prints 4 minictl compose -p rescue exec db psql -Atc 'select count(*) from orders'
+    minictl down -p rescue --volumes
     minictl compose rollback --to 2 --with-data --yes; prints 'v2: 4 orders' page
     APP=3 up; minictl compose rollback; prints 'v2: 4 orders' page
     minictl compose rollback --to 1 --with-data --yes; prints 'v1: 5 orders' page"#;
