@@ -38,6 +38,9 @@ pub struct Deployment {
     /// The number of the deployment that it restores, if it is a rollback.
     #[serde(default)]
     pub rollback_to: Option<u64>,
+    /// Whether it is a rollback that restores snapshots, or completes one that has.
+    #[serde(default)]
+    pub returns_data: bool,
     /// The snapshots that hold its data as it was when later releases began.
     #[serde(default)]
     pub snapshots: Vec<ReleaseSnapshot>,
@@ -266,6 +269,7 @@ impl Runner<'_> {
             time: Timestamp::now(),
             reason: reason.to_owned(),
             rollback_to: entry.rollback_to,
+            returns_data: entry.rollback_to.is_some() && entry.touches_data,
             snapshots: Vec::new(),
             changes: Vec::new(),
             error: error.map(first_line),
@@ -489,6 +493,7 @@ mod tests {
             time: Timestamp::UNIX_EPOCH,
             reason: "up".to_owned(),
             rollback_to: None,
+            returns_data: false,
             snapshots: Vec::new(),
             changes: Vec::new(),
             error: error.map(str::to_owned),

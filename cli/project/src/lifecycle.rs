@@ -122,6 +122,7 @@ impl Runner<'_> {
         timeout: Option<Duration>,
     ) -> Result<()> {
         let lock = self.lock()?;
+        self.refuse_half_rollback()?;
         let containers = self.start_locked(selection, timeout)?;
         self.catch_up(timeout)?;
         drop(lock);
@@ -182,6 +183,7 @@ impl Runner<'_> {
         timeout: Option<i64>,
     ) -> Result<()> {
         let _lock = self.lock()?;
+        self.refuse_half_rollback()?;
         let verb = if dependents {
             Verb::Restart
         } else {

@@ -11,7 +11,8 @@ use spec::writer::WriteAccess;
 
 use crate::error::Result;
 use crate::runner::Runner;
-use crate::up::of_service;
+use crate::snapshots::Snapshots;
+use crate::up::{UpOptions, of_service};
 use crate::{desired, labels};
 
 impl Runner<'_> {
@@ -28,6 +29,12 @@ impl Runner<'_> {
         let _lock = self.lock()?;
         self.check_mounts(project, &[service], false)?;
         self.prepare(project, &[service])?;
+        if project.is_awaited_job(&service.name) {
+            let snapshots = Snapshots::plan(self, project, &[service], &UpOptions::default())?;
+            snapshots.make_room(self, false)?;
+            snapshots.finish(self, service)?;
+        }
+
         let directory = self.directory();
         let existing = self.replicas(&[])?;
         let containers_of = |name: &str| of_service(&existing, name);

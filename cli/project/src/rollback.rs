@@ -111,7 +111,7 @@ impl Runner<'_> {
         let mut entry = Entry {
             rollback_to: Some(target.number),
             replaces: None,
-            touches_data: !target.restores.is_empty(),
+            touches_data: !target.restores.is_empty() || self.is_half_rolled_back()?,
         };
         let recorded = self.record(project, services, reason, Some(&Error::Cancelled), entry);
         entry.replaces = self
@@ -193,6 +193,26 @@ impl Runner<'_> {
             "Skipped: a rollback runs no old job",
         );
         Ok(containers)
+    }
+
+    /// Whether a rollback has returned data, but not all of the code. Containers of the newer
+    /// version may be left, and the volumes are the only copy of the old data.
+    pub(crate) fn is_half_rolled_back(&self) -> Result<bool> {
+        Ok(self
+            .history()?
+            .first()
+            .is_some_and(|newest| newest.returns_data && newest.error.is_some()))
+    }
+
+    /// Fails if existing containers could change the only copy of the old data.
+    pub(crate) fn refuse_half_rollback(&self) -> Result<()> {
+        if self.is_half_rolled_back()? {
+            return Err(Error::Invalid(format!(
+                "a rollback of the data has not finished; repeat it with `minictl compose -p {} rollback --with-data`, or deploy with `minictl up -d`",
+                self.name
+            )));
+        }
+        Ok(())
     }
 
     /// Whether the last deployment is a rollback that had no use for a container of this service.

@@ -61,12 +61,14 @@ impl Snapshots {
 
         let application: Vec<&ServiceSpec> = project.services.iter().map(|one| &one.spec).collect();
         let has_volumes = |spec: &ServiceSpec| volumes.contains_key(&*spec.name);
-        let starts = is_release(runner, project, services, &existing, options)?;
+        // If the history can't be read, a snapshot too many is the smaller harm.
+        let is_in_doubt = runner.is_half_rolled_back().unwrap_or(true);
+        let starts = is_in_doubt || is_release(runner, project, services, &existing, options)?;
         let has_data = |spec: &ServiceSpec| has_volumes(spec) || folders.contains_key(&*spec.name);
         let mut unprotected = BTreeSet::<&Path>::new();
         for service in services {
             let effect = Effect {
-                changes_image: changes_image(runner, service, &existing, options)?,
+                changes_image: is_in_doubt || changes_image(runner, service, &existing, options)?,
                 starts: starts && options.replicas(service) > 0,
             };
             let writers =
