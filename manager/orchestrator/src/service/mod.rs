@@ -103,6 +103,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
             SnapshotStage::Copying,
         );
     }
+    releases::finish_if_running(&mut draft.service, &slots);
     let is_allocated = allocator::is_allocated(view, &draft.service);
     let waits_for = what_is_missing(&draft.service, is_allocated);
     let gate = match &draft.service.waiting {

@@ -113,6 +113,15 @@ pub(super) fn advance(service: &mut Service, from: SnapshotStage, to: SnapshotSt
     }
 }
 
+/// Lets the pending snapshot be completed if the release runs already, as it does when it takes up
+/// the tasks that a failed update has left. No new task may ever ask for it then.
+pub(super) fn finish_if_running(service: &mut Service, slots: &Slots<'_>) {
+    let mut tasks = slots.tasks().iter();
+    if tasks.any(|task| task.revision == service.revision && task.is_wanted() && task.is_live()) {
+        advance(service, SnapshotStage::Copied, SnapshotStage::Finishing);
+    }
+}
+
 /// Whether the old tasks have to run on, because their volumes have not been copied yet.
 pub(super) fn is_copying(service: &Service) -> bool {
     let pending = service.release.pending.as_ref();

@@ -113,9 +113,18 @@ fn awaited<'a>(view: &'a View, operation: &VolumeOperation) -> Option<&'a Pendin
     (pending.name == operation.request.snapshot && pending.error.is_none()).then_some(pending)
 }
 
-/// Whether a new task waits for nothing but the last pass of this operation.
+/// Whether a new task waits for nothing but the last pass of this operation. It may be a task of
+/// any service that shares the snapshot.
 pub(super) fn is_due(view: &View, operation: &VolumeOperation) -> bool {
-    awaited(view, operation).is_some_and(|pending| pending.stage() == SnapshotStage::Finishing)
+    let services = || view.services().iter();
+    services()
+        .flat_map(|service| &service.release.pending)
+        .filter(|pending| {
+            pending.name == operation.request.snapshot
+                && pending.stage() == SnapshotStage::Finishing
+        })
+        .flat_map(|pending| volumes_of(view, pending, services().map(|service| &service.spec)))
+        .any(|volume| operation.volume_ids.contains(&volume.id))
 }
 
 /// Whether nodes are copying volumes for the release of a service.
