@@ -64,7 +64,30 @@ pub(crate) fn undo(
             ));
         }
     }
+
+    for service in neighbours(view, owners) {
+        let mut dependencies = service.spec.depends_on.iter();
+        if dependencies.any(|on| undone.reruns.contains(&on.service)) {
+            undone.changes.extend(recall_unplaced_tasks(view, service));
+        }
+    }
     undone
+}
+
+/// Ends the tasks that have passed their gate, and only wait for a node or for the new files.
+/// Their successors wait for the job.
+fn recall_unplaced_tasks(view: &View, service: &Service) -> Vec<Change> {
+    let mut changes = Vec::new();
+    for task in view.tasks_of(&service.id) {
+        if task.desired_state() == TaskState::Running && task.node_id.is_empty() {
+            let mut task = Task::clone(task);
+            task.set_desired_state(TaskState::Shutdown);
+            task.status.set_state(TaskState::Shutdown);
+            "a job has to run again first".clone_into(&mut task.reason);
+            changes.push(Change::update(task));
+        }
+    }
+    changes
 }
 
 /// Works like [`undo`] for services that start without their data. The warnings name all jobs.
