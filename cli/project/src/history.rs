@@ -156,7 +156,7 @@ impl Runner<'_> {
         let is_deployed = |name: &String| project.services.iter().any(|one| one.name == *name);
         let scale = target.versions.iter().filter(|(name, _)| is_deployed(name));
         let restores = if with_data {
-            self.plan_restores(target)?
+            self.plan_restores(target, &history)?
         } else {
             Vec::new()
         };

@@ -60,7 +60,11 @@ pub(crate) fn keeps_job(container: &Container, version: Option<&Version>) -> boo
 
 impl Runner<'_> {
     /// Finds the snapshots that bring back the data of a deployment.
-    pub(crate) fn plan_restores(&self, target: &Deployment) -> Result<Vec<Restore>> {
+    pub(crate) fn plan_restores(
+        &self,
+        target: &Deployment,
+        history: &[Deployment],
+    ) -> Result<Vec<Restore>> {
         let volumes = self.engine.volumes().list()?;
         let application: Vec<_> = target
             .project
@@ -73,6 +77,16 @@ impl Runner<'_> {
         let mut restores = Vec::new();
         for snapshot in release::to_restore(target.number, &target.snapshots, &application, exists)?
         {
+            for later in history.iter().filter(|other| other.number > target.number) {
+                let services: Vec<_> = later
+                    .project
+                    .services
+                    .iter()
+                    .map(|service| &service.spec)
+                    .collect();
+                release::check_not_too_late(&snapshot, &application, &services, &later.snapshots)?;
+            }
+
             let copy = self
                 .engine
                 .copies()

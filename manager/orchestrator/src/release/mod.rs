@@ -159,6 +159,37 @@ pub fn to_restore(
     Ok(outstanding(record).filter(counts).cloned().collect())
 }
 
+/// Fails if a snapshot was only taken after a `later` deployment, whose `record` therefore names it
+/// too, and that one may have changed the data of the `target` with snapshots turned off.
+pub fn check_not_too_late(
+    snapshot: &ReleaseSnapshot,
+    target: &[&ServiceSpec],
+    later: &[&ServiceSpec],
+    record: &[ReleaseSnapshot],
+) -> Result<(), Refusal> {
+    let writes = |spec: &ServiceSpec| {
+        let mut mounts = spec.task.container.mounts.iter();
+        mounts.any(|mount| mount.source == snapshot.volume && !mount.read_only)
+    };
+    let is_unprotected = later
+        .iter()
+        .any(|spec| writes(spec) && !wants_snapshots(spec));
+
+    for spec in later {
+        let has_same_image = target.iter().any(|old| {
+            old.name == spec.name && old.task.container.image == spec.task.container.image
+        });
+        let changes_data = !has_same_image && (writes(spec) || is_awaited(spec, later));
+        if changes_data && (is_unprotected || !wants_snapshots(spec)) && record.contains(snapshot) {
+            return Err(Refusal::TooLate {
+                volume: snapshot.volume.clone(),
+                service: spec.name.clone(),
+            });
+        }
+    }
+    Ok(())
+}
+
 /// The snapshot of a volume that the next `rollback --with-data` would use.
 #[derive(Clone, Copy, Debug)]
 pub struct WayBack<'a> {
@@ -254,6 +285,16 @@ pub enum Refusal {
         .0.volume
     )]
     Gone(ReleaseSnapshot),
+    /// A release without a snapshot lies between the target and the first snapshot.
+    #[error(
+        "volume {volume} has no snapshot from that deployment, because {service} was released without one; choose a later deployment with --to, or see `minictl volume restore` for other copies of the data"
+    )]
+    TooLate {
+        /// The name of the volume.
+        volume: String,
+        /// The name of the service.
+        service: String,
+    },
     /// A snapshot exists, but can't become the volume now.
     #[error("volume {volume} can't return to its snapshot on {node}: {why}")]
     Blocked {

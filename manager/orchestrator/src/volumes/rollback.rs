@@ -35,6 +35,14 @@ pub(crate) fn planned_restores(
 
     let mut planned = Vec::new();
     for snapshot in &snapshots {
+        for later in view
+            .deployments_of(&target.stack_id)
+            .filter(|other| other.number > target.number)
+        {
+            let services: Vec<_> = later.spec.services.iter().collect();
+            release::check_not_too_late(snapshot, &application, &services, &later.snapshots)?;
+        }
+
         let operation = operation_for(view, &target.spec.name, snapshot, &snapshots, now)?;
         let mut text = release::loss(operation.taken_at.unwrap_or_default(), now);
         if operation.from != operation.to {
