@@ -6,6 +6,7 @@ use tests::{Cluster, Running, wait};
 use crate::services::applications::shop_script;
 
 const SHOP: &str = include_str!("shop.yaml");
+const NOTES: &str = include_str!("notes.yaml");
 const CACHE: &str = include_str!("cache.yaml");
 
 const FUNCTIONS: &str = r#"
@@ -158,4 +159,30 @@ fn a_release_without_room_is_refused_and_a_rollback_needs_none() {
         fill 40M; DB=2 up; DB=3 up; has_snapshots 1; redis set key second
         minictl compose rollback --with-data --yes; prints first redis get key"#;
     check(0, CACHE, script);
+}
+
+const TOO_LATE: &str = "
+    APP=2 SNAPSHOTS=false up; APP=3 up
+    refuses 'was released without one' minictl compose rollback --to 1 --with-data --yes";
+
+#[test]
+fn a_project_keeps_its_way_back_after_a_killed_rollback_and_a_migration_by_hand() {
+    let script = r#"
+    back() { minictl compose rollback --to 1 --with-data --yes; prints 1 minictl compose exec web cat /data/schema; }
+    up; APP=2 minictl compose run --rm -T migrate; APP=2 up; back
+
+    APP=2 up; mkfifo ../progress; minictl compose rollback --with-data --yes 2>../progress &
+    grep -m 1 Restored ../progress; kill -9 $! || true
+    APP=2 up; back"#;
+    check(0, NOTES, &format!("{script}{TOO_LATE}"));
+}
+
+#[test]
+fn a_stack_that_shares_its_volume_with_its_migration_starts_in_order() {
+    let script = r#"
+    up; eventually minictl volume snapshot --name first shop_data; APP=2 up
+    refuses --with-data minictl compose rollback; APP=2 up
+    minictl volume restore shop_data first; minictl compose exec web test ! -e /data/misfit
+    minictl compose rollback --to 1 --with-data --yes"#;
+    check(1, NOTES, &format!("{script}{TOO_LATE}"));
 }
