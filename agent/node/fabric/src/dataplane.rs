@@ -246,6 +246,11 @@ impl Dataplane {
             }
             flows::forget_unanswered(&gone)?;
         }
+        let draining = drained(&fabric);
+        let mut backends = hosts(&fabric);
+        backends.retain(|address, _| draining.contains(address));
+        self.departed.note_draining(&backends);
+
         let same_host = |before: &&Fabric| before.own.address == fabric.own.address;
         let before = self.programmed.as_ref().filter(same_host);
         let were = before.map(ports).unwrap_or_default();

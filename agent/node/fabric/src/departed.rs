@@ -29,6 +29,9 @@ pub(crate) struct DepartedBackends {
     departures: BTreeMap<IpAddr, Departure>,
     /// Suspected hosts by number, with the time of the last suspicion.
     silent_hosts: BTreeMap<u32, Instant>,
+    /// The backends that were draining while their host was silent, with its address. The last
+    /// backend of a service stays like this for as long as its host is lost.
+    stranded: BTreeMap<IpAddr, Ipv4Addr>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -60,12 +63,31 @@ impl DepartedBackends {
             .extend(hosts.iter().map(|host| (*host, now)));
     }
 
-    /// Adds a backend that got no new connections any more.
+    /// Notes all backends that are draining now, with their hosts.
+    pub(crate) fn note_draining(&mut self, backends: &BTreeMap<IpAddr, &Host>) {
+        self.stranded
+            .retain(|address, _| backends.contains_key(address));
+        for (address, host) in backends {
+            if self.silent_hosts.contains_key(&host.number) {
+                self.stranded.insert(*address, host.address);
+            }
+        }
+    }
+
+    /// Adds a backend that got no new connections any more. If it was stranded, it delivers
+    /// nothing, and the pools of its clients must not hang after a failover.
     pub(crate) fn add_drained(&mut self, address: IpAddr, now: Instant) {
-        let departure = Departure {
-            until: now + LAST_BYTES,
-            host: None,
-            delivers: Some(now + DELIVERY),
+        let departure = match self.stranded.remove(&address) {
+            Some(host) => Departure {
+                until: now + LOST,
+                host: Some(host),
+                delivers: None,
+            },
+            None => Departure {
+                until: now + LAST_BYTES,
+                host: None,
+                delivers: Some(now + DELIVERY),
+            },
         };
         self.departures.insert(address, departure);
     }
