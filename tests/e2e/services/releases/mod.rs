@@ -186,3 +186,18 @@ fn a_stack_that_shares_its_volume_with_its_migration_starts_in_order() {
     minictl compose rollback --to 1 --with-data --yes"#;
     check(1, NOTES, &format!("{script}{TOO_LATE}"));
 }
+
+#[test]
+fn a_migration_that_fails_late_fails_its_deployment_although_nothing_else_changes() {
+    let script = "up; sed -i 's/sleep 2;/sleep 6; exit 7;/' compose.yaml
+    code 1 minictl up -d --wait migrate; prints failed minictl compose history";
+    for nodes in [0, 1] {
+        check(nodes, NOTES, script);
+    }
+}
+
+#[test]
+fn a_plan_names_a_folder_that_gets_no_snapshot() {
+    let script = "up; APP=2 refuses 'shop/data gets no snapshot' minictl compose plan";
+    check(0, &NOTES.replace("data:/data", "./data:/data"), script);
+}
