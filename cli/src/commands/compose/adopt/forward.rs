@@ -222,7 +222,7 @@ impl Move<'_> {
     }
 
     /// Returns the directory with the files that the project has got over ssh.
-    fn uploads(&self) -> Result<PathBuf, Failure> {
+    pub(super) fn uploads(&self) -> Result<PathBuf, Failure> {
         let data_root = std::path::absolute(&self.engine.config().data_root)?;
         Ok(engine::uploads::directory(&data_root, &self.name))
     }

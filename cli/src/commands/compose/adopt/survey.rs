@@ -76,7 +76,7 @@ impl Move<'_> {
         plan.networks = self.own_networks(&project)?;
         self.check_neighbours(&plan, &data_root)?;
 
-        for copy in plan.copies.iter().filter(|copy| self.is_too_large(copy)) {
+        for copy in self.large_folders(&plan)? {
             warn(&format!(
                 "{} is too large to send to the cluster now; if replicas on other nodes are to start with it, run `minictl up -d --force-recreate` afterwards",
                 copy.origin
@@ -124,11 +124,7 @@ impl Move<'_> {
         prepared: &Prepared,
         sent: &[ServiceSpec],
     ) -> Result<(StackSpec, Listings), Failure> {
-        let copies = prepared
-            .plan
-            .copies
-            .iter()
-            .filter(|copy| self.is_too_large(copy));
+        let copies = self.large_folders(&prepared.plan)?.into_iter();
         let mut copied: BTreeSet<String> = copies.map(|copy| copy.volume.clone()).collect();
         // The other nodes of a global service start with the files, as in any deployment.
         let global = sent.iter().filter(|service| service.is_global());
@@ -146,10 +142,15 @@ impl Move<'_> {
         Ok((spec, listings))
     }
 
-    fn is_too_large(&self, copy: &DataCopy) -> bool {
-        matches!(copy.origin, Origin::Files(_))
-            && self.invocation.caller.link().is_none()
-            && size(copy) > MAX_SENT_BYTES
+    /// Returns the folders of this host that are too large to be sent while the project pauses.
+    fn large_folders<'p>(&self, plan: &'p Plan) -> Result<Vec<&'p DataCopy>, Failure> {
+        let uploads = self.uploads()?;
+        let is_large = |copy: &&DataCopy| {
+            matches!(copy.origin, Origin::Files(_))
+                && !copy.source.starts_with(&uploads)
+                && size(copy) > MAX_SENT_BYTES
+        };
+        Ok(plan.copies.iter().filter(is_large).collect())
     }
 
     /// Deploys the stack in place of the project, or plans that.
