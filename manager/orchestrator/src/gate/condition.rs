@@ -10,9 +10,9 @@ use model::{
 use spec::Timestamp;
 use store::View;
 
+use crate::release::is_skipped;
 use crate::restart::{self, RestartDecision};
 use crate::scheduler;
-use crate::service::is_skipped;
 use crate::service::slots::{self, NodeCondition, SlotTasks, Slots};
 
 /// A dependency's observed state.
@@ -357,8 +357,15 @@ pub(super) fn needs_time(view: &View, service: &Service) -> bool {
         let recovers = on.rerun.is_some() || tasks().any(|task| is_recovering(view, task));
         (prepares && !has_failed)
             || recovers
-            || crate::volumes::is_copying_for(view, on)
+            || is_copying_for(view, on)
             || (on.waiting.is_some() && needs_time(view, on))
+    })
+}
+
+/// Whether nodes are copying volumes for the release of a service.
+fn is_copying_for(view: &View, service: &Service) -> bool {
+    view.operations().iter().any(|operation| {
+        operation.request.release.as_ref() == Some(&service.id) && operation.actor().is_some()
     })
 }
 

@@ -15,7 +15,7 @@ mod tests;
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use model::{DependencyCondition, ReleaseSnapshot, ServiceSpec};
+use model::{DependencyCondition, ReleaseSnapshot, Service, ServiceSpec, SkippedRun};
 use spec::Timestamp;
 use spec::volume::{BEFORE_RELEASE, RELEASE_SNAPSHOTS_LABEL};
 
@@ -47,6 +47,18 @@ pub fn is_awaited(service: &ServiceSpec, application: &[&ServiceSpec]) -> bool {
             on.service == service.name
                 && on.condition() == DependencyCondition::CompletedSuccessfully
         })
+}
+
+/// Whether a rollback has left out the current run of a service, which then needs no tasks.
+pub fn is_skipped(service: &Service) -> bool {
+    service.release.skipped == Some(current_run(service))
+}
+
+pub(crate) fn current_run(service: &Service) -> SkippedRun {
+    SkippedRun {
+        revision: service.revision,
+        job_iteration: service.job_iteration,
+    }
 }
 
 /// Returns the services whose volumes need a snapshot before the release of `service` starts.

@@ -53,6 +53,7 @@ use store::View;
 
 use crate::gate::{self, GateStatus};
 use crate::plan::{Ids, Plan};
+use crate::release::is_skipped;
 use crate::rollout::Gate;
 use crate::{Acks, allocator, data, reaper};
 use draft::Draft;
@@ -64,7 +65,6 @@ pub(crate) use apply_spec::{apply_spec_on, matches_spec};
 pub use approve::{ApproveError, approve, holding};
 pub use details::{command_line, of_change as changes, resources};
 pub use rebalance::lack_of_redundancy;
-pub use releases::is_skipped;
 pub(crate) use replicated::remaining_slots;
 pub(crate) use revision::is_of;
 pub use rollback::{RollbackError, cancel, roll_back, unfinished};

@@ -1,14 +1,14 @@
 //! A service's part in the [rules for releases](crate::release): it waits for its snapshot, is left
 //! out by a rollback, or rests while the data of its stack goes back.
 
-use model::{PendingSnapshot, Service, ServiceSpec, SkippedRun, SnapshotStage, TaskState};
+use model::{PendingSnapshot, Service, ServiceSpec, SnapshotStage, TaskState};
 use spec::Timestamp;
 use spec::volume::{BEFORE_RELEASE, snapshot_name};
 use store::View;
 
 use super::draft::Draft;
 use super::slots::{Slots, is_runnable};
-use crate::release::{self, Effect};
+use crate::release::{self, Effect, current_run, is_skipped};
 use crate::{data, volumes};
 
 /// The circumstances in which a service gets a specification.
@@ -78,11 +78,6 @@ pub(super) fn note_rollback(service: &mut Service, application: &[&ServiceSpec])
         release::is_awaited(&service.spec, application).then_some(current_run(service));
 }
 
-/// Whether a rollback has left out the current run of a service, which then needs no tasks.
-pub fn is_skipped(service: &Service) -> bool {
-    service.release.skipped == Some(current_run(service))
-}
-
 /// Whether a rollback has left a job out and has failed, so that the next deployment runs it.
 pub(super) fn may_be_missed(view: &View, service: &Service) -> bool {
     let deployments = view.deployments_of(&service.stack_id);
@@ -90,13 +85,6 @@ pub(super) fn may_be_missed(view: &View, service: &Service) -> bool {
         && deployments
             .max_by_key(|deployment| deployment.number)
             .is_some_and(|newest| newest.rollback_to.is_some() && !newest.trouble.is_empty())
-}
-
-fn current_run(service: &Service) -> SkippedRun {
-    SkippedRun {
-        revision: service.revision,
-        job_iteration: service.job_iteration,
-    }
 }
 
 /// Returns why the snapshot has failed that a service waits for.

@@ -15,7 +15,7 @@ use super::{
     objects, outcome, records, selection, waves,
 };
 use crate::plan::Ids;
-use crate::release::Refusal;
+use crate::release::{Refusal, is_skipped};
 use crate::service::releases::Occasion;
 use crate::{allocator, check, data, service, volumes};
 
@@ -412,7 +412,7 @@ fn deploy_service(
             .details
             .push(format!("first: a snapshot of volume {volume}"));
     }
-    if service::is_skipped(&specified.service) && occasion.is_rollback {
+    if is_skipped(&specified.service) && occasion.is_rollback {
         specified.details.push("is not run again".to_owned());
     }
     draft.changes.extend(specified.changes);

@@ -16,6 +16,7 @@ use store::{Change, View};
 
 use super::traffic::{Answers, SiteCount, SiteWatch};
 use super::{history, records};
+use crate::release::is_skipped;
 use crate::rollout::trial::{Verdict, margin_of};
 use crate::service::{self, slots};
 use crate::status::{self, ServiceStatus};
@@ -65,7 +66,7 @@ pub fn probed_sites(view: &View) -> impl Iterator<Item = &Service> {
         let mut services = view.deployed_services_of(&deployment.stack_id);
         deployment.rollback_to.is_some()
             && (target_of(view, deployment).is_some_and(|target| !target.snapshots.is_empty())
-                || services.any(|known| service::is_skipped(known)))
+                || services.any(|known| is_skipped(known)))
     };
     pending(view)
         .filter(crosses_change)

@@ -6,11 +6,11 @@ use store::View;
 
 use super::ServiceStatus;
 use crate::service::releases::snapshot_error;
-use crate::stack;
+use crate::stack::{returning_data, rollback_command};
 
 pub(super) fn explain(view: &View, service: &Service, status: &mut ServiceStatus) {
     let release = &service.release;
-    if stack::returning_data(view, &service.stack_id).is_some() {
+    if returning_data(view, &service.stack_id).is_some() {
         status.converged = false;
         status.reasons = vec![Progress.with("stopped while the data goes back")];
     } else if let Some(error) = snapshot_error(service) {
@@ -48,7 +48,7 @@ fn way_back(view: &View, service: &Service, snapshot: &str) -> String {
         .filter(|deployment| deployment.has_worked() && !deployment.snapshots.is_empty())
         .max_by_key(|deployment| deployment.number);
     match target {
-        Some(target) => format!("{} --with-data", stack::rollback_command(target)),
+        Some(target) => format!("{} --with-data", rollback_command(target)),
         None => format!("minictl volume restore VOLUME {snapshot}"),
     }
 }

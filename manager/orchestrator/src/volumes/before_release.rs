@@ -127,13 +127,6 @@ pub(super) fn is_due(view: &View, operation: &VolumeOperation) -> bool {
         .any(|volume| operation.volume_ids.contains(&volume.id))
 }
 
-/// Whether nodes are copying volumes for the release of a service.
-pub(crate) fn is_copying_for(view: &View, service: &Service) -> bool {
-    view.operations().iter().any(|operation| {
-        operation.request.release.as_ref() == Some(&service.id) && operation.actor().is_some()
-    })
-}
-
 /// Plans one step. It has no changes if all snapshots have to wait.
 pub(super) fn step(view: &View, now: Timestamp, ids: Ids<'_>) -> Plan {
     let mut plan = Plan::default();

@@ -56,7 +56,7 @@ mod target;
 mod tests;
 
 pub use automatic::reconcile;
-pub(crate) use before_release::{is_copying_for, planned_snapshots, written_by};
+pub(crate) use before_release::{planned_snapshots, written_by};
 pub use check::{InvalidBackups, check_cluster_backups, shared_store_warning};
 pub(crate) use check::{PolicyError, check};
 pub use departure::{Departure, departure, leave_behind};
