@@ -7,11 +7,12 @@ use engine::{Container, ErrorKind};
 
 use crate::error::{Error, Result};
 use crate::inherit::own_volumes;
+use crate::labels::of_service;
 use crate::lifecycle::{DownOptions, members};
+use crate::options::{Recreate, UpOptions};
 use crate::runner::{Runner, is_active};
 use crate::scope::{self, Member, Selection, Verb};
 use crate::snapshots::Snapshots;
-use crate::up::{Recreate, UpOptions, of_service};
 use crate::{desired, labels, resources, rollback};
 
 impl Runner<'_> {
@@ -47,7 +48,7 @@ impl Runner<'_> {
             change(
                 "Volume",
                 &volume,
-                &format!("Would be restored, which {loss}"),
+                &format!("Would be restored while all services are stopped, which {loss}"),
             );
         }
         let networks = self.engine.networks().list()?;

@@ -7,8 +7,8 @@ use spec::writer::{Conflict, Verdict, judge};
 
 use crate::error::{Error, Result};
 use crate::labels;
+use crate::options::UpOptions;
 use crate::runner::Runner;
-use crate::up::UpOptions;
 use crate::writers::{writers, written};
 
 impl Runner<'_> {

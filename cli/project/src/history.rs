@@ -19,9 +19,9 @@ use sys::files::{self, Durable};
 use crate::error::{Error, Result};
 use crate::inherit::{Inherited, anonymous_volumes};
 use crate::labels;
+use crate::options::UpOptions;
 use crate::rollback::{RollbackTarget, is_skipped};
 use crate::runner::Runner;
-use crate::up::UpOptions;
 
 /// How many deployments are kept, besides the last one that has worked.
 const KEPT: usize = 10;

@@ -130,6 +130,14 @@ fn parse_dependencies(all: &str, optional: &str) -> Vec<Dependency> {
     all.split(',').filter_map(parse).collect()
 }
 
+/// Returns the containers that belong to the service with this name.
+pub(crate) fn of_service(containers: &[Container], name: &str) -> Vec<Container> {
+    let own = containers
+        .iter()
+        .filter(|container| service(container) == name);
+    own.cloned().collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,11 +10,11 @@ use spec::network::NetworkAttach;
 
 use crate::error::{Error, Result};
 use crate::inherit::own_volumes;
+use crate::labels::of_service;
 use crate::pre_start::PreStart;
 use crate::runner::{Runner, has_files, is_active, try_in_parallel};
 use crate::scope::{self, Graph, Member, RemoveImages, Scope, Selection, Verb};
 use crate::stopping::RestartTurns;
-use crate::up::of_service;
 use crate::{desired, labels};
 
 /// Options of [`Runner::down`].

@@ -9,9 +9,9 @@ use engine::{Network, NetworkSpec};
 use crate::error::{Error, Result};
 use crate::labels;
 use crate::lifecycle::{is_on, waves};
+use crate::options::UpOptions;
 use crate::runner::{Runner, is_active};
 use crate::scope::{self, Member};
-use crate::up::UpOptions;
 
 /// A network as it is, and as it should be.
 type Change = (Network, NetworkSpec);

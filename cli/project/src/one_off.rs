@@ -10,9 +10,10 @@ use spec::restart::RestartPolicy;
 use spec::writer::WriteAccess;
 
 use crate::error::Result;
+use crate::labels::of_service;
+use crate::options::UpOptions;
 use crate::runner::Runner;
 use crate::snapshots::Snapshots;
-use crate::up::{UpOptions, of_service};
 use crate::{desired, labels};
 
 impl Runner<'_> {

@@ -11,9 +11,9 @@ use spec::Timestamp;
 
 use crate::error::{Error, Result};
 use crate::history::{Deployment, Entry, Version};
+use crate::options::UpOptions;
 use crate::runner::{Runner, age, has_completed, is_active};
 use crate::snapshots::now;
-use crate::up::UpOptions;
 use crate::{readiness, site};
 
 /// Describes where a rollback leads.
@@ -37,9 +37,12 @@ pub(crate) struct Restore {
 impl RollbackTarget {
     /// Returns the name of each volume that goes back, with a text about the writes that it loses.
     pub fn losses(&self) -> Vec<(String, String)> {
-        let describe =
-            |one: &Restore| (one.volume.name.clone(), release::loss(one.taken_at, now()));
-        self.restores.iter().map(describe).collect()
+        let mut losses = Vec::new();
+        for restore in &self.restores {
+            let loss = release::loss(&restore.snapshot, restore.taken_at, now());
+            losses.push((restore.volume.name.clone(), loss));
+        }
+        losses
     }
 }
 
@@ -109,8 +112,8 @@ impl Runner<'_> {
         Ok(restores)
     }
 
-    /// Returns the data if that is wanted. The rollback is first recorded as interrupted, so that
-    /// the next one has the same target even if this command is killed.
+    /// Stops the whole project if its data goes back. The rollback is first recorded as
+    /// interrupted, so that the next one has the same target even if this command is killed.
     pub(crate) fn begin_rollback(
         &self,
         project: &Project,
@@ -133,7 +136,9 @@ impl Runner<'_> {
             .flatten()
             .map(|record| record.number);
 
-        self.return_data(&target.restores, options.stop_timeout)?;
+        if !target.restores.is_empty() {
+            self.stop(None, &self.containers()?, options.stop_timeout)?;
+        }
         Ok(entry)
     }
 
@@ -166,14 +171,8 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Stops the whole project, so that nothing of the newer version reaches the old data, and
-    /// makes the snapshots the volumes.
-    fn return_data(&self, restores: &[Restore], timeout: Option<i64>) -> Result<()> {
-        if restores.is_empty() {
-            return Ok(());
-        }
-        self.stop(None, &self.containers()?, timeout)?;
-
+    /// Makes the snapshots the volumes.
+    pub(crate) fn return_data(&self, restores: &[Restore]) -> Result<()> {
         for Restore {
             snapshot,
             volume,
@@ -191,26 +190,8 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Leaves a job out, and returns the containers that it keeps.
-    pub(crate) fn skip_job(
-        &self,
-        service: &Service,
-        mut containers: Vec<Container>,
-        version: Option<&Version>,
-    ) -> Result<Vec<Container>> {
-        for other in containers.extract_if(.., |container| !keeps_job(container, version)) {
-            self.remove(&other, None, false)?;
-        }
-        self.tell(
-            "Service",
-            &service.name,
-            "Skipped: a rollback runs no old job",
-        );
-        Ok(containers)
-    }
-
-    /// Whether a rollback has returned data, but not all of the code. Containers of the newer
-    /// version may be left, and the volumes are the only copy of the old data.
+    /// Whether a rollback of the data has not finished. Some volumes may have gone back, and are
+    /// then the only copy of the old data.
     pub(crate) fn is_half_rolled_back(&self) -> Result<bool> {
         Ok(self
             .history()?
@@ -218,7 +199,7 @@ impl Runner<'_> {
             .is_some_and(|newest| newest.returns_data && newest.error.is_some()))
     }
 
-    /// Fails if existing containers could change the only copy of the old data.
+    /// Fails if the existing containers and the volumes may belong to different deployments.
     pub(crate) fn refuse_half_rollback(&self) -> Result<()> {
         if self.is_half_rolled_back()? {
             return Err(Error::Invalid(format!(

@@ -16,9 +16,9 @@ use spec::volume::{BEFORE_RELEASE, snapshot_name};
 
 use crate::error::{Error, Result};
 use crate::history::{self, Deployment};
-use crate::labels;
+use crate::labels::{self, of_service};
+use crate::options::{Recreate, UpOptions};
 use crate::runner::{Runner, has_completed};
-use crate::up::{Recreate, UpOptions, of_service};
 use crate::writers::written;
 
 /// The snapshots that are due in one `up`.
@@ -84,10 +84,7 @@ impl Snapshots {
         }
 
         for folder in unprotected {
-            runner.warn(&format!(
-                "{} gets no snapshot before this release, so no rollback can return its files; if they are data, give the mount `x-backup`",
-                folder.display()
-            ));
+            runner.warn(&release::no_snapshot_warning(&folder.to_string_lossy()));
         }
         Ok(snapshots)
     }
@@ -362,7 +359,7 @@ fn changes_image(
 /// Removes the snapshots before releases that have expired on this host.
 ///
 /// # Errors
-/// The history of a project can't be read, so that nobody knows which snapshots it needs.
+/// The history of a project can't be read, so the snapshots that it needs are unknown.
 pub fn expire_snapshots(engine: &Engine) -> Result<()> {
     let copies = engine.copies();
     if copies.own_release_snapshots()?.is_empty() {

@@ -14,59 +14,17 @@ use sys::parallel::in_parallel;
 
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
-use crate::history::{Deployment, Entry, Versions, release_of};
+use crate::history::{Deployment, Entry, release_of};
+use crate::labels::of_service;
+use crate::options::{Recreate, UpOptions};
 use crate::pre_start::PreStart;
 use crate::readiness;
 use crate::replica::{Replica, Rules};
-use crate::rollback::{RollbackTarget, is_skipped};
+use crate::rollback::keeps_job;
 use crate::runner::{Runner, age, try_in_parallel};
 use crate::snapshots::{Snapshots, expire_snapshots};
 use crate::stopping::RestartTurns;
 use crate::{labels, scope, site};
-
-/// Options of [`Runner::up`].
-#[derive(Clone, Debug, Default)]
-pub struct UpOptions {
-    /// The command, as the history shows it; `None` if this is not recorded as a deployment.
-    pub reason: Option<String>,
-    /// Numbers of replicas that replace those in the files, by service.
-    pub scale: BTreeMap<String, u64>,
-    /// Leave the other services as many replicas as they have, if they have any.
-    pub keep_other_scales: bool,
-    /// The choice of containers that are replaced.
-    pub recreate: Recreate,
-    /// Create networks again whose settings have changed. Their containers are restarted.
-    pub recreate_networks: bool,
-    /// Whether to only create the containers, without starting them.
-    pub no_start: bool,
-    /// Give new containers empty anonymous volumes, not those of their predecessors.
-    pub renew_anonymous_volumes: bool,
-    /// The deployment that it returns to, if it is a rollback.
-    pub rollback: Option<RollbackTarget>,
-    /// The versions that a rollback returns to. New containers get their anonymous volumes.
-    pub earlier: Versions,
-    /// Remove the containers of services that are not in the files.
-    pub remove_orphans: bool,
-    /// Return only when all containers are healthy, run without a health check, or have exited
-    /// with 0.
-    pub wait: bool,
-    /// The limit for that wait, and for each wait for a dependency.
-    pub wait_timeout: Option<Duration>,
-    /// Seconds between the stop signal and SIGKILL; `None` for those of each container.
-    pub stop_timeout: Option<i64>,
-}
-
-/// The choice of existing containers that are replaced.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Recreate {
-    /// Containers whose configuration or image has changed are replaced.
-    #[default]
-    Changed,
-    /// Containers that have changed are replaced, and so are all containers of these services.
-    Also(Vec<String>),
-    /// No container is replaced.
-    Never,
-}
 
 impl Runner<'_> {
     /// Creates, replaces, starts and removes containers until `services` of the project are as its
@@ -84,27 +42,19 @@ impl Runner<'_> {
         let lock = self.lock().map_err(|error| vec![error])?;
         self.forget_history_if_gone().map_err(|error| vec![error])?;
         let history = self.history().ok();
-        let (containers, snapshots, mut entry) = self
-            .begin(project, services, options)
+        let (snapshots, mut entry) = self
+            .begin(project, services, options, history.as_deref())
             .map_err(|error| vec![error])?;
-        let (retired, existing) = containers
-            .into_iter()
-            .filter(|container| !labels::is_one_off(container))
-            .partition(Container::is_retired);
-        let run = Run {
-            runner: self,
+
+        let run = Run::new(
+            self,
             project,
+            services,
             options,
-            existing,
-            retired,
-            history,
+            history.as_deref(),
             snapshots,
-            directory: self.directory(),
-            results: services
-                .iter()
-                .map(|one| (&*one.name, OnceLock::new()))
-                .collect(),
-        };
+        )
+        .map_err(|error| vec![error])?;
         let mut results = in_parallel(services, |service| run.service(service));
         results.push(self.remove_unused_files());
         let is_rollback = options.rollback.is_some();
@@ -117,7 +67,7 @@ impl Runner<'_> {
             self.warn_if_unrecorded(self.record(project, services, reason, error, entry))?
         });
         // After a rollback that has failed, the data still belongs to the version that runs.
-        if let Some(newest) = recorded.iter().chain(run.history.iter().flatten()).next()
+        if let Some(newest) = recorded.iter().chain(history.iter().flatten()).next()
             && (!is_rollback || newest.error.is_none())
         {
             self.note_deployment(newest, is_rollback);
@@ -172,13 +122,14 @@ impl Runner<'_> {
     }
 
     /// Checks the request, deals with orphans, and creates networks, volumes and files. Returns the
-    /// containers that exist, the snapshots that are due, and the beginning of the record.
+    /// snapshots that are due, and the beginning of the record.
     fn begin(
         &self,
         project: &Project,
         services: &[&Service],
         options: &UpOptions,
-    ) -> Result<(Vec<Container>, Snapshots, Entry)> {
+        history: Option<&[Deployment]>,
+    ) -> Result<(Snapshots, Entry)> {
         self.check(project, services, options)?;
         let outdated = self.outdated_writers(project, services, options)?;
         let snapshots = Snapshots::plan(self, project, services, options)?;
@@ -186,12 +137,8 @@ impl Runner<'_> {
         // This comes first, so that nothing is removed if an external volume is missing.
         self.prepare(project, services)?;
         let entry = self.begin_rollback(project, services, options)?;
+
         let existing = self.containers()?;
-        if options.rollback.is_some() {
-            self.return_sent_files(project)?;
-            // The next `up` must not return to a pulled image by itself.
-            engine::RequestedUpdates::of(self.engine.config(), self.name).withdraw(|_| true)?;
-        }
         let orphans = self.orphans(project, &existing, options.remove_orphans);
         try_in_parallel(orphans, |orphan| {
             self.remove(orphan, options.stop_timeout, false)
@@ -206,7 +153,44 @@ impl Runner<'_> {
         })?;
         let changed = self.changed_networks(project, services, options)?;
         self.recreate_networks(project, &changed, options.stop_timeout)?;
-        Ok((self.containers()?, snapshots, entry))
+
+        if let Some(target) = &options.rollback {
+            if !target.restores.is_empty() {
+                // The volumes are about to be the only copy of the old data. If this command is
+                // killed then, no container of the newer version must be left to be started.
+                self.replace_without_starting(project, services, options, history)?;
+                self.return_data(&target.restores)?;
+            }
+            self.return_sent_files(project)?;
+            // The next `up` must not return to a pulled image by itself.
+            engine::RequestedUpdates::of(self.engine.config(), self.name).withdraw(|_| true)?;
+        }
+        Ok((snapshots, entry))
+    }
+
+    fn replace_without_starting(
+        &self,
+        project: &Project,
+        services: &[&Service],
+        options: &UpOptions,
+        history: Option<&[Deployment]>,
+    ) -> Result<()> {
+        let options = UpOptions {
+            no_start: true,
+            ..options.clone()
+        };
+        let run = Run::new(
+            self,
+            project,
+            services,
+            &options,
+            history,
+            Snapshots::default(),
+        )?;
+
+        in_parallel(services, |service| run.service(service))
+            .into_iter()
+            .collect()
     }
 
     pub(crate) fn check(
@@ -298,23 +282,6 @@ impl Runner<'_> {
     }
 }
 
-impl UpOptions {
-    /// Whether this is a rollback that leaves a job out.
-    pub(crate) fn skips(&self, project: &Project, service: &Service) -> bool {
-        self.rollback.is_some() && is_skipped(project, service)
-    }
-
-    pub(crate) fn replicas(&self, service: &Service) -> u64 {
-        let scaled = self.scale.get(&service.name).copied();
-        scaled.unwrap_or_else(|| desired::replicas(service))
-    }
-}
-
-pub(crate) fn of_service(containers: &[Container], name: &str) -> Vec<Container> {
-    let own = containers.iter().filter(|one| labels::service(one) == name);
-    own.cloned().collect()
-}
-
 /// One run of `up`.
 struct Run<'a> {
     runner: &'a Runner<'a>,
@@ -325,21 +292,47 @@ struct Run<'a> {
     /// The containers that earlier runs have left in the background.
     retired: Vec<Container>,
     /// The deployments before it, unless they can't be read. Recording this one then says why.
-    history: Option<Vec<Deployment>>,
+    history: Option<&'a [Deployment]>,
     snapshots: Snapshots,
     directory: PathBuf,
     /// The result of each service, once it is done: its containers, or `None` if it failed.
     results: BTreeMap<&'a str, OnceLock<Option<Vec<Container>>>>,
 }
 
-impl Run<'_> {
+impl<'a> Run<'a> {
+    fn new(
+        runner: &'a Runner<'a>,
+        project: &'a Project,
+        services: &[&'a Service],
+        options: &'a UpOptions,
+        history: Option<&'a [Deployment]>,
+        snapshots: Snapshots,
+    ) -> Result<Self> {
+        let (retired, existing) = runner
+            .containers()?
+            .into_iter()
+            .filter(|container| !labels::is_one_off(container))
+            .partition(Container::is_retired);
+
+        Ok(Run {
+            runner,
+            project,
+            options,
+            existing,
+            retired,
+            history,
+            snapshots,
+            directory: runner.directory(),
+            results: services
+                .iter()
+                .map(|service| (&*service.name, OnceLock::new()))
+                .collect(),
+        })
+    }
+
     fn service(&self, service: &Service) -> Result<()> {
         let result = if self.options.skips(self.project, service) {
-            let existing = of_service(&self.existing, &service.name);
-            let version = self.options.earlier.get(&service.name);
-            let kept = self.runner.skip_job(service, existing, version);
-            // Its dependents still rely on it to wait for the database.
-            kept.and_then(|kept| self.pass_gate(service).map(|()| kept))
+            self.skip_job(service)
         } else {
             self.converge(service)
         };
@@ -348,6 +341,23 @@ impl Run<'_> {
         result
             .map(drop)
             .map_err(|error| error.of_service(&service.name))
+    }
+
+    /// Leaves a job out of a rollback, and returns the containers that it keeps.
+    fn skip_job(&self, service: &Service) -> Result<Vec<Container>> {
+        let mut containers = of_service(&self.existing, &service.name);
+        let version = self.options.earlier.get(&service.name);
+        for other in containers.extract_if(.., |container| !keeps_job(container, version)) {
+            self.runner.remove(&other, None, false)?;
+        }
+
+        if !self.options.no_start {
+            let text = "Skipped: a rollback runs no old job";
+            self.runner.tell("Service", &service.name, text);
+            // Its dependents still rely on it to wait for the database.
+            self.pass_gate(service)?;
+        }
+        Ok(containers)
     }
 
     fn wait_for_result(&self, service: &Service) -> Result<()> {
@@ -405,13 +415,7 @@ impl Run<'_> {
             .find(|old| template.matches(&first_replica, old));
         let release = unchanged
             .and_then(|old| old.record.spec.release.clone())
-            .or_else(|| {
-                Some(release_of(
-                    self.history.as_ref()?,
-                    &service.name,
-                    &first_replica,
-                ))
-            });
+            .or_else(|| Some(release_of(self.history?, &service.name, &first_replica)));
         // The version that a rollback leaves has failed. The last replica is replaced last.
         let keep_old = Site::served(&service.spec)
             .first()

@@ -194,6 +194,26 @@ fn writable_files_are_edited_and_rolled_back() {
     on_laptop("minictl", include_str!("../edited-files"));
 }
 
+#[testkit::settings(tier = release)]
+#[test]
+fn a_rollback_asks_on_the_laptop_before_it_returns_data() {
+    on_laptop(
+        "minictl",
+        r#"
+        echo '{services: {db: {build: ., command: sleep 600, init: true, volumes: ["data:/data"]}}, volumes: {data: }}' >compose.yaml
+        for version in first second; do
+            printf "FROM $IMAGE\nENV VERSION=$version" >Dockerfile
+            minictl up -d --build; minictl compose exec db sh -c 'echo $VERSION >/data/format'
+        done
+        shown() { minictl compose exec db sh -c 'echo $VERSION $(cat /data/format)'; }
+
+        echo n | refuses 'gives up all writes' minictl compose rollback --with-data
+        prints 'second second' shown
+        echo y | minictl compose rollback --with-data
+        prints 'first first' shown; minictl down -v"#,
+    );
+}
+
 fn data_on_the_server_is_never_hidden_by_files_of_the_laptop(program: &str) {
     on_laptop(
         program,

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use model::{DependencyCondition, ReleaseSnapshot, Service, ServiceSpec, SkippedRun};
 use spec::Timestamp;
-use spec::volume::{BEFORE_RELEASE, RELEASE_SNAPSHOTS_LABEL};
+use spec::volume::{BEFORE_RELEASE, BEFORE_RESTORE, RELEASE_SNAPSHOTS_LABEL};
 
 pub use front_page::FrontPage;
 
@@ -267,9 +267,22 @@ pub fn rollback_reason(number: u64, with_data: bool) -> String {
 }
 
 /// Describes the writes that the return to a snapshot gives up.
-pub fn loss(taken_at: Timestamp, now: Timestamp) -> String {
+pub fn loss(snapshot: &ReleaseSnapshot, taken_at: Timestamp, now: Timestamp) -> String {
     let age = spec::duration::rough(now - taken_at);
-    format!("gives up all writes since {taken_at:.0} ({age} ago)")
+    let mut text = format!("gives up all writes since {taken_at:.0} ({age} ago)");
+
+    // The volume doesn't descend from the files that a rollback has replaced.
+    if snapshot.name.starts_with(BEFORE_RESTORE) {
+        text.push_str(", and the older ones that the rollback at that time brought back");
+    }
+    text
+}
+
+/// Returns the warning for a directory of the host that a release may change without a snapshot.
+pub fn no_snapshot_warning(directory: &str) -> String {
+    format!(
+        "{directory} gets no snapshot before this release, so no rollback can return its files; if they are data, give the mount `x-backup`"
+    )
 }
 
 /// The reason why a release or a rollback is refused because of its data.

@@ -1,6 +1,8 @@
 //! A service's part in the [rules for releases](crate::release): it waits for its snapshot, is left
 //! out by a rollback, or rests while the data of its stack goes back.
 
+use std::path::Path;
+
 use model::{PendingSnapshot, Service, ServiceSpec, SnapshotStage, TaskState};
 use spec::Timestamp;
 use spec::volume::{BEFORE_RELEASE, snapshot_name};
@@ -68,6 +70,41 @@ pub(super) fn begin(
         }),
         ..model::ServiceRelease::default()
     };
+}
+
+/// Returns the directories of the nodes whose files the update of `known` to `spec` may change, and
+/// which get no snapshot.
+pub(crate) fn unprotected_directories(
+    view: &View,
+    known: &Service,
+    spec: &ServiceSpec,
+    application: &[&ServiceSpec],
+) -> Vec<String> {
+    let effect = Effect {
+        changes_image: known.spec.task.container.image != spec.task.container.image,
+        starts: true,
+    };
+    let has_data = |spec: &ServiceSpec| written_sources(spec).next().is_some();
+
+    let mut directories = Vec::new();
+    for writer in release::writers_to_snapshot(spec, effect, application, has_data) {
+        let protected = volumes::written_by(view, &data::with_spec(view, writer));
+        for source in written_sources(writer) {
+            let path = Path::new(&source);
+            let mut protected = protected.iter().filter_map(|volume| volume.directory());
+            if path.is_absolute() && !protected.any(|directory| path.starts_with(directory)) {
+                directories.push(source);
+            }
+        }
+    }
+    directories
+}
+
+fn written_sources(spec: &ServiceSpec) -> impl Iterator<Item = String> {
+    let mounts = spec.task.container.mounts.iter();
+    mounts
+        .filter(|mount| !mount.read_only && !spec.task.placement.stateless)
+        .flat_map(|mount| mount.local_sources())
 }
 
 /// Notes that a service has returned to an earlier version, which needs no snapshot and no job.

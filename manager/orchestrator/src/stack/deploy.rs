@@ -15,8 +15,8 @@ use super::{
     objects, outcome, records, selection, waves,
 };
 use crate::plan::Ids;
-use crate::release::{Refusal, is_skipped};
-use crate::service::releases::Occasion;
+use crate::release::{Refusal, is_skipped, no_snapshot_warning};
+use crate::service::releases::{Occasion, unprotected_directories};
 use crate::{allocator, check, data, service, volumes};
 
 /// Where a specification comes from.
@@ -411,6 +411,14 @@ fn deploy_service(
         specified
             .details
             .push(format!("first: a snapshot of volume {volume}"));
+    }
+    if let Some(known) = known.filter(|_| specified.replaces_tasks && !occasion.is_rollback) {
+        for directory in unprotected_directories(ahead, known, requested, &application) {
+            let warning = no_snapshot_warning(&directory);
+            if !draft.warnings.contains(&warning) {
+                draft.warnings.push(warning);
+            }
+        }
     }
     if is_skipped(&specified.service) && occasion.is_rollback {
         specified.details.push("is not run again".to_owned());

@@ -44,7 +44,7 @@ pub(crate) fn planned_restores(
         }
 
         let operation = operation_for(view, &target.spec.name, snapshot, &snapshots, now)?;
-        let mut text = release::loss(operation.taken_at.unwrap_or_default(), now);
+        let mut text = release::loss(snapshot, operation.taken_at.unwrap_or_default(), now);
         if operation.from != operation.to {
             text = format!("{text}, and returns to {}", node_name(view, &operation.to));
         }

@@ -73,7 +73,7 @@ const DROPPED_COLUMN: &str = r#"
     minictl down -p rescue --volumes
     minictl compose rollback --to 2 --with-data --yes; prints 'v2: 4 orders' page
     APP=3 up; minictl compose rollback; prints 'v2: 4 orders' page
-    minictl compose rollback --to 1 --with-data --yes; prints 'v1: 5 orders' page"#;
+    prints 'and the older ones' minictl compose rollback --to 1 --with-data --yes; prints 'v1: 5 orders' page"#;
 
 #[test]
 fn a_project_gets_a_dropped_column_back() {
@@ -173,6 +173,7 @@ fn a_project_keeps_its_way_back_after_a_killed_rollback_and_a_migration_by_hand(
 
     APP=2 up; mkfifo ../progress; minictl compose rollback --with-data --yes 2>../progress &
     grep -m 1 Restored ../progress; kill -9 $! || true
+    minictl ps -a --format '{{.Image}}' >../images; code 1 grep databases:2 ../images
     APP=2 up; back"#;
     check(0, NOTES, &format!("{script}{TOO_LATE}"));
 }
@@ -198,6 +199,9 @@ fn a_migration_that_fails_late_fails_its_deployment_although_nothing_else_change
 
 #[test]
 fn a_plan_names_a_folder_that_gets_no_snapshot() {
-    let script = "up; APP=2 refuses 'shop/data gets no snapshot' minictl compose plan";
-    check(0, &NOTES.replace("data:/data", "./data:/data"), script);
+    let script = "mkdir ../notes; export DATA=$(realpath ../notes)
+    up; APP=2 refuses '/notes gets no snapshot' minictl compose plan";
+    for nodes in [0, 1] {
+        check(nodes, &NOTES.replace("data:/data", "$DATA:/data"), script);
+    }
 }

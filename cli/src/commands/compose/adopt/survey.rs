@@ -364,6 +364,6 @@ fn describe(plan: &Plan, pushed: &BTreeSet<Reference>) -> String {
         lines.push(format!("image {image} is pushed to the cluster"));
     }
     lines.push("files outside volumes and bind mounts are lost, as in an update".to_owned());
-    lines.push("the logs and the history of the project are removed".to_owned());
+    lines.push("the logs and the history of the project are removed, so no rollback leads to before this move".to_owned());
     lines.iter().map(|line| format!("  {line}\n")).collect()
 }
