@@ -6,8 +6,8 @@ use api::v1::HistoryQuery;
 use client::Client;
 use console::warn;
 use engine::Engine;
-use history::{Query, Reply};
 use jiff::{SignedDuration, Timestamp, Zoned};
+use telemetry::{Query, Reply};
 
 use crate::failure::Failure;
 use crate::invocation::Invocation;
@@ -46,9 +46,9 @@ impl Recorded {
                 recorder::ask_host(engine, query).map_err(|error| Failure::of(&error))?
             }
             Recorded::Cluster(client) => {
-                let encoded = history::encode(query).into();
+                let encoded = telemetry::encode(query).into();
                 let reply = client.query_history(HistoryQuery { encoded })?;
-                history::decode(&reply.encoded).map_err(|error| Failure::of(&error))?
+                telemetry::decode(&reply.encoded).map_err(|error| Failure::of(&error))?
             }
         })
     }

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 
-use history::{DiskSpace, Frame, Histogram, Resolution, SiteKey, Traffic, Usage};
 use jiff::Timestamp;
 use recorder::FrameStore;
+use telemetry::{DiskSpace, Frame, Histogram, Resolution, SiteKey, Traffic, Usage};
 use tests::cluster::program;
 use tests::cluster_registry::BUSYBOX;
 use tests::databases::set_up;

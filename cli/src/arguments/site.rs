@@ -1,8 +1,8 @@
 //! The arguments of `minictl site` and `minictl requests`.
 
-use history::requests::{MAX_LISTED, Statuses};
 use remote::Hangup;
 use spec::duration::Span;
+use telemetry::requests::{MAX_LISTED, Statuses};
 
 use crate::arguments::reach::Reach;
 

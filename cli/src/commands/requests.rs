@@ -4,10 +4,10 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use console::{print_stderr, warn};
-use history::requests::{Group, GroupBy, MAX_LISTED, RETENTION, Request, RequestQuery};
-use history::{Names, NodeAnswer, Query, Reply, Traffic, text};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
+use telemetry::requests::{Group, GroupBy, MAX_LISTED, RETENTION, Request, RequestQuery};
+use telemetry::{Names, NodeAnswer, Query, Reply, Traffic, text};
 
 use crate::arguments::site::{Field, RequestsArgs};
 use crate::failure::{Failure, Outcome, print};

@@ -2,10 +2,10 @@
 
 use api::v1::CertificatesRequest;
 use console::instant::time;
-use history::{Query, Resolution, SiteInfo, SiteLoad, Window, text};
 use jiff::{SignedDuration, Timestamp};
 use model::CertificateSummary;
 use serde_json::{Value, json};
+use telemetry::{Query, Resolution, SiteInfo, SiteLoad, Window, text};
 
 use crate::arguments::site::SiteCommand;
 use crate::failure::{Failure, Outcome, or_warn, print};

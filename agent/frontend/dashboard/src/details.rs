@@ -3,8 +3,8 @@
 use api::overview::Subject;
 use api::v1::{Details, Fact, Link, ServiceSummary, VolumeSummary};
 use console::instant::{age, last_verified};
-use history::SiteInfo;
 use spec::Timestamp;
+use telemetry::SiteInfo;
 
 /// Describes a site. Its `service` is missing if it belongs to a project on a node of a cluster.
 pub(crate) fn of_site(site: &SiteInfo, service: Option<&ServiceSummary>) -> Details {

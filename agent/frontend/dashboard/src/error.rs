@@ -22,7 +22,7 @@ pub(crate) enum Error {
     #[error("{}", sys::error::chain(.0))]
     History(#[from] recorder::Error),
     #[error(transparent)]
-    Format(#[from] history::DecodeError),
+    Format(#[from] telemetry::DecodeError),
     #[error("it has no log here")]
     NoLog,
     #[error("read the logs: {0}")]

@@ -177,18 +177,18 @@ impl Dashboard {
     }
 
     /// Asks this host or all nodes for their history.
-    pub(crate) async fn history(&self, query: history::Query) -> Result<history::Reply> {
+    pub(crate) async fn history(&self, query: telemetry::Query) -> Result<telemetry::Reply> {
         if let Some(host) = self.shown_host() {
             return host.history(query).await;
         }
-        let encoded = history::encode(&query).into();
+        let encoded = telemetry::encode(&query).into();
         let mut control = api::control(self.daemon());
         let reply = timeout(
             HISTORY_TIMEOUT,
             control.query_history(HistoryQuery { encoded }),
         )
         .await??;
-        Ok(history::decode(&reply.get_ref().encoded)?)
+        Ok(telemetry::decode(&reply.get_ref().encoded)?)
     }
 
     async fn follow_while_viewed(self) {

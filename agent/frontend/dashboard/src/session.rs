@@ -6,7 +6,7 @@ use std::time::Duration;
 use api::overview::Subject;
 use api::v1::Fact;
 use diagnosis::Kind;
-use history::SiteInfo;
+use telemetry::SiteInfo;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};

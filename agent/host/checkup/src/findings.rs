@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use diagnosis::{Object, Problem, Subject};
 use engine::{COMPOSE_SERVICE_LABEL, Container, Engine, TASK_LABEL};
-use history::Reply;
-use history::findings::{self, Findings};
 use jiff::Timestamp;
+use telemetry::Reply;
+use telemetry::findings::{self, Findings};
 
 use crate::unchecked;
 

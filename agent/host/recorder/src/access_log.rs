@@ -9,9 +9,9 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use history::requests::{LogPosition, RETENTION};
 use sys::error::at;
 use sys::files::if_there;
+use telemetry::requests::{LogPosition, RETENTION};
 
 /// The log is read in pieces of about this many bytes.
 const CHUNK: u64 = 256 << 10;

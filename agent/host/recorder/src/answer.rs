@@ -1,9 +1,9 @@
 //! Answers a query from the files of this host.
 
 use engine::Engine;
-use history::{Answer, NodeAnswer, Query, Reply, SiteInfo};
 use jiff::Timestamp;
 use model::http::{self, Site};
+use telemetry::{Answer, NodeAnswer, Query, Reply, SiteInfo};
 
 use crate::error::Error;
 use crate::frames::FrameStore;

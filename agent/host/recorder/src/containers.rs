@@ -7,8 +7,8 @@ use engine::{
     COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, Container, Engine, Event, EventKind, EventReader,
     Meter, RESTART_LABEL, Reading, SERVICE_NAME_LABEL,
 };
-use history::{Frame, Release, Usage};
 use jiff::Timestamp;
+use telemetry::{Frame, Release, Usage};
 
 use crate::error::Error;
 

@@ -5,10 +5,10 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use history::{Answer, Frame, Query, Resolution};
 use jiff::{SignedDuration, Timestamp};
 use sys::error::at;
 use sys::files::{self, Durable, if_there};
+use telemetry::{Answer, Frame, Query, Resolution};
 
 use crate::segments::{Segments, records};
 
@@ -219,7 +219,7 @@ impl Gaps {
 
 #[cfg(test)]
 mod tests {
-    use history::{Usage, UsageDetail, Window};
+    use telemetry::{Usage, UsageDetail, Window};
 
     use super::*;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use std::{fs, io};
 
 use engine::system;
-use history::Usage;
 use sys::error::at;
+use telemetry::Usage;
 
 /// The length of a clock tick in /proc/stat: `USER_HZ` is 100 on all our platforms.
 const TICK_MS: u64 = 10;

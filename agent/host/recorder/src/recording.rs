@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use engine::{Config, Disk, Engine};
-use history::{DiskSpace, Frame, Resolution};
 use jiff::{SignedDuration, Timestamp};
 use sys::error::{at, chain};
 use sys::lock::Lock;
+use telemetry::{DiskSpace, Frame, Resolution};
 
 use crate::containers::ContainerSampler;
 use crate::error::Error;

@@ -6,10 +6,10 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use history::Selection;
-use history::requests::{LogPosition, RETENTION, Request, RequestPage, RequestQuery};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
+use telemetry::Selection;
+use telemetry::requests::{LogPosition, RETENTION, Request, RequestPage, RequestQuery};
 
 use crate::access_log::AccessLog;
 use crate::segments::{Segments, records};
@@ -298,7 +298,7 @@ mod tests {
     use std::io::Write;
     use std::ops::Range;
 
-    use history::requests::MAX_LISTED;
+    use telemetry::requests::MAX_LISTED;
 
     use super::*;
 

@@ -44,7 +44,7 @@ impl Segments {
         time: Timestamp,
         value: &impl Serialize,
     ) -> io::Result<()> {
-        let content = zstd::bulk::compress(&history::encode(value), COMPRESSION_LEVEL)?;
+        let content = zstd::bulk::compress(&telemetry::encode(value), COMPRESSION_LEVEL)?;
         let length = u32::try_from(content.len()).map_err(io::Error::other)?;
         let checked = [
             &length.to_le_bytes()[..],
@@ -97,7 +97,7 @@ impl Record<'_> {
     pub(crate) fn value<T: DeserializeOwned>(&self) -> Option<T> {
         let size = zstd::zstd_safe::get_frame_content_size(self.content).ok()??;
         let bytes = zstd::bulk::decompress(self.content, size.try_into().ok()?).ok()?;
-        history::decode(&bytes).ok()
+        telemetry::decode(&bytes).ok()
     }
 }
 

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use engine::Config;
-use history::Frame;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use sys::error::at;
 use sys::files::{self, Durable, if_there};
+use telemetry::Frame;
 
 /// An older status was left by a recorder that no longer runs.
 const MAX_AGE: SignedDuration = SignedDuration::from_mins(1);
@@ -39,7 +39,7 @@ impl Status {
     pub fn read(config: &Config) -> io::Result<Option<Status>> {
         let path = path(config);
         let bytes = if_there(fs::read(&path)).map_err(at(&path))?;
-        let status: Option<Status> = bytes.and_then(|bytes| history::decode(&bytes).ok());
+        let status: Option<Status> = bytes.and_then(|bytes| telemetry::decode(&bytes).ok());
         Ok(status.filter(|status| status.newest.start > Timestamp::now() - MAX_AGE))
     }
 
@@ -63,7 +63,7 @@ impl Status {
     }
 
     pub(crate) fn write(&self, config: &Config) -> io::Result<()> {
-        files::replace(&path(config), &history::encode(self), Durable::No)
+        files::replace(&path(config), &telemetry::encode(self), Durable::No)
     }
 }
 

@@ -5,9 +5,9 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use history::{Frame, SiteKey};
 use ingress::{Client, SiteTraffic, Source};
 use jiff::Timestamp;
+use telemetry::{Frame, SiteKey};
 
 use crate::error::Error;
 
@@ -76,7 +76,7 @@ impl TrafficSampler {
 
 #[cfg(test)]
 mod tests {
-    use history::Traffic;
+    use telemetry::Traffic;
 
     use super::*;
 

@@ -28,7 +28,7 @@ thread_local! {
 }
 
 /// Returns the access log of the ingress with this control socket, and the file that has the lines
-/// from before its last rotation. Each line is a [`history::requests::Request`], or an error.
+/// from before its last rotation. Each line is a [`telemetry::requests::Request`], or an error.
 pub fn log_files(socket: &Path) -> [PathBuf; 2] {
     let current = socket.with_file_name("ingress.log");
     let old = predecessor(&current);

@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use diagnosis::hints::Hints;
-use history::prometheus::escaped;
-use history::{Histogram, Traffic};
 use jiff::Timestamp;
 use model::TaskAnswers;
 use serde::{Deserialize, Serialize};
+use telemetry::prometheus::escaped;
+use telemetry::{Histogram, Traffic};
 
 use crate::config::Problem;
 use crate::evidence::ServiceEvidence;

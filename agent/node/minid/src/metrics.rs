@@ -1,6 +1,6 @@
 //! The metrics of a node, over HTTP in the format of Prometheus. Those of its manager (`server`'s
-//! `metrics`) come first, where there is one, and those of [`history::prometheus`] last. `/targets`
-//! lists the nodes, for Prometheus's HTTP service discovery.
+//! `metrics`) come first, where there is one, and those of [`telemetry::prometheus`] last.
+//! `/targets` lists the nodes, for Prometheus's HTTP service discovery.
 //!
 //! | name | kind | labels | what |
 //! |---|---|---|---|
@@ -230,7 +230,7 @@ async fn text(daemon: &Daemon) -> String {
         });
     let recorded = status
         .filter(|status| status.newest.host.measured_ms > 0)
-        .map(|status| history::prometheus::text(&status.newest, &status.total));
+        .map(|status| telemetry::prometheus::text(&status.newest, &status.total));
     metrics_text(&metrics) + &served + &recorded.unwrap_or_default()
 }
 

@@ -199,10 +199,10 @@ async fn send_history(
     query: &[u8],
     output: mpsc::Sender<ExecOutput>,
 ) -> Result<(), Failure> {
-    let query = history::decode(query).map_err(|error| Failure::Invalid(error.to_string()))?;
-    let answer = history::encode(&match executor.history() {
+    let query = telemetry::decode(query).map_err(|error| Failure::Invalid(error.to_string()))?;
+    let answer = telemetry::encode(&match executor.history() {
         Some(reader) => reader.answer(query).await?,
-        None => history::Answer::default(),
+        None => telemetry::Answer::default(),
     });
     let mut chunks = answer.chunks(BYTES).peekable();
     while let Some(chunk) = chunks.next() {

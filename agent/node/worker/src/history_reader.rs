@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use engine::Engine;
-use history::{Answer, Query};
+use telemetry::{Answer, Query};
 use tokio::sync::Semaphore;
 
 use crate::failure::Failure;

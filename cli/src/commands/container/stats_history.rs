@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 
 use console::print_stderr;
-use history::{Frame, Names, Query, Resolution, Usage, UsageDetail, Window, text};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use spec::units::decimal;
+use telemetry::{Frame, Names, Query, Resolution, Usage, UsageDetail, Window, text};
 
 use crate::arguments::container::information::StatsArgs;
 use crate::failure::{Failure, Outcome, print};

@@ -8,8 +8,8 @@ mod report;
 use std::collections::BTreeSet;
 
 use diagnosis::Subject;
-use history::{Names, Query};
 use remote::compose_files;
+use telemetry::{Names, Query};
 
 use crate::arguments::standalone::WhyArgs;
 use crate::commands::compose::stack_here;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use history::findings::Findings;
+use telemetry::findings::Findings;
 use tokio::sync::{Notify, watch};
 
 /// A command gets findings of at most this age. Nodes have a new frame every 10 s.

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use api::v1::{HistoryQuery, HistoryReply, errand};
 use futures_util::future::join_all;
-use history::requests::{GroupBy, HIDDEN_PATH};
-use history::{Absence, Answer, NodeAnswer, Query, Reply, SiteInfo};
 use jiff::Timestamp;
 use model::http::Site;
 use model::{Node, PublishMode};
 use store::View;
+use telemetry::requests::{GroupBy, HIDDEN_PATH};
+use telemetry::{Absence, Answer, NodeAnswer, Query, Reply, SiteInfo};
 use tokio_stream::StreamExt;
 use tonic::Status;
 
@@ -30,7 +30,7 @@ pub(crate) fn decode(request: &HistoryQuery) -> Result<Query, Status> {
     if request.encoded.len() > Query::MAX_BYTES {
         return Err(too_large());
     }
-    let query: Query = history::decode(&request.encoded)
+    let query: Query = telemetry::decode(&request.encoded)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     query.is_affordable().then_some(query).ok_or_else(too_large)
 }
@@ -66,7 +66,7 @@ pub(crate) async fn answer_reader(
 
 fn encode(reply: &Reply) -> HistoryReply {
     HistoryReply {
-        encoded: history::encode(reply).into(),
+        encoded: telemetry::encode(reply).into(),
     }
 }
 
@@ -96,7 +96,7 @@ pub(crate) async fn ask_nodes(
     timeout: Duration,
 ) -> Reply {
     let request = HistoryQuery {
-        encoded: history::encode(query).into(),
+        encoded: telemetry::encode(query).into(),
     };
     let mut nodes: Vec<&Node> = view.nodes().iter().map(AsRef::as_ref).collect();
     nodes.retain(|node| !node.pending && query.node.as_ref().is_none_or(|id| *id == node.id));
@@ -151,7 +151,7 @@ async fn ask(
             ));
         }
         if message.exit_code.is_some() {
-            return history::decode(&bytes).map_err(|error| Status::internal(error.to_string()));
+            return telemetry::decode(&bytes).map_err(|error| Status::internal(error.to_string()));
         }
     }
     Err(silence())

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use history::findings::{self, Findings};
 use jiff::Timestamp;
+use telemetry::findings::{self, Findings};
 
 use crate::errands::history::ask_nodes;
 use crate::manager::Manager;

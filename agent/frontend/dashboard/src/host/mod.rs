@@ -169,7 +169,7 @@ impl Host {
     }
 
     /// Answers a query from this host's history.
-    pub(crate) async fn history(&self, query: history::Query) -> Result<history::Reply> {
+    pub(crate) async fn history(&self, query: telemetry::Query) -> Result<telemetry::Reply> {
         let turn = self.0.readers.clone().acquire_owned().await;
         let host = self.clone();
         let reply = tokio::task::spawn_blocking(move || {

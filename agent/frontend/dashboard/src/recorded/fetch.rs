@@ -1,9 +1,9 @@
 //! Asks for the parts of the history that a viewer looks at.
 
 use api::overview::Subject;
-use history::requests::{GroupBy, RequestQuery};
-use history::{Names, Query, Resolution, SiteInfo, UsageDetail, Window};
 use jiff::{SignedDuration, Timestamp};
+use telemetry::requests::{GroupBy, RequestQuery};
+use telemetry::{Names, Query, Resolution, SiteInfo, UsageDetail, Window};
 
 use super::period::Period;
 use super::plots::{Chart, Timeline};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use history::{Frame, Names, Reply, SiteKey, SiteLoad, Step, Usage, Window, text};
 use jiff::SignedDuration;
 use serde::Serialize;
 use spec::units::{binary, decimal};
+use telemetry::{Frame, Names, Reply, SiteKey, SiteLoad, Step, Usage, Window, text};
 
 use crate::text::printable;
 
@@ -277,8 +277,8 @@ impl Series {
 
 #[cfg(test)]
 mod tests {
-    use history::{Answer, NodeAnswer, Traffic};
     use jiff::Timestamp;
+    use telemetry::{Answer, NodeAnswer, Traffic};
 
     use super::*;
 

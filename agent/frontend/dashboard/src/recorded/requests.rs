@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use history::requests::{RequestQuery, Statuses};
-use history::{Reply, text};
 use serde::{Deserialize, Serialize};
+use telemetry::requests::{RequestQuery, Statuses};
+use telemetry::{Reply, text};
 
 use super::trends::warnings;
 use crate::listing::Table;

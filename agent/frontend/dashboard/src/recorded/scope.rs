@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::overview::Subject;
 use api::v1::ServiceSummary;
-use history::{Names, Query, SiteInfo};
+use telemetry::{Names, Query, SiteInfo};
 
 use crate::board::Objects;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use api::overview::Subject;
-use history::{Names, Reply, SiteInfo, Step, text};
 use serde::Serialize;
+use telemetry::{Names, Reply, SiteInfo, Step, text};
 
 use super::plots::{Chart, Timeline};
 use super::scope::{recorded_name, service_named};

@@ -3,8 +3,8 @@
 use api::v1::{ServiceSummary, VolumeSummary};
 use console::order::natural;
 use crossterm::style::Color;
-use history::text;
 use spec::units::binary;
+use telemetry::text;
 
 use super::board::{matches, stack_line};
 use super::line::{Column, Line, Target};

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use history::requests::HIDDEN_PATH;
 use http::{HeaderValue, Method, Request, Uri, Version};
 use hyper::body::Body;
 use model::http::RouteOptions;
+use telemetry::requests::HIDDEN_PATH;
 
 use super::upstream::Claim;
 use crate::backend::{Backend, Lease, Target};

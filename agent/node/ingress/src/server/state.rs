@@ -42,7 +42,7 @@ pub(crate) struct State {
     contexts: Ports,
     backends: HashMap<Key, Arc<Backend>>,
     counters: BTreeMap<String, Arc<Counters>>,
-    traffic: BTreeMap<history::SiteKey, Arc<SiteCounters>>,
+    traffic: BTreeMap<telemetry::SiteKey, Arc<SiteCounters>>,
     sites: BTreeMap<SiteKey, Arc<Site>>,
     front_pages: Vec<Arc<FrontPage>>,
     /// Errors in the configuration itself.
@@ -397,7 +397,7 @@ impl State {
         }
     }
 
-    pub(crate) fn traffic(&self) -> Vec<(history::SiteKey, SiteTraffic)> {
+    pub(crate) fn traffic(&self) -> Vec<(telemetry::SiteKey, SiteTraffic)> {
         let sites = self.traffic.iter();
         sites
             .map(|(key, counters)| (key.clone(), counters.read()))
@@ -475,8 +475,8 @@ fn key(route: &Route, backend: &crate::config::Backend) -> Key {
     )
 }
 
-fn traffic_key(route: &Route) -> history::SiteKey {
-    history::SiteKey {
+fn traffic_key(route: &Route) -> telemetry::SiteKey {
+    telemetry::SiteKey {
         site: route.site.clone(),
         service: route.service.clone(),
     }
