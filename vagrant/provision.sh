@@ -10,7 +10,7 @@ set -eu
 
 files=${LAB_FILES:-/vagrant/files}
 manager=${LAB_MANAGER:-192.168.56.11}
-patience=${LAB_WAIT:-300}
+max_wait=${LAB_WAIT:-300}
 name=$(hostname)
 admit=/usr/local/sbin/lab-admit
 
@@ -124,7 +124,7 @@ END
 ask_manager() {
     until answer=$(ssh -i "$1" -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR -o ConnectTimeout=60 \
         -o ServerAliveInterval=20 "root@$manager" "$name $(ask NodeID)" 2>/tmp/lab-ssh </dev/null); do
-        [ "$(cut -d. -f1 /proc/uptime)" -lt "$deadline" ] || die "the manager at $manager has not let this machine in within $patience s ($(tail -n 1 /tmp/lab-ssh)): check that node1 is up, provisioned, and reachable from here (ping $manager), then provision $name again"
+        [ "$(cut -d. -f1 /proc/uptime)" -lt "$deadline" ] || die "the manager at $manager has not let this machine in within $max_wait s ($(tail -n 1 /tmp/lab-ssh)): check that node1 is up, provisioned, and reachable from here (ping $manager), then provision $name again"
         sleep 1
     done
     echo "$answer"
@@ -144,7 +144,7 @@ begin_cluster() {
 }
 
 join_cluster() {
-    deadline=$(($(cut -d. -f1 /proc/uptime) + patience))
+    deadline=$(($(cut -d. -f1 /proc/uptime) + max_wait))
     answer=$(ask_manager "$1")
     [ "$answer" != member ] || return 0
     # The old cluster is gone, or has removed this node.

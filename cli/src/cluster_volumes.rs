@@ -38,7 +38,7 @@ pub(crate) fn warn_of_undone(volume: &VolumeSummary) {
 }
 
 /// An operation that has ended.
-pub(crate) struct Done {
+pub(crate) struct FinishedOperation {
     pub(crate) operation: VolumeOperation,
     /// The names of its volumes.
     pub(crate) volumes: Vec<String>,
@@ -46,7 +46,7 @@ pub(crate) struct Done {
     pub(crate) node: String,
 }
 
-impl Done {
+impl FinishedOperation {
     /// Prints the jobs that a restore or a failover has repeated.
     pub(crate) fn show_reruns(&self) -> Result<(), Failure> {
         for job in &self.operation.reruns {
@@ -62,7 +62,7 @@ impl Done {
     }
 
     /// Fails if the operation has failed.
-    pub(crate) fn require_success(self, client: &Client) -> Result<Done, Failure> {
+    pub(crate) fn require_success(self, client: &Client) -> Result<FinishedOperation, Failure> {
         let operation = &self.operation;
         if operation.error.is_empty() {
             return Ok(self);
@@ -77,12 +77,15 @@ impl Done {
 }
 
 /// Carries out an operation, and fails if that does.
-pub(crate) fn run(client: &Client, request: &VolumeRequest) -> Result<Done, Failure> {
+pub(crate) fn run(client: &Client, request: &VolumeRequest) -> Result<FinishedOperation, Failure> {
     run_to_end(client, request)?.require_success(client)
 }
 
 /// Carries out an operation, and returns it even if it has failed.
-pub(crate) fn run_to_end(client: &Client, request: &VolumeRequest) -> Result<Done, Failure> {
+pub(crate) fn run_to_end(
+    client: &Client,
+    request: &VolumeRequest,
+) -> Result<FinishedOperation, Failure> {
     let began = Instant::now();
     let operation = loop {
         match client.begin_operation(request.clone()) {
@@ -107,12 +110,12 @@ pub(crate) fn run_to_end(client: &Client, request: &VolumeRequest) -> Result<Don
 }
 
 /// Waits for the end of an operation, and fails if that does.
-pub(crate) fn follow(client: &Client, id: &str) -> Result<Done, Failure> {
+pub(crate) fn follow(client: &Client, id: &str) -> Result<FinishedOperation, Failure> {
     wait_for_end(client, id)?.require_success(client)
 }
 
 /// The progress of a relocation goes to standard error.
-fn wait_for_end(client: &Client, id: &str) -> Result<Done, Failure> {
+fn wait_for_end(client: &Client, id: &str) -> Result<FinishedOperation, Failure> {
     let mut shown = String::new();
     loop {
         let request = OperationRequest { id: id.to_owned() };
@@ -127,7 +130,7 @@ fn wait_for_end(client: &Client, id: &str) -> Result<Done, Failure> {
         })?;
         let operation = operation.unwrap_or_default();
         if operation.has_ended() {
-            return Ok(Done {
+            return Ok(FinishedOperation {
                 operation,
                 volumes,
                 node: to,

@@ -10,7 +10,7 @@ use crate::failure::Failure;
 use crate::invocation::Invocation;
 
 /// The list of the host on which the command runs.
-pub(crate) struct OfHost {
+pub(crate) struct HostProblems {
     pub(crate) problems: Vec<Problem>,
     pub(crate) daemon: Daemon,
     /// Its containers, or why they can't be seen. That reason is in the list too.
@@ -18,7 +18,7 @@ pub(crate) struct OfHost {
 }
 
 /// Gathers the list of this host.
-pub(crate) fn of_host(invocation: &Invocation) -> Result<OfHost, Failure> {
+pub(crate) fn of_host(invocation: &Invocation) -> Result<HostProblems, Failure> {
     // For an ordinary user this enters a user namespace, so it comes before any thread.
     let engine = invocation.engine_without_heal();
     let client = invocation.client()?;
@@ -31,7 +31,7 @@ pub(crate) fn of_host(invocation: &Invocation) -> Result<OfHost, Failure> {
             [unchecked].into_iter().chain(of_daemon).collect()
         }
     };
-    Ok(OfHost {
+    Ok(HostProblems {
         problems,
         daemon,
         engine,

@@ -70,7 +70,7 @@ pub use snapshot::Snapshot;
 pub use store::{
     CacheEntry, CachedStep, Image, ImageSummary, Layer, Lease, Removed, Store, StoreError,
 };
-pub use verify::{Damage, Remedy, VerifyOptions};
+pub use verify::{Damage, RepairAction, VerifyOptions};
 
 /// Entry points for `tests/fuzz`.
 #[cfg(any(test, feature = "fuzz"))]

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::artifact::{Artifact, ImageDraft};
 use crate::digest::Digest;
-use crate::layer::{self, Afterwards, GzipWriter, LayerOptions, Limits, Lower, Upper};
+use crate::layer::{self, GzipWriter, LayerOptions, Limits, Lower, Upper, UpperCleanup};
 use crate::manifest::Blob;
 use crate::media_type;
 use crate::platform::Platform;
@@ -124,7 +124,7 @@ impl Store {
         let parent = parents.last().map(|layer| &layer.chain_id);
         let upper = snapshot.open_upper(&options.exclude)?;
         let (layer, entries) =
-            write_blob(&staging, &upper, parent, options, Afterwards::Unchanged)?;
+            write_blob(&staging, &upper, parent, options, UpperCleanup::Unchanged)?;
         let blob = staging.path().join(BLOB);
         let blob = File::open(&blob).map_err(StoreError::io("open", &blob))?;
         unpack(blob, &staging, &Lower::open(&snapshot.lower)?)?;
@@ -180,7 +180,8 @@ impl Store {
         let root = root.map_err(StoreError::io("open", staging.path()))?;
         let upper = Upper::new(root, Lower::default(), &[])?;
         let options = LayerOptions::default();
-        let (layer, entries) = write_blob(&staging, &upper, None, &options, Afterwards::Unpacked)?;
+        let (layer, entries) =
+            write_blob(&staging, &upper, None, &options, UpperCleanup::Unpacked)?;
         self.publish_layer(staging, &layer, None, entries, lease)?;
         Ok(layer)
     }
@@ -262,7 +263,7 @@ impl LayerDraft {
         } = self;
         let parent = parent.as_ref();
         let upper = snapshot.open_upper(&options.exclude)?;
-        let write = || write_blob(&staging, &upper, parent, options, Afterwards::Unpacked);
+        let write = || write_blob(&staging, &upper, parent, options, UpperCleanup::Unpacked);
         let (layer, entries) = store.with_writeback(write)??;
         rename(&snapshot.upper, &staging.path().join("fs"))?;
         staging.remove("work")?;
@@ -313,7 +314,7 @@ fn write_blob(
     upper: &Upper,
     parent: Option<&Digest>,
     options: &LayerOptions,
-    afterwards: Afterwards,
+    afterwards: UpperCleanup,
 ) -> StoreResult<(Layer, u64)> {
     let path = staging.path().join(BLOB);
     let mut gzip = File::create_new(&path)

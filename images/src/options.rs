@@ -49,7 +49,7 @@ pub struct PullOptions {
 impl PullOptions {
     /// Shortens timeouts and attempts, for an optional lookup that delays a command.
     #[must_use]
-    pub fn impatient(self) -> PullOptions {
+    pub fn fail_fast(self) -> PullOptions {
         PullOptions {
             attempts: 2,
             connect_timeout: Duration::from_secs(3),

@@ -33,12 +33,12 @@ pub struct Damage {
     /// The description of what is wrong.
     pub finding: String,
     /// What was done about it.
-    pub remedy: Remedy,
+    pub remedy: RepairAction,
 }
 
 /// What was done about a damaged object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Remedy {
+pub enum RepairAction {
     /// It was repaired.
     Rebuilt,
     /// It was deleted. Pulling the image again restores it.
@@ -77,9 +77,9 @@ impl Store {
         }
         let remedy = if options.repair {
             remove_file(&path)?;
-            Remedy::Dropped
+            RepairAction::Dropped
         } else {
-            Remedy::Reported
+            RepairAction::Reported
         };
         Ok(Some(Damage {
             object: format!("blob sha256:{name}"),
@@ -95,7 +95,7 @@ impl Store {
             let remedy = if options.repair {
                 self.drop_layer(chain, options)?
             } else {
-                Remedy::Reported
+                RepairAction::Reported
             };
             return Ok(Some(Damage {
                 object,
@@ -115,7 +115,7 @@ impl Store {
                 let remedy = if options.repair {
                     self.drop_layer(chain, options)?
                 } else {
-                    Remedy::Reported
+                    RepairAction::Reported
                 };
                 return Ok(Some(Damage {
                     object,
@@ -131,11 +131,11 @@ impl Store {
             return Ok(Some(Damage {
                 object,
                 finding,
-                remedy: Remedy::Reported,
+                remedy: RepairAction::Reported,
             }));
         }
         if let Some(container) = self.running_container_on(chain, options)? {
-            let remedy = Remedy::Refused(format!("container {container} is running on it"));
+            let remedy = RepairAction::Refused(format!("container {container} is running on it"));
             return Ok(Some(Damage {
                 object,
                 finding,
@@ -153,7 +153,7 @@ impl Store {
         Ok(Some(Damage {
             object,
             finding,
-            remedy: Remedy::Rebuilt,
+            remedy: RepairAction::Rebuilt,
         }))
     }
 
@@ -194,9 +194,9 @@ impl Store {
         Ok(staging)
     }
 
-    fn drop_layer(&self, chain: &Digest, options: &VerifyOptions) -> StoreResult<Remedy> {
+    fn drop_layer(&self, chain: &Digest, options: &VerifyOptions) -> StoreResult<RepairAction> {
         if let Some(container) = self.running_container_on(chain, options)? {
-            return Ok(Remedy::Refused(format!(
+            return Ok(RepairAction::Refused(format!(
                 "container {container} is running on it"
             )));
         }
@@ -207,7 +207,7 @@ impl Store {
         if let Some(trash) = trash {
             self.delete(&trash)?;
         }
-        Ok(Remedy::Dropped)
+        Ok(RepairAction::Dropped)
     }
 
     fn running_container_on(
@@ -277,7 +277,7 @@ impl Store {
                 found.push(Damage {
                     object,
                     finding,
-                    remedy: Remedy::Refused("pull, load or build it again".to_owned()),
+                    remedy: RepairAction::Refused("pull, load or build it again".to_owned()),
                 });
             }
         }

@@ -60,7 +60,7 @@ impl HookState {
 
 /// A point in the life of a container at which hooks run.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Point<'a> {
+pub(crate) enum HookPoint<'a> {
     Prestart,
     CreateRuntime,
     CreateContainer,
@@ -125,27 +125,31 @@ pub(crate) fn any_in_runtime(hooks: &Hooks) -> bool {
 
 /// Runs the hooks of a point in order, with the container's state on their standard input. Stops
 /// after the first failure, except for poststop hooks, whose failures are only warnings.
-pub(crate) fn run(point: Point<'_>, hooks: &Hooks, state: &HookState) -> Result<()> {
+pub(crate) fn run(point: HookPoint<'_>, hooks: &Hooks, state: &HookState) -> Result<()> {
     let (name, hooks, status) = match point {
-        Point::Prestart => ("prestart", prestart(hooks), Status::Created),
-        Point::CreateRuntime => ("createRuntime", hooks.create_runtime(), Status::Created),
-        Point::CreateContainer => ("createContainer", hooks.create_container(), Status::Created),
-        Point::StartContainer(_) => ("startContainer", hooks.start_container(), Status::Created),
-        Point::Poststart => ("poststart", hooks.poststart(), Status::Running),
-        Point::Poststop => ("poststop", hooks.poststop(), Status::Stopped),
+        HookPoint::Prestart => ("prestart", prestart(hooks), Status::Created),
+        HookPoint::CreateRuntime => ("createRuntime", hooks.create_runtime(), Status::Created),
+        HookPoint::CreateContainer => {
+            ("createContainer", hooks.create_container(), Status::Created)
+        }
+        HookPoint::StartContainer(_) => {
+            ("startContainer", hooks.start_container(), Status::Created)
+        }
+        HookPoint::Poststart => ("poststart", hooks.poststart(), Status::Running),
+        HookPoint::Poststop => ("poststop", hooks.poststop(), Status::Stopped),
     };
     for hook in hooks.iter().flatten() {
         let done = run_one(hook, command(hook, point, state), &state.as_json(status))
             .map_err(|error| error.within(format!("{name} hook {}", hook.path().display())));
         match (done, point) {
-            (Err(error), Point::Poststop) => logging::warn(&error.chain()),
+            (Err(error), HookPoint::Poststop) => logging::warn(&error.chain()),
             (done, _) => done?,
         }
     }
     Ok(())
 }
 
-fn command(hook: &Hook, point: Point<'_>, state: &HookState) -> Command {
+fn command(hook: &Hook, point: HookPoint<'_>, state: &HookState) -> Command {
     let mut command = Command::new(hook.path());
     if let Some((name, rest)) = hook.args().as_deref().and_then(|args| args.split_first()) {
         command.arg0(name).args(rest);
@@ -153,12 +157,15 @@ fn command(hook: &Hook, point: Point<'_>, state: &HookState) -> Command {
     // Without an environment of its own, a hook inherits one, as with other runtimes.
     match (hook.env(), point) {
         (Some(own), _) => set_environment(&mut command, own.iter().map(String::as_bytes)),
-        (None, Point::StartContainer(env)) => {
+        (None, HookPoint::StartContainer(env)) => {
             set_environment(&mut command, env.iter().map(CString::as_bytes));
         }
         (None, _) => drop(command.env_remove(reexec::MARK)),
     }
-    let in_container = matches!(point, Point::CreateContainer | Point::StartContainer(_));
+    let in_container = matches!(
+        point,
+        HookPoint::CreateContainer | HookPoint::StartContainer(_)
+    );
     if !in_container && state.bundle.is_dir() {
         command.current_dir(&state.bundle);
     }
@@ -247,7 +254,7 @@ mod tests {
                 bundle: PathBuf::from("/"),
                 annotations: BTreeMap::new(),
             };
-            let done = run(Point::Poststart, &hooks, &state);
+            let done = run(HookPoint::Poststart, &hooks, &state);
             match (done, refused) {
                 (Ok(()), None) => {}
                 (Err(error), Some(part)) => {

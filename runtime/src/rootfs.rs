@@ -108,14 +108,14 @@ impl Sources {
 
 /// A root file system with all its mounts, which is still writable.
 #[derive(Debug)]
-pub(crate) struct Built {
+pub(crate) struct WritableRoot {
     pub(crate) root: Root,
     /// Mounts that still have to be made read-only.
     read_only: Vec<OwnedFd>,
 }
 
 /// Attaches the root at its path in this mount namespace, and creates all mounts and devices in it.
-pub(crate) fn build(plan: &RootPlan, sources: Sources, context: &Context) -> Result<Built> {
+pub(crate) fn build(plan: &RootPlan, sources: Sources, context: &Context) -> Result<WritableRoot> {
     separate_from_host(plan)?;
     let root = attach_root(plan, &sources.directory, sources.overlay)?;
     let mut read_only = Vec::new();
@@ -126,7 +126,7 @@ pub(crate) fn build(plan: &RootPlan, sources: Sources, context: &Context) -> Res
     if plan.own_dev {
         devices::link(&root)?;
     }
-    Ok(Built { root, read_only })
+    Ok(WritableRoot { root, read_only })
 }
 
 /// Runs `work` in a new mount namespace in which only the root is attached, for another runtime
@@ -203,8 +203,8 @@ fn make_parent_private(path: &Path) -> Result<()> {
 }
 
 /// Masks paths and makes paths read-only. This is the last change before entering the root.
-pub(crate) fn restrict(plan: &RootPlan, built: Built) -> Result<Root> {
-    let Built { root, read_only } = built;
+pub(crate) fn restrict(plan: &RootPlan, built: WritableRoot) -> Result<Root> {
+    let WritableRoot { root, read_only } = built;
     if plan.working_directory != Path::new("/")
         && matches!(root.find(&plan.working_directory), Err(Errno::ENOENT))
     {

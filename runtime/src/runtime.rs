@@ -10,7 +10,7 @@ use oci_spec::runtime::{LinuxResources, Process, Spec};
 use crate::cgroup::{Cgroups, Stats};
 use crate::checkpoint;
 use crate::error::{Error, ErrorKind, Result};
-use crate::hooks::{self, HookState, Point};
+use crate::hooks::{self, HookPoint, HookState};
 use crate::id::ContainerId;
 use crate::options::{CheckpointOptions, CreateOptions, ExecOptions};
 use crate::process::barrier;
@@ -244,7 +244,7 @@ impl Runtime {
             // The container is deleted even if its hooks fail.
             let _ = spec::stored(directory.path()).and_then(|config| {
                 let stored = config.hooks().clone().unwrap_or_default();
-                hooks::run(Point::Poststop, &stored, &HookState::of(&record))
+                hooks::run(HookPoint::Poststop, &stored, &HookState::of(&record))
             });
         }
         directory.remove().map_err(failed)

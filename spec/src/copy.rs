@@ -5,7 +5,7 @@ use std::path::Path;
 
 /// How a path ends, as it was typed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum PathSuffix {
     /// The path ends with a name.
     Name,
     /// `dir/`: it must be a directory.
@@ -14,15 +14,15 @@ pub enum Ending {
     Dot,
 }
 
-impl Ending {
+impl PathSuffix {
     /// The ending of a path.
-    pub fn of(path: &Path) -> Ending {
+    pub fn of(path: &Path) -> PathSuffix {
         let path = path.as_os_str().as_bytes();
         let mut parts = path.rsplit(|byte| *byte == b'/');
         match parts.find(|part| !part.is_empty()) {
-            None | Some(b".") => Ending::Dot,
-            Some(_) if path.ends_with(b"/") => Ending::Slash,
-            Some(_) => Ending::Name,
+            None | Some(b".") => PathSuffix::Dot,
+            Some(_) if path.ends_with(b"/") => PathSuffix::Slash,
+            Some(_) => PathSuffix::Name,
         }
     }
 }
@@ -64,14 +64,16 @@ pub enum Placement {
 pub fn place(
     source_is_directory: bool,
     target: Existing,
-    ending: Ending,
+    ending: PathSuffix,
 ) -> Result<Placement, &'static str> {
     match (target, source_is_directory, ending) {
         (Existing::Directory, _, _) => Ok(Placement::InTarget),
         (Existing::Special, _, _) => Err("it is neither a directory nor a regular file"),
         (Existing::File, true, _) => Err("it is a file, and the source is a directory"),
-        (Existing::File, false, Ending::Slash | Ending::Dot) => Err("it is not a directory"),
-        (Existing::Nothing, false, Ending::Slash | Ending::Dot) => {
+        (Existing::File, false, PathSuffix::Slash | PathSuffix::Dot) => {
+            Err("it is not a directory")
+        }
+        (Existing::Nothing, false, PathSuffix::Slash | PathSuffix::Dot) => {
             Err("no such directory; create it first")
         }
         (Existing::File | Existing::Nothing, _, _) => Ok(Placement::AsTarget),
@@ -85,16 +87,16 @@ mod tests {
     #[test]
     fn endings_are_read_as_they_were_typed() {
         for (path, ending) in [
-            ("a", Ending::Name),
-            ("a.", Ending::Name),
-            ("a/..", Ending::Name),
-            ("a/", Ending::Slash),
-            ("a/.", Ending::Dot),
-            ("a/./", Ending::Dot),
-            (".", Ending::Dot),
-            ("/", Ending::Dot),
+            ("a", PathSuffix::Name),
+            ("a.", PathSuffix::Name),
+            ("a/..", PathSuffix::Name),
+            ("a/", PathSuffix::Slash),
+            ("a/.", PathSuffix::Dot),
+            ("a/./", PathSuffix::Dot),
+            (".", PathSuffix::Dot),
+            ("/", PathSuffix::Dot),
         ] {
-            assert_eq!(Ending::of(Path::new(path)), ending, "{path}");
+            assert_eq!(PathSuffix::of(Path::new(path)), ending, "{path}");
         }
     }
 
@@ -102,16 +104,16 @@ mod tests {
     fn copies_are_placed_as_docker_places_them() {
         use Placement::{AsTarget, InTarget};
         for (directory, target, ending, expected) in [
-            (false, Existing::Nothing, Ending::Name, Some(AsTarget)),
-            (false, Existing::Nothing, Ending::Slash, None),
-            (false, Existing::File, Ending::Name, Some(AsTarget)),
-            (false, Existing::File, Ending::Slash, None),
-            (false, Existing::Directory, Ending::Name, Some(InTarget)),
-            (false, Existing::Special, Ending::Name, None),
-            (true, Existing::Nothing, Ending::Name, Some(AsTarget)),
-            (true, Existing::Nothing, Ending::Slash, Some(AsTarget)),
-            (true, Existing::File, Ending::Name, None),
-            (true, Existing::Directory, Ending::Dot, Some(InTarget)),
+            (false, Existing::Nothing, PathSuffix::Name, Some(AsTarget)),
+            (false, Existing::Nothing, PathSuffix::Slash, None),
+            (false, Existing::File, PathSuffix::Name, Some(AsTarget)),
+            (false, Existing::File, PathSuffix::Slash, None),
+            (false, Existing::Directory, PathSuffix::Name, Some(InTarget)),
+            (false, Existing::Special, PathSuffix::Name, None),
+            (true, Existing::Nothing, PathSuffix::Name, Some(AsTarget)),
+            (true, Existing::Nothing, PathSuffix::Slash, Some(AsTarget)),
+            (true, Existing::File, PathSuffix::Name, None),
+            (true, Existing::Directory, PathSuffix::Dot, Some(InTarget)),
         ] {
             let placed = place(directory, target, ending).ok();
             assert_eq!(placed, expected, "{directory} {target:?} {ending:?}");

@@ -23,20 +23,20 @@ const READY: &[u8] = b"ready\n";
 
 /// How long a process may take to be ready, on a machine that is slow or busy. One that fails says
 /// so at once.
-const PATIENCE: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A process that was started, and has not said yet whether it is ready.
 #[derive(Debug)]
-pub struct Starting {
+pub struct StartingProcess {
     child: Child,
     output: PipeReader,
     /// The file names in the command. Programs prefix errors with their name.
     names: Vec<OsString>,
 }
 
-impl Starting {
+impl StartingProcess {
     /// Starts a command, and logs its arguments. Its standard input is up to the caller.
-    pub fn spawn(command: &mut Command) -> io::Result<Starting> {
+    pub fn spawn(command: &mut Command) -> io::Result<StartingProcess> {
         let names = iter::once(command.get_program())
             .chain(command.get_args())
             .filter_map(|word| Path::new(word).file_name())
@@ -47,7 +47,7 @@ impl Starting {
         let child = command.logged().spawn();
         // The command would keep the pipe open.
         command.stdout(Stdio::null()).stderr(Stdio::null());
-        Ok(Starting {
+        Ok(StartingProcess {
             child: child?,
             output,
             names,
@@ -56,7 +56,7 @@ impl Starting {
 
     /// Waits until the process is ready, or returns its error message.
     pub fn ready(mut self) -> io::Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + READY_TIMEOUT;
         let mut said: Vec<u8> = Vec::new();
         let outcome = loop {
             if said
@@ -83,7 +83,7 @@ impl Starting {
         let left = Timespec::try_from(left).map_err(io::Error::other)?;
         let mut output = [PollFd::new(&self.output, PollFlags::IN)];
         if retry_on_intr(|| poll(&mut output, Some(&left)))? == 0 {
-            let words = format!("not ready after {PATIENCE:?}");
+            let words = format!("not ready after {READY_TIMEOUT:?}");
             return Err(io::Error::new(io::ErrorKind::TimedOut, words));
         }
         let mut buffer = [0; 4096];
@@ -145,7 +145,7 @@ mod tests {
         fn check(script: &str, expected: Result<(), &str>) {
             let mut command = Command::new("/bin/sh");
             command.args(["-c", script]).stdin(Stdio::null());
-            let ready = Starting::spawn(&mut command).and_then(Starting::ready);
+            let ready = StartingProcess::spawn(&mut command).and_then(StartingProcess::ready);
             let ready = ready.map_err(|error| error.to_string());
             assert_eq!(ready, expected.map_err(str::to_owned), "{script}");
         }
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_missing_program_is_not_started() {
-        let missing = Starting::spawn(&mut Command::new("/no/such/program"));
+        let missing = StartingProcess::spawn(&mut Command::new("/no/such/program"));
         assert_eq!(missing.unwrap_err().kind(), io::ErrorKind::NotFound);
     }
 }

@@ -210,12 +210,12 @@ mod tests {
         use rustix::event::{PollFd, PollFlags, Timespec, poll};
         let mut child = Command::new("true").spawn().unwrap();
         let process = pidfd(child.id().cast_signed()).unwrap();
-        let patience = Timespec {
+        let max_wait = Timespec {
             tv_sec: 5,
             tv_nsec: 0,
         };
         let mut fds = [PollFd::new(&process, PollFlags::IN)];
-        assert_eq!(poll(&mut fds, Some(&patience)).unwrap(), 1);
+        assert_eq!(poll(&mut fds, Some(&max_wait)).unwrap(), 1);
         child.wait().unwrap();
     }
 }

@@ -10,7 +10,6 @@ mod scenarios;
 mod strangers;
 mod wording;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 

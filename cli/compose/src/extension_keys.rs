@@ -30,7 +30,7 @@ const KEYS: [(&str, &str); 18] = [
 
 /// Classifies a key that has no effect where it is written.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Unread {
+pub(crate) enum IgnoredKey {
     /// One of ours. The text says where it belongs.
     Misplaced(String),
     /// Nearly one of ours. The text names that.
@@ -40,15 +40,17 @@ pub(crate) enum Unread {
 }
 
 /// Judges a key that nothing reads at its place.
-pub(crate) fn judge(key: &str) -> Unread {
+pub(crate) fn judge(key: &str) -> IgnoredKey {
     if let Some((_, place)) = KEYS.iter().find(|(ours, _)| *ours == key) {
-        return Unread::Misplaced(format!("`{key}` has no effect here: it belongs {place}"));
+        return IgnoredKey::Misplaced(format!("`{key}` has no effect here: it belongs {place}"));
     }
     // Without the prefix, which all have, short names are not similar by chance.
     let names = KEYS.iter().filter_map(|(ours, _)| ours.strip_prefix("x-"));
     match key.strip_prefix("x-").and_then(|name| nearest(name, names)) {
-        Some(name) => Unread::Misspelled(format!("unknown extension; did you mean `x-{name}`?")),
-        None => Unread::Foreign,
+        Some(name) => {
+            IgnoredKey::Misspelled(format!("unknown extension; did you mean `x-{name}`?"))
+        }
+        None => IgnoredKey::Foreign,
     }
 }
 
@@ -59,10 +61,10 @@ mod tests {
     #[test]
     fn only_our_keys_and_similar_ones_are_reported() {
         for key in ["x-backups", "x-http", "x-auto-scale", "x-gate_timeout"] {
-            assert!(matches!(judge(key), Unread::Misspelled(_)), "{key}");
+            assert!(matches!(judge(key), IgnoredKey::Misspelled(_)), "{key}");
         }
         for key in ["x-casaos", "x-bake", "x-common", "x-logging", "x-podman"] {
-            assert_eq!(judge(key), Unread::Foreign, "{key}");
+            assert_eq!(judge(key), IgnoredKey::Foreign, "{key}");
         }
     }
 

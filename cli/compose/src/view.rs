@@ -9,7 +9,7 @@ use spec::suggest::did_you_mean;
 use spec::{ParseError, duration};
 
 use crate::error::{Fault, Result};
-use crate::extension_keys::{self, Unread};
+use crate::extension_keys::{self, IgnoredKey};
 use crate::location::{Notes, Path, TextRange};
 use crate::tree::{Key, Map, Node, Value};
 use crate::values;
@@ -288,13 +288,13 @@ impl<'a> Fields<'a> {
                 // At the top level, it may be a fragment that the file no longer uses.
                 let is_top_level = self.view.path == Path::default();
                 match extension_keys::judge(name) {
-                    Unread::Misplaced(why) if !is_top_level => {
+                    IgnoredKey::Misplaced(why) if !is_top_level => {
                         return Err(Fault::new(key.at, &path, why));
                     }
-                    Unread::Misplaced(why) | Unread::Misspelled(why) => {
+                    IgnoredKey::Misplaced(why) | IgnoredKey::Misspelled(why) => {
                         notes.warn(key.at, &path, why);
                     }
-                    Unread::Foreign => {}
+                    IgnoredKey::Foreign => {}
                 }
                 continue;
             }

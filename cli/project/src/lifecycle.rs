@@ -14,7 +14,7 @@ use crate::labels::of_service;
 use crate::pre_start::PreStart;
 use crate::runner::{Runner, has_files, is_active, try_in_parallel};
 use crate::scope::{self, Graph, Member, RemoveImages, Scope, Selection, Verb};
-use crate::stopping::RestartTurns;
+use crate::stopping::RestartQueue;
 use crate::{desired, labels};
 
 /// Options of [`Runner::down`].
@@ -191,9 +191,9 @@ impl Runner<'_> {
         };
         let (scope, mut containers) = self.scope(verb, selection)?;
         containers.retain(|container| !container.is_retired());
-        let turns: BTreeMap<&str, RestartTurns> = containers
+        let turns: BTreeMap<&str, RestartQueue> = containers
             .iter()
-            .map(|container| (labels::service(container), RestartTurns::default()))
+            .map(|container| (labels::service(container), RestartQueue::default()))
             .collect();
         self.in_order(
             selection,

@@ -35,7 +35,7 @@ pub(crate) struct Replacement<'a> {
 }
 
 /// Follows one replacement.
-pub(crate) struct Proof<'a> {
+pub(crate) struct ReplacementCheck<'a> {
     runner: &'a Runner<'a>,
     replacement: Replacement<'a>,
     expected: ExpectedPorts,
@@ -72,9 +72,12 @@ pub(crate) fn listening(container: &Container) -> Option<Listening> {
     Some(Listening::new(&ports.tcp, &ports.udp))
 }
 
-impl<'a> Proof<'a> {
+impl<'a> ReplacementCheck<'a> {
     /// Notes how the old container listens and how the sites answer, before anything is changed.
-    pub(crate) fn begin(runner: &'a Runner<'a>, replacement: Replacement<'a>) -> Result<Proof<'a>> {
+    pub(crate) fn begin(
+        runner: &'a Runner<'a>,
+        replacement: Replacement<'a>,
+    ) -> Result<ReplacementCheck<'a>> {
         let Replacement {
             project, service, ..
         } = replacement;
@@ -94,7 +97,7 @@ impl<'a> Proof<'a> {
         };
 
         let own_site = site::name(project, service);
-        let mut proof = Proof {
+        let mut proof = ReplacementCheck {
             runner,
             trial: Trial::new(&service.spec, &own_site, &margins),
             replacement,

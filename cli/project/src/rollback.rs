@@ -4,7 +4,7 @@
 use compose::{Project, Service};
 use engine::copies::Place;
 use engine::{Container, Volume};
-use model::{ReleaseSnapshot, TaskAnswers};
+use model::{ReleaseSnapshot, ResponseCounts};
 use orchestrator::release::{self, FrontPage, Refusal};
 use orchestrator::rollout::{DEFAULT_MONITOR, trial};
 use spec::Timestamp;
@@ -253,7 +253,7 @@ impl Runner<'_> {
         let site = [site::name(project, service)];
         let mut page = FrontPage::default();
         self.wait("Service", &service.name, timeout, |waited| {
-            let mut answers = TaskAnswers::default();
+            let mut answers = ResponseCounts::default();
             for stats in sites::probe(self.engine, &site)? {
                 for backend in stats.backends {
                     if containers.iter().any(|one| one.short_id() == backend.id) {

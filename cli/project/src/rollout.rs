@@ -28,7 +28,7 @@ impl Runner<'_> {
         let (outdated, others): (Vec<_>, Vec<_>) =
             replicas.into_iter().partition(Replica::needs_update);
         let mut containers = try_in_parallel(others, Replica::converge)?;
-        let pace = Pace::new(config, outdated.len(), containers.len());
+        let pace = RolloutProgress::new(config, outdated.len(), containers.len());
 
         let mut updated = Vec::new();
         let mut failure = None;
@@ -53,7 +53,11 @@ impl Runner<'_> {
     }
 
     /// Returns the results of the replicas whose turn has come.
-    fn replace<'r>(&self, mut pace: Pace, outdated: Vec<Replica<'r>>) -> Vec<Result<Replica<'r>>> {
+    fn replace<'r>(
+        &self,
+        mut pace: RolloutProgress,
+        outdated: Vec<Replica<'r>>,
+    ) -> Vec<Result<Replica<'r>>> {
         let mut waiting: Vec<_> = outdated.into_iter().map(Some).collect();
         let begun = Instant::now();
         thread::scope(|scope| {
@@ -82,15 +86,15 @@ impl Runner<'_> {
 }
 
 /// The state of an update, in the terms of a cluster's rollout. Pure.
-struct Pace {
+struct RolloutProgress {
     config: UpdateConfig,
     rollout: Rollout,
     /// The outdated replicas, then the others.
     slots: Vec<SlotProgress>,
 }
 
-impl Pace {
-    fn new(config: UpdateConfig, outdated: usize, current: usize) -> Pace {
+impl RolloutProgress {
+    fn new(config: UpdateConfig, outdated: usize, current: usize) -> RolloutProgress {
         let old = Stage::Old {
             live: true,
             tried: false,
@@ -100,7 +104,7 @@ impl Pace {
             stage,
             note: String::new(),
         };
-        Pace {
+        RolloutProgress {
             config,
             rollout: Rollout::default(),
             slots: stages.into_iter().map(slot).collect(),
@@ -153,7 +157,7 @@ mod tests {
     fn begun(change: impl Fn(&mut UpdateConfig), failing: &[usize]) -> Vec<i64> {
         let mut config = UpdateConfig::one_by_one();
         change(&mut config);
-        let mut pace = Pace::new(config, 4, 0);
+        let mut pace = RolloutProgress::new(config, 4, 0);
         let mut times = Vec::new();
         for now_ms in 0..1000 {
             let now = Timestamp::from_millis(now_ms);

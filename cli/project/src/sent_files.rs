@@ -21,8 +21,8 @@ impl Runner<'_> {
             .collect();
 
         for files in all {
-            let turn = lock::open(&base.join("lock")).and_then(Lock::wait);
-            let _turn = turn.map_err(Error::io("lock", &base))?;
+            let guard = lock::open(&base.join("lock")).and_then(Lock::wait);
+            let _guard = guard.map_err(Error::io("lock", &base))?;
             let copy = WritableCopy::new(&base, &files.copy);
             let version = base.join(&files.version);
             let comparison = copy.compare(merge::list(&version)?, &files.mounted)?;

@@ -9,7 +9,7 @@ use compose::{Project, Service};
 use engine::copies::{Capture, Place};
 use engine::{Container, Engine, MountKind, Volume};
 use model::{ReleaseSnapshot, ServiceSpec};
-use orchestrator::release::{self, Effect, Refusal, WayBack};
+use orchestrator::release::{self, Effect, Refusal, RollbackSnapshot};
 use spec::Timestamp;
 use spec::mount::is_system_path;
 use spec::volume::{BEFORE_RELEASE, snapshot_name};
@@ -381,7 +381,8 @@ pub fn expire_snapshots(engine: &Engine) -> Result<()> {
     Ok(())
 }
 
-/// `targets` are the deployments to which rollbacks would lead, each with [`WayBack::is_needed`].
+/// `targets` are the deployments to which rollbacks would lead, each with
+/// [`RollbackSnapshot::is_needed`].
 fn expired(
     engine: &Engine,
     targets: &[(Deployment, bool)],
@@ -389,9 +390,9 @@ fn expired(
 ) -> Result<Vec<(Volume, Place)>> {
     let mut found = Vec::new();
     for (id, copies) in engine.copies().own_release_snapshots()? {
-        let way_back = targets
-            .iter()
-            .find_map(|(target, is_needed)| WayBack::of(&target.snapshots, &id, *is_needed));
+        let way_back = targets.iter().find_map(|(target, is_needed)| {
+            RollbackSnapshot::of(&target.snapshots, &id, *is_needed)
+        });
         let snapshots = copies
             .iter()
             .map(|(name, copy)| (&**name, copy.info.taken_at));

@@ -32,7 +32,7 @@ const RESERVE_PAUSE: Duration = Duration::from_millis(250);
 
 /// Why a container stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Occasion {
+enum StopReason {
     /// Its service stops, or its version has failed.
     Stop,
     /// It starts again, and other replicas may serve meanwhile.
@@ -47,7 +47,7 @@ enum Occasion {
 
 /// Lets the replicas of a service restart one after the other. It holds the one that was last.
 #[derive(Default)]
-pub(crate) struct RestartTurns(Mutex<Option<Container>>);
+pub(crate) struct RestartQueue(Mutex<Option<Container>>);
 
 /// Stops a container that has [retired](engine::Containers::retire), when its time has come.
 ///
@@ -65,7 +65,7 @@ pub fn finish_retirement(engine: &Engine, id: &str) -> Result<()> {
             }
             Some(_) => {
                 let runner = Runner::new(engine, labels::get(&container, labels::PROJECT), &|_| {});
-                runner.stop_for(Occasion::Finish, &container, None)?;
+                runner.stop_for(StopReason::Finish, &container, None)?;
                 // One that was killed stays until the next `up` has reported it.
                 if !was_killed(&engine.containers().get(id)?) {
                     engine.containers().remove(id, true, false)?;
@@ -93,19 +93,20 @@ pub fn run_stop_hooks(engine: &Engine, container: &Container, warn: fn(&str)) {
 impl Runner<'_> {
     /// Stops a container. One that is gone counts as stopped. `timeout` replaces its grace period.
     pub(crate) fn stop_container(&self, container: &Container, timeout: Option<i64>) -> Result<()> {
-        self.stop_for(Occasion::Stop, container, timeout).map(drop)
+        self.stop_for(StopReason::Stop, container, timeout)
+            .map(drop)
     }
 
     /// Stops a container whose successor can't start before. A worker may still be finishing a job
     /// when this returns: it must then [retire](Self::retire), or be [awaited](Self::await_job).
     pub(crate) fn make_way(&self, old: &Container, timeout: Option<i64>) -> Result<()> {
-        self.stop_for(Occasion::MakeWay, old, timeout).map(drop)
+        self.stop_for(StopReason::MakeWay, old, timeout).map(drop)
     }
 
     /// Stops a container that was replaced. Returns false if it has work left, and has to
     /// [retire](Self::retire).
     pub(crate) fn stop_replaced(&self, old: &Container, timeout: Option<i64>) -> Result<bool> {
-        self.stop_for(Occasion::Retire, old, timeout)
+        self.stop_for(StopReason::Retire, old, timeout)
     }
 
     /// Stops a container that was replaced or scaled down, so that it can be removed. Returns false
@@ -176,7 +177,7 @@ impl Runner<'_> {
     pub(crate) fn restart_container(
         &self,
         container: &Container,
-        turns: &RestartTurns,
+        turns: &RestartQueue,
         timeout: Option<i64>,
     ) -> Result<()> {
         let mut turn = None;
@@ -189,7 +190,7 @@ impl Runner<'_> {
         }
         self.await_transfers(container, timeout)?;
         let _downtime = self.begin_downtime(container, None)?;
-        self.stop_for(Occasion::Restart, container, timeout)?;
+        self.stop_for(StopReason::Restart, container, timeout)?;
         self.start_container(container.id())
     }
 
@@ -218,7 +219,7 @@ impl Runner<'_> {
     /// for.
     fn stop_for(
         &self,
-        occasion: Occasion,
+        occasion: StopReason,
         container: &Container,
         timeout: Option<i64>,
     ) -> Result<bool> {
@@ -230,7 +231,7 @@ impl Runner<'_> {
 
     fn take_steps(
         &self,
-        occasion: Occasion,
+        occasion: StopReason,
         known: &Container,
         timeout: Option<i64>,
     ) -> Result<bool> {
@@ -240,7 +241,7 @@ impl Runner<'_> {
             record: known.record.clone(),
             ..containers.get(id)?
         };
-        let allows_overtime = occasion != Occasion::Stop;
+        let allows_overtime = occasion != StopReason::Stop;
         let _withdrawal = containers.begin_stop(container);
 
         // A second signal would make many workers drop their job.
@@ -249,7 +250,7 @@ impl Runner<'_> {
                 return Ok(false);
             }
             self.before_stop(container);
-            if occasion == Occasion::Finish {
+            if occasion == StopReason::Finish {
                 containers.keep_retired(id)?;
             }
             if let Stopped::Ended(loss) = containers.stop_drained(id, timeout, allows_overtime)? {
@@ -258,7 +259,7 @@ impl Runner<'_> {
             }
         }
 
-        if matches!(occasion, Occasion::MakeWay | Occasion::Retire) && can_overlap(container) {
+        if matches!(occasion, StopReason::MakeWay | StopReason::Retire) && can_overlap(container) {
             return Ok(false);
         }
         self.await_job(container)?;
@@ -315,12 +316,12 @@ impl Runner<'_> {
     /// Waits until it is time for the signal, or the rest of the drain can go on in the background.
     fn drain(
         &self,
-        occasion: Occasion,
+        occasion: StopReason,
         container: &Container,
         timeout: Option<i64>,
     ) -> Result<DrainStep> {
         let mut drain = container.drain_without_successor(timeout);
-        if occasion != Occasion::Stop
+        if occasion != StopReason::Stop
             && !container.listeners().ports.is_empty()
             && self.has_successor(container)?
         {
@@ -345,12 +346,12 @@ impl Runner<'_> {
                     self.warn_of_loss(container, Loss::of_drain(&drain, waited, traffic));
                     Verdict::Ready
                 }
-                DrainStep::Overtime if occasion == Occasion::Retire && can_overlap(container) => {
+                DrainStep::Overtime if occasion == StopReason::Retire && can_overlap(container) => {
                     Verdict::Ready
                 }
                 _ => {
                     // Nothing is lost if an update ends here: the next one goes on with it.
-                    if occasion == Occasion::Retire {
+                    if occasion == StopReason::Retire {
                         self.check_cancelled()?;
                     }
                     Verdict::Waiting("it is draining".to_owned())

@@ -23,7 +23,7 @@ use crate::replica::{Replica, Rules};
 use crate::rollback::keeps_job;
 use crate::runner::{Runner, age, try_in_parallel};
 use crate::snapshots::{Snapshots, expire_snapshots};
-use crate::stopping::RestartTurns;
+use crate::stopping::RestartQueue;
 use crate::{labels, scope, site};
 
 impl Runner<'_> {
@@ -427,7 +427,7 @@ impl<'a> Run<'a> {
             .next_back();
         let rules = Rules {
             reserve: last.map(Container::id).zip(keep_old),
-            restarts: RestartTurns::default(),
+            restarts: RestartQueue::default(),
             release,
             template,
             image_volumes,

@@ -9,7 +9,7 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::wire::{Ask, read_block, write_block};
+use crate::wire::{CallerRequest, read_block, write_block};
 use crate::{Error, Link};
 
 /// The types of the messages that are passed on: list the keys, sign, and the extensions with which
@@ -102,7 +102,7 @@ impl AgentConnection {
     }
 
     fn ask(&self, message: Option<Vec<u8>>, link: &Link) -> io::Result<Vec<u8>> {
-        link.ask(&Ask::Agent {
+        link.ask(&CallerRequest::Agent {
             id: self.id.clone(),
             connection: self.number,
             message,

@@ -20,7 +20,7 @@ use crate::page::{PageOffer, ShownPage};
 use crate::tree::{self, Content, Listing};
 use crate::unpack::unpack;
 use crate::variables::is_needed;
-use crate::wire::{self, Ask, Login, Recording, StreamReader};
+use crate::wire::{self, CallerRequest, Login, Recording, StreamReader};
 use console::file;
 use console::print_error;
 
@@ -76,27 +76,33 @@ pub(crate) fn serve(
         && let Ok(ask) = wire::receive(&mut input)
     {
         let answer: Result<Value, Error> = match ask {
-            Ask::Input { raw } => send_input(raw).map(|()| Value::Null).map_err(Error::from),
-            Ask::Credentials(registry) => offers
+            CallerRequest::Input { raw } => {
+                send_input(raw).map(|()| Value::Null).map_err(Error::from)
+            }
+            CallerRequest::Credentials(registry) => offers
                 .credentials(&registry)
                 .map(|credentials| json!(Login(credentials))),
-            Ask::List { root, names } => offers.list(&root, &names).map(|listing| json!(listing)),
-            Ask::Fingerprint { root, compared } => offers
+            CallerRequest::List { root, names } => {
+                offers.list(&root, &names).map(|listing| json!(listing))
+            }
+            CallerRequest::Fingerprint { root, compared } => offers
                 .list(&root, &[])
                 .and_then(|listing| Ok(tree::fingerprint(&listing, compared)?.into())),
-            Ask::Read { root, files } => offers.send(&root, &files, output).map(|()| Value::Null),
-            Ask::ShowPage { port, token } => offers.show_page(port, &token).map(|page| {
+            CallerRequest::Read { root, files } => {
+                offers.send(&root, &files, output).map(|()| Value::Null)
+            }
+            CallerRequest::ShowPage { port, token } => offers.show_page(port, &token).map(|page| {
                 shown_pages.push(page);
                 Value::Null
             }),
-            Ask::Agent {
+            CallerRequest::Agent {
                 id,
                 connection,
                 message,
             } => (offers.agents)
                 .pass_on(&id, connection, message.as_deref())
                 .map(Value::from),
-            Ask::Write(path) => {
+            CallerRequest::Write(path) => {
                 let mut content = StreamReader::new(&mut input);
                 let stored = offers.store(&path, &mut content);
                 content

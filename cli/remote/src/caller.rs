@@ -15,7 +15,7 @@ use crate::Error;
 use crate::answer::{self, Destination, Offers, Source};
 use crate::link::Link;
 use crate::tree::{self, Listing};
-use crate::wire::{self, Ask, Recording};
+use crate::wire::{self, CallerRequest, Recording};
 
 /// The name under which standard input is recorded.
 const STANDARD_INPUT: &str = "";
@@ -138,7 +138,7 @@ impl Caller {
     /// container with a terminal.
     pub fn open_input(&self, raw: bool) -> io::Result<()> {
         self.link()
-            .map_or(Ok(()), |link| link.ask(&Ask::Input { raw }))
+            .map_or(Ok(()), |link| link.ask(&CallerRequest::Input { raw }))
     }
 
     /// Writes a small file that the command line names.

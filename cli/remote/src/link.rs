@@ -15,7 +15,7 @@ use sys::error::at;
 
 use crate::Error;
 use crate::tree::{self, Listing};
-use crate::wire::{self, Ask, Login, StreamReader};
+use crate::wire::{self, CallerRequest, Login, StreamReader};
 
 /// The connection to the machine where the command was typed.
 #[derive(Debug)]
@@ -26,11 +26,11 @@ impl Link {
         Link(Mutex::new(BufReader::new(stream)))
     }
 
-    pub(crate) fn ask<T: DeserializeOwned>(&self, ask: &Ask) -> io::Result<T> {
+    pub(crate) fn ask<T: DeserializeOwned>(&self, ask: &CallerRequest) -> io::Result<T> {
         answer(&mut *self.begin(ask)?)
     }
 
-    fn begin(&self, ask: &Ask) -> io::Result<MutexGuard<'_, BufReader<UnixStream>>> {
+    fn begin(&self, ask: &CallerRequest) -> io::Result<MutexGuard<'_, BufReader<UnixStream>>> {
         let mut stream = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         wire::send(stream.get_mut(), ask)?;
         Ok(stream)
@@ -39,7 +39,7 @@ impl Link {
     /// Lists a tree that the caller has offered. If there are `names`, other entries of its top
     /// directory may be left out.
     pub fn list(&self, root: &Path, names: Vec<String>) -> io::Result<Listing> {
-        self.ask(&Ask::List {
+        self.ask(&CallerRequest::List {
             root: root.to_owned(),
             names,
         })
@@ -47,9 +47,9 @@ impl Link {
 
     /// Returns the [fingerprint](tree::fingerprint) of a tree that the caller has offered. Unlike
     /// its listing, that is short however many files it has.
-    pub fn fingerprint(&self, root: &Path, compared: tree::Compared) -> io::Result<String> {
+    pub fn fingerprint(&self, root: &Path, compared: tree::CompareBy) -> io::Result<String> {
         let root = root.to_owned();
-        self.ask(&Ask::Fingerprint { root, compared })
+        self.ask(&CallerRequest::Fingerprint { root, compared })
     }
 
     /// Makes `copy` like the caller's tree at `root`, whose listing is `wanted`. Only the files
@@ -57,7 +57,7 @@ impl Link {
     pub fn update(&self, root: &Path, wanted: &Listing, copy: &Path) -> io::Result<()> {
         tree::update(copy, wanted, |names| {
             let files = names.iter().map(|name| (*name).clone()).collect();
-            let mut stream = self.begin(&Ask::Read {
+            let mut stream = self.begin(&CallerRequest::Read {
                 root: root.to_owned(),
                 files,
             })?;
@@ -102,7 +102,7 @@ impl Link {
         path: &Path,
         write: impl FnOnce(&mut dyn Write) -> Result<(), E>,
     ) -> Result<u64, E> {
-        let mut stream = self.begin(&Ask::Write(path.to_owned()))?;
+        let mut stream = self.begin(&CallerRequest::Write(path.to_owned()))?;
         if let Err(failure) = wire::send_stream(stream.get_mut(), write) {
             // Nothing that follows may look like the rest of the stream.
             stream.get_ref().shutdown(Shutdown::Write)?;
@@ -119,7 +119,7 @@ fn answer<T: DeserializeOwned>(stream: &mut BufReader<UnixStream>) -> io::Result
 /// The caller's credentials, or else those of this host.
 impl CredentialProvider for Link {
     fn credentials(&self, registry: &str) -> io::Result<Credentials> {
-        match self.ask(&Ask::Credentials(registry.to_owned()))? {
+        match self.ask(&CallerRequest::Credentials(registry.to_owned()))? {
             Login(Credentials::Anonymous) => stored_credentials(registry).map_err(io::Error::other),
             Login(credentials) => Ok(credentials),
         }

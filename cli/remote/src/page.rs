@@ -16,7 +16,7 @@ use console::{print_stderr, warn};
 use sys::debug_log::Logged;
 use tempfile::NamedTempFile;
 
-use crate::wire::Ask;
+use crate::wire::CallerRequest;
 use crate::{Caller, Error};
 
 /// A page that has been shown. Keep it while the page is served, because a browser may still be
@@ -40,7 +40,7 @@ impl Caller {
         let Some(link) = self.link() else {
             return show(address, token);
         };
-        link.ask::<()>(&Ask::ShowPage {
+        link.ask::<()>(&CallerRequest::ShowPage {
             port: address.port(),
             token: token.to_owned(),
         })?;

@@ -167,7 +167,7 @@ fn read_files(root: &Path, files: &[(PathBuf, Metadata)]) -> io::Result<Listing>
 
 /// What tells two versions of a tree apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Compared {
+pub enum CompareBy {
     /// The changes that reach a writable copy: see [`for_merge`].
     Content,
     /// All of its permissions too: see [`Entry::identity`].
@@ -175,10 +175,10 @@ pub enum Compared {
 }
 
 /// Returns one SHA-256 for a whole tree, which is the same for every checkout.
-pub fn fingerprint(listing: &Listing, compared: Compared) -> io::Result<String> {
+pub fn fingerprint(listing: &Listing, compared: CompareBy) -> io::Result<String> {
     let described = match compared {
-        Compared::Content => serde_json::to_vec(&for_merge(listing))?,
-        Compared::Identity => {
+        CompareBy::Content => serde_json::to_vec(&for_merge(listing))?,
+        CompareBy::Identity => {
             let entries = listing.iter().map(|(path, entry)| (path, entry.identity()));
             serde_json::to_vec(&entries.collect::<Vec<_>>())?
         }
@@ -304,7 +304,7 @@ mod tests {
         let fingerprints = || {
             let listing = list(root.path(), true, |_, _| true).unwrap();
             assert_eq!(listing.len(), count + 1);
-            [Compared::Content, Compared::Identity]
+            [CompareBy::Content, CompareBy::Identity]
                 .map(|compared| fingerprint(&listing, compared).unwrap())
         };
         let [content, identity] = fingerprints();

@@ -16,7 +16,7 @@ use nix::fcntl::AT_FDCWD;
 use nix::sys::stat::{Mode, UtimensatFlags, utimensat};
 use nix::sys::time::TimeSpec;
 use rustix::fs::{XattrFlags, lsetxattr};
-use spec::copy::{Ending, Existing, Placement, place};
+use spec::copy::{Existing, PathSuffix, Placement, place};
 use sys::error::at;
 use sys::files::if_there;
 use tar::{Archive, Entry, EntryType, Header};
@@ -37,7 +37,7 @@ pub(crate) fn unpack(
     sys::root::refuse_link(target)?;
     let name = source
         .file_name()
-        .filter(|_| Ending::of(source) != Ending::Dot);
+        .filter(|_| PathSuffix::of(source) != PathSuffix::Dot);
     let name = Path::new(name.unwrap_or_default());
     let mut resolved: PathBuf = std::path::absolute(target)?.components().collect();
     // This fails for a circle of links, so the loop ends.
@@ -58,10 +58,11 @@ pub(crate) fn unpack(
     let staged = Staged::receive(archive, name, staging.path(), keep_owners)?;
 
     let is_directory = !staged.files.contains_key(Path::new(""));
-    let root = match place(is_directory, existing, Ending::of(target)).map_err(io::Error::other)? {
-        Placement::InTarget => below(&resolved, name),
-        Placement::AsTarget => resolved,
-    };
+    let root =
+        match place(is_directory, existing, PathSuffix::of(target)).map_err(io::Error::other)? {
+            Placement::InTarget => below(&resolved, name),
+            Placement::AsTarget => resolved,
+        };
     if name.as_os_str().is_empty() && existing == Existing::Nothing {
         fs::create_dir(&root)?;
     }

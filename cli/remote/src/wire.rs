@@ -2,7 +2,7 @@
 //!
 //! A block is a length of four bytes and that many bytes. A message is a block of JSON, and a
 //! stream is a series of blocks that ends with an empty one. The caller sends an [`Recording`],
-//! and then answers each [`Ask`] with a `Result<_, String>`.
+//! and then answers each [`CallerRequest`] with a `Result<_, String>`.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -36,7 +36,7 @@ pub(crate) struct Recording {
 
 /// A request of the command. Its paths must be those that the caller has offered.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Ask {
+pub(crate) enum CallerRequest {
     /// Begin to send standard input, from a terminal in raw mode or not.
     Input { raw: bool },
     /// The credentials for a registry.
@@ -46,7 +46,7 @@ pub(crate) enum Ask {
     /// The fingerprint of a tree.
     Fingerprint {
         root: PathBuf,
-        compared: crate::tree::Compared,
+        compared: crate::tree::CompareBy,
     },
     /// A stream for each of these files of a listing. The answer follows them.
     Read { root: PathBuf, files: Vec<PathBuf> },

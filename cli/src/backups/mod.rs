@@ -8,15 +8,15 @@ use std::time::Duration;
 use clap::builder::NonEmptyStringValueParser;
 use jiff::Zoned;
 use spec::Timestamp;
-use spec::backup::{Consent, LATEST, Wanted};
+use spec::backup::{BackupSelector, LATEST, SafetyOverride};
 
 use crate::failure::Failure;
 use crate::output::age::parse_moment;
 
 /// What a backup only does if a person asks for it.
 #[derive(Debug, clap::Args)]
-#[group(id = "consent", multiple = false)]
-pub(crate) struct ConsentArgs {
+#[group(id = "override", multiple = false)]
+pub(crate) struct OverrideArgs {
     /// Write to a repository that has another writer; that one then can't
     #[arg(long)]
     pub(crate) take_over: bool,
@@ -28,11 +28,11 @@ pub(crate) struct ConsentArgs {
     pub(crate) accept_size: bool,
 }
 
-impl ConsentArgs {
-    pub(crate) fn given(&self) -> Option<Consent> {
-        (self.take_over.then_some(Consent::TakeOver))
-            .or(self.start_over.then_some(Consent::StartOver))
-            .or(self.accept_size.then_some(Consent::AcceptSize))
+impl OverrideArgs {
+    pub(crate) fn given(&self) -> Option<SafetyOverride> {
+        (self.take_over.then_some(SafetyOverride::TakeOver))
+            .or(self.start_over.then_some(SafetyOverride::StartOver))
+            .or(self.accept_size.then_some(SafetyOverride::AcceptSize))
     }
 }
 
@@ -49,9 +49,9 @@ pub(crate) struct ChoiceArgs {
 
 impl ChoiceArgs {
     /// Returns `None` if no option was given.
-    pub(crate) fn wanted(&self) -> Option<Wanted> {
-        let id = self.backup.clone().map(Wanted::Id);
-        id.or(self.at.map(|until| Wanted::new("", until)))
+    pub(crate) fn wanted(&self) -> Option<BackupSelector> {
+        let id = self.backup.clone().map(BackupSelector::Id);
+        id.or(self.at.map(|until| BackupSelector::new("", until)))
     }
 }
 

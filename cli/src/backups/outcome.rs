@@ -4,18 +4,20 @@ use client::Client;
 use console::instant::time;
 use console::warn;
 use model::VolumeRequest;
-use spec::backup::{Backup, BackupOf, Cause, Consent, Duty, Outcome, Trouble};
+use spec::backup::{
+    Backup, BackupJob, BackupProblem, BackupSubject, Cause, Outcome, SafetyOverride,
+};
 use spec::units::decimal;
 
 use crate::cluster_volumes;
 use crate::failure::{Failure, print};
 
-/// Lets the managers carry out a duty, and prints the outcome for each volume. Returns the exit
+/// Lets the managers carry out a job, and prints the outcome for each volume. Returns the exit
 /// code.
 pub(crate) fn in_cluster(
     client: &Client,
     request: &VolumeRequest,
-    duty: Duty,
+    job: BackupJob,
 ) -> Result<i32, Failure> {
     let ended = cluster_volumes::run_to_end(client, request)?;
     let results = &ended.operation.report.results;
@@ -23,28 +25,28 @@ pub(crate) fn in_cluster(
         // No node has begun it, or an older version has done it.
         let done = ended.require_success(client)?;
         for (name, backup) in done.volumes.iter().zip(done.operation.report.backups) {
-            let of = BackupOf::Volume(name.clone());
-            print(&success(&of, duty, &backup.into()))?;
+            let of = BackupSubject::Volume(name.clone());
+            print(&success(&of, job, &backup.into()))?;
         }
         return Ok(0);
     }
     let mut code = 0;
     for (name, result) in ended.volumes.iter().zip(results) {
-        let of = BackupOf::Volume(name.clone());
-        code = code.max(show(&of, duty, result.outcome())?);
+        let of = BackupSubject::Volume(name.clone());
+        code = code.max(show(&of, job, result.outcome())?);
     }
     Ok(code)
 }
 
 /// Prints the outcome for one volume or the cluster, and returns the exit code.
-pub(crate) fn show(of: &BackupOf, duty: Duty, outcome: Outcome) -> Result<i32, Failure> {
+pub(crate) fn show(of: &BackupSubject, job: BackupJob, outcome: Outcome) -> Result<i32, Failure> {
     let report = match outcome {
         Ok(report) => report,
         Err(failure) => {
             let cause = format!("{of}: {failure}");
             let message = match failure.cause {
                 Cause::Foreign | Cause::Lost => {
-                    Trouble::of_backup(cause, failure.cause, of).to_string()
+                    BackupProblem::of_backup(cause, failure.cause, of).to_string()
                 }
                 Cause::Damage => format!("{cause}; `{}` repairs that", of.backup_command(None)),
                 Cause::Other | Cause::Cancelled => cause,
@@ -60,31 +62,33 @@ pub(crate) fn show(of: &BackupOf, duty: Duty, outcome: Outcome) -> Result<i32, F
             "{of} has shrunk from {}, so backup {} and all before it are kept; if that was meant, run `{}`",
             decimal(full.bytes),
             full.short_id(),
-            of.backup_command(Some(Consent::AcceptSize))
+            of.backup_command(Some(SafetyOverride::AcceptSize))
         ));
     }
     match report.backups.last() {
-        Some(backup) => print(&success(of, duty, backup)).map(|()| 0),
-        None if duty == Duty::Probe => Ok(0),
+        Some(backup) => print(&success(of, job, backup)).map(|()| 0),
+        None if job == BackupJob::Probe => Ok(0),
         None => Ok(Failure::new(format!("{of} has no backups")).report()),
     }
 }
 
-fn success(of: &BackupOf, duty: Duty, backup: &Backup) -> String {
+fn success(of: &BackupSubject, job: BackupJob, backup: &Backup) -> String {
     let name = match of {
-        BackupOf::Volume(name) => name.clone(),
-        BackupOf::Cluster => of.to_string(),
+        BackupSubject::Volume(name) => name.clone(),
+        BackupSubject::Cluster => of.to_string(),
     };
     let instant = time(backup.taken_at);
-    match duty {
-        Duty::Probe => String::new(),
-        Duty::BackUp => format!(
+    match job {
+        BackupJob::Probe => String::new(),
+        BackupJob::BackUp => format!(
             "Backed up {name} as of {instant}: {}, {} uploaded\n",
             decimal(backup.bytes),
             decimal(backup.added_bytes)
         ),
-        Duty::ReadBack => format!("Verified the backups of {name}; the last one is of {instant}\n"),
-        Duty::Drill => format!(
+        BackupJob::ReadBack => {
+            format!("Verified the backups of {name}; the last one is of {instant}\n")
+        }
+        BackupJob::Drill => format!(
             "Backup {} of {name}, as of {instant}, has passed its drill\n",
             backup.short_id()
         ),

@@ -7,7 +7,7 @@ use console::{print_stderr, warn};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use telemetry::requests::{Group, GroupBy, MAX_LISTED, RETENTION, Request, RequestQuery};
-use telemetry::{Names, NodeAnswer, Query, Reply, Traffic, text};
+use telemetry::{Names, NodeResponse, Query, Reply, Traffic, text};
 
 use crate::arguments::site::{Field, RequestsArgs};
 use crate::failure::{Failure, Outcome, print};
@@ -243,7 +243,7 @@ fn print_sums(
     Ok(groups.len() > limit)
 }
 
-fn row(node: &NodeAnswer, request: &Request) -> Value {
+fn row(node: &NodeResponse, request: &Request) -> Value {
     json!({
         "Time": format!("{:.3}", request.time),
         "Status": request.status,

@@ -73,7 +73,7 @@ impl Invocation {
     pub(crate) fn registry_options(&self) -> Result<PullOptions, Failure> {
         Ok(PullOptions {
             credentials: self.caller.logins(),
-            ..self.config()?.pull_options()?.impatient()
+            ..self.config()?.pull_options()?.fail_fast()
         })
     }
 }

@@ -28,8 +28,8 @@ pub use changes::ChangeWatcher;
 use plain::PlainOutput;
 use progress::Progress;
 pub use standing::OwnDeployment;
-use standing::Standing;
-use stops::Stops;
+use standing::WaitState;
+use stops::StopTracker;
 use target::Snapshot;
 pub use target::Target;
 
@@ -139,7 +139,7 @@ pub fn wait_for(
                 })) => {
                     view.stops.note(tasks);
                     silent_since = None;
-                    if !matches!(standing, Standing::Ended(WaitOutcome::Replaced(_))) {
+                    if !matches!(standing, WaitState::Ended(WaitOutcome::Replaced(_))) {
                         view.show(&progress, begun.elapsed());
                     }
                     let assessment = assess(&progress);
@@ -194,16 +194,16 @@ pub fn wait_for(
 }
 
 /// The outcome, if it is known. A record decides it; the services only add details to a failure.
-fn end(standing: Standing, assessment: &Assessment) -> Option<WaitOutcome> {
+fn end(standing: WaitState, assessment: &Assessment) -> Option<WaitOutcome> {
     match (standing, live_end(assessment)) {
-        (Standing::Live, live)
-        | (Standing::Pending, live @ Some(WaitOutcome::Held(_)))
-        | (Standing::Ended(WaitOutcome::Failed(_)), live @ Some(WaitOutcome::Failed(_)))
-        | (Standing::Ended(WaitOutcome::RolledBack(_)), live @ Some(WaitOutcome::RolledBack(_))) => {
+        (WaitState::Live, live)
+        | (WaitState::Pending, live @ Some(WaitOutcome::Held(_)))
+        | (WaitState::Ended(WaitOutcome::Failed(_)), live @ Some(WaitOutcome::Failed(_)))
+        | (WaitState::Ended(WaitOutcome::RolledBack(_)), live @ Some(WaitOutcome::RolledBack(_))) => {
             live
         }
-        (Standing::Pending, _) => None,
-        (Standing::Ended(recorded), _) => Some(recorded),
+        (WaitState::Pending, _) => None,
+        (WaitState::Ended(recorded), _) => Some(recorded),
     }
 }
 
@@ -294,7 +294,7 @@ struct ProgressView {
     live: bool,
     screen: Screen,
     plain: PlainOutput,
-    stops: Stops,
+    stops: StopTracker,
     /// The last connection error that was printed.
     last_note: String,
 }
@@ -306,7 +306,7 @@ impl ProgressView {
             live: stderr().is_terminal(),
             screen: Screen::default(),
             plain: PlainOutput::default(),
-            stops: Stops::default(),
+            stops: StopTracker::default(),
             last_note: String::new(),
         }
     }

@@ -19,7 +19,7 @@ pub struct OwnDeployment {
 
 /// What decides the result of a wait.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Standing {
+pub(crate) enum WaitState {
     /// The present state of the services does.
     Live,
     /// The record of a deployment will, but it has no result yet.
@@ -29,18 +29,18 @@ pub(crate) enum Standing {
 }
 
 /// Reads the record of a deployment.
-pub(crate) fn of_deployment(view: &StackView, own: &OwnDeployment) -> Standing {
+pub(crate) fn of_deployment(view: &StackView, own: &OwnDeployment) -> WaitState {
     let newest = view.stack.as_ref().map_or(0, |stack| stack.deployment);
     let is_newest = newest == own.number;
     let Some(record) = record(view, own) else {
         let reason = format!("deployment {} is no longer in the history", own.number);
-        return Standing::Ended(WaitOutcome::Replaced(vec![reason]));
+        return WaitState::Ended(WaitOutcome::Replaced(vec![reason]));
     };
     let mut reasons = Vec::new();
-    reasons.extend(record.trouble_parts().map(|(_, why)| why.to_owned()));
-    Standing::Ended(match record.outcome() {
-        DeploymentOutcome::Pending if is_newest => return Standing::Pending,
-        DeploymentOutcome::Succeeded if own.is_repeated && is_newest => return Standing::Live,
+    reasons.extend(record.error_parts().map(|(_, why)| why.to_owned()));
+    WaitState::Ended(match record.outcome() {
+        DeploymentOutcome::Pending if is_newest => return WaitState::Pending,
+        DeploymentOutcome::Succeeded if own.is_repeated && is_newest => return WaitState::Live,
         DeploymentOutcome::Succeeded => WaitOutcome::Converged,
         DeploymentOutcome::Failed => WaitOutcome::Failed(reasons),
         DeploymentOutcome::RequestsFailed => {
@@ -61,7 +61,7 @@ pub(crate) fn of_deployment(view: &StackView, own: &OwnDeployment) -> Standing {
         }
         DeploymentOutcome::Replaced => WaitOutcome::Replaced(reasons),
         // During an upgrade, the leader may be of a version that records no results.
-        DeploymentOutcome::Unrecorded if is_newest => return Standing::Live,
+        DeploymentOutcome::Unrecorded if is_newest => return WaitState::Live,
         DeploymentOutcome::Unrecorded | DeploymentOutcome::Pending => {
             WaitOutcome::Replaced(vec![format!("replaced by deployment {}", own.number + 1)])
         }
@@ -74,12 +74,12 @@ pub(crate) fn record<'a>(view: &'a StackView, own: &OwnDeployment) -> Option<&'a
 }
 
 /// The state of a service says something about a change only until the next one.
-pub(crate) fn of_service(service: &Service, own_generation: u64) -> Standing {
+pub(crate) fn of_service(service: &Service, own_generation: u64) -> WaitState {
     if service.generation == own_generation {
-        return Standing::Live;
+        return WaitState::Live;
     }
     let reason = format!("{} was changed by a later command", service.spec.name);
-    Standing::Ended(WaitOutcome::Replaced(vec![reason]))
+    WaitState::Ended(WaitOutcome::Replaced(vec![reason]))
 }
 
 #[cfg(test)]
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     /// The standing of deployment 2, in a stack whose services have converged.
-    fn standing(outcome: DeploymentOutcome, newest: u64, is_repeated: bool) -> Standing {
+    fn standing(outcome: DeploymentOutcome, newest: u64, is_repeated: bool) -> WaitState {
         let view = StackView {
             stack: Some(Stack {
                 deployment: newest,
@@ -98,7 +98,7 @@ mod tests {
             deployments: vec![Deployment {
                 number: 2,
                 outcome: outcome.into(),
-                trouble: format!("{}: why", outcome.failure_word().unwrap_or_default()),
+                error: format!("{}: why", outcome.failure_word().unwrap_or_default()),
                 ..Deployment::default()
             }],
             converged: true,
@@ -123,18 +123,18 @@ mod tests {
             (Replaced, WaitOutcome::Replaced(why())),
         ] {
             for newest in [2, 3] {
-                let ended = Standing::Ended(expected.clone());
+                let ended = WaitState::Ended(expected.clone());
                 assert_eq!(standing(outcome, newest, false), ended);
             }
         }
-        assert_eq!(standing(Pending, 2, false), Standing::Pending);
-        assert_eq!(standing(Pending, 2, true), Standing::Pending);
-        assert_eq!(standing(Succeeded, 2, true), Standing::Live);
-        assert_eq!(standing(Unrecorded, 2, false), Standing::Live);
+        assert_eq!(standing(Pending, 2, false), WaitState::Pending);
+        assert_eq!(standing(Pending, 2, true), WaitState::Pending);
+        assert_eq!(standing(Succeeded, 2, true), WaitState::Live);
+        assert_eq!(standing(Unrecorded, 2, false), WaitState::Live);
         let overtaken = standing(Unrecorded, 3, false);
         assert!(matches!(
             overtaken,
-            Standing::Ended(WaitOutcome::Replaced(_))
+            WaitState::Ended(WaitOutcome::Replaced(_))
         ));
     }
 }

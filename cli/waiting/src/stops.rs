@@ -7,9 +7,9 @@ use model::{Cause, Task};
 
 /// Follows the tasks that were seen running while a command waits.
 #[derive(Debug, Default)]
-pub(crate) struct Stops(BTreeMap<String, (String, Task)>);
+pub(crate) struct StopTracker(BTreeMap<String, (String, Task)>);
 
-impl Stops {
+impl StopTracker {
     pub(crate) fn note(&mut self, tasks: Vec<TaskView>) {
         let mut earlier = std::mem::take(&mut self.0);
         for view in tasks {

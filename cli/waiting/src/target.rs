@@ -10,7 +10,7 @@ use model::Timestamp;
 use tonic::{Code, Status};
 
 use crate::progress::{Progress, of_service, of_stack};
-use crate::standing::{self, OwnDeployment, Standing};
+use crate::standing::{self, OwnDeployment, WaitState};
 use client::Client;
 
 /// What a command waits for.
@@ -50,7 +50,7 @@ pub enum Target {
 /// One look at a target.
 pub(crate) struct Snapshot {
     pub(crate) progress: Progress,
-    pub(crate) standing: Standing,
+    pub(crate) standing: WaitState,
     pub(crate) tasks: Vec<TaskView>,
 }
 
@@ -92,11 +92,11 @@ impl Target {
                 if !view.stack.as_ref().is_some_and(|stack| stack.removing) {
                     return Ok(None);
                 }
-                (of_stack(&view, &tasks, None), Standing::Live, tasks)
+                (of_stack(&view, &tasks, None), WaitState::Live, tasks)
             }
             Target::ServiceRemoval { id, .. } => {
                 let (view, tasks) = service(client, id).await?;
-                (of_service(&view, &tasks, None), Standing::Live, tasks)
+                (of_service(&view, &tasks, None), WaitState::Live, tasks)
             }
             Target::Service {
                 id,

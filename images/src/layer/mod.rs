@@ -46,8 +46,8 @@ pub use pack::{write_tar, write_tar_of};
 pub(crate) use spool::{SpooledArchive, SpooledFile};
 pub(crate) use stream::Compression;
 pub(crate) use unpack::Pending;
-pub(crate) use upper::{Afterwards, Upper};
 pub use upper::{Change, ChangeKind, LayerOptions};
+pub(crate) use upper::{Upper, UpperCleanup};
 
 use crate::digest::Digest;
 use crate::store::{StagingDir, StoreError, StoreResult};

@@ -12,7 +12,7 @@ use tar::{EntryType, Header};
 
 use super::archive::{BLOCK, Entry, Kind};
 use super::attributes::IdShift;
-use super::walk::{Found, HardLinks, Next, failed, walk};
+use super::walk::{HardLinks, Next, WalkEntry, failed, walk};
 use crate::store::StoreResult;
 
 const BUFFER: usize = 256 << 10;
@@ -71,7 +71,7 @@ impl<W: Write> TarWriter<W> {
     }
 
     /// Appends an entry. The content of a file is read from `source`.
-    pub(super) fn append(&mut self, entry: &Entry, source: &Found<'_>) -> StoreResult<()> {
+    pub(super) fn append(&mut self, entry: &Entry, source: &WalkEntry<'_>) -> StoreResult<()> {
         self.write_entry(entry, source)
             .map_err(failed("archive", &entry.name))
     }
@@ -83,7 +83,7 @@ impl<W: Write> TarWriter<W> {
             .map_err(failed("write", b"the archive"))
     }
 
-    fn write_entry(&mut self, entry: &Entry, source: &Found<'_>) -> io::Result<()> {
+    fn write_entry(&mut self, entry: &Entry, source: &WalkEntry<'_>) -> io::Result<()> {
         let (header, records) = header(entry)?;
         if !records.is_empty() {
             let size = records.len() as u64;

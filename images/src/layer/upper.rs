@@ -22,7 +22,7 @@ use super::attributes::{
 use super::lower::Lower;
 use super::pack::TarWriter;
 use super::path::{self, NameKind};
-use super::walk::{Found, HardLinks, Next, failed, sorted_names, walk};
+use super::walk::{HardLinks, Next, WalkEntry, failed, sorted_names, walk};
 use crate::store::{StoreError, StoreResult};
 
 /// How a layer is written.
@@ -66,7 +66,7 @@ pub(crate) struct Upper {
 
 /// What writing the archive does to the upper directory.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Afterwards {
+pub(crate) enum UpperCleanup {
     /// The directory stays unchanged. A container may be using it.
     Unchanged,
     /// It becomes what unpacking the archive would give. Nobody else may be using it.
@@ -115,14 +115,14 @@ impl Upper {
         &self,
         out: impl Write,
         latest_time: Option<i64>,
-        afterwards: Afterwards,
+        afterwards: UpperCleanup,
     ) -> StoreResult<Totals> {
         let mut writer = LayerWriter {
             upper: self,
             tar: TarWriter::new(out),
             links: HardLinks::default(),
             latest_time: latest_time.unwrap_or(i64::MAX),
-            in_place: afterwards == Afterwards::Unpacked,
+            in_place: afterwards == UpperCleanup::Unpacked,
             totals: Totals::default(),
         };
         self.walk(&mut |found| writer.visit(found))?;
@@ -164,7 +164,7 @@ impl Upper {
         Ok(changes)
     }
 
-    fn walk(&self, visit: &mut dyn FnMut(&Found<'_>) -> StoreResult<Next>) -> StoreResult<()> {
+    fn walk(&self, visit: &mut dyn FnMut(&WalkEntry<'_>) -> StoreResult<Next>) -> StoreResult<()> {
         walk(self.root.as_fd(), b".", b"", visit)
     }
 
@@ -192,13 +192,13 @@ impl Upper {
     }
 
     /// Whether the layers below have something at the same path.
-    fn is_below(&self, found: &Found<'_>) -> StoreResult<bool> {
+    fn is_below(&self, found: &WalkEntry<'_>) -> StoreResult<bool> {
         let below = self.lower.lookup(found.path);
         Ok(below.map_err(failed("look up", found.path))?.is_some())
     }
 
     /// Whether it is an opaque directory that has a directory below it to hide.
-    fn hides(&self, found: &Found<'_>) -> StoreResult<bool> {
+    fn hides(&self, found: &WalkEntry<'_>) -> StoreResult<bool> {
         let check = || -> io::Result<bool> {
             Ok(is_directory(&found.stat)
                 && is_opaque(found.directory, found.name)?
@@ -209,7 +209,7 @@ impl Upper {
 
     /// The names that the layers below have in a replaced directory, and the upper directory has
     /// not.
-    fn lost_names(&self, found: &Found<'_>) -> io::Result<Vec<Vec<u8>>> {
+    fn lost_names(&self, found: &WalkEntry<'_>) -> io::Result<Vec<Vec<u8>>> {
         let own = sorted_names(found.handle())?;
         let mut names = self.lower.names(found.path)?;
         names.retain(|name| own.binary_search(name).is_err());
@@ -227,7 +227,7 @@ struct LayerWriter<'a, W: Write> {
 }
 
 impl<W: Write> LayerWriter<'_, W> {
-    fn visit(&mut self, found: &Found<'_>) -> StoreResult<Next> {
+    fn visit(&mut self, found: &WalkEntry<'_>) -> StoreResult<Next> {
         if self.upper.left_out.contains(found.path) {
             self.remove(found, false)?;
             return Ok(Next::Skip);
@@ -245,7 +245,7 @@ impl<W: Write> LayerWriter<'_, W> {
         Ok(Next::Enter)
     }
 
-    fn add(&mut self, found: &Found<'_>, mut entry: Entry) -> StoreResult<()> {
+    fn add(&mut self, found: &WalkEntry<'_>, mut entry: Entry) -> StoreResult<()> {
         check_representable(found)?;
         let time = entry.attributes.mtime.0.min(self.latest_time).max(0);
         entry.attributes.mtime = (time, 0);
@@ -265,7 +265,7 @@ impl<W: Write> LayerWriter<'_, W> {
         Ok(())
     }
 
-    fn delete(&mut self, found: &Found<'_>) -> StoreResult<()> {
+    fn delete(&mut self, found: &WalkEntry<'_>) -> StoreResult<()> {
         let is_below = self.upper.is_below(found)?;
         if is_below && let Some((parent, name)) = path::split(found.path) {
             self.append(&marker(parent, name), found)?;
@@ -276,7 +276,7 @@ impl<W: Write> LayerWriter<'_, W> {
         self.remove(found, is_below)
     }
 
-    fn append(&mut self, entry: &Entry, found: &Found<'_>) -> StoreResult<()> {
+    fn append(&mut self, entry: &Entry, found: &WalkEntry<'_>) -> StoreResult<()> {
         self.totals.entries += 1;
         if let Kind::File { size } = entry.kind {
             self.totals.size += size;
@@ -294,7 +294,7 @@ impl<W: Write> LayerWriter<'_, W> {
 
     /// Checks the attributes of overlayfs. In place, it removes those that are not needed, and sets
     /// the time that the archive has.
-    fn settle(&self, found: &Found<'_>, time: i64, hides: bool) -> io::Result<()> {
+    fn settle(&self, found: &WalkEntry<'_>, time: i64, hides: bool) -> io::Result<()> {
         let path = beneath(found.directory, OsStr::from_bytes(found.name));
         for (name, _) in found.xattrs()? {
             if !belongs_to_overlay(name) {
@@ -319,7 +319,7 @@ impl<W: Write> LayerWriter<'_, W> {
 
     /// Removes from the upper directory what the archive does not have, or puts a whiteout in its
     /// place. The time of its directory stays.
-    fn remove(&self, found: &Found<'_>, whiteout: bool) -> StoreResult<()> {
+    fn remove(&self, found: &WalkEntry<'_>, whiteout: bool) -> StoreResult<()> {
         let remove = || -> io::Result<()> {
             let before = fstat(found.directory)?;
             sys::tree::remove_at(found.directory, found.name)?;
@@ -344,7 +344,7 @@ impl<W: Write> LayerWriter<'_, W> {
 }
 
 /// Refuses files that would be read back as something else, or not at all.
-fn check_representable(found: &Found<'_>) -> StoreResult<()> {
+fn check_representable(found: &WalkEntry<'_>) -> StoreResult<()> {
     let reason = if path::name_kind(found.name) != NameKind::Normal {
         "in an image, names that start with .wh. mark deleted files; rename it".to_owned()
     } else if found.stat.st_uid.max(found.stat.st_gid) > MAX_ID {

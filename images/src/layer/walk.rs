@@ -29,7 +29,7 @@ use crate::store::{StoreError, StoreResult};
 pub(super) const MAX_DEPTH: usize = 512;
 
 /// A file or directory that the walk has reached.
-pub(super) struct Found<'a> {
+pub(super) struct WalkEntry<'a> {
     /// Its path: that of the start, and the names below it.
     pub(super) path: &'a [u8],
     pub(super) directory: BorrowedFd<'a>,
@@ -56,17 +56,17 @@ pub(super) fn walk(
     directory: BorrowedFd<'_>,
     name: &[u8],
     path: &[u8],
-    visit: &mut dyn FnMut(&Found<'_>) -> StoreResult<Next>,
+    visit: &mut dyn FnMut(&WalkEntry<'_>) -> StoreResult<Next>,
 ) -> StoreResult<()> {
-    let start = Found::open(directory, name, path).map_err(failed("open", path))?;
+    let start = WalkEntry::open(directory, name, path).map_err(failed("open", path))?;
     descend(&start, None, 0, visit)
 }
 
 fn descend(
-    found: &Found<'_>,
+    found: &WalkEntry<'_>,
     parent_device: Option<libc::dev_t>,
     depth: usize,
-    visit: &mut dyn FnMut(&Found<'_>) -> StoreResult<Next>,
+    visit: &mut dyn FnMut(&WalkEntry<'_>) -> StoreResult<Next>,
 ) -> StoreResult<()> {
     if visit(found)? == Next::Skip || !is_directory(&found.stat) {
         return Ok(());
@@ -81,7 +81,7 @@ fn descend(
     }
     for name in sorted_names(&found.handle).map_err(failed("list", found.path))? {
         let path = path::join(found.path, &name);
-        match Found::open(found.handle.as_fd(), &name, &path) {
+        match WalkEntry::open(found.handle.as_fd(), &name, &path) {
             Ok(below) => descend(&below, Some(device), depth + 1, visit)?,
             Err(Errno::ENOENT) => {}
             Err(error) => return Err(failed("open", &path)(error)),
@@ -90,11 +90,15 @@ fn descend(
     Ok(())
 }
 
-impl<'a> Found<'a> {
-    fn open(directory: BorrowedFd<'a>, name: &'a [u8], path: &'a [u8]) -> nix::Result<Found<'a>> {
+impl<'a> WalkEntry<'a> {
+    fn open(
+        directory: BorrowedFd<'a>,
+        name: &'a [u8],
+        path: &'a [u8],
+    ) -> nix::Result<WalkEntry<'a>> {
         let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
         let handle = openat(directory, name, flags, Mode::empty())?;
-        Ok(Found {
+        Ok(WalkEntry {
             path,
             directory,
             name,
@@ -164,7 +168,7 @@ pub(super) struct HardLinks(HashMap<(libc::dev_t, libc::ino_t), Vec<u8>>);
 
 impl HardLinks {
     /// The path under which the same file was seen before.
-    pub(super) fn earlier_path(&mut self, found: &Found<'_>) -> Option<Vec<u8>> {
+    pub(super) fn earlier_path(&mut self, found: &WalkEntry<'_>) -> Option<Vec<u8>> {
         if is_directory(&found.stat) || found.stat.st_nlink < 2 {
             return None;
         }

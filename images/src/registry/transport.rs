@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use ::trust::Trusted;
+use ::trust::TrustStore;
 use bytes::Bytes;
 use futures_util::stream;
 use reqwest::header::{CONTENT_LENGTH, HeaderMap};
@@ -318,8 +318,8 @@ fn tls_client(trust: Trust, directory: Option<&Path>) -> io::Result<ClientConfig
         }
     }
     let builder = match trust {
-        Trust::Verified => Trusted::SystemAnd(trusted).tls_client(),
-        Trust::Insecure | Trust::Loopback => Trusted::Anything.tls_client(),
+        Trust::Verified => TrustStore::SystemAnd(trusted).tls_client(),
+        Trust::Insecure | Trust::Loopback => TrustStore::Anything.tls_client(),
     };
     match own {
         Some((chain, key)) => builder

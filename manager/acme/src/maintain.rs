@@ -127,7 +127,7 @@ impl<S: Store> Work<'_, S> {
     }
 
     async fn sign(&self) -> Result<()> {
-        let turn = self.creation.lock().await;
+        let guard = self.creation.lock().await;
         let root = match self.store.state()?.issuer.root {
             Some(root) => root,
             None => {
@@ -138,7 +138,7 @@ impl<S: Store> Work<'_, S> {
                 root
             }
         };
-        drop(turn);
+        drop(guard);
         self.install(&keys::sign(&root, &self.name)?, "").await
     }
 
@@ -173,7 +173,7 @@ impl<S: Store> Work<'_, S> {
     async fn account(&self) -> Result<Account> {
         let settings = &self.state.issuer.settings;
         let builder = client::account(settings, self.retry_after.clone())?;
-        let turn = self.creation.lock().await;
+        let guard = self.creation.lock().await;
         let stored = self.store.state()?.issuer;
         if !settings::has_same_account(&stored.settings, settings) {
             return Err(Error::Temporary(
@@ -181,7 +181,7 @@ impl<S: Store> Work<'_, S> {
             ));
         }
         if !stored.account.is_empty() {
-            drop(turn);
+            drop(guard);
             let credentials = serde_json::from_str(&stored.account)
                 .map_err(Error::temporary("read the account"))?;
             return Ok(builder.from_credentials(credentials).await?);

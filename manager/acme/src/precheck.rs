@@ -52,7 +52,7 @@ pub(crate) async fn leads_to_us(name: &str, thumbprint: &str, is_urgent: bool) -
 /// Checks whether `address` answers a challenge for `name` as we would. Like an authority, it
 /// follows redirects and accepts any certificate.
 async fn ask(name: &str, address: SocketAddr, thumbprint: &str) -> reqwest::Result<bool> {
-    let client = trust::Trusted::Anything
+    let client = trust::TrustStore::Anything
         .http_client()
         .no_proxy()
         .timeout(TIMEOUT)

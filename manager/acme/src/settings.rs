@@ -8,7 +8,7 @@ use instant_acme::{ExternalAccountKey, LetsEncrypt};
 use model::AcmeSettings;
 use model::site::Issuer;
 use reqwest::Url;
-use trust::Trusted;
+use trust::TrustStore;
 
 use crate::error::{Error, Result};
 
@@ -106,7 +106,7 @@ fn optional<T>(text: &str, parse: fn(&str) -> Option<T>, why: &str) -> Result<Op
 }
 
 /// Returns the certificates that are trusted for the ACME server itself.
-pub(crate) fn trusted(settings: &AcmeSettings) -> Result<Trusted> {
+pub(crate) fn trusted(settings: &AcmeSettings) -> Result<TrustStore> {
     let parse =
         |text: &str| trust::certificates(text.as_bytes()).filter(|_| !text.contains("PRIVATE KEY"));
     let own = optional(
@@ -114,7 +114,7 @@ pub(crate) fn trusted(settings: &AcmeSettings) -> Result<Trusted> {
         parse,
         "the CA file must have only certificates, in PEM format",
     )?;
-    Ok(own.map_or(Trusted::System, Trusted::Only))
+    Ok(own.map_or(TrustStore::System, TrustStore::Only))
 }
 
 pub(crate) fn binding(settings: &AcmeSettings) -> Result<Option<ExternalAccountKey>> {

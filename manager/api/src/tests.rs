@@ -77,7 +77,7 @@ fn proto_files_and_model_say_the_same() {
     check::<model::Cluster>(&pool, "Cluster");
     check::<model::Node>(&pool, "Node");
     check::<model::Task>(&pool, "Task");
-    check::<model::TaskAnswers>(&pool, "TaskAnswers");
+    check::<model::ResponseCounts>(&pool, "ResponseCounts");
     check::<model::Config>(&pool, "Config");
     check::<model::Service>(&pool, "Service");
     check::<model::Revision>(&pool, "Revision");
@@ -113,7 +113,7 @@ fn proto_files_and_model_say_the_same() {
         "RestartCondition" => model::RestartCondition::is_valid(number),
         "FailureAction" => model::FailureAction::is_valid(number),
         "UpdateOrder" => model::UpdateOrder::is_valid(number),
-        "Duty" => model::Duty::is_valid(number),
+        "EndpointRole" => model::EndpointRole::is_valid(number),
         "EndpointState" => model::EndpointState::is_valid(number),
         "EndpointMode" => model::EndpointMode::is_valid(number),
         "PortProtocol" => model::PortProtocol::is_valid(number),
@@ -126,7 +126,7 @@ fn proto_files_and_model_say_the_same() {
         "OperationKind" => model::OperationKind::is_valid(number),
         "OperationPhase" => model::OperationPhase::is_valid(number),
         "BackupFault" => model::volume::BackupFault::is_valid(number),
-        "BackupConsent" => model::volume::BackupConsent::is_valid(number),
+        "StoredOverride" => model::volume::StoredOverride::is_valid(number),
         "Inheritance" => model::volume::Inheritance::is_valid(number),
         "PeriodicWork" => model::periodic::PeriodicWork::is_valid(number),
         "ClaimState" => model::ClaimState::is_valid(number),

@@ -25,7 +25,7 @@ const BATCH: usize = 8 << 20;
 
 /// The start of a forced group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Forced {
+pub struct ForcedGroup {
     /// The last entry that was kept.
     pub last: Position,
     /// How many entries were replayed on top of the snapshot.
@@ -60,7 +60,7 @@ pub async fn force_new_group<S: StateMachine, D: Disk>(
     snapshots: D,
     cipher: Arc<dyn Cipher>,
     state: S,
-) -> Result<Forced, ForceError> {
+) -> Result<ForcedGroup, ForceError> {
     let store = SnapshotStore::new(snapshots, cipher, group);
     let mut machine = Machine::open(state, store, true)?;
     let replayed = replay(&*log, &mut machine)?;
@@ -70,7 +70,7 @@ pub async fn force_new_group<S: StateMachine, D: Disk>(
     // a crash.
     machine.builder().write()?;
     reset_log(&log, last, id).await?;
-    Ok(Forced {
+    Ok(ForcedGroup {
         last: last.into(),
         replayed,
     })

@@ -36,7 +36,7 @@ mod snapshots;
 mod status;
 
 pub use config::{MAX_ROUND_TRIP, Timings, TimingsError};
-pub use force::{ForceError, Forced, force_new_group, read_state, seed_group};
+pub use force::{ForceError, ForcedGroup, force_new_group, read_state, seed_group};
 pub use machine::{MachineError, Position, StateMachine};
 pub use member::Member;
 pub use network::{Rpc, SnapshotStream, Transport, TransportError};

@@ -88,7 +88,7 @@ pub struct Status {
     /// The time since the last reply of a majority; only known to the leader.
     pub quorum_acknowledged: Option<Duration>,
     /// How long a member may take to answer before it counts as silent.
-    pub patience: Duration,
+    pub max_wait: Duration,
     /// The error if it has stopped.
     pub failure: Option<String>,
 }
@@ -129,7 +129,7 @@ pub(crate) fn leadership(metrics: &RaftMetrics<Group>) -> Leadership {
 
 pub(crate) fn status(metrics: &RaftMetrics<Group>, distances: &Distances) -> Status {
     let clock = distances.clock();
-    let patience = SILENT_AFTER + distances.longest() * SILENT_ROUND_TRIPS;
+    let max_wait = SILENT_AFTER + distances.longest() * SILENT_ROUND_TRIPS;
     let membership = metrics.membership_config.membership();
     let voters: Vec<u64> = membership.voter_ids().collect();
     let matched = |id: &u64| {
@@ -151,7 +151,7 @@ pub(crate) fn status(metrics: &RaftMetrics<Group>, distances: &Distances) -> Sta
         .map(|(id, member)| {
             let path = distances.path(*id);
             let is_leader = *id == metrics.id && metrics.state == ServerState::Leader;
-            let answers = heard(id).is_some_and(|silent| silent < patience);
+            let answers = heard(id).is_some_and(|silent| silent < max_wait);
             let is_stuck = path.drops_entries && matched(id) < metrics.last_log_index;
             let catches_up = answers && matched(id) < path.lacked.min(metrics.last_log_index);
             MemberStatus {
@@ -186,7 +186,7 @@ pub(crate) fn status(metrics: &RaftMetrics<Group>, distances: &Distances) -> Sta
             .last_quorum_acked
             .as_ref()
             .map(|at| clock.real_since(**at)),
-        patience,
+        max_wait,
         failure: metrics
             .running_state
             .as_ref()

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use spec::Timestamp;
-use spec::backup::{BackupOf, History, Repository};
+use spec::backup::{BackupSubject, History, Repository};
 
 use crate::volume::{BackupHistory, BackupPolicy};
 use crate::{Meta, SecretSpec};
@@ -106,7 +106,7 @@ impl ClusterBackups {
     pub fn repository(&self, owner_id: String) -> Repository {
         Repository {
             destination: self.policy.destination(&self.secret),
-            of: BackupOf::Cluster,
+            of: BackupSubject::Cluster,
             owner_id,
             history: History::from(&self.history),
         }

@@ -168,8 +168,8 @@ pub struct Endpoint {
     #[prost(string, optional, tag = "7")]
     pub version: Option<String>,
     /// Whether it is about to stop. A task also counts as draining if its node doesn't answer.
-    #[prost(enumeration = "Duty", tag = "8")]
-    pub duty: i32,
+    #[prost(enumeration = "EndpointRole", tag = "8")]
+    pub role: i32,
 }
 
 /// Which requests the HTTP ingress may send to a task.
@@ -178,7 +178,7 @@ pub struct Endpoint {
 )]
 #[serde(rename_all = "lowercase")]
 #[repr(i32)]
-pub enum Duty {
+pub enum EndpointRole {
     /// Any request, if it is ready or no other task is.
     Active = 0,
     /// No new request, because it is about to stop.

@@ -50,11 +50,11 @@ pub use container::{
     HealthCheck, MountKind, MountSpec, MountedFile, ProjectFiles, RegistryAuth,
 };
 pub use endpoint::{
-    Duty, Endpoint, EndpointAddress, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
+    Endpoint, EndpointAddress, EndpointRole, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
 };
 pub use gate::{GateWait, Latch};
 pub use hosts::{NodeHost, NodeHosts, Presence, Registration};
-pub use http::{HttpRules, TaskAnswers};
+pub use http::{HttpRules, ResponseCounts};
 pub use image::{ClusterImage, ImageBlob};
 pub use key::DeployKey;
 pub use meta::Meta;
@@ -82,10 +82,10 @@ pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
 pub use spec::{Timestamp, stop};
 pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec};
 pub use storage::{NodeStorage, ProjectSite};
-pub use task::{Cause, Health, StopTerms, Task, TaskAddress, TaskState, TaskStatus};
+pub use task::{Cause, Health, StopPolicy, Task, TaskAddress, TaskState, TaskStatus};
 pub use volume::{
-    BackupAccess, BackupConsent, BackupResult, OperationKind, OperationPhase, StepReport,
-    StoredAttempt, StoredBackup, Volume, VolumeOperation, VolumeOrders, VolumePolicy,
+    BackupAccess, BackupResult, OperationKind, OperationPhase, StepReport, StoredAttempt,
+    StoredBackup, StoredOverride, Volume, VolumeOperation, VolumeOrders, VolumePolicy,
     VolumeRequest,
 };
 

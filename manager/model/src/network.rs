@@ -46,7 +46,7 @@ pub struct Network {
     pub stack_id: String,
     /// Why it can't be used, for people; empty if it can.
     #[prost(string, tag = "7")]
-    pub trouble: String,
+    pub error: String,
     /// The slices from which nodes give addresses to tasks, allocated by the managers. A node may
     /// have several.
     #[prost(message, repeated, tag = "8")]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use spec::Timestamp;
-use spec::backup::{BackupOf, Duty, History, Plan};
+use spec::backup::{BackupJob, BackupSubject, History, Plan};
 
 use crate::volume::StoredAttempt;
 
@@ -72,24 +72,24 @@ impl PeriodicJob {
 
     /// Lists the jobs that make and prove the backups of a volume or a cluster.
     pub fn of_backups(
-        of: &BackupOf,
+        of: &BackupSubject,
         history: &History,
         plan: &Plan,
         now: Timestamp,
     ) -> Vec<PeriodicJob> {
-        let mut duties = vec![
-            (Duty::BackUp, PeriodicWork::MakeBackup),
-            (Duty::ReadBack, PeriodicWork::VerifyBackups),
+        let mut jobs = vec![
+            (BackupJob::BackUp, PeriodicWork::MakeBackup),
+            (BackupJob::ReadBack, PeriodicWork::VerifyBackups),
         ];
         if plan.drill.schedule.is_some() {
-            duties.push((Duty::Drill, PeriodicWork::DrillBackup));
+            jobs.push((BackupJob::Drill, PeriodicWork::DrillBackup));
         }
-        let describe = |(duty, work): (Duty, PeriodicWork)| PeriodicJob {
+        let describe = |(job, work): (BackupJob, PeriodicWork)| PeriodicJob {
             work: work.into(),
             subject: of.to_string(),
-            last: history.last_attempt(duty).map(Into::into),
-            due_at: history.due_at(duty, plan, now),
+            last: history.last_attempt(job).map(Into::into),
+            due_at: history.due_at(job, plan, now),
         };
-        duties.into_iter().map(describe).collect()
+        jobs.into_iter().map(describe).collect()
     }
 }

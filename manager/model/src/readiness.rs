@@ -95,14 +95,14 @@ impl ExpectedPorts {
         }
 
         let mut open = listening.tcp_ports.iter();
-        let patience = if listening.tcp_ports.is_empty() {
+        let max_wait = if listening.tcp_ports.is_empty() {
             Duration::MAX
         } else if open.any(|port| !self.known.contains(port) || self.published.contains(port)) {
             MOVED_AFTER
         } else {
             DROPPED_AFTER
         };
-        missing.next().filter(|_| listening_for < patience)
+        missing.next().filter(|_| listening_for < max_wait)
     }
 }
 

@@ -57,7 +57,7 @@ pub struct Service {
     pub autoscaled: Option<Autoscaled>,
     /// Why it can't be allocated, for people; empty if it can.
     #[prost(string, tag = "14")]
-    pub trouble: String,
+    pub error: String,
     /// The next scheduled run; `None` for none.
     #[prost(message, optional, tag = "15")]
     pub next_run: Option<Timestamp>,

@@ -59,7 +59,7 @@ pub struct Deployment {
     /// How it ended and why, for people: `rolled back: shop_web: 1 of 3 tasks failed`. It is empty
     /// if the deployment is pending or has succeeded.
     #[prost(string, tag = "7")]
-    pub trouble: String,
+    pub error: String,
     /// The actor who requested the deployment, such as `root@node1` or `key ci`; empty if that is
     /// unknown.
     #[prost(string, tag = "8")]
@@ -91,7 +91,7 @@ pub struct Deployment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum DeploymentOutcome {
-    /// A manager of an earlier version wrote the record, so only its `trouble` is known.
+    /// A manager of an earlier version wrote the record, so only its `error` is known.
     Unrecorded = 0,
     /// The result is not known yet.
     Pending = 1,
@@ -108,7 +108,7 @@ pub enum DeploymentOutcome {
 }
 
 impl DeploymentOutcome {
-    /// Returns the word with which [`Deployment::trouble`] begins; `None` if this is no failure.
+    /// Returns the word with which [`Deployment::error`] begins; `None` if this is no failure.
     pub fn failure_word(self) -> Option<&'static str> {
         match self {
             Self::Failed | Self::RequestsFailed => Some("failed"),
@@ -124,7 +124,7 @@ impl Deployment {
     pub fn is_pending(&self) -> bool {
         match self.outcome() {
             DeploymentOutcome::Pending => true,
-            DeploymentOutcome::Unrecorded => self.trouble.is_empty(),
+            DeploymentOutcome::Unrecorded => self.error.is_empty(),
             _ => false,
         }
     }
@@ -133,15 +133,15 @@ impl Deployment {
     pub fn has_worked(&self) -> bool {
         match self.outcome() {
             DeploymentOutcome::Succeeded => true,
-            DeploymentOutcome::Unrecorded => self.trouble.is_empty(),
+            DeploymentOutcome::Unrecorded => self.error.is_empty(),
             _ => self.recovered,
         }
     }
 
     /// Returns how it has ended and why, if it has not succeeded.
-    pub fn trouble_parts(&self) -> Option<(&str, &str)> {
+    pub fn error_parts(&self) -> Option<(&str, &str)> {
         let ending = self.outcome().failure_word()?;
-        let why = self.trouble.strip_prefix(ending).unwrap_or(&self.trouble);
+        let why = self.error.strip_prefix(ending).unwrap_or(&self.error);
         Some((ending, why.trim_start_matches(": ")))
     }
 

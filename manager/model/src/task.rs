@@ -78,7 +78,7 @@ pub struct Task {
     pub expected_ports: Option<ExpectedPorts>,
     /// How it is to stop; `None` until it is replaced or scaled down.
     #[prost(message, optional, tag = "23")]
-    pub stop_terms: Option<StopTerms>,
+    pub stop_terms: Option<StopPolicy>,
     /// The names of the services that its service depends on. A node that shuts down without the
     /// managers stops their tasks after this one.
     #[prost(string, repeated, tag = "24")]
@@ -88,7 +88,7 @@ pub struct Task {
 /// What a node needs from the managers to apply [`spec::stop`] to a task.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 #[prost(prost_path = "crate::wire")]
-pub struct StopTerms {
+pub struct StopPolicy {
     /// Whether another version replaces it, which may lack the files of its pages.
     #[prost(bool, tag = "1")]
     pub is_outdated: bool,

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Node, NodeState, TaskAnswers};
+use model::{Node, NodeState, ResponseCounts};
 use store::View;
 
 /// The last counters of the nodes, by task ID and then by node ID.
-pub type Answers = BTreeMap<String, BTreeMap<String, TaskAnswers>>;
+pub type Answers = BTreeMap<String, BTreeMap<String, ResponseCounts>>;
 
 /// The version of the view up to which each node has programmed the endpoints of services.
 #[derive(Clone, Debug, PartialEq, Eq)]

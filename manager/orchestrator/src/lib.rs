@@ -48,8 +48,8 @@
 //! ```
 //!
 //! - **`stack up` only watches.** It asks for the stack (`GetStack`) whenever a task, a service or
-//!   a stack changes, until the [`stack::Judge`] has recorded the result of its deployment. If you
-//!   interrupt it, the deployment continues.
+//!   a stack changes, until the [`stack::OutcomeTracker`] has recorded the result of its
+//!   deployment. If you interrupt it, the deployment continues.
 //! - **Revisions.** A task refers to its service and the number of a *revision*, an object that
 //!   never changes. A rollback asks for an older number, and tasks that still have that revision
 //!   stay. A change that affects no task (replicas, labels, gates) creates no revision.

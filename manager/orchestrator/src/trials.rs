@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{Rollout, RolloutState, Service, Task, TaskAnswers, TrialProgress};
+use model::{ResponseCounts, Rollout, RolloutState, Service, Task, TrialProgress};
 use spec::Timestamp;
 use store::{Change, View};
 
@@ -16,7 +16,7 @@ use crate::service::slots::{is_runnable, may_live, serves};
 use crate::stack::probed_sites;
 
 /// An old task that has been draining for this long no longer holds up the last check.
-const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
+const MAX_DRAIN_WAIT: Duration = Duration::from_secs(30);
 
 /// The time after which a failed request is in the readings.
 const READING_DELAY: Duration = Duration::from_secs(2);
@@ -56,8 +56,8 @@ pub fn sites_to_probe(view: &View) -> BTreeSet<String> {
 }
 
 /// Adds up the counters of the tasks that serve a site; `None` if there are no such tasks.
-pub fn answers_of(view: &View, site: &Service, answers: &Answers) -> Option<TaskAnswers> {
-    let mut sum: Option<TaskAnswers> = None;
+pub fn answers_of(view: &View, site: &Service, answers: &Answers) -> Option<ResponseCounts> {
+    let mut sum: Option<ResponseCounts> = None;
     for task in view.tasks_of(&site.id).filter(|task| serves(view, task)) {
         let sum = sum.get_or_insert_default();
         for (_, counters) in answers.get(&task.id).into_iter().flatten() {
@@ -189,7 +189,7 @@ impl Update {
 /// Whether a task has begun to drain lately, and has not ended before the last readings.
 fn has_just_drained(task: &Task, now: Timestamp) -> bool {
     task.draining_since
-        .is_some_and(|since| now - since < DRAIN_PATIENCE)
+        .is_some_and(|since| now - since < MAX_DRAIN_WAIT)
         && (task.is_live() || now - task.meta.updated_at < READING_DELAY)
 }
 

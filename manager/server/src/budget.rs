@@ -42,7 +42,7 @@ pub(crate) struct Budget {
 
 /// What a request of a key takes its turn among.
 #[derive(Clone, Copy)]
-pub(crate) enum Work {
+pub(crate) enum RequestClass {
     /// Plans or makes a deployment, or has all nodes search their history.
     Deployment,
     /// Only reads the state.
@@ -103,12 +103,12 @@ impl Budget {
     }
 
     /// Waits until the caller's earlier work of this kind is done.
-    pub(crate) async fn turn(self: Arc<Self>, work: Work) -> Turn {
+    pub(crate) async fn turn(self: Arc<Self>, work: RequestClass) -> BudgetGuard {
         let queue = match work {
-            Work::Deployment => self.deployments.clone(),
-            Work::Question => self.questions.clone(),
+            RequestClass::Deployment => self.deployments.clone(),
+            RequestClass::Question => self.questions.clone(),
         };
-        Turn {
+        BudgetGuard {
             permit: queue.acquire_owned().await.ok(),
             budget: self,
             began: Instant::now(),
@@ -118,13 +118,13 @@ impl Budget {
 
 /// A caller's turn. The next one begins after a pause as long as this one, up to a second, so that
 /// a caller who never stops asking still leaves time for others.
-pub(crate) struct Turn {
+pub(crate) struct BudgetGuard {
     permit: Option<OwnedSemaphorePermit>,
     budget: Arc<Budget>,
     began: Instant,
 }
 
-impl Drop for Turn {
+impl Drop for BudgetGuard {
     fn drop(&mut self) {
         let pause = self.began.elapsed().min(Duration::from_secs(1));
         let held = (self.permit.take(), self.budget.clone());

@@ -131,8 +131,8 @@ impl Gateway {
                 return self.forward(request, caller, &leader).await;
             }
             request = match self.begin_session(request, caller, leader).await? {
-                Begun::There(answered) => return Ok(answered),
-                Begun::Here(request) => request,
+                SessionOrigin::There(answered) => return Ok(answered),
+                SessionOrigin::Here(request) => request,
             };
         }
         let caller = match admitted {
@@ -189,7 +189,7 @@ impl Gateway {
         request: Request<Body>,
         caller: &Caller,
         mut leader: Member,
-    ) -> Result<Begun, Status> {
+    ) -> Result<SessionOrigin, Status> {
         let request = receive(request, MAX_SESSION_BYTES).await?;
         let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
@@ -199,7 +199,7 @@ impl Gateway {
                 .as_ref()
                 .is_ok_and(|answered| !is_unavailable(answered))
             {
-                return answered.map(Begun::There);
+                return answered.map(SessionOrigin::There);
             }
             let left = deadline.saturating_duration_since(Instant::now());
             let next = async {
@@ -207,9 +207,9 @@ impl Gateway {
                 self.manager.leader(left, caller.forwarded).await
             };
             leader = match tokio::time::timeout(left, next).await {
-                Err(_) => return answered.map(Begun::There),
+                Err(_) => return answered.map(SessionOrigin::There),
                 Ok(Ok(Leader::Other(next))) => next,
-                Ok(Ok(Leader::This)) => return Ok(Begun::Here(request.map(Body::new))),
+                Ok(Ok(Leader::This)) => return Ok(SessionOrigin::Here(request.map(Body::new))),
                 Ok(Err(status)) => return Err(status),
             };
         }
@@ -280,7 +280,7 @@ fn date() -> Option<String> {
 }
 
 /// The manager that begins a node's session.
-enum Begun {
+enum SessionOrigin {
     /// The leader has begun the session.
     There(Response<Body>),
     /// This manager is to: it leads by now.

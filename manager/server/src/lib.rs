@@ -73,8 +73,8 @@
 //! 2. Other threads apply committed entries and plan the next steps.
 //! 3. A change for all nodes is sent to 500 of them at once, and to the others one after another.
 //!    Before a node gets its next message, there is a pause of 0.2 ms for each node of the cluster
-//!    (2 s at most), and all changes of that time are sent in one message. Errands such as logs and
-//!    exec are sent at once.
+//!    (2 s at most), and all changes of that time are sent in one message. Node requests such as
+//!    logs and exec are sent at once.
 //!
 //! **Never in the Raft log:** heartbeats, sessions and their deadlines, who leads and who is
 //! reachable; resource usage, logs and terminal input of tasks; single results of health checks;
@@ -113,7 +113,6 @@ mod clock;
 mod complete_body;
 mod counters;
 mod dispatcher;
-mod errands;
 mod event_journal;
 mod failure;
 mod forward;
@@ -125,6 +124,7 @@ mod leader;
 mod listener;
 mod manager;
 mod metrics;
+mod node_requests;
 mod proposer;
 mod raft_runtime;
 mod replica;

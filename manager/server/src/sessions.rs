@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use api::v1::Problem;
 
-use crate::dispatcher::{Laggards, SessionStreams};
+use crate::dispatcher::{LaggingNodes, SessionStreams};
 
 /// How many heartbeats may be missed.
 const MAX_MISSED_HEARTBEATS: u32 = 3;
@@ -31,7 +31,7 @@ pub(crate) struct Sessions {
     /// Locks of the names and addresses that are being given to nodes.
     reservations: BTreeMap<String, Arc<tokio::sync::Mutex<()>>>,
     drawn: u64,
-    laggards: Laggards,
+    laggards: LaggingNodes,
 }
 
 struct Session {
@@ -225,7 +225,7 @@ impl Sessions {
     pub(crate) fn end(&mut self) {
         self.nodes.clear();
         self.refused.clear();
-        self.laggards = Laggards::default();
+        self.laggards = LaggingNodes::default();
     }
 
     /// Takes out the nodes that were silent too long.
@@ -304,7 +304,7 @@ impl Sessions {
             .collect()
     }
 
-    pub(crate) fn laggards(&mut self) -> &mut Laggards {
+    pub(crate) fn laggards(&mut self) -> &mut LaggingNodes {
         &mut self.laggards
     }
 

@@ -35,5 +35,7 @@ pub use codec::{DecodeError, decode, encode};
 pub use frame::{DiskSpace, Frame, Release, SiteKey, Traffic, Usage};
 pub use latency::Histogram;
 pub use query::{Names, Query, Selection, UsageDetail};
-pub use reply::{Absence, Answer, Gap, NodeAnswer, Reply, SiteInfo, SiteLoad, Step};
+pub use reply::{
+    Gap, NodeResponse, QueryResponse, Reply, SiteInfo, SiteLoad, Step, UnreachableNode,
+};
 pub use window::{Resolution, Window};

@@ -34,7 +34,7 @@ pub enum UsageDetail {
     None,
     /// For those that were throttled or had an OOM kill in any of the frames. Sites are then left
     /// out where they had no requests.
-    Troubled,
+    UnderPressure,
     /// For all of them.
     All,
 }
@@ -99,19 +99,21 @@ impl Query {
         }
     }
 
-    /// Applies [`UsageDetail::Troubled`] to all frames of an answer.
-    pub fn drop_untroubled(&self, frames: &mut [Frame]) {
-        if self.usage != UsageDetail::Troubled {
+    /// Applies [`UsageDetail::UnderPressure`] to all frames of an answer.
+    pub fn keep_under_pressure(&self, frames: &mut [Frame]) {
+        if self.usage != UsageDetail::UnderPressure {
             return;
         }
-        let troubled: BTreeSet<String> = frames
+        let under_pressure: BTreeSet<String> = frames
             .iter()
             .flat_map(|frame| &frame.services)
             .filter(|(_, usage)| usage.oom_kills > 0 || usage.throttled_ms > 0)
             .map(|(name, _)| name.clone())
             .collect();
         for frame in frames {
-            frame.services.retain(|name, _| troubled.contains(name));
+            frame
+                .services
+                .retain(|name, _| under_pressure.contains(name));
             frame.sites.retain(|_, traffic| traffic.requests() > 0);
         }
     }

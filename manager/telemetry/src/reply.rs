@@ -16,7 +16,7 @@ use crate::window::Window;
 
 /// The answer of one host to a [`Query`](crate::Query).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Answer {
+pub struct QueryResponse {
     /// The time at which the host began to record; `None` if it never has.
     pub began: Option<Timestamp>,
     /// Whether the windows of the query begin before the history does.
@@ -37,27 +37,27 @@ pub struct Answer {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Reply {
     /// The nodes that have answered.
-    pub nodes: Vec<NodeAnswer>,
+    pub nodes: Vec<NodeResponse>,
     /// The nodes that have not. All that they have recorded is missing.
-    pub absent: Vec<Absence>,
+    pub absent: Vec<UnreachableNode>,
     /// The sites of the cluster.
     pub cluster_sites: Vec<SiteInfo>,
 }
 
 /// An answer with the node that has given it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct NodeAnswer {
+pub struct NodeResponse {
     /// The ID of the node.
     pub id: String,
     /// The name of the node.
     pub name: String,
     /// The answer of the node.
-    pub answer: Answer,
+    pub answer: QueryResponse,
 }
 
 /// A node that has not answered. It is displayed as a warning.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Absence {
+pub struct UnreachableNode {
     /// The name of the node.
     pub node: String,
     /// The reason, such as `it is down`.
@@ -138,7 +138,7 @@ impl Reply {
     }
 
     /// Returns the requests that the nodes have listed, the oldest first, each with its node.
-    pub fn requests(&self) -> Vec<(&NodeAnswer, &Request)> {
+    pub fn requests(&self) -> Vec<(&NodeResponse, &Request)> {
         let mut all = Vec::new();
         for node in &self.nodes {
             let oldest_first = node.answer.requests.listed.iter().rev();
@@ -157,7 +157,8 @@ impl Reply {
     pub fn warnings(&self) -> Vec<String> {
         /// More gaps than this are only counted.
         const MAX_GAPS: usize = 5;
-        let mut warnings: Vec<String> = self.absent.iter().map(Absence::to_string).collect();
+        let mut warnings: Vec<String> =
+            self.absent.iter().map(UnreachableNode::to_string).collect();
         warnings.extend(self.gaps().take(MAX_GAPS).map(|gap| gap.to_string()));
         if let further @ 1.. = self.gaps().skip(MAX_GAPS).count() {
             warnings.push(format!("further gaps in the history: {further}"));
@@ -195,7 +196,7 @@ impl Reply {
     }
 }
 
-impl NodeAnswer {
+impl NodeResponse {
     /// Returns a warning if the node lacks a time that the first node has. It may have joined
     /// later, or lost its files.
     fn lateness(&self, first_began: Option<Timestamp>) -> Option<String> {
@@ -275,7 +276,7 @@ impl SiteInfo {
     }
 }
 
-impl fmt::Display for Absence {
+impl fmt::Display for UnreachableNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -302,14 +303,14 @@ mod tests {
 
     #[test]
     fn a_node_that_lacks_the_history_of_the_others_is_named() {
-        let node = |name: &str, began: Option<i64>| NodeAnswer {
+        let node = |name: &str, began: Option<i64>| NodeResponse {
             id: name.to_owned(),
             name: name.to_owned(),
-            answer: Answer {
+            answer: QueryResponse {
                 began: began.map(|second| Timestamp::from_second(second).unwrap()),
                 begins_late: true,
                 failure: began.is_none().then(|| "disk full".to_owned()),
-                ..Answer::default()
+                ..QueryResponse::default()
             },
         };
         let nodes = vec![

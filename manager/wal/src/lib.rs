@@ -42,7 +42,7 @@ pub use error::WalError;
 pub use log::{Change, Log, Options};
 pub use memdisk::{MemDisk, MemFile};
 pub use segments::Repair;
-pub use writer::{Done, Submit, Writer};
+pub use writer::{Submit, SyncCallback, Writer};
 
 /// Encrypts data on disk.
 pub trait Cipher: Send + Sync + 'static {

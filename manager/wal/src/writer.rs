@@ -14,12 +14,12 @@ use crate::error::WalError;
 use crate::log::{Change, Log, Shared, fetch, read, write};
 
 /// Called when a change is durable, or has failed.
-pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+pub type SyncCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// A log that accepts changes, and makes them visible to readers at once.
 pub trait Submit: Send + Sync + 'static {
     /// Submits a change. `done` is called when it is durable, in the order of submission.
-    fn submit(&self, change: Change, done: Done);
+    fn submit(&self, change: Change, done: SyncCallback);
     /// The entries of a range: at least one if there are any, and not many more than `max_bytes`.
     fn read(
         &self,
@@ -52,7 +52,7 @@ struct Queue<D: Disk> {
 }
 
 enum Output<D: Disk> {
-    Thread(Sender<(Change, u32, Done)>),
+    Thread(Sender<(Change, u32, SyncCallback)>),
     Inline(Box<Log<D>>),
 }
 
@@ -106,7 +106,11 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Queues a change. Returns its result if it is already known.
-    fn enqueue(&self, change: Change, done: Done) -> Option<(io::Result<()>, Done)> {
+    fn enqueue(
+        &self,
+        change: Change,
+        done: SyncCallback,
+    ) -> Option<(io::Result<()>, SyncCallback)> {
         // The lock ensures that readers see changes in the order in which they are written.
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = outcome(&self.failure) {
@@ -145,7 +149,7 @@ const MAX_BATCH_BYTES: usize = 64 << 20;
 
 fn work<D: Disk>(
     mut log: Log<D>,
-    changes: &Receiver<(Change, u32, Done)>,
+    changes: &Receiver<(Change, u32, SyncCallback)>,
     failure: &OnceLock<String>,
 ) {
     let mut waiting = Vec::new();
@@ -165,7 +169,7 @@ fn work<D: Disk>(
 }
 
 impl<D: Disk> Submit for Writer<D> {
-    fn submit(&self, change: Change, done: Done) {
+    fn submit(&self, change: Change, done: SyncCallback) {
         // The callback is called without the lock, because it may submit again.
         if let Some((result, done)) = self.enqueue(change, done) {
             done(result);

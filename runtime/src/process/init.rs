@@ -16,7 +16,7 @@ use super::sync::{Channel, Report};
 use crate::cgroup::Entry;
 use crate::console;
 use crate::error::{Error, ErrorKind, Result};
-use crate::hooks::{self, HookState, Point};
+use crate::hooks::{self, HookPoint, HookState};
 use crate::id::ContainerId;
 use crate::mounts::idmap::MappedMounts;
 use crate::mounts::{Context, devices};
@@ -147,7 +147,7 @@ fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Inf
     };
     let run_hooks = || {
         hooks::run(
-            Point::StartContainer(&plan.process.env),
+            HookPoint::StartContainer(&plan.process.env),
             &plan.hooks,
             &state,
         )
@@ -257,7 +257,7 @@ fn set_up_root(setup: &Setup, sources: Sources) -> Result<(Root, Option<OwnedFd>
     let built = rootfs::build(&plan.root, sources, &setup.context)?;
     let terminal = open_terminal(setup, &built.root)?;
     wait_for_parent(setup)?;
-    hooks::run(Point::CreateContainer, &plan.hooks, &setup.state)?;
+    hooks::run(HookPoint::CreateContainer, &plan.hooks, &setup.state)?;
     write_sysctl(setup)?;
     Ok((rootfs::restrict(&plan.root, built)?, terminal))
 }

@@ -17,7 +17,7 @@ use crate::checkpoint::{self, Restoring};
 use crate::console;
 use crate::error::{Error, ErrorKind, Result};
 use crate::external::{self, External};
-use crate::hooks::{self, HookState, Point};
+use crate::hooks::{self, HookPoint, HookState};
 use crate::id::ContainerId;
 use crate::mounts::idmap::MappedMounts;
 use crate::mounts::{self, Context};
@@ -96,7 +96,7 @@ impl PartialContainer {
         }
         let removed = self.cgroups.is_none_or(|cgroups| cgroups.destroy().is_ok());
         if let Some((hooks, state)) = self.poststop.filter(|_| removed) {
-            let _ = hooks::run(Point::Poststop, &hooks, &state);
+            let _ = hooks::run(HookPoint::Poststop, &hooks, &state);
         }
         if let Some(directory) = self.directory.filter(|_| removed) {
             let _ = directory.remove();
@@ -290,8 +290,8 @@ fn make(
             }
             Some(Report::Prepared) => {
                 network::move_devices(&plan.net_devices, pid)?;
-                hooks::run(Point::Prestart, &plan.hooks, &state)?;
-                hooks::run(Point::CreateRuntime, &plan.hooks, &state)?;
+                hooks::run(HookPoint::Prestart, &plan.hooks, &state)?;
+                hooks::run(HookPoint::CreateRuntime, &plan.hooks, &state)?;
                 channel.resume()?;
             }
             Some(Report::Created) => break,
@@ -384,8 +384,8 @@ fn restore(
                 }
                 let state = HookState::of(&record);
                 partial.poststop = Some((plan.hooks.clone(), state.clone()));
-                hooks::run(Point::Prestart, &plan.hooks, &state)?;
-                hooks::run(Point::CreateRuntime, &plan.hooks, &state)
+                hooks::run(HookPoint::Prestart, &plan.hooks, &state)?;
+                hooks::run(HookPoint::CreateRuntime, &plan.hooks, &state)
             }
             Restoring::Terminal(master) => match &options.terminal {
                 Terminal::Socket(path) => console::send(&console::connect_to(path)?, &master),
@@ -403,7 +403,7 @@ fn restore(
         .try_clone()
         .map_err(Error::sys("copy", "a descriptor"))?;
     announce(init.pid, &pidfd, &options.pid_file, &options.pidfd_socket)?;
-    hooks::run(Point::Poststart, &plan.hooks, &HookState::of(&record))?;
+    hooks::run(HookPoint::Poststart, &plan.hooks, &HookState::of(&record))?;
     Ok(Created {
         pid: init.pid,
         pidfd,

@@ -10,7 +10,7 @@ use super::sync::{Channel, Report};
 use crate::cgroup::Cgroups;
 use crate::error::{Error, ErrorKind, Result};
 use crate::external::External;
-use crate::hooks::{self, HookState, Point};
+use crate::hooks::{self, HookPoint, HookState};
 use crate::id::ContainerId;
 use crate::seccomp::Agent;
 use crate::spec;
@@ -76,7 +76,7 @@ impl WaitingInit {
             None => Ok(()),
         };
         let started = run_program(&self.channel, pidfd, hand_over).and_then(|()| {
-            hooks::run(Point::Poststart, &self.hooks, &self.state)
+            hooks::run(HookPoint::Poststart, &self.hooks, &self.state)
                 .map_err(|error| error.with_kind(ErrorKind::Poststart))
         });
         if started.is_err() {

@@ -54,9 +54,9 @@ pub fn nested(mounts: &[WrittenMount], name: &str, without: &[String]) -> Vec<Ne
 
 /// The mounts of a service that no backup has, although one of its volumes has backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LeftOut(pub Vec<PathBuf>);
+pub struct UncoveredMounts(pub Vec<PathBuf>);
 
-impl fmt::Display for LeftOut {
+impl fmt::Display for UncoveredMounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let paths = self.0.iter().map(|path| path.display().to_string());
         let paths = paths.collect::<Vec<_>>().join(", ");
@@ -72,7 +72,7 @@ impl fmt::Display for LeftOut {
 pub fn left_out<'a>(
     mounts: &[WrittenMount],
     without_of: impl Fn(&str) -> Option<&'a [String]>,
-) -> Option<LeftOut> {
+) -> Option<UncoveredMounts> {
     let policy_of = |mount: &WrittenMount| match &mount.content {
         Content::Named(name) => without_of(name),
         _ => None,
@@ -89,7 +89,7 @@ pub fn left_out<'a>(
     let mut paths: Vec<PathBuf> = missed.map(|mount| mount.target.clone()).collect();
     paths.sort();
     paths.dedup();
-    (!lists.is_empty() && !paths.is_empty()).then_some(LeftOut(paths))
+    (!lists.is_empty() && !paths.is_empty()).then_some(UncoveredMounts(paths))
 }
 
 /// Returns the deepest mount above another one that is not anonymous itself.

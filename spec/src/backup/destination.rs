@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::retention::Keep;
+use super::retention::RetentionPolicy;
 
 /// A destination that can't be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -120,7 +120,7 @@ pub struct Destination {
     /// The [`Keys`].
     pub secret: String,
     /// The rules for which backups stay after a new one.
-    pub keep: Keep,
+    pub keep: RetentionPolicy,
 }
 
 impl Destination {

@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 
 use super::destination::Destination;
 use super::history::History;
-use super::ownership::Wanted;
-use super::record::Consent;
-use super::subject::BackupOf;
+use super::ownership::BackupSelector;
+use super::record::SafetyOverride;
+use super::subject::BackupSubject;
 use crate::Timestamp;
 use crate::provenance::Provenance;
 
 /// Work on one repository.
 #[derive(Serialize, Deserialize)]
-pub struct Job {
+pub struct RepositoryRequest {
     /// The repository.
     pub repository: Repository,
     /// The action to carry out on the repository.
@@ -28,21 +28,21 @@ pub struct Repository {
     /// The destination that has the repository.
     pub destination: Destination,
     /// What it has the backups of.
-    pub of: BackupOf,
+    pub of: BackupSubject,
     /// The ID under which these are written: see [`Backup::owner_id`](super::Backup::owner_id).
     pub owner_id: String,
     /// How they have gone so far.
     pub history: History,
 }
 
-/// What a [`Job`] does.
+/// What a [`RepositoryRequest`] does.
 #[derive(Serialize, Deserialize)]
 pub enum Action {
     /// Repairs the repository if it is damaged, makes a backup, reads what is new back, and deletes
     /// the backups that have expired. Creates the repository if it is missing.
-    Save(Save),
-    /// Finds out whether a backup could be made with this consent, without making one.
-    Probe(Option<Consent>),
+    Save(SaveRequest),
+    /// Finds out whether a backup could be made with this override, without making one.
+    Probe(Option<SafetyOverride>),
     /// Lists the backups.
     List,
     /// Checks that all backups are complete, and reads the data of these [parts](super::PARTS).
@@ -62,14 +62,14 @@ pub struct Directory {
 
 /// The request for a backup.
 #[derive(Serialize, Deserialize)]
-pub struct Save {
+pub struct SaveRequest {
     /// Directories that don't change.
     pub sources: Vec<Directory>,
     /// The instant that they show.
     #[serde(rename = "taken_ms")]
     pub taken_at: Timestamp,
     /// What a person has allowed.
-    pub consent: Option<Consent>,
+    pub safety_override: Option<SafetyOverride>,
     /// The deployment that its files belong to, if that is known.
     pub provenance: Option<Provenance>,
 }
@@ -78,7 +78,7 @@ pub struct Save {
 #[derive(Serialize, Deserialize)]
 pub struct Restore {
     /// The backup.
-    pub wanted: Wanted,
+    pub wanted: BackupSelector,
     /// Directories whose `_data` is empty.
     pub targets: Vec<Directory>,
     /// Whether to go on if the backup was made with other nested volumes than the targets.

@@ -18,11 +18,11 @@ mod record;
 mod retention;
 mod subject;
 
-pub use coverage::{Content, LeftOut, Nested, WrittenMount, left_out, nested};
+pub use coverage::{Content, Nested, UncoveredMounts, WrittenMount, left_out, nested};
 pub use destination::{BackupError, Destination, Keys, Location};
-pub use history::{Attempt, Drill, Duty, History, PARTS, Plan, Proof, Trouble};
-pub use job::{Action, Directory, Job, Repository, Restore, Save};
-pub use ownership::{LATEST, Wanted, choose, owner_id, permit};
-pub use record::{Backup, Cause, Consent, Failure, Outcome, Report};
-pub use retention::{Keep, expired, shrunk_from};
-pub use subject::BackupOf;
+pub use history::{Attempt, BackupJob, BackupProblem, Drill, History, PARTS, Plan, Verification};
+pub use job::{Action, Directory, Repository, RepositoryRequest, Restore, SaveRequest};
+pub use ownership::{BackupSelector, LATEST, choose, owner_id, permit};
+pub use record::{Backup, Cause, Failure, Outcome, Report, SafetyOverride};
+pub use retention::{RetentionPolicy, expired, shrunk_from};
+pub use subject::BackupSubject;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::history::History;
-use super::record::{Backup, Cause, Consent, Failure};
+use super::record::{Backup, Cause, Failure, SafetyOverride};
 use crate::Timestamp;
 
 /// The value that, in place of a time, asks for the newest backup.
@@ -26,9 +26,9 @@ pub fn permit(
     writer: Option<&str>,
     owner_id: &str,
     history: &History,
-    consent: Option<Consent>,
+    safety_override: Option<SafetyOverride>,
 ) -> Result<(), Failure> {
-    if consent == Some(Consent::TakeOver) {
+    if safety_override == Some(SafetyOverride::TakeOver) {
         return Ok(());
     }
     if let Some(writer) = writer.filter(|writer| *writer != owner_id) {
@@ -37,7 +37,7 @@ pub fn permit(
         let message = format!("it has another writer{place}");
         return Err(Failure::new(Cause::Foreign, message));
     }
-    if consent == Some(Consent::StartOver) {
+    if safety_override == Some(SafetyOverride::StartOver) {
         return Ok(());
     }
     history.require_backups(backups, owner_id)
@@ -45,7 +45,7 @@ pub fn permit(
 
 /// Names one of the backups of a repository.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Wanted {
+pub enum BackupSelector {
     /// The one that was made last.
     Latest,
     /// The last one of the repository's writer. A restored cluster may not know that another volume
@@ -59,13 +59,13 @@ pub enum Wanted {
     Id(String),
 }
 
-impl Wanted {
+impl BackupSelector {
     /// Reads the two fields of a request: an ID, which may be empty, and a time or [`LATEST`].
-    pub fn new(id: &str, until: Timestamp) -> Wanted {
+    pub fn new(id: &str, until: Timestamp) -> BackupSelector {
         match until {
-            _ if !id.is_empty() => Wanted::Id(id.to_owned()),
-            LATEST => Wanted::Latest,
-            _ => Wanted::Until(until),
+            _ if !id.is_empty() => BackupSelector::Id(id.to_owned()),
+            LATEST => BackupSelector::Latest,
+            _ => BackupSelector::Until(until),
         }
     }
 }
@@ -79,13 +79,13 @@ impl Wanted {
 /// There is no such backup, or an ID is ambiguous.
 pub fn choose<'a>(
     backups: &'a [Backup],
-    wanted: &Wanted,
+    wanted: &BackupSelector,
     writer: Option<&str>,
     owner_id: &str,
     history: &History,
 ) -> Result<&'a Backup, Failure> {
     let missing = |message: &str| Failure::new(Cause::Other, message);
-    if let Wanted::Id(id) = wanted {
+    if let BackupSelector::Id(id) = wanted {
         let mut matching = backups.iter().filter(|backup| backup.id.starts_with(id));
         return match (matching.next(), matching.next()) {
             (Some(backup), None) => Ok(backup),
@@ -96,7 +96,7 @@ pub fn choose<'a>(
     let mut of_writer = backups
         .iter()
         .filter(|backup| Some(&*backup.owner_id) == writer);
-    if let (Wanted::OfWriter, Some(last)) = (wanted, of_writer.next_back()) {
+    if let (BackupSelector::OfWriter, Some(last)) = (wanted, of_writer.next_back()) {
         return Ok(last);
     }
     history.require_backups(backups, owner_id)?;
@@ -107,13 +107,13 @@ pub fn choose<'a>(
         .filter(|backup| Some(&*backup.owner_id) == owner);
     match *wanted {
         _ if backups.is_empty() => Err(missing("it has no backups")),
-        Wanted::Instant(time) => {
+        BackupSelector::Instant(time) => {
             let found = backups.iter().rfind(|backup| backup.taken_at == time);
             own.rfind(|backup| backup.taken_at == time).or(found).ok_or_else(|| missing(
                 "it has no backup from the same instant as the other volumes of its service; choose another time, or restore each with --only",
             ))
         }
-        Wanted::Until(time) => own
+        BackupSelector::Until(time) => own
             .filter(|backup| backup.taken_at <= time)
             .max_by_key(|backup| backup.taken_at)
             .ok_or_else(|| missing("all of its backups are newer")),
@@ -160,38 +160,59 @@ mod tests {
         let new = History::default();
         let old = after_a_backup();
         // The second backup was made while the clock was ahead.
-        assert_eq!(chosen(Wanted::Latest, "ours", &old), Some("a3"));
+        assert_eq!(chosen(BackupSelector::Latest, "ours", &old), Some("a3"));
         assert_eq!(
-            chosen(Wanted::Until(Timestamp::from_secs(30)), "ours", &old),
+            chosen(
+                BackupSelector::Until(Timestamp::from_secs(30)),
+                "ours",
+                &old
+            ),
             Some("a3")
         );
         assert_eq!(
-            chosen(Wanted::Until(Timestamp::from_secs(9)), "ours", &old),
+            chosen(BackupSelector::Until(Timestamp::from_secs(9)), "ours", &old),
             None
         );
         assert_eq!(
-            chosen(Wanted::Instant(Timestamp::from_secs(30)), "ours", &old),
+            chosen(
+                BackupSelector::Instant(Timestamp::from_secs(30)),
+                "ours",
+                &old
+            ),
             Some("a3")
         );
-        assert_eq!(chosen(Wanted::Id("b".into()), "ours", &old), Some("b1"));
-        assert_eq!(chosen(Wanted::Id("a".into()), "ours", &old), None);
-        assert_eq!(chosen(Wanted::Latest, "third", &new), Some("b1"));
-        assert_eq!(chosen(Wanted::Latest, "third", &old), None);
+        assert_eq!(
+            chosen(BackupSelector::Id("b".into()), "ours", &old),
+            Some("b1")
+        );
+        assert_eq!(chosen(BackupSelector::Id("a".into()), "ours", &old), None);
+        assert_eq!(chosen(BackupSelector::Latest, "third", &new), Some("b1"));
+        assert_eq!(chosen(BackupSelector::Latest, "third", &old), None);
     }
 
     #[test]
     fn only_a_person_takes_a_repository_over_or_starts_it_again() {
-        let refusal = |backups: &[Backup], writer, consent| {
-            let permitted = permit(backups, writer, "ours", &after_a_backup(), consent);
+        let refusal = |backups: &[Backup], writer, safety_override| {
+            let permitted = permit(backups, writer, "ours", &after_a_backup(), safety_override);
             permitted.err().map(|failure| failure.cause)
         };
         let all = backups();
         assert_eq!(refusal(&all, Some("ours"), None), None);
-        for consent in [None, Some(Consent::StartOver), Some(Consent::AcceptSize)] {
-            assert_eq!(refusal(&all, Some("theirs"), consent), Some(Cause::Foreign));
+        for safety_override in [
+            None,
+            Some(SafetyOverride::StartOver),
+            Some(SafetyOverride::AcceptSize),
+        ] {
+            assert_eq!(
+                refusal(&all, Some("theirs"), safety_override),
+                Some(Cause::Foreign)
+            );
         }
-        assert_eq!(refusal(&all, Some("theirs"), Some(Consent::TakeOver)), None);
+        assert_eq!(
+            refusal(&all, Some("theirs"), Some(SafetyOverride::TakeOver)),
+            None
+        );
         assert_eq!(refusal(&[], None, None), Some(Cause::Lost));
-        assert_eq!(refusal(&[], None, Some(Consent::StartOver)), None);
+        assert_eq!(refusal(&[], None, Some(SafetyOverride::StartOver)), None);
     }
 }

@@ -113,7 +113,7 @@ pub enum Cause {
 
 /// What a backup only does if a person asks for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Consent {
+pub enum SafetyOverride {
     /// Become the writer of a repository that belongs to another volume.
     TakeOver,
     /// Go on although the earlier backups are gone.
@@ -124,22 +124,22 @@ pub enum Consent {
 
 impl Cause {
     /// Returns what a person can allow, so that a backup no longer fails for this cause.
-    pub fn consent(self) -> Option<Consent> {
+    pub fn safety_override(self) -> Option<SafetyOverride> {
         match self {
-            Cause::Foreign => Some(Consent::TakeOver),
-            Cause::Lost => Some(Consent::StartOver),
+            Cause::Foreign => Some(SafetyOverride::TakeOver),
+            Cause::Lost => Some(SafetyOverride::StartOver),
             Cause::Other | Cause::Damage | Cause::Cancelled => None,
         }
     }
 }
 
-impl Consent {
+impl SafetyOverride {
     /// Returns the option that gives it.
     pub fn option(self) -> &'static str {
         match self {
-            Consent::TakeOver => "--take-over",
-            Consent::StartOver => "--start-over",
-            Consent::AcceptSize => "--accept-size",
+            SafetyOverride::TakeOver => "--take-over",
+            SafetyOverride::StartOver => "--start-over",
+            SafetyOverride::AcceptSize => "--accept-size",
         }
     }
 }

@@ -19,7 +19,7 @@ const NOTABLE_BYTES: u64 = 64_000;
 
 /// How many backups are kept, as by `restic forget`. If all numbers are 0, all backups are.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Keep {
+pub struct RetentionPolicy {
     /// The number of newest backups that are kept.
     pub last: u32,
     /// The last one of each hour.
@@ -41,12 +41,12 @@ pub struct Keep {
 /// one.
 pub fn expired<'a>(
     backups: &'a [Backup],
-    keep: Keep,
+    keep: RetentionPolicy,
     proven: &[&str],
     shrunk_from: Option<&Backup>,
     now: Timestamp,
 ) -> Vec<&'a Backup> {
-    if keep == Keep::default() {
+    if keep == RetentionPolicy::default() {
         return Vec::new();
     }
     let complete = backups.iter().filter(|backup| !backup.is_incomplete);
@@ -68,8 +68,8 @@ pub fn expired<'a>(
 /// Returns the number of the hour, day or other period that a time is in.
 type PeriodOf = fn(Timestamp) -> i64;
 
-fn kept_by_calendar(mut backups: Vec<&Backup>, keep: Keep, now: Timestamp) -> Vec<&str> {
-    if (Keep { last: 0, ..keep }) == Keep::default() {
+fn kept_by_calendar(mut backups: Vec<&Backup>, keep: RetentionPolicy, now: Timestamp) -> Vec<&str> {
+    if (RetentionPolicy { last: 0, ..keep }) == RetentionPolicy::default() {
         return Vec::new();
     }
     // Otherwise a backup right after an accident would replace the good one of the same day. Those
@@ -139,17 +139,17 @@ mod tests {
         backups.into_iter().map(|backup| &*backup.id).collect()
     }
 
-    fn daily(daily: u32) -> Keep {
-        Keep {
+    fn daily(daily: u32) -> RetentionPolicy {
+        RetentionPolicy {
             daily,
-            ..Keep::default()
+            ..RetentionPolicy::default()
         }
     }
 
-    fn last(last: u32) -> Keep {
-        Keep {
+    fn last(last: u32) -> RetentionPolicy {
+        RetentionPolicy {
             last,
-            ..Keep::default()
+            ..RetentionPolicy::default()
         }
     }
 
@@ -157,11 +157,11 @@ mod tests {
     fn the_last_backup_of_each_period_stays() {
         let backups = made_on(&[1, 3, 4, 10, 11, 30, 31, 400]);
         let gone = |keep| ids(expired(&backups, keep, &[], None, midnight(400))).join(" ");
-        assert_eq!(gone(Keep::default()), "");
+        assert_eq!(gone(RetentionPolicy::default()), "");
         assert_eq!(gone(last(6)), "1 3");
         assert_eq!(gone(daily(3)), "1 3 4 10 11");
-        let with = |change: fn(&mut Keep)| {
-            let mut keep = Keep::default();
+        let with = |change: fn(&mut RetentionPolicy)| {
+            let mut keep = RetentionPolicy::default();
             change(&mut keep);
             gone(keep)
         };

@@ -4,34 +4,34 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::record::Consent;
+use super::record::SafetyOverride;
 
 /// What is backed up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum BackupOf {
+pub enum BackupSubject {
     /// The volume with this name.
     Volume(String),
     /// The state of a cluster, and the images that were pushed to it.
     Cluster,
 }
 
-impl BackupOf {
+impl BackupSubject {
     /// Returns the name of its repository. No volume can have that of the cluster.
     pub fn repository_name(&self) -> &str {
         match self {
-            BackupOf::Volume(name) => name,
-            BackupOf::Cluster => "_cluster",
+            BackupSubject::Volume(name) => name,
+            BackupSubject::Cluster => "_cluster",
         }
     }
 
     /// Returns the command that backs it up now.
-    pub fn backup_command(&self, consent: Option<Consent>) -> String {
-        match (self, consent.map(Consent::option)) {
-            (BackupOf::Volume(name), None) => format!("minictl volume backup {name}"),
-            (BackupOf::Volume(name), Some(option)) => {
+    pub fn backup_command(&self, safety_override: Option<SafetyOverride>) -> String {
+        match (self, safety_override.map(SafetyOverride::option)) {
+            (BackupSubject::Volume(name), None) => format!("minictl volume backup {name}"),
+            (BackupSubject::Volume(name), Some(option)) => {
                 format!("minictl volume backup {option} {name}")
             }
-            (BackupOf::Cluster, option) => {
+            (BackupSubject::Cluster, option) => {
                 format!("minictl cluster backup {}", option.unwrap_or("--now"))
             }
         }
@@ -40,17 +40,17 @@ impl BackupOf {
     /// Returns the command that shows whether its backups can be read again.
     pub(super) fn verify_command(&self) -> String {
         match self {
-            BackupOf::Volume(name) => format!("minictl volume verify {name}"),
-            BackupOf::Cluster => self.backup_command(None),
+            BackupSubject::Volume(name) => format!("minictl volume verify {name}"),
+            BackupSubject::Cluster => self.backup_command(None),
         }
     }
 }
 
-impl fmt::Display for BackupOf {
+impl fmt::Display for BackupSubject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            BackupOf::Volume(name) => write!(f, "volume {name}"),
-            BackupOf::Cluster => f.write_str("the cluster"),
+            BackupSubject::Volume(name) => write!(f, "volume {name}"),
+            BackupSubject::Cluster => f.write_str("the cluster"),
         }
     }
 }

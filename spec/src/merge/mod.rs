@@ -54,7 +54,7 @@ pub struct FilesVersion {
 
 /// The three states of a tree.
 #[derive(Clone, Copy, Debug)]
-pub struct Sides<'a> {
+pub struct MergeInputs<'a> {
     /// The files as they were last sent.
     pub sent: &'a Files,
     /// The files that the project has now.
@@ -76,7 +76,7 @@ pub struct Plan {
     pub conflicts: Vec<PathBuf>,
 }
 
-impl Sides<'_> {
+impl MergeInputs<'_> {
     /// Decides what happens to each path.
     pub fn plan(&self) -> Plan {
         let mut plan = Plan::default();

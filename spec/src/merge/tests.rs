@@ -54,7 +54,7 @@ fn each_side_keeps_its_changes_unless_both_have_changed() {
         ("d/", "d/ d/a=1", "d>etc", "!d/a"),
         ("d/ d/a=1", "d/", "d>etc", ""),
     ] {
-        let sides = Sides {
+        let sides = MergeInputs {
             sent: &files(sent),
             wanted: &files(wanted),
             found: &files(found),

@@ -23,7 +23,7 @@ use rustls::{
 
 /// The certificates that a client trusts.
 #[derive(Debug)]
-pub enum Trusted {
+pub enum TrustStore {
     /// The certificates of this host, or of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
     System,
     /// The system's certificates, and the given ones.
@@ -34,7 +34,7 @@ pub enum Trusted {
     Anything,
 }
 
-impl Trusted {
+impl TrustStore {
     /// Begins the configuration of a TLS client, which lacks only its own certificate.
     pub fn tls_client(self) -> ConfigBuilder<ClientConfig, WantsClientCert> {
         let provider = rustls::crypto::ring::default_provider();
@@ -52,7 +52,7 @@ impl Trusted {
     }
 }
 
-/// Begins an HTTP client with a configuration from [`Trusted::tls_client`].
+/// Begins an HTTP client with a configuration from [`TrustStore::tls_client`].
 pub fn http_client(tls: ClientConfig) -> reqwest::ClientBuilder {
     reqwest::Client::builder().tls_backend_preconfigured(tls)
 }
@@ -74,13 +74,13 @@ struct Verifier {
 }
 
 impl Verifier {
-    fn new(trusted: Trusted, algorithms: WebPkiSupportedAlgorithms) -> Verifier {
+    fn new(trusted: TrustStore, algorithms: WebPkiSupportedAlgorithms) -> Verifier {
         let system = || rustls_native_certs::load_native_certs().certs;
         let trusted = match trusted {
-            Trusted::System => Some(system()),
-            Trusted::SystemAnd(more) => Some([system(), more].concat()),
-            Trusted::Only(certificates) => Some(certificates),
-            Trusted::Anything => None,
+            TrustStore::System => Some(system()),
+            TrustStore::SystemAnd(more) => Some([system(), more].concat()),
+            TrustStore::Only(certificates) => Some(certificates),
+            TrustStore::Anything => None,
         };
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(trusted.iter().flatten().cloned());
@@ -204,7 +204,7 @@ mod tests {
         let check =
             |shown: &CertificateDer<'static>, trusted: &CertificateDer<'static>, name: &str| {
                 let provider = rustls::crypto::ring::default_provider();
-                let trusted = Trusted::Only(vec![trusted.clone()]);
+                let trusted = TrustStore::Only(vec![trusted.clone()]);
                 let verifier = Verifier::new(trusted, provider.signature_verification_algorithms);
                 let name = ServerName::try_from(name).unwrap();
                 let verdict = verifier.verify_server_cert(shown, &[], &name, &[], UnixTime::now());

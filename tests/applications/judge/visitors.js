@@ -4,15 +4,15 @@ const https = require('node:https');
 const { setTimeout: sleep } = require('node:timers/promises');
 
 /** Longer than the ingress holds a request, so that a stall shows as a stall. */
-const PATIENCE_MS = 45_000;
+const TIMEOUT_MS = 45_000;
 /** Longer than the default drain time and grace period together. */
 const UPLOAD_SECONDS = 30;
 const UPLOAD_CHUNK = Buffer.alloc(16 << 10);
 
 class Visitors {
-  constructor(deployment, patienceMs = PATIENCE_MS) {
+  constructor(deployment, timeoutMs = TIMEOUT_MS) {
     this.deployment = deployment;
-    this.patienceMs = patienceMs;
+    this.timeoutMs = timeoutMs;
     this.agent = new https.Agent({ keepAlive: true, rejectUnauthorized: false });
     /** For each kind of visit, `failed` and `total`. */
     this.counts = {};
@@ -78,7 +78,7 @@ class Visitors {
   async browse(browser) {
     const page = await browser.newPage({ ignoreHTTPSErrors: true, viewport: { width: 200, height: 100 } });
     this.closers.push(() => page.close());
-    page.setDefaultTimeout(this.patienceMs);
+    page.setDefaultTimeout(this.timeoutMs);
     const session = await page.context().newCDPSession(page);
     await session.send('Network.enable');
     await session.send('Network.setCacheDisabled', { cacheDisabled: true });
@@ -99,7 +99,7 @@ class Visitors {
     const load = async () => {
       problem = undefined;
       await page.goto(`https://${this.deployment.site}/`);
-      const deadline = performance.now() + this.patienceMs;
+      const deadline = performance.now() + this.timeoutMs;
       while (!problem && !(await page.evaluate('!!document.getElementById("loaded")'))) {
         if (performance.now() > deadline) problem = 'its scripts have not run';
         await sleep(200);
@@ -157,7 +157,7 @@ class Visitors {
   /** Returns the body of a complete response with status 200. */
   request(method, path, send = (request) => request.end()) {
     return new Promise((resolve, reject) => {
-      const options = { host: this.deployment.site, method, path, agent: this.agent, timeout: this.patienceMs };
+      const options = { host: this.deployment.site, method, path, agent: this.agent, timeout: this.timeoutMs };
       const request = https.request(options, (response) => {
         let body = '';
         response.on('data', (text) => { body += text; });

@@ -14,7 +14,7 @@ use tonic::transport::Channel;
 use crate::cluster::lab::IMAGE;
 
 /// How long anything may take.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// What a container runs: it ends when it is told to.
 pub(crate) const ENDS_WHEN_TOLD: &str =
     "trap 'exit 0' TERM; : mini-bench-task; sleep 100000 & wait";
@@ -104,7 +104,7 @@ impl Watching {
                 }
             }
         };
-        match tokio::time::timeout(PATIENCE, waiting).await {
+        match tokio::time::timeout(WAIT_TIMEOUT, waiting).await {
             Ok(found) => found,
             Err(_) => panic!("timed out: {what}"),
         }

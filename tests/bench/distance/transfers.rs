@@ -16,7 +16,7 @@ const BYTES: Count = Count(100_000_000);
 /// is steady, so the rest is calculated.
 const TCP_SECONDS: usize = 60;
 
-const PATIENCE: Duration = Duration::from_secs(1800);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// Receives until the end or for some seconds, and prints how long all bytes would take.
 const RECEIVER: &str = "import socket, sys, time
@@ -74,7 +74,7 @@ fn plain_tcp(cluster: &Cluster) -> f64 {
     let mut command = cluster.command("node2", "python3");
     let seconds = scaled(TCP_SECONDS).to_string();
     command.args(["-c", RECEIVER, &BYTES.to_string(), &seconds]);
-    let printed = Running::start(command).wait_for(PATIENCE).ok().text();
+    let printed = Running::start(command).wait_for(WAIT_TIMEOUT).ok().text();
     printed.parse().expect("seconds")
 }
 
@@ -107,6 +107,6 @@ fn volume(cluster: &Cluster) -> f64 {
 
 fn seconds_of(cluster: &Cluster, command: &str) -> f64 {
     let began = Instant::now();
-    cluster.spawn("node1", command).wait_for(PATIENCE).ok();
+    cluster.spawn("node1", command).wait_for(WAIT_TIMEOUT).ok();
     began.elapsed().as_secs_f64()
 }

@@ -19,7 +19,7 @@ pub(crate) enum Column {
 pub(crate) const COLUMNS: [Column; 2] = [Column::Port, Column::Http];
 
 /// How long a change may take on a busy machine before the measurement is given up.
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl Column {
     /// The port that every node answers.
@@ -43,7 +43,7 @@ impl Column {
 /// Waits until something is so.
 #[track_caller]
 pub(crate) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let seen = wait::within(PATIENCE, || is_so().then_some(()));
+    let seen = wait::within(WAIT_TIMEOUT, || is_so().then_some(()));
     assert!(seen.is_some(), "timed out: {what}");
 }
 

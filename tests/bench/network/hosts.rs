@@ -16,7 +16,7 @@ const TASKS: usize = 4;
 const LOST: &str = "node3";
 const OTHERS: [&str; 2] = ["node1", "node2"];
 /// The timeout for either.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Seconds until nobody sends anything there.
 const OUT: f64 = 2.0;
 /// Seconds until all tasks run again: three missed heartbeats, and three seconds to replace them.
@@ -117,7 +117,7 @@ fn lose(cluster: &ClusterWithClient, column: Column) -> (f64, f64) {
     let mut out = None;
     let mut replaced = None;
     // Without a pause: what is measured is not much longer than a look at it.
-    while (out.is_none() || replaced.is_none()) && begun.elapsed() < PATIENCE {
+    while (out.is_none() || replaced.is_none()) && begun.elapsed() < WAIT_TIMEOUT {
         if out.is_none() && !OTHERS.iter().any(|node| leads_there(node)) {
             out = Some(begun.elapsed().as_secs_f64());
         }

@@ -20,7 +20,7 @@ const LIMIT: f64 = 120.0;
 /// The goal for the 99th percentile, in milliseconds.
 const GOAL: f64 = 20.0;
 /// How long a change may take to be seen at all.
-const PATIENCE: Duration = Duration::from_secs(10);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Until whatever follows a change is over.
 const QUIET: Duration = Duration::from_millis(300);
 
@@ -61,7 +61,7 @@ impl Kernels {
     fn spread(&self) -> f64 {
         let mut first: [Option<Instant>; NODES.len()] = [None; NODES.len()];
         while first.iter().any(Option::is_none) {
-            let told = self.told.recv_timeout(PATIENCE);
+            let told = self.told.recv_timeout(WAIT_TIMEOUT);
             let (number, at) = told.expect("every kernel is told");
             first[number].get_or_insert(at);
         }

@@ -9,8 +9,8 @@ use tests::Cluster;
 
 const MANAGERS: [&str; 3] = ["node1", "node2", "node3"];
 
-/// Creates configs on all managers while `trouble` runs, and returns the acknowledged ones.
-fn write_during(cluster: &Cluster, trouble: impl FnOnce()) -> Vec<String> {
+/// Creates configs on all managers while `fault` runs, and returns the acknowledged ones.
+fn write_during(cluster: &Cluster, fault: impl FnOnce()) -> Vec<String> {
     let acknowledged = Mutex::new(Vec::new());
     let over = AtomicBool::new(false);
     thread::scope(|scope| {
@@ -32,7 +32,7 @@ fn write_during(cluster: &Cluster, trouble: impl FnOnce()) -> Vec<String> {
                 }
             });
         }
-        trouble();
+        fault();
         over.store(true, Ordering::Relaxed);
     });
     acknowledged.into_inner().expect("a lock")

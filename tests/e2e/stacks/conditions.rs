@@ -3,7 +3,7 @@
 use crate::stacks::stack::{STACK, TestStack, stack};
 
 #[test]
-fn gate_point_02_each_condition_is_checked() {
+fn each_condition_is_checked() {
     let stack = stack!(1, 0);
     stack.up_detached(
         r#"
@@ -94,7 +94,7 @@ services:
 }
 
 #[test]
-fn gate_point_02_08_dependencies_that_can_never_be_met_are_refused() {
+fn dependencies_that_can_never_be_met_are_refused() {
     let stack = stack!(1, 0);
     cycles_are_named_by_their_path_and_nothing_is_created(&stack);
     let on = |condition: &str, db: &str| {
@@ -135,7 +135,7 @@ services:
 }
 
 #[test]
-fn gate_point_03_optional_dependencies_may_be_missing_or_fail() {
+fn optional_dependencies_may_be_missing_or_fail() {
     let stack = stack!(1, 0);
     let text = r#"
 services:

@@ -22,7 +22,7 @@ services:
 
 #[testkit::settings(tier = quick)]
 #[test]
-fn gate_point_01_a_gate_delays_only_the_start() {
+fn a_gate_delays_only_the_start() {
     let stack = stack!(1, 0);
     stack.up_detached(WEB_ON_DB);
     stack.wait_for_state("web", 2, "Ready (waiting: db service_healthy 0/1");
@@ -50,7 +50,7 @@ fn gate_point_01_a_gate_delays_only_the_start() {
 }
 
 #[test]
-fn gate_point_05_06_an_open_gate_stays_open() {
+fn an_open_gate_stays_open() {
     let stack = stack!(1, 0);
     stack.set_flag("db");
     stack.up(WEB_ON_DB, &["-q"]).ok();
@@ -74,7 +74,7 @@ fn gate_point_05_06_an_open_gate_stays_open() {
 }
 
 #[test]
-fn gate_point_06_replacements_wait_at_a_gate_that_always_counts() {
+fn replacements_wait_at_a_gate_that_always_counts() {
     let stack = stack!(1, 0);
     let yaml = &WEB_ON_DB.replace("depends_on:", "x-gate: always\n    depends_on:");
     stack.set_flag("db");
@@ -101,7 +101,7 @@ fn gate_point_06_replacements_wait_at_a_gate_that_always_counts() {
 }
 
 #[test]
-fn gate_point_09_a_service_can_start_after_its_deadline() {
+fn a_service_can_start_after_its_deadline() {
     let stack = stack!(1, 0);
     let text = &WEB_ON_DB.replace("depends_on:", "x-gate-timeout: 4s\n    depends_on:");
     let failed = stack.up(text, &[]);
@@ -130,7 +130,7 @@ fn gate_point_09_a_service_can_start_after_its_deadline() {
 }
 
 #[test]
-fn gate_point_12_waiting_services_say_what_they_wait_for() {
+fn waiting_services_say_what_they_wait_for() {
     let stack = stack!(1, 0);
     let job = "
   load:
@@ -168,7 +168,7 @@ fn gate_point_12_waiting_services_say_what_they_wait_for() {
 
 #[testkit::settings(tier = ci)]
 #[test]
-fn gate_point_12_exit_codes_say_how_a_deployment_ended() {
+fn exit_codes_say_how_a_deployment_ended() {
     let stack = stack!(1, 0);
     let version = |number: u32, probe: &str| {
         format!(

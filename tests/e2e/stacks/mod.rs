@@ -1,8 +1,7 @@
 //! End-to-end tests of stacks: deployment, dependencies, updates, rollbacks, removal, and failures
 //! of all of them.
 //!
-//! Tests named `gate_point_NN` check the rule of that number in "Gates" of
-//! `docs/guides/services.md`.
+//! The rules for dependencies are those under "Gates" in `docs/guides/services.md`.
 
 mod autoscaling;
 mod conditions;

@@ -32,7 +32,7 @@ services:
 }
 
 #[test]
-fn gate_point_04_services_are_updated_after_their_dependencies() {
+fn services_are_updated_after_their_dependencies() {
     let stack = stack!(1, 0);
     stack.set_flag("db1");
     stack.up(&version(1, "retries: 2"), &["-q"]).ok();
@@ -82,7 +82,7 @@ fn gate_point_04_services_are_updated_after_their_dependencies() {
 }
 
 #[test]
-fn gate_point_04_dependents_stay_when_a_dependency_is_rolled_back() {
+fn dependents_stay_when_a_dependency_is_rolled_back() {
     let stack = stack!(1, 0);
     stack.set_flag("db1");
     stack.up(&version(1, "retries: 2"), &["-q"]).ok();
@@ -96,7 +96,7 @@ fn gate_point_04_dependents_stay_when_a_dependency_is_rolled_back() {
 }
 
 #[test]
-fn gate_point_07_dependents_restart_after_an_update_but_not_after_a_crash() {
+fn dependents_restart_after_an_update_but_not_after_a_crash() {
     let stack = stack!(1, 0);
     let text = |number: u32| {
         let text = version(number, "retries: 2").replace("web{number}", "web");
@@ -134,7 +134,7 @@ fn gate_point_07_dependents_restart_after_an_update_but_not_after_a_crash() {
 }
 
 #[test]
-fn gate_point_10_updates_without_room_for_two_tasks_are_refused() {
+fn updates_without_room_for_two_tasks_are_refused() {
     let stack = stack!(1, 0);
     let check = |name: &str, limit: &str, reason: &str| {
         let text = |number: u32| {
@@ -177,7 +177,7 @@ services:
 
 #[testkit::settings(tier = ci)]
 #[test]
-fn gate_point_11_a_stack_stops_in_reverse_order() {
+fn a_stack_stops_in_reverse_order() {
     let stack = stack!(1, 1);
     stack
         .up(

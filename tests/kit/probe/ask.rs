@@ -8,7 +8,7 @@ use std::time::Duration;
 use nix::sys::socket::{setsockopt, sockopt};
 
 /// How long an answer may take. Of those that come in a datagram most never do.
-const PATIENCE: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const FOR_A_DATAGRAM: Duration = Duration::from_millis(500);
 
 const HTTP: &[u8] = b"GET / HTTP/1.1\r\nHost: example.org\r\nConnection: close\r\n\r\n";
@@ -56,8 +56,8 @@ fn outcome(target: &str) -> &'static str {
 }
 
 fn by_tcp(address: SocketAddr) -> std::io::Result<Vec<u8>> {
-    let mut stream = TcpStream::connect_timeout(&address, PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    let mut stream = TcpStream::connect_timeout(&address, RESPONSE_TIMEOUT)?;
+    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
     let words = match address.port() {
         10053 => [&[0, NAME.len() as u8], NAME].concat(),
         _ => HTTP.to_vec(),

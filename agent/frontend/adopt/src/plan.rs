@@ -226,7 +226,7 @@ pub(crate) struct DockerPaths {
 
 /// Lists the objects and paths that a container or a service may share with others.
 #[derive(Default)]
-pub(crate) struct Ties {
+pub(crate) struct SharedResources {
     pub(crate) objects: BTreeSet<Object>,
     pub(crate) paths: Vec<MountedPath>,
 }
@@ -237,8 +237,8 @@ pub(crate) struct MountedPath {
     pub(crate) is_writable: bool,
 }
 
-impl Ties {
-    fn meet(&self, other: &Ties) -> bool {
+impl SharedResources {
+    fn meet(&self, other: &SharedResources) -> bool {
         let is_shared = |ours: &MountedPath| {
             other.paths.iter().any(|theirs| {
                 (ours.is_writable || theirs.is_writable) && share_data(&ours.path, &theirs.path)
@@ -258,10 +258,10 @@ pub(crate) fn share_data(one: &Path, other: &Path) -> bool {
 }
 
 /// Splits items into the groups that are tied together, directly or through others.
-pub(crate) fn groups<T>(items: &[T], ties: impl Fn(&T) -> Ties) -> Vec<Vec<&T>> {
+pub(crate) fn groups<T>(items: &[T], ties: impl Fn(&T) -> SharedResources) -> Vec<Vec<&T>> {
     struct Member<'a, T> {
         item: &'a T,
-        ties: Ties,
+        ties: SharedResources,
     }
     let mut groups: Vec<Vec<Member<'_, T>>> = Vec::new();
     for item in items {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bollard_buildkit_proto::moby::buildkit::v1::{SolveRequest, SolveResponse, frontend};
 use bollard_buildkit_proto::pb::Definition;
-use builder::{Built, Error, Exported, Request, Target};
+use builder::{BuiltImages, Error, Exported, Request, Target};
 use engine::Engine;
 use images::CredentialSource;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use tokio::sync::SetOnce;
 use tonic::Status;
 
 use crate::progress::Progress;
-use crate::request::{Order, no_graphs};
+use crate::request::{BuildMessages, no_graphs};
 use crate::session::{ARRIVAL_TIMEOUT, Session, Sessions};
 use crate::{files, llb, lock};
 
@@ -29,16 +29,16 @@ pub(crate) struct Builds {
 pub(crate) struct Build {
     pub(crate) progress: Progress,
     control: SetOnce<SolveRequest>,
-    solved: OnceLock<(Request, Arc<Built>, Arc<Session>)>,
+    solved: OnceLock<(Request, Arc<BuiltImages>, Arc<Session>)>,
     /// The graph that the client has sent in place of a Dockerfile.
     graph: Mutex<Definition>,
     returned: SetOnce<frontend::ReturnRequest>,
 }
 
 /// Ends a build when its call ends, also if the client has cancelled that.
-struct Ending(Arc<Build>);
+struct BuildGuard(Arc<Build>);
 
-impl Drop for Ending {
+impl Drop for BuildGuard {
     fn drop(&mut self) {
         self.0.progress.end();
     }
@@ -67,7 +67,7 @@ impl Builds {
             .control
             .set(control.clone())
             .map_err(|_| Status::already_exists("a build has this ID already"))?;
-        let _ending = Ending(build.clone());
+        let _ending = BuildGuard(build.clone());
         if control.definition.is_some() {
             return Err(status(no_graphs()));
         } else if !control.frontend.is_empty() {
@@ -123,7 +123,7 @@ impl Builds {
             let engine = self.engine_for(&session);
             blocking(move || {
                 let workspace = engine.build_workspace()?;
-                let request = Order {
+                let request = BuildMessages {
                     control: &control,
                     frontend: &request,
                     session: &session,
@@ -206,7 +206,7 @@ impl Builds {
 fn export(
     engine: &Engine,
     mut request: Request,
-    built: &Built,
+    built: &BuiltImages,
     session: &Session,
     progress: &Progress,
 ) -> builder::Result<SolveResponse> {

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use bollard_buildkit_proto::moby::buildkit::v1::{
     CacheOptionsEntry, Exporter, SolveRequest, frontend,
 };
-use builder::{Built, Dockerfile, Error, ExternalCache, Output, Request, Result, Source, Target};
+use builder::{
+    BuiltImages, Dockerfile, Error, ExternalCache, Output, Request, Result, Source, Target,
+};
 use images::{Layout, Reference};
 use spec::size::ByteSize;
 
@@ -23,15 +25,15 @@ pub(crate) const HOST_GATEWAY: &str = "240.0.0.1";
 const UPLOAD: &str = "http://buildkit-session";
 
 /// The two messages of a build.
-pub(crate) struct Order<'a> {
+pub(crate) struct BuildMessages<'a> {
     pub(crate) control: &'a SolveRequest,
     pub(crate) frontend: &'a frontend::SolveRequest,
     pub(crate) session: &'a Arc<Session>,
     /// The results of other builds, by their names in `frontend`.
-    pub(crate) inputs: HashMap<String, Arc<Built>>,
+    pub(crate) inputs: HashMap<String, Arc<BuiltImages>>,
 }
 
-impl Order<'_> {
+impl BuildMessages<'_> {
     /// Reads the Dockerfile, and saves an uploaded context in `workspace`. The path of an output
     /// is a name in the directory from which it will be sent.
     pub(crate) fn request(&self, workspace: &Path) -> Result<Request> {

@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use spec::Timestamp;
-use spec::backup::{History, Proof};
+use spec::backup::{History, Verification};
 
 /// Formats an instant, such as `2026-01-02T03:04:05Z`.
 pub fn time(instant: Timestamp) -> String {
@@ -31,6 +31,6 @@ pub fn last_verified(
 
 /// Returns [`last_verified`] for the history of some backups.
 pub fn last_verified_in(history: &History) -> Option<String> {
-    let at = |proof: &Option<Proof>| proof.as_ref().map(|proof| proof.at);
+    let at = |proof: &Option<Verification>| proof.as_ref().map(|proof| proof.at);
     last_verified(at(&history.verified), at(&history.drilled))
 }

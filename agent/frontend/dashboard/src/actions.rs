@@ -44,7 +44,7 @@ pub enum Action {
 
 /// An action that is possible now.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Offer {
+pub struct AvailableAction {
     /// The text of its button.
     pub label: &'static str,
     /// [`Action::Scale`] has the current number.
@@ -92,7 +92,7 @@ impl Action {
 }
 
 /// The actions that are possible for a subject.
-pub(crate) fn offers(objects: &Objects, subject: &Subject) -> Vec<Offer> {
+pub(crate) fn offers(objects: &Objects, subject: &Subject) -> Vec<AvailableAction> {
     use Action::*;
     let replicas = match subject {
         Subject::Service(id) => objects
@@ -118,7 +118,7 @@ pub(crate) fn offers(objects: &Objects, subject: &Subject) -> Vec<Offer> {
         .into_iter()
         .filter(|action| plan(objects, subject, *action).is_some());
     possible
-        .map(|action| Offer {
+        .map(|action| AvailableAction {
             label: action.label(),
             action,
         })

@@ -47,7 +47,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use spec::Timestamp;
 use tokio::io::unix::AsyncFd;
 
-pub use actions::{Action, Offer, Plan, shell_arguments};
+pub use actions::{Action, AvailableAction, Plan, shell_arguments};
 pub use api::overview::{Phase, Subject};
 pub use board::Objects;
 pub use feed::{Dashboard, Setup};

@@ -5,7 +5,7 @@ use api::v1::{DeploymentDiff, Details, Fact, HealthResult, Link};
 use serde::Serialize;
 use spec::units::binary;
 
-use crate::actions::{self, Offer};
+use crate::actions::{self, AvailableAction};
 use crate::board::Objects;
 use crate::text::make_printable;
 
@@ -27,7 +27,7 @@ pub struct Panel {
     /// The subject of the actions. For a site, that is its stack or its service.
     pub target: Subject,
     /// The actions that the viewer can run.
-    pub offers: Vec<Offer>,
+    pub offers: Vec<AvailableAction>,
     /// The arguments of `minictl` for a shell, if the viewer can open one.
     pub shell: Option<Vec<String>>,
 }

@@ -398,7 +398,7 @@ async fn send_table(
 ) {
     dashboard.loaded().await;
     let made = async {
-        let _turn = dashboard.lock_listing().await;
+        let _guard = dashboard.lock_listing().await;
         let arguments = listing.arguments(&dashboard.state().borrow().board.objects)?;
         let (output, warnings) =
             timeout(LISTING_TIMEOUT, minictl(&dashboard, &arguments, &[0])).await??;

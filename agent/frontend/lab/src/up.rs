@@ -7,7 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use network::{Plug, Switch};
+use network::{Switch, SwitchPort};
 
 use crate::cgroups::Cgroups;
 use crate::cluster::{self, Cluster};
@@ -120,7 +120,7 @@ impl Lab {
                 client::ask(plan, SWITCH, &Request::Connect(cable))?;
                 continue;
             }
-            switch.plug(&Plug {
+            switch.plug(&SwitchPort {
                 port: &node.name,
                 netns: &netns(&node.name)?,
                 link: LINK,

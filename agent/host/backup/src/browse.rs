@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes};
 use rustic_core::repofile::{Node, NodeType};
 use rustic_core::{DataId, TreeId};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
-use spec::backup::{Backup, Destination, History, Wanted};
+use spec::backup::{Backup, BackupSelector, Destination, History};
 use sys::error::at;
 use tar::{EntryType, Header};
 
@@ -49,7 +49,7 @@ impl Browser {
         destination: &Destination,
         volume: &str,
         owner_id: &str,
-        wanted: &Wanted,
+        wanted: &BackupSelector,
     ) -> Result<Browser> {
         let place = Place::of(destination, volume)?;
         let repository = place.conclude(place.open())?;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use runtime::sandbox::{self, Access, Role, Sandbox, SharedPath};
-use spec::backup::{Action, Job, Location, Repository, permit};
+use spec::backup::{Action, Location, Repository, RepositoryRequest, permit};
 use sys::files::if_there;
 
 use crate::directory::Directory;
@@ -28,7 +28,7 @@ const SYSTEM_FILES: [&str; 7] = [
 const MIN_MEMORY: u64 = 1 << 30;
 
 /// Leaves this process with only the files of a job.
-pub(crate) fn enter(job: &Job) -> Result<()> {
+pub(crate) fn enter(job: &RepositoryRequest) -> Result<()> {
     let mut paths = Vec::new();
     if sandbox::can_change_root().map_err(io::Error::other)? {
         let files = Files::of(job)?;
@@ -44,12 +44,12 @@ pub(crate) fn enter(job: &Job) -> Result<()> {
 
 /// Returns whether a job would create its repository. If that is missing because a disk is not
 /// mounted, not even its directory must appear.
-fn may_create(job: &Job) -> bool {
+fn may_create(job: &RepositoryRequest) -> bool {
     let Repository {
         owner_id, history, ..
     } = &job.repository;
     match &job.action {
-        Action::Save(save) => permit(&[], None, owner_id, history, save.consent).is_ok(),
+        Action::Save(save) => permit(&[], None, owner_id, history, save.safety_override).is_ok(),
         _ => false,
     }
 }
@@ -64,7 +64,7 @@ struct Files {
 }
 
 impl Files {
-    fn of(job: &Job) -> Result<Files> {
+    fn of(job: &RepositoryRequest) -> Result<Files> {
         let (directories, access) = match &job.action {
             Action::Save(save) => (&save.sources[..], Access::Read),
             Action::Restore(restore) => (&restore.targets[..], Access::Write),

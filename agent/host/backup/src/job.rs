@@ -3,7 +3,8 @@
 use rustic_core::repofile::SnapshotFile;
 use rustic_core::{FileType, Id};
 use spec::backup::{
-    Action, Backup, History, Job, Outcome, Report, Repository, Wanted, choose, permit,
+    Action, Backup, BackupSelector, History, Outcome, Report, Repository, RepositoryRequest,
+    choose, permit,
 };
 
 use crate::error::Result;
@@ -11,7 +12,7 @@ use crate::lock::{HeldLocks, Lock};
 use crate::read_back::read_back;
 use crate::repository::{Listing, Place};
 use crate::restore::restore;
-use crate::save::{PATIENCE, save};
+use crate::save::{LOCK_TIMEOUT, save};
 use crate::storage::path;
 use crate::{confine, writer};
 
@@ -20,7 +21,7 @@ use crate::{confine, writer};
 ///
 /// # Errors
 /// Earlier backups stay usable.
-pub fn run(job: &Job, held: &HeldLocks, on_confined: impl FnOnce()) -> Outcome {
+pub fn run(job: &RepositoryRequest, held: &HeldLocks, on_confined: impl FnOnce()) -> Outcome {
     let place = Place::of(
         &job.repository.destination,
         job.repository.of.repository_name(),
@@ -34,11 +35,11 @@ pub fn run(job: &Job, held: &HeldLocks, on_confined: impl FnOnce()) -> Outcome {
     Ok(place.conclude(done)?)
 }
 
-fn read(place: &Place, job: &Job, held: &HeldLocks) -> Result<Report> {
+fn read(place: &Place, job: &RepositoryRequest, held: &HeldLocks) -> Result<Report> {
     let repository = place.open()?;
     let _lock = match (&repository, &job.action) {
         (None, _) | (_, Action::List | Action::Probe(_)) => None,
-        (Some(repository), _) => Lock::for_reading(repository, held, PATIENCE)?,
+        (Some(repository), _) => Lock::for_reading(repository, held, LOCK_TIMEOUT)?,
     };
     let listing = match &repository {
         Some(repository) => repository.listing()?,
@@ -69,7 +70,7 @@ fn read(place: &Place, job: &Job, held: &HeldLocks) -> Result<Report> {
                 None => Ok(Report::default()),
             }
         }
-        (Action::Probe(consent), _) => {
+        (Action::Probe(safety_override), _) => {
             let backups = &listing.backups;
             let writer = writer::find(&*place.backend.storage, backups, &job.repository.owner_id)?;
             permit(
@@ -77,7 +78,7 @@ fn read(place: &Place, job: &Job, held: &HeldLocks) -> Result<Report> {
                 writer.as_deref(),
                 &job.repository.owner_id,
                 &job.repository.history,
-                *consent,
+                *safety_override,
             )?;
             Ok(Report::default())
         }
@@ -106,7 +107,7 @@ fn read(place: &Place, job: &Job, held: &HeldLocks) -> Result<Report> {
 pub(crate) fn find<'a>(
     place: &Place,
     listing: &'a Listing,
-    wanted: &Wanted,
+    wanted: &BackupSelector,
     owner_id: &str,
     history: &History,
 ) -> Result<(&'a Backup, &'a SnapshotFile)> {

@@ -71,9 +71,9 @@ fn hostname() -> String {
 
 /// The lock that a job has, so that another thread can remove it before it ends the process.
 #[derive(Clone, Default)]
-pub struct HeldLocks(Arc<Mutex<Option<Held>>>);
+pub struct HeldLocks(Arc<Mutex<Option<HeldLock>>>);
 
-struct Held {
+struct HeldLock {
     storage: Arc<dyn Storage>,
     cipher: Cipher,
     mode: Mode,
@@ -99,7 +99,7 @@ impl HeldLocks {
     fn write(&self, storage: &Arc<dyn Storage>, cipher: &Cipher, mode: Mode) -> io::Result<()> {
         let mut held = locked(&self.0);
         let path = write_file(&**storage, cipher, mode)?;
-        let old = held.replace(Held {
+        let old = held.replace(HeldLock {
             storage: storage.clone(),
             cipher: cipher.clone(),
             mode,
@@ -153,7 +153,7 @@ impl Lock {
     pub(crate) fn shared(
         repository: &Repository,
         held: &HeldLocks,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<Lock> {
         let (refreshing, dropped) = mpsc::channel();
         let refreshed = held.clone();
@@ -169,7 +169,7 @@ impl Lock {
             held: held.clone(),
             _refreshing: refreshing,
         };
-        lock.acquire(Mode::Shared, patience, || lock.held.release())?;
+        lock.acquire(Mode::Shared, max_wait, || lock.held.release())?;
         Ok(lock)
     }
 
@@ -178,9 +178,9 @@ impl Lock {
     pub(crate) fn for_reading(
         repository: &Repository,
         held: &HeldLocks,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<Option<Lock>> {
-        match Lock::shared(repository, held, patience) {
+        match Lock::shared(repository, held, max_wait) {
             Err(Error::Io(_)) => Ok(None),
             taken => taken.map(Some),
         }
@@ -188,8 +188,8 @@ impl Lock {
 
     /// Makes the lock exclusive. If that fails with [`Error::Locked`], the lock is still a shared
     /// one.
-    pub(crate) fn make_exclusive(&self, patience: Duration) -> Result<()> {
-        self.acquire(Mode::Exclusive, patience, || self.make_shared())
+    pub(crate) fn make_exclusive(&self, max_wait: Duration) -> Result<()> {
+        self.acquire(Mode::Exclusive, max_wait, || self.make_shared())
     }
 
     pub(crate) fn make_shared(&self) -> io::Result<()> {
@@ -208,7 +208,7 @@ impl Lock {
     fn acquire(
         &self,
         mode: Mode,
-        patience: Duration,
+        max_wait: Duration,
         step_back: impl Fn() -> io::Result<()>,
     ) -> Result<()> {
         let began = Instant::now();
@@ -223,7 +223,7 @@ impl Lock {
             }
             match rival {
                 None => return Ok(()),
-                Some(other) if began.elapsed() >= patience => {
+                Some(other) if began.elapsed() >= max_wait => {
                     return Err(Error::Locked(format!(
                         "process {} of {} on {}",
                         other.pid, other.username, other.hostname

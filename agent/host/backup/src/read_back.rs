@@ -1,7 +1,7 @@
 //! Reads a repository back, to find damage before a restore does. It changes nothing.
 
 use rustic_core::{FileType, Id};
-use spec::backup::{Job, PARTS, Report};
+use spec::backup::{PARTS, Report, RepositoryRequest};
 
 use crate::error::{Error, Result};
 use crate::repository::{Listing, Repository};
@@ -12,7 +12,7 @@ use crate::survey::{Completeness, Survey, as_packs};
 pub(crate) fn read_back(
     repository: &Repository,
     listing: &Listing,
-    job: &Job,
+    job: &RepositoryRequest,
     parts: &[u32],
 ) -> Result<Report> {
     let survey = Survey::of(repository)?;

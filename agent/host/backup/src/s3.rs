@@ -35,7 +35,7 @@ impl S3 {
         prefix: String,
         keys: &Keys,
     ) -> io::Result<S3> {
-        let client = trust::Trusted::System
+        let client = trust::TrustStore::System
             .http_client()
             .redirect(redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)

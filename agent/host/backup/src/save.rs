@@ -7,7 +7,9 @@ use rustic_core::jiff::Timestamp;
 use rustic_core::jiff::tz::TimeZone;
 use rustic_core::repofile::SnapshotFile;
 use rustic_core::{BackupOptions, PruneOptions, SnapshotOptions};
-use spec::backup::{Backup, Consent, Job, Report, Save, expired, permit, shrunk_from};
+use spec::backup::{
+    Backup, Report, RepositoryRequest, SafetyOverride, SaveRequest, expired, permit, shrunk_from,
+};
 use sys::files::if_there;
 
 use crate::error::{Error, Result};
@@ -20,9 +22,14 @@ use crate::survey::{Completeness, Survey};
 use crate::{tags, warnings, writer};
 
 /// How long a job waits for a lock that it can't do without.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(crate) fn save(place: &Place, job: &Job, request: &Save, held: &HeldLocks) -> Result<Report> {
+pub(crate) fn save(
+    place: &Place,
+    job: &RepositoryRequest,
+    request: &SaveRequest,
+    held: &HeldLocks,
+) -> Result<Report> {
     let repository = match place.open()? {
         Some(repository) => repository,
         None => {
@@ -30,7 +37,7 @@ pub(crate) fn save(place: &Place, job: &Job, request: &Save, held: &HeldLocks) -
             place.create()?
         }
     };
-    let lock = Lock::shared(&repository, held, PATIENCE)?;
+    let lock = Lock::shared(&repository, held, LOCK_TIMEOUT)?;
     let listing = repository.listing()?;
     become_writer(place, job, request, &listing.backups)?;
     let was_damaged = prepare(&repository, &lock, &listing, job)?;
@@ -45,7 +52,7 @@ pub(crate) fn save(place: &Place, job: &Job, request: &Save, held: &HeldLocks) -
         return Err(error);
     }
     let mut report = Report::of(tags::describe(&saved));
-    if request.consent != Some(Consent::AcceptSize) {
+    if request.safety_override != Some(SafetyOverride::AcceptSize) {
         let mut earlier = listing.backups.iter();
         let previous = earlier.rfind(|backup| backup.owner_id == job.repository.owner_id);
         let full = job.repository.history.shrunk_from.as_ref().or(previous);
@@ -66,7 +73,12 @@ pub(crate) fn save(place: &Place, job: &Job, request: &Save, held: &HeldLocks) -
     Ok(report)
 }
 
-fn become_writer(place: &Place, job: &Job, request: &Save, backups: &[Backup]) -> Result<()> {
+fn become_writer(
+    place: &Place,
+    job: &RepositoryRequest,
+    request: &SaveRequest,
+    backups: &[Backup],
+) -> Result<()> {
     let storage = &*place.backend.storage;
     let current = writer::find(storage, backups, &job.repository.owner_id)?;
     permit(
@@ -74,15 +86,20 @@ fn become_writer(place: &Place, job: &Job, request: &Save, backups: &[Backup]) -
         current.as_deref(),
         &job.repository.owner_id,
         &job.repository.history,
-        request.consent,
+        request.safety_override,
     )?;
-    let takes_over = request.consent == Some(Consent::TakeOver);
+    let takes_over = request.safety_override == Some(SafetyOverride::TakeOver);
     writer::claim(storage, &job.repository.owner_id, takes_over)
 }
 
 /// Makes sure that the new backup builds on no damaged data, and lets it use the uploads of an
 /// interrupted one. Returns whether there was damage; the lock is then an exclusive one.
-fn prepare(repository: &Repository, lock: &Lock, listing: &Listing, job: &Job) -> Result<bool> {
+fn prepare(
+    repository: &Repository,
+    lock: &Lock,
+    listing: &Listing,
+    job: &RepositoryRequest,
+) -> Result<bool> {
     let survey = Survey::of(repository)?;
     let is_reported = !repository.backend.storage.list(NEEDS_REPAIR)?.is_empty();
     let is_damaged = is_reported
@@ -90,7 +107,7 @@ fn prepare(repository: &Repository, lock: &Lock, listing: &Listing, job: &Job) -
         || survey.has_damage()
         || !listing.unreadable.is_empty();
     if is_damaged {
-        lock.make_exclusive(PATIENCE)?;
+        lock.make_exclusive(LOCK_TIMEOUT)?;
         repair_files(repository, listing, &survey, true)?;
     } else if survey.is_untidy() {
         match lock.make_exclusive(Duration::ZERO) {
@@ -106,8 +123,8 @@ fn prepare(repository: &Repository, lock: &Lock, listing: &Listing, job: &Job) -
 fn upload(
     repository: &Repository,
     listing: &Listing,
-    job: &Job,
-    request: &Save,
+    job: &RepositoryRequest,
+    request: &SaveRequest,
 ) -> Result<SnapshotFile> {
     let number = listing.backups.last().map_or(0, |last| last.number) + 1;
     let mut snapshot = SnapshotOptions::default().to_snapshot()?;
@@ -127,13 +144,13 @@ fn upload(
     Ok(warnings::listen_during(archive)??)
 }
 
-fn mounts(request: &Save) -> Vec<PathBuf> {
+fn mounts(request: &SaveRequest) -> Vec<PathBuf> {
     let paths = request.sources.iter().map(|source| source.path.clone());
     paths.filter(|path| !path.as_os_str().is_empty()).collect()
 }
 
 /// Reads what is new back, and checks that the repository has all the rest.
-fn verify(repository: &Repository, saved: &SnapshotFile, request: &Save) -> Result<()> {
+fn verify(repository: &Repository, saved: &SnapshotFile, request: &SaveRequest) -> Result<()> {
     require_written(repository)?;
     let index = repository.handle()?.to_indexed()?;
     if !Completeness::new(repository, &index).has_all_of(saved.tree)? {
@@ -155,7 +172,12 @@ fn verify(repository: &Repository, saved: &SnapshotFile, request: &Save) -> Resu
 
 /// Deletes old backups of this volume. Those of an earlier volume with the same name stay, so that
 /// the empty database of a new cluster can't push them out.
-fn expire(repository: &Repository, lock: &Lock, job: &Job, full: Option<&Backup>) -> Result<()> {
+fn expire(
+    repository: &Repository,
+    lock: &Lock,
+    job: &RepositoryRequest,
+    full: Option<&Backup>,
+) -> Result<()> {
     let listing = repository.listing()?;
     let mut own = listing.backups.clone();
     own.retain(|backup| backup.owner_id == job.repository.owner_id);

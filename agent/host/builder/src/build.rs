@@ -8,7 +8,7 @@ use engine::Engine;
 use images::Platform;
 use jiff::Timestamp;
 
-use crate::built::Built;
+use crate::built::BuiltImages;
 use crate::cache::Cache;
 use crate::context::{Context, Instructions};
 use crate::document::{Document, Steps};
@@ -42,7 +42,7 @@ pub fn build(engine: &Engine, request: &Request, progress: &dyn Progress) -> Res
 ///
 /// # Errors
 /// As [`build`].
-pub fn solve(engine: &Engine, request: &Request, progress: &dyn Progress) -> Result<Built> {
+pub fn solve(engine: &Engine, request: &Request, progress: &dyn Progress) -> Result<BuiltImages> {
     let platforms = platforms(request)?;
     output::check(request, &platforms)?;
     let tracker = Tracker::new(progress, 0);
@@ -110,7 +110,7 @@ pub fn solve(engine: &Engine, request: &Request, progress: &dyn Progress) -> Res
             built.pop().expect("a plan has its target"),
         ));
     }
-    Ok(Built {
+    Ok(BuiltImages {
         documents,
         steps,
         lease: session.lease,

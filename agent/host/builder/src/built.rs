@@ -6,7 +6,7 @@ use crate::document::{Document, Steps};
 
 /// The images of a build, one for each platform. Their layers are kept as long as this.
 #[derive(Debug)]
-pub struct Built {
+pub struct BuiltImages {
     pub(crate) documents: Vec<(images::Platform, Document)>,
     /// The steps of all stages.
     pub(crate) steps: Steps,

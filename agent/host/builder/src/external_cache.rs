@@ -57,7 +57,7 @@ impl Imports {
         let origin = Arc::new(match place {
             CachePlace::Registry(name) => Origin::Registry(
                 name.clone(),
-                engine.images().pull_options(None)?.impatient().into(),
+                engine.images().pull_options(None)?.fail_fast().into(),
             ),
             CachePlace::Layout(layout) => Origin::Layout(layout.clone()),
             CachePlace::Inline | CachePlace::Unsupported(_) => return Err(unsupported()),

@@ -46,7 +46,7 @@ mod session;
 mod stage;
 
 pub use build::{build, solve};
-pub use built::Built;
+pub use built::BuiltImages;
 pub use client::Client;
 pub use error::{Error, Result};
 pub use exporter::{CachePlace, ExternalCache, Output, Target};

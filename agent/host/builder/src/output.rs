@@ -15,7 +15,7 @@ use images::{
 use serde_json::{Map, Value, json};
 use sys::files::{Draft, Durable};
 
-use crate::built::Built;
+use crate::built::BuiltImages;
 use crate::document::{Document, Steps};
 use crate::error::{Error, Result};
 use crate::exporter::{CachePlace, ExternalCache, Output, Target, Zstd};
@@ -113,7 +113,7 @@ pub(crate) fn check(request: &Request, platforms: &[Platform]) -> Result<()> {
 pub fn export(
     engine: &Engine,
     request: &Request,
-    built: &Built,
+    built: &BuiltImages,
     progress: &dyn Progress,
 ) -> Result<Exported> {
     let exporter = Exporter {
@@ -151,7 +151,7 @@ pub fn export(
 struct Exporter<'a> {
     engine: &'a Engine,
     request: &'a Request,
-    built: &'a Built,
+    built: &'a BuiltImages,
     tracker: Tracker<'a>,
     /// The lease that keeps the documents and the blobs that the export makes.
     lease: Lease,

@@ -52,7 +52,7 @@ pub(crate) fn download_for(step: Option<&Running<'_>>, url: &str, path: &Path) -
         .build();
     let runtime = runtime.map_err(|error| failed(error.to_string()))?;
     runtime.block_on(async {
-        let client = trust::Trusted::System
+        let client = trust::TrustStore::System
             .http_client()
             .user_agent(concat!("minictl/", env!("CARGO_PKG_VERSION")))
             .connect_timeout(TIMEOUT)

@@ -10,7 +10,7 @@ use spec::limit::Ulimit;
 use spec::network::{ExtraHost, NetworkAttach};
 use spec::size::ByteSize;
 
-use crate::built::Built;
+use crate::built::BuiltImages;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::exporter::{ExternalCache, Output};
@@ -109,7 +109,7 @@ pub enum Source {
     /// An image in an OCI layout. Only for additional contexts.
     Layout(Arc<dyn Layout>),
     /// The image of another build. Only for additional contexts.
-    Built(Arc<Built>),
+    Built(Arc<BuiltImages>),
     /// A directory of a client, by its name there.
     Client(Arc<dyn Client>, String),
 }

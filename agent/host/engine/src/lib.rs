@@ -194,7 +194,7 @@ pub use images::{
     Change, ChangeKind, CredentialLocation, CredentialProvider, CredentialSource, Credentials,
     Damage, Digest, DiskUsage, GcKind, Image, ImageSummary, KeepReason, LayerState, ListEntry,
     Loaded, ManifestList, Peers, Platform, Progress, PullEvent, PullOptions, PushEvent, Pushed,
-    Reference, Remedy, RemoteImage, Removed, Repository, StoredObject, UploadState,
+    Reference, RemoteImage, Removed, RepairAction, Repository, StoredObject, UploadState,
     check_credentials, credentials, look_up, registry_of, remote_manifest, search,
 };
 pub use isolation::apparmor::apparmor_problem;

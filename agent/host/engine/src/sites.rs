@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use diagnosis::{Kind, Object, Problem, Subject};
 use nix::poll::{PollFd, PollFlags, poll};
 use serde::Deserialize;
-use sys::background::Starting;
+use sys::background::StartingProcess;
 
 use crate::base::Base;
 use crate::error::{Error, Result};
@@ -172,13 +172,13 @@ impl Sites<'_> {
                 }
                 answer => return answer.map_err(Error::io("configure", "the ingress")),
             }
-            let starting = Starting::spawn(
+            let starting = StartingProcess::spawn(
                 Command::new(&words[0])
                     .args(&words[1..])
                     .stdin(Stdio::null()),
             );
             starting
-                .and_then(Starting::ready)
+                .and_then(StartingProcess::ready)
                 .map_err(Error::io("start", "the ingress"))?;
             std::thread::sleep(RETRY_INTERVAL);
         }

@@ -257,12 +257,12 @@ fn dump(
 
 /// Identifies a flow. The original tuple is not enough: client ports and ids are reused, so it may
 /// by now match a flow with another target.
-struct KnownBy<'a> {
+struct FlowKey<'a> {
     answers: &'a [u8],
     id: Option<&'a [u8]>,
 }
 
-impl KnownBy<'_> {
+impl FlowKey<'_> {
     fn attributes(&self) -> Vec<u8> {
         let mut again = Attributes::default();
         again.nest(TUPLE_REPLY, |nest| {
@@ -275,7 +275,7 @@ impl KnownBy<'_> {
     }
 }
 
-fn read_flow(payload: &[u8]) -> Option<(Flow, KnownBy<'_>)> {
+fn read_flow(payload: &[u8]) -> Option<(Flow, FlowKey<'_>)> {
     // A single pass over the attributes: there may be a hundred thousand flows.
     let mut question = None;
     let mut answers = None;
@@ -309,7 +309,7 @@ fn read_flow(payload: &[u8]) -> Option<(Flow, KnownBy<'_>)> {
         assured: status & ASSURED != 0,
         remaining,
     };
-    Some((flow, KnownBy { answers, id }))
+    Some((flow, FlowKey { answers, id }))
 }
 
 fn number(value: &[u8]) -> Option<u32> {

@@ -11,7 +11,7 @@ use crate::model::Endpoint;
 use crate::netlink::{Link, Route};
 
 /// How long the kernel may take to destroy the namespace of an earlier endpoint.
-const PATIENCE: Duration = Duration::from_secs(10);
+const DESTROY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The interface of the host that carries a network.
 pub(crate) fn parent(settings: &DriverOptions, route: &mut Route) -> Result<Link> {
@@ -27,7 +27,7 @@ pub(crate) fn parent(settings: &DriverOptions, route: &mut Route) -> Result<Link
 
 /// Repeats `configure` while an earlier child of the same parent still has the addresses.
 pub(crate) fn when_free(mut configure: impl FnMut() -> Result<()>) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + DESTROY_TIMEOUT;
     loop {
         match configure() {
             Err(Error::System { source, .. })

@@ -84,4 +84,4 @@ pub use protocol::{ParsePortError, Protocol};
 pub use rootless::uplink_problem;
 pub use services::{Replica, Role, ServiceUpdate};
 pub use spec::subnet::Subnet;
-pub use switch::{CableEnds, Plug, Switch};
+pub use switch::{CableEnds, Switch, SwitchPort};

@@ -24,7 +24,7 @@ use crate::networks::Networks;
 use crate::state::{self, State, entries, make_dir, remove};
 
 /// How long a caller that needs a lingering address waits for its data to be delivered.
-const PATIENCE: Duration = Duration::from_secs(3);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An endpoint that lingers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -143,7 +143,7 @@ impl Networks {
             lingering.endpoint.addresses().any(|own| own == address)
                 && [&lingering.network.name, &lingering.network.id].contains(&&network.to_owned())
         };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + DELIVERY_TIMEOUT;
         while let Some(lingering) = self.state.lingering()?.into_iter().find(holds) {
             if !self.state.is_kept(&lingering.endpoint) || Instant::now() >= deadline {
                 self.end_lingering(holds)?;

@@ -50,7 +50,7 @@ impl Netns {
 
 /// Sets up the namespace of the calling thread.
 fn set_defaults() -> Result<()> {
-    let _turn = netlink::rtnl_turn();
+    let _guard = netlink::rtnl_turn();
     Route::open()?.set_up("lo")?;
     for (path, value) in DEFAULTS {
         // A kernel without IPv6 has no such file, and the namespace works without these settings.

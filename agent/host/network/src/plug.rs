@@ -30,7 +30,7 @@ pub(crate) fn plug(
         inside.rename(draft, spec.ifname, draft)?;
         return direct::when_free(|| configure(spec, network, endpoint, &mut inside));
     }
-    let _turn = netlink::rtnl_turn();
+    let _guard = netlink::rtnl_turn();
     route.create_veth(&Veth {
         host_name: &endpoint.host_ifname,
         bridge,

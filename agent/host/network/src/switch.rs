@@ -14,7 +14,7 @@ use crate::netlink::{Link, Route, Veth};
 use crate::netns::Netns;
 use crate::nft::Nft;
 use crate::nft::clause::Clause;
-use crate::nft::table::{Chain, Datum, Element, Hook, NAME, Point, Set, Table, Type};
+use crate::nft::table::{Chain, Datum, Element, Hook, HookPoint, NAME, Set, Table, Type};
 use crate::nft::wire::Family;
 
 /// A bridge in a network namespace of its own, by descriptors of that namespace: it is there as
@@ -27,7 +27,7 @@ pub struct Switch {
 
 /// What is plugged into a [`Switch`]: a host's link, made together with its port.
 #[derive(Debug)]
-pub struct Plug<'a> {
+pub struct SwitchPort<'a> {
     /// The name of the port on the switch: 1 to 15 characters.
     pub port: &'a str,
     /// The host.
@@ -83,7 +83,7 @@ impl Switch {
 
     /// Connects a host: a veth pair whose one end is a port here and whose other end is the host's
     /// link, with its address and up.
-    pub fn plug(&mut self, plug: &Plug<'_>) -> Result<()> {
+    pub fn plug(&mut self, plug: &SwitchPort<'_>) -> Result<()> {
         check_link_name(plug.port)?;
         check_link_name(plug.link)?;
         self.route.create_veth(&Veth {
@@ -109,7 +109,7 @@ impl Switch {
     ///
     /// The host's TCP uses CUBIC on this link, as on most distributions. A kernel whose default is
     /// BBR would hide what losses do to transfers.
-    pub fn plug_open(&mut self, plug: &Plug<'_>) -> Result<CableEnds> {
+    pub fn plug_open(&mut self, plug: &SwitchPort<'_>) -> Result<CableEnds> {
         let tap = |netns: &OwnedFd, name: &str| {
             check_link_name(name)?;
             Netns::enter(netns, || {
@@ -166,7 +166,7 @@ fn cut_table(pairs: &BTreeSet<(String, String)>) -> Table {
             name: "forward".into(),
             hook: Some(Hook {
                 kind: "filter",
-                point: Point::Forward,
+                point: HookPoint::Forward,
                 priority: 0,
             }),
             rules: vec![vec![Clause::Ipv4, Clause::LinksIn(CUT), Clause::Drop]],
@@ -218,7 +218,7 @@ mod tests {
         let hosts = [Netns::create().unwrap(), Netns::create().unwrap()];
         let mut switch = Switch::create(Netns::create().unwrap()).unwrap();
         for (index, netns) in hosts.iter().enumerate() {
-            let plug = Plug {
+            let plug = SwitchPort {
                 port: ["a", "b"][index],
                 netns,
                 link: "eth0",
@@ -230,17 +230,17 @@ mod tests {
         let server = Netns::enter(&hosts[1], || Ok(TcpListener::bind("0.0.0.0:7000").unwrap()));
         let server = server.unwrap();
         let target: SocketAddr = "192.0.2.2:7000".parse().unwrap();
-        let call = |patience: u64| {
-            let patience = Duration::from_millis(patience);
+        let call = |max_wait: u64| {
+            let max_wait = Duration::from_millis(max_wait);
             Netns::enter(&hosts[0], || {
-                Ok(TcpStream::connect_timeout(&target, patience))
+                Ok(TcpStream::connect_timeout(&target, max_wait))
             })
             .unwrap()
         };
         let mut caller = call(3000).unwrap();
         let mut called = server.accept().unwrap().0;
-        let patience = Some(Duration::from_millis(300));
-        called.set_read_timeout(patience).unwrap();
+        let max_wait = Some(Duration::from_millis(300));
+        called.set_read_timeout(max_wait).unwrap();
         let mut byte = [0];
 
         let pairs = BTreeSet::from([("a".to_owned(), "b".to_owned())]);

@@ -3,7 +3,7 @@
 use engine::Engine;
 use jiff::Timestamp;
 use model::http::{self, Site};
-use telemetry::{Answer, NodeAnswer, Query, Reply, SiteInfo};
+use telemetry::{NodeResponse, Query, QueryResponse, Reply, SiteInfo};
 
 use crate::error::Error;
 use crate::frames::FrameStore;
@@ -17,7 +17,7 @@ pub const HOST_ID: &str = "host";
 ///
 /// # Errors
 /// The history or the containers can't be read.
-pub fn answer(engine: &Engine, node: &str, query: &Query) -> Result<Answer, Error> {
+pub fn answer(engine: &Engine, node: &str, query: &Query) -> Result<QueryResponse, Error> {
     let now = Timestamp::now();
     let config = engine.config();
     let frames = FrameStore::under(&config.data_root);
@@ -43,7 +43,7 @@ pub fn answer(engine: &Engine, node: &str, query: &Query) -> Result<Answer, Erro
 /// # Errors
 /// As for [`answer`].
 pub fn ask_host(engine: &Engine, query: &Query) -> Result<Reply, Error> {
-    let host = NodeAnswer {
+    let host = NodeResponse {
         id: HOST_ID.to_owned(),
         name: engine::system::name(),
         answer: answer(engine, HOST_ID, query)?,

@@ -8,7 +8,7 @@ use std::{fs, io};
 use jiff::{SignedDuration, Timestamp};
 use sys::error::at;
 use sys::files::{self, Durable, if_there};
-use telemetry::{Answer, Frame, Query, Resolution};
+use telemetry::{Frame, Query, QueryResponse, Resolution};
 
 use crate::segments::{Segments, records};
 
@@ -55,9 +55,9 @@ impl FrameStore {
     }
 
     /// Returns an answer with the frames and the gaps of a query's windows.
-    pub(crate) fn read(&self, query: &Query, now: Timestamp) -> io::Result<Answer> {
+    pub(crate) fn read(&self, query: &Query, now: Timestamp) -> io::Result<QueryResponse> {
         let Some(began) = self.began()? else {
-            return Ok(Answer::default());
+            return Ok(QueryResponse::default());
         };
         let mut steps = BTreeMap::new();
         let mut gaps = Gaps::default();
@@ -78,12 +78,12 @@ impl FrameStore {
             gaps.note(start.max(began)..end.min(Resolution::Fine.floor(now)), 0);
         }
         let mut frames: Vec<Frame> = steps.into_values().collect();
-        query.drop_untroubled(&mut frames);
-        Ok(Answer {
+        query.keep_under_pressure(&mut frames);
+        Ok(QueryResponse {
             began: Some(began),
             frames,
             gaps: gaps.0,
-            ..Answer::default()
+            ..QueryResponse::default()
         })
     }
 
@@ -253,7 +253,7 @@ mod tests {
         }
     }
 
-    fn summary(root: &Path, minutes: Range<i64>) -> Answer {
+    fn summary(root: &Path, minutes: Range<i64>) -> QueryResponse {
         let now = minute(minutes.end);
         let query = Query {
             windows: vec![Window::whole(minute(minutes.start)..now, now)],

@@ -7,7 +7,7 @@ use diagnosis::Problem;
 use diagnosis::requests::{Count, Counters, History};
 use engine::{Container, site_subject};
 use ingress::{ServiceStats, Stats};
-use model::TaskAnswers;
+use model::ResponseCounts;
 
 /// The name of the only proxy of a host.
 const PROXY: &str = "ingress";
@@ -62,7 +62,7 @@ impl SiteRequests {
 fn counters(site: &ServiceStats) -> Counters {
     let mut tasks = BTreeMap::new();
     for backend in &site.backends {
-        let TaskAnswers { total, failed, .. } = backend.answers;
+        let ResponseCounts { total, failed, .. } = backend.answers;
         tasks.insert(backend.id.clone(), Count { total, failed });
     }
     Counters {

@@ -8,7 +8,7 @@ use engine::{
     COMPOSE_PROJECT_LABEL, Container, Engine, HealthStatus, HttpSite, Retirement, RunSpec, Status,
 };
 use ingress::{Config, Service, Task, TaskNames};
-use model::Duty;
+use model::EndpointRole;
 use model::http::{self, Site};
 use model::site::SiteKeys;
 use sys::lock::Lock;
@@ -65,14 +65,14 @@ pub(crate) fn tasks(
         .collect();
     let task = |container: &Container| {
         let release = container.record.spec.release.as_ref();
-        let duty = match container.record.spec.retirement {
-            _ if leaving.contains(container.id()) => Duty::Withdrawn,
-            Some(Retirement::Finishing) => Duty::Withdrawn,
-            Some(Retirement::Reserve { .. }) => Duty::Reserve,
-            None => Duty::Active,
+        let role = match container.record.spec.retirement {
+            _ if leaving.contains(container.id()) => EndpointRole::Withdrawn,
+            Some(Retirement::Finishing) => EndpointRole::Withdrawn,
+            Some(Retirement::Reserve { .. }) => EndpointRole::Reserve,
+            None => EndpointRole::Active,
         };
         Some(Task {
-            duty,
+            role,
             names: TaskNames {
                 name: Some(container.final_name().to_owned()),
                 version: release.map(|release| release.version.clone()),
@@ -87,7 +87,7 @@ pub(crate) fn tasks(
                 .into(),
             ready: container.state.status == Status::Running
                 && !replaced.contains(&container.record.id)
-                && duty == Duty::Active
+                && role == EndpointRole::Active
                 && container
                     .state
                     .health

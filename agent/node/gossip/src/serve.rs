@@ -432,7 +432,7 @@ async fn serve_sync(shared: &Shared, mut stream: TcpStream, unknown: Arc<()>) ->
     let heard = read_state(shared, &mut stream).await?;
     drop(unknown);
     if let Some(members) = heard {
-        let _turn = shared.answers.acquire().await;
+        let _guard = shared.answers.acquire().await;
         stream.write_all(&shared.packed_state()).await?;
         shared.learn(members);
     }

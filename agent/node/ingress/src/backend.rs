@@ -307,7 +307,7 @@ impl Backend {
             serves_files: self.departure.serves_files(),
             requests: self.requests.load(Relaxed),
             in_flight: self.in_flight.load(Relaxed),
-            answers: model::TaskAnswers {
+            answers: model::ResponseCounts {
                 has_transfers: self.departure.has_transfers(),
                 ..self.evidence.answers()
             },
@@ -397,7 +397,7 @@ mod tests {
                     let backend = Arc::new(Backend::new(
                         &config::Backend {
                             names: Default::default(),
-                            duty: Default::default(),
+                            role: Default::default(),
                             id: String::new(),
                             address: ([127, 0, 0, 1], 1).into(),
                             ready: *ready,
@@ -449,7 +449,7 @@ mod tests {
         let [near, far] = [0, 1].map(|tier| {
             let config = config::Backend {
                 names: Default::default(),
-                duty: Default::default(),
+                role: Default::default(),
                 id: tier.to_string(),
                 address: ([127, 0, 0, 1], 1).into(),
                 ready: true,
@@ -471,7 +471,7 @@ mod tests {
         let backend = Arc::new(Backend::new(
             &config::Backend {
                 names: Default::default(),
-                duty: Default::default(),
+                role: Default::default(),
                 id: "t".to_owned(),
                 address: ([127, 0, 0, 1], 1).into(),
                 ready: true,

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use sys::background::Starting;
+use sys::background::StartingProcess;
 use telemetry::SiteKey;
 use tokio::net::UnixStream;
 use tokio::task::spawn_blocking;
@@ -72,7 +72,7 @@ pub struct Client {
 }
 
 /// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a process that has the lock of the socket needs to listen at it.
 const OTHER_START: Duration = Duration::from_millis(50);
 /// How many connections may wait to be accepted.
@@ -147,7 +147,7 @@ impl Client {
     }
 
     async fn wait(socket: &Path, source: Source) -> Result<Self> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
         loop {
             match Self::connect(socket, source).await {
                 Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(5)).await,
@@ -288,7 +288,7 @@ impl Client {
                 .await?
                 .ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
         };
-        timeout(PATIENCE, exchange)
+        timeout(RESPONSE_TIMEOUT, exchange)
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
             .map_err(|source| self.cannot_talk(source))
@@ -325,7 +325,7 @@ async fn start(launcher: &[OsString], binary: &Path, socket: &Path, take_over: b
         command.arg("--take-over");
     }
     command.stdin(Stdio::null());
-    let started = spawn_blocking(move || Starting::spawn(&mut command)?.ready()).await;
+    let started = spawn_blocking(move || StartingProcess::spawn(&mut command)?.ready()).await;
     started
         .unwrap_or_else(|error| Err(io::Error::other(error)))
         .map_err(|error| Error::Start {

@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use model::http::{HttpProtocol, RouteOptions};
-use model::{Duty, HttpRules};
+use model::{EndpointRole, HttpRules};
 use serde::{Deserialize, Serialize};
 
 /// All that one [`Source`](crate::Source) asks of an ingress. It replaces the previous one.
@@ -141,7 +141,7 @@ pub struct Backend {
     pub ready: bool,
     /// Whether it is withdrawn. Then it is not even used as a last resort.
     #[serde(default)]
-    pub duty: Duty,
+    pub role: EndpointRole,
     /// Tasks of a higher tier get requests only when those of lower tiers are not ready, or fail.
     #[serde(default)]
     pub tier: u8,

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use model::{Duty, stop};
+use model::{EndpointRole, stop};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -48,9 +48,10 @@ struct Withdrawal {
 
 impl Departure {
     /// Follows a new configuration. `successor_serves` says whether another task is ready.
-    pub(crate) fn set(&self, duty: Duty, successor_serves: bool) {
-        self.is_reserve.store(duty == Duty::Reserve, Relaxed);
-        let is_withdrawn = duty != Duty::Active;
+    pub(crate) fn set(&self, role: EndpointRole, successor_serves: bool) {
+        self.is_reserve
+            .store(role == EndpointRole::Reserve, Relaxed);
+        let is_withdrawn = role != EndpointRole::Active;
         if self.is_withdrawn.swap(is_withdrawn, Relaxed) != is_withdrawn {
             self.withdrawal
                 .send_replace(is_withdrawn.then(|| Withdrawal {

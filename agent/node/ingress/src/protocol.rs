@@ -102,7 +102,6 @@ pub struct Applied {
     pub version: u64,
     /// The parts that failed, such as a port in use or a certificate that doesn't match its key.
     /// The rest is served. [`Client::stats`](crate::Client::stats) tries the ports again.
-    #[serde(rename = "troubles")]
     pub problems: Vec<Problem>,
     /// The ports that lack a listening socket.
     #[serde(default)]

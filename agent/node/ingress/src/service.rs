@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use model::http::{PLAIN_PORT, Site, users};
 use model::site::SiteKeys;
-use model::{Duty, HttpRules};
+use model::{EndpointRole, HttpRules};
 
 use crate::config::{Backend, Certificate, Config, Listener, Route, TaskNames};
 
@@ -34,8 +34,8 @@ pub struct Task {
     pub address: IpAddr,
     /// See [`Backend::ready`].
     pub ready: bool,
-    /// See [`Backend::duty`].
-    pub duty: Duty,
+    /// See [`Backend::role`].
+    pub role: EndpointRole,
     /// See [`Backend::tier`].
     pub tier: u8,
     /// See [`Backend::names`].
@@ -116,7 +116,7 @@ impl Config {
                 id: task.id.clone(),
                 address: SocketAddr::new(task.address, site.rules.port.unwrap_or(target)),
                 ready: task.ready,
-                duty: task.duty,
+                role: task.role,
                 tier: task.tier,
                 names: task.names.clone(),
             };

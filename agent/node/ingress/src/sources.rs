@@ -149,7 +149,7 @@ mod tests {
             let labels = [("mini.http.host".to_owned(), words[1].to_owned())].into();
             let task = Backend {
                 names: Default::default(),
-                duty: Default::default(),
+                role: Default::default(),
                 id: words[0].to_owned(),
                 address: ([10, 0, 0, 2], 80).into(),
                 ready: words.ends_with(&["ready"]),

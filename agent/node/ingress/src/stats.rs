@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use diagnosis::hints::Hints;
 use jiff::Timestamp;
-use model::TaskAnswers;
+use model::ResponseCounts;
 use serde::{Deserialize, Serialize};
 use telemetry::prometheus::escaped;
 use telemetry::{Histogram, Traffic};
@@ -24,7 +24,6 @@ pub struct Stats {
     /// Connections of clients that are open.
     pub connections: u64,
     /// The parts of the configuration that can't be served.
-    #[serde(rename = "troubles")]
     pub problems: Vec<Problem>,
     /// The ports that lack a listening socket.
     #[serde(default)]
@@ -74,7 +73,7 @@ pub struct BackendStats {
     pub requests: u64,
     /// How it has answered.
     #[serde(default)]
-    pub answers: TaskAnswers,
+    pub answers: ResponseCounts,
     /// The number of requests in flight.
     pub in_flight: u32,
     /// Requests per second, smoothed over about 5 s.

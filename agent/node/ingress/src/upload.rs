@@ -54,13 +54,13 @@ pub(crate) struct Stream {
     allowance: u64,
     progress: Arc<Progress>,
     /// What has to happen before the client is asked for the body.
-    hold: Option<Hold>,
+    hold: Option<ContinueWaiter>,
 }
 
 /// Waits for the task's `100 Continue`. hyper sends the client one when the body is first read.
-struct Hold(Pin<Box<dyn Future<Output = ()> + Send + Sync>>);
+struct ContinueWaiter(Pin<Box<dyn Future<Output = ()> + Send + Sync>>);
 
-impl std::fmt::Debug for Hold {
+impl std::fmt::Debug for ContinueWaiter {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str("Hold")
     }
@@ -138,7 +138,7 @@ impl Upload {
         if waits_for_task {
             let progress = stream.progress.clone();
             progress.is_withheld.store(true, Relaxed);
-            stream.hold = Some(Hold(Box::pin(async move {
+            stream.hold = Some(ContinueWaiter(Box::pin(async move {
                 let _ = tokio::time::timeout(CONTINUE_TIMEOUT, progress.continued.notified()).await;
                 progress.is_withheld.store(false, Relaxed);
             })));
@@ -265,7 +265,7 @@ impl Stream {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        if let Some(Hold(hold)) = &mut self.hold {
+        if let Some(ContinueWaiter(hold)) = &mut self.hold {
             ready!(hold.as_mut().poll(context));
             self.hold = None;
         }

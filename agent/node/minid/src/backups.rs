@@ -17,8 +17,8 @@ use engine::{Config, Digest, Engine};
 use model::ClusterImage;
 use server::backup::{self, Repositories};
 use spec::backup::{
-    Action, Backup, Cause, Consent, Directory, Failure, Job, Outcome, Repository, Restore, Save,
-    Wanted,
+    Action, Backup, BackupSelector, Cause, Directory, Failure, Outcome, Repository,
+    RepositoryRequest, Restore, SafetyOverride, SaveRequest,
 };
 use store::State;
 use sys::error::{at, chain};
@@ -37,16 +37,16 @@ impl Repositories for HostRepositories {
         &self,
         repository: Repository,
         state: State,
-        consent: Option<Consent>,
+        safety_override: Option<SafetyOverride>,
     ) -> Outcome {
         self.blocking(move |engine, cancellation| {
-            save(engine, repository, state, consent, cancellation)
+            save(engine, repository, state, safety_override, cancellation)
         })
         .await
     }
 
     async fn run(&self, repository: Repository, action: Action) -> Outcome {
-        let job = Job { repository, action };
+        let job = RepositoryRequest { repository, action };
         self.blocking(move |engine, cancellation| {
             engine.backups().run_job_without_volume(&job, cancellation)
         })
@@ -59,7 +59,7 @@ impl HostRepositories {
     pub(crate) async fn restore(
         &self,
         repository: Repository,
-        wanted: Wanted,
+        wanted: BackupSelector,
     ) -> Result<(State, Backup), Failure> {
         self.blocking(move |engine, cancellation| restore(engine, repository, wanted, cancellation))
             .await
@@ -81,7 +81,7 @@ fn save(
     engine: &Engine,
     repository: Repository,
     state: State,
-    consent: Option<Consent>,
+    safety_override: Option<SafetyOverride>,
     cancellation: &Cancellation,
 ) -> Outcome {
     let taken_at = jiff::Timestamp::now().into();
@@ -120,15 +120,15 @@ fn save(
         .and_then(|mut file| backup::write(state).try_for_each(|chunk| file.write_all(&chunk)));
     written.map_err(at(&path)).map_err(failed)?;
 
-    let action = Action::Save(Save {
+    let action = Action::Save(SaveRequest {
         provenance: None,
         sources,
         taken_at,
-        consent,
+        safety_override,
     });
     let mut report = engine
         .backups()
-        .run_job_without_volume(&Job { repository, action }, cancellation)?;
+        .run_job_without_volume(&RepositoryRequest { repository, action }, cancellation)?;
     report.warnings.extend(warnings);
     Ok(report)
 }
@@ -136,7 +136,7 @@ fn save(
 fn restore(
     engine: &Engine,
     repository: Repository,
-    wanted: Wanted,
+    wanted: BackupSelector,
     cancellation: &Cancellation,
 ) -> Result<(State, Backup), Failure> {
     let blobs = engine.images().store()?.staging().map_err(failed)?;
@@ -148,7 +148,7 @@ fn restore(
     });
     let mut report = engine
         .backups()
-        .run_job_without_volume(&Job { repository, action }, cancellation)?;
+        .run_job_without_volume(&RepositoryRequest { repository, action }, cancellation)?;
     let path = memory.path.join(DATA).join(STATE);
     let content = fs::read(&path).map_err(at(&path)).map_err(failed)?;
     let state = backup::read(&content.into()).map_err(failed)?;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use identity::UnlockKey;
-use server::backup::{self, Founder};
+use server::backup::{self, BootstrapManager};
 use server::{Listening, Manager, ManagerSetup, timings};
 
 use crate::backups::HostRepositories;
@@ -88,7 +88,7 @@ impl Daemon {
     pub(crate) async fn force_new_cluster(&self, member: &Member, raft_id: u64) -> Result<()> {
         member.change_state(|state| state.forcing = Some(raft_id))?;
         let peer = member.peer();
-        let founder = Founder {
+        let founder = BootstrapManager {
             node_id: peer.node_id,
             raft_id,
             advertise: member.state().advertise,

@@ -141,7 +141,7 @@ impl Actor {
                     Some(entry) => entry.container.clone(),
                     None => self.found.get(&task).map(|found| found.id.clone()),
                 };
-                // The errand may have been cancelled.
+                // The request may have been cancelled.
                 let _ = answer.send(container);
             }
             Event::Stopping(task, progress) => self.stopping(&task, progress),

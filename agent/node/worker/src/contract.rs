@@ -15,7 +15,7 @@ use crate::fake::{FakeExecutor, ended};
 use crate::step::Observed;
 
 /// A generous timeout.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 const SLEEPS: &str = "echo hello; exec sleep 300";
 
 /// A task of that id, whose container runs `sh -c <script>`.
@@ -171,7 +171,7 @@ async fn a_removal(executor: &dyn Executor, assigned: &AssignedTask) {
 }
 
 async fn next(executor: &dyn Executor, container: &str, observed: &Observed) -> Container {
-    let next = timeout(PATIENCE, executor.next(container, observed)).await;
+    let next = timeout(TEST_TIMEOUT, executor.next(container, observed)).await;
     next.expect("it is seen in time").unwrap()
 }
 
@@ -181,7 +181,7 @@ async fn log(executor: &dyn Executor, container: &str) -> String {
         ..LogOptions::default()
     };
     let mut logs = executor.logs(container, options).await.unwrap();
-    let line = timeout(PATIENCE, logs.lines.recv()).await.unwrap();
+    let line = timeout(TEST_TIMEOUT, logs.lines.recv()).await.unwrap();
     String::from_utf8(line.unwrap().unwrap().data.to_vec()).unwrap()
 }
 
@@ -220,7 +220,7 @@ async fn exec(
         (String::from_utf8(printed).unwrap(), code)
     };
     let running = executor.exec(container, &spec, input, output);
-    let (ran, heard) = timeout(PATIENCE, async { tokio::join!(running, hearing) })
+    let (ran, heard) = timeout(TEST_TIMEOUT, async { tokio::join!(running, hearing) })
         .await
         .expect("it ends in time");
     ran.unwrap();

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use model::StopTerms;
+use model::StopPolicy;
 use spec::Timestamp;
 use spec::stop::{Drain, DrainStep, Loss, OVERTIME, Program, Traffic, page_time};
 use tokio::sync::{mpsc, watch};
@@ -38,7 +38,7 @@ pub(crate) struct StopPlan {
     pub(crate) successor_serves: bool,
     /// Whether the HTTP ingress serves it.
     pub(crate) is_site: bool,
-    pub(crate) terms: StopTerms,
+    pub(crate) terms: StopPolicy,
 }
 
 /// What happens while a task stops.

@@ -55,7 +55,7 @@ impl Container {
 }
 
 /// Decides whether a program whose grace period is over may still run, so long after its signal.
-pub type MayGoOn<'a> = &'a (dyn Fn(Duration, Program) -> bool + Sync);
+pub type GraceExtension<'a> = &'a (dyn Fn(Duration, Program) -> bool + Sync);
 
 /// Runs the containers of tasks. Every method may be called again after it failed, or after the
 /// daemon was killed in the middle of it. A container goes on when the executor is dropped.
@@ -92,7 +92,7 @@ pub trait Executor: Send + Sync + 'static {
         &self,
         container: &str,
         grace: Option<Duration>,
-        may_go_on: MayGoOn<'_>,
+        may_go_on: GraceExtension<'_>,
     ) -> Result<Container, Failure>;
 
     /// Removes a task's container (in any state), its files, and networks that are now unused.

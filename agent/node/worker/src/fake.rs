@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::assigned_task::AssignedTask;
 use crate::executor::{
-    Container, Executor, LogLine, LogOptions, Logs, MayGoOn, NetworkReport, Reading,
+    Container, Executor, GraceExtension, LogLine, LogOptions, Logs, NetworkReport, Reading,
 };
 use crate::fabric::DesiredNetworkState;
 use crate::failure::Failure;
@@ -203,7 +203,7 @@ impl Executor for FakeExecutor {
         &self,
         container: &str,
         _: Option<Duration>,
-        _: MayGoOn<'_>,
+        _: GraceExtension<'_>,
     ) -> Result<Container, Failure> {
         let task = container.trim_start_matches("c-");
         self.note("stop", task);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use engine::Engine;
-use telemetry::{Answer, Query};
+use telemetry::{Query, QueryResponse};
 use tokio::sync::Semaphore;
 
 use crate::failure::Failure;
@@ -29,16 +29,16 @@ impl HistoryReader {
         })
     }
 
-    pub(crate) async fn answer(self: Arc<Self>, query: Query) -> Result<Answer, Failure> {
-        let turns = if query.requests.is_some() {
+    pub(crate) async fn answer(self: Arc<Self>, query: Query) -> Result<QueryResponse, Failure> {
+        let permits = if query.requests.is_some() {
             &self.slow
         } else {
             &self.quick
         };
-        let turn = turns.clone().acquire_owned().await;
+        let permit = permits.clone().acquire_owned().await;
         // The thread keeps the turn, because it goes on if the caller leaves.
         let answer = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
+            let _guard = permit;
             recorder::answer(&self.engine, &self.node_id, &query)
         });
         Ok(answer

@@ -24,8 +24,8 @@
 //! - **Secrets** are in the managers' encrypted log and snapshots, and in memory. A node gets only
 //!   those that its tasks name, as files in a tmpfs, and loses them with the task. No answer to a
 //!   person contains them.
-//! - **Logs and exec** are errands: the leader asks the node, and the node calls back. Both streams
-//!   are connected by channels of limited size, so a slow reader slows down the writer.
+//! - **Logs and exec** are requests: the leader asks the node, and the node calls back. Both
+//!   streams are connected by channels of limited size, so a slow reader slows down the writer.
 
 mod actor;
 mod assigned_task;
@@ -34,7 +34,6 @@ mod distribution;
 mod docker_socket;
 mod drain;
 mod entry;
-mod errand;
 mod event;
 mod executor;
 mod fabric;
@@ -44,6 +43,7 @@ mod in_place;
 mod listening;
 mod local;
 mod network_updater;
+mod node_request;
 mod outbox;
 mod serve;
 mod sockets;
@@ -65,7 +65,7 @@ pub use crate::fabric::{DesiredNetworkState, NodeHints, OverlayPath};
 pub use assigned_task::AssignedTask;
 pub use distribution::{Dial, Distribution};
 pub use executor::{
-    Container, Executor, LogLine, LogOptions, Logs, MayGoOn, NetworkReport, Pulled, Reading,
+    Container, Executor, GraceExtension, LogLine, LogOptions, Logs, NetworkReport, Pulled, Reading,
 };
 pub use failure::Failure;
 pub use history_reader::HistoryReader;

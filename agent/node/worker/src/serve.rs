@@ -1,5 +1,5 @@
 //! A worker's streams with a manager, beside a session: it receives assignments, reports task
-//! statuses, and does errands.
+//! statuses, and does requests.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tonic::Status;
 use tonic::transport::Channel;
 
-use crate::errand::Errands;
 use crate::event::Event;
+use crate::node_request::NodeRequests;
 use crate::outbox::LONGEST_WAIT;
 use crate::worker::Worker;
 
 /// How long a manager may take to answer.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Acknowledgements and problems are sent at once, as long as no more calls than this are under
 /// way.
 const AT_ONCE: usize = 4;
@@ -34,15 +34,15 @@ impl Worker {
             Err(status) => return status,
         };
         let _connected = self.state().connect();
-        let mut errands = Errands::new(self.clone(), dispatcher.clone());
+        let mut node_requests = NodeRequests::new(self.clone(), dispatcher.clone());
         let reporting = self.report(dispatcher, session_id);
         tokio::pin!(reporting);
         loop {
             tokio::select! {
                 message = assignments.message() => match message {
                     Ok(Some(mut message)) => {
-                        for errand in message.errands.drain(..) {
-                            errands.begin(errand);
+                        for node_request in message.node_requests.drain(..) {
+                            node_requests.begin(node_request);
                         }
                         self.assign(message);
                     }
@@ -50,7 +50,7 @@ impl Worker {
                     Err(status) => return status,
                 },
                 status = &mut reporting => return status,
-                () = errands.tidy() => {}
+                () = node_requests.tidy() => {}
             }
         }
     }
@@ -91,7 +91,7 @@ impl Worker {
                 };
                 let mut dispatcher = dispatcher.clone();
                 calls.spawn(async move {
-                    let answer = timeout(PATIENCE, dispatcher.update_tasks(request)).await;
+                    let answer = timeout(RESPONSE_TIMEOUT, dispatcher.update_tasks(request)).await;
                     let answer = answer.unwrap_or_else(|_| Err(no_answer()));
                     (call, answer.map(tonic::Response::into_inner))
                 });
@@ -117,5 +117,5 @@ impl Worker {
 }
 
 fn no_answer() -> Status {
-    Status::deadline_exceeded(format!("no answer within {PATIENCE:?}"))
+    Status::deadline_exceeded(format!("no answer within {RESPONSE_TIMEOUT:?}"))
 }

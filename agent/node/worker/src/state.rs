@@ -165,8 +165,8 @@ impl WorkerState {
         self.outbox().is_acknowledged(task)
     }
 
-    /// Waits for that until the session ends or `patience` runs out.
-    pub(crate) async fn wait_acknowledged(&self, task: &str, patience: Duration) {
+    /// Waits for that until the session ends or `max_wait` runs out.
+    pub(crate) async fn wait_acknowledged(&self, task: &str, max_wait: Duration) {
         let mut acknowledged = self.acknowledged.subscribe();
         let all = async {
             while self.sessions.load(Ordering::Relaxed) > 0 && !self.is_acknowledged(task) {
@@ -175,7 +175,7 @@ impl WorkerState {
             }
         };
         // A manager that does not answer is not waited for.
-        let _ = timeout(patience, all).await;
+        let _ = timeout(max_wait, all).await;
     }
 
     /// Notes the container of a task, and whether it lives.

@@ -10,7 +10,9 @@ use api::v1::{ExecInput, ExecOutput, ExecSpec};
 use tokio::sync::mpsc;
 
 use crate::assigned_task::AssignedTask;
-use crate::executor::{Container, Executor, LogOptions, Logs, MayGoOn, NetworkReport, Reading};
+use crate::executor::{
+    Container, Executor, GraceExtension, LogOptions, Logs, NetworkReport, Reading,
+};
 use crate::fabric::DesiredNetworkState;
 use crate::failure::Failure;
 use crate::step::Observed;
@@ -47,7 +49,7 @@ impl Executor for UnavailableExecutor {
         &self,
         _: &str,
         _: Option<Duration>,
-        _: MayGoOn<'_>,
+        _: GraceExtension<'_>,
     ) -> Result<Container, Failure> {
         self.refuse()
     }

@@ -6,7 +6,7 @@ mod volumes;
 use std::collections::{HashMap, HashSet};
 
 use crate::error::{Fault, Result};
-use crate::extension_keys::{self, Unread};
+use crate::extension_keys::{self, IgnoredKey};
 use crate::location::{Notes, Path};
 use crate::merge;
 use crate::tree::{Key, Map, Mark, Node, Value};
@@ -44,7 +44,7 @@ pub(crate) fn canonical(document: &mut Map, notes: &Notes) -> Result<()> {
 
 fn check_name(key: &Key, path: &Path) -> Result<()> {
     // It is indented too little, and would be the name of a service or a volume.
-    if let Unread::Misplaced(why) = extension_keys::judge(&key.text) {
+    if let IgnoredKey::Misplaced(why) = extension_keys::judge(&key.text) {
         return Err(Fault::new(key.at, path, why));
     }
     let fits = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);

@@ -19,7 +19,7 @@ use crate::pre_start::PreStart;
 use crate::proof;
 use crate::runner::{Runner, is_active};
 use crate::step::{self, Goal, Observed, Step};
-use crate::stopping::RestartTurns;
+use crate::stopping::RestartQueue;
 
 /// What `up` asks of the replicas of one service.
 pub(crate) struct Rules<'a> {
@@ -46,7 +46,7 @@ pub(crate) struct Rules<'a> {
     pub(crate) earlier_volumes: Option<&'a BTreeMap<u64, Vec<Inherited>>>,
     /// Seconds between the stop signal and SIGKILL; `None` for those of the container.
     pub(crate) stop_timeout: Option<i64>,
-    pub(crate) restarts: RestartTurns,
+    pub(crate) restarts: RestartQueue,
     /// The ID of the container that stays in reserve if it is replaced, and for how long.
     pub(crate) reserve: Option<(&'a str, Duration)>,
 }

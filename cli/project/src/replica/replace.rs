@@ -8,7 +8,7 @@ use orchestrator::rollout::trial::{Verdict, is_enforced, start_timeout};
 use super::Replica;
 use crate::error::{Error, Result};
 use crate::labels;
-use crate::proof::{Proof, Replacement};
+use crate::proof::{Replacement, ReplacementCheck};
 use crate::readiness::MAX_RESTARTS;
 use crate::runner::is_active;
 
@@ -39,7 +39,7 @@ impl<'a> Replica<'a> {
     }
 
     /// Stops the old container after the takeover, if the sites have to answer once more then.
-    fn check_without_old(&mut self, mut proof: Proof<'_>) -> Result<()> {
+    fn check_without_old(&mut self, mut proof: ReplacementCheck<'_>) -> Result<()> {
         if proof.needs_last_check()
             && self
                 .runner
@@ -68,7 +68,7 @@ impl<'a> Replica<'a> {
 
     /// Starts the new container and waits until it has shown that it works. If sites judge it, it
     /// gets requests on trial.
-    fn try_beside_old(&self, proof: &mut Proof<'_>) -> Result<Option<sites::Trial>> {
+    fn try_beside_old(&self, proof: &mut ReplacementCheck<'_>) -> Result<Option<sites::Trial>> {
         let new = &self.containers[1];
         self.start(new)?;
         proof.wait_until_ready()?;
@@ -93,7 +93,7 @@ impl<'a> Replica<'a> {
         name: &'p str,
         old: &'p Container,
         new: &'p Container,
-    ) -> Result<Proof<'p>>
+    ) -> Result<ReplacementCheck<'p>>
     where
         'a: 'p,
     {
@@ -121,7 +121,7 @@ impl<'a> Replica<'a> {
             was_interrupted: !self.is_started || !is_active(old),
             passed: &self.rules.passed,
         };
-        Proof::begin(self.runner, replacement)
+        ReplacementCheck::begin(self.runner, replacement)
     }
 
     /// Whether the old container returns if a new one that it has stopped for doesn't work.
@@ -197,7 +197,7 @@ impl<'a> Replica<'a> {
         }
     }
 
-    fn judge_swap(&mut self, mut proof: Proof<'_>) -> Result<()> {
+    fn judge_swap(&mut self, mut proof: ReplacementCheck<'_>) -> Result<()> {
         if let Err(error) = proof.wait_until_ready().and_then(|()| proof.judge()) {
             self.stop_successor();
             return self.return_to_old(error);

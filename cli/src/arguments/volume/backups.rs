@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 
 use crate::arguments::volume::local::Scope;
-use crate::backups::{ChoiceArgs, ConsentArgs};
+use crate::backups::{ChoiceArgs, OverrideArgs};
 
 /// Names backups without a compose file.
 #[derive(Debug, clap::Args)]
@@ -38,7 +38,7 @@ Examples:
   minictl volume backup --repo /mnt/backups --secret-file backup.env data")]
 pub(crate) struct BackupArgs {
     #[command(flatten)]
-    pub(crate) consent: ConsentArgs,
+    pub(crate) safety_override: OverrideArgs,
     #[command(flatten)]
     pub(crate) repository: RepositoryArgs,
     /// Name of the volume

@@ -16,7 +16,7 @@ use super::local::{
     RmSnapshotArgs, Scope, SnapshotArgs, SnapshotsArgs,
 };
 use crate::arguments::reach::Reach;
-use crate::backups::{ChoiceArgs, ConsentArgs};
+use crate::backups::{ChoiceArgs, OverrideArgs};
 
 impl VolumeCommand {
     /// Declares where the verb runs, and which files it names.
@@ -65,8 +65,8 @@ impl VolumeCommand {
                 snapshots: _,
             }) => Reach::host_or_cluster(),
             Self::Backup(BackupArgs {
-                consent:
-                    ConsentArgs {
+                safety_override:
+                    OverrideArgs {
                         take_over: _,
                         start_over: _,
                         accept_size: _,

@@ -23,7 +23,7 @@ const MAX_CHARS: usize = 1500;
 #[serde(default)]
 pub(super) struct Tracker {
     /// By subject, and then by kind.
-    pub(super) problems: BTreeMap<String, BTreeMap<String, Course>>,
+    pub(super) problems: BTreeMap<String, BTreeMap<String, AlertHistory>>,
     /// What the webhook has not accepted yet, the oldest first.
     pub(super) queue: Vec<Notice>,
     /// The number of notices that did not fit into the queue.
@@ -34,7 +34,7 @@ pub(super) struct Tracker {
 /// How the problems of one subject and kind have come and gone.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Course {
+pub(super) struct AlertHistory {
     is_present: bool,
     /// When it last came or went.
     #[serde(rename = "changed_ms")]
@@ -178,7 +178,7 @@ impl Tracker {
     }
 }
 
-impl Course {
+impl AlertHistory {
     /// A word for people; `None` if it is only remembered.
     pub(super) fn state(&self) -> Option<&'static str> {
         match (self.is_firing, self.is_present) {

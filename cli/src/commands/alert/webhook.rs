@@ -66,7 +66,7 @@ impl SecretUrl {
     pub(super) fn request(&self, message: Option<Message>) -> Result<(), Undelivered> {
         let exchange = async {
             // A redirect would turn the POST into a GET, and lose the message.
-            let client = trust::Trusted::System
+            let client = trust::TrustStore::System
                 .http_client()
                 .timeout(TIMEOUT)
                 .redirect(Policy::none())

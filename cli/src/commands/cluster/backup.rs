@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use api::v1::{BackUpClusterRequest, BackupRequest, ScheduleClusterBackupsRequest};
 use client::Client;
 use console::{print_error, warn};
-use model::volume::{BackupConsent, Retention};
+use model::volume::{Retention, StoredOverride};
 use model::{ClusterBackups, OperationKind, VolumeRequest};
-use spec::backup::{BackupOf, Consent, Duty};
+use spec::backup::{BackupJob, BackupSubject, SafetyOverride};
 use spec::schedule::Schedule;
 use sys::files::{Draft, Durable};
 
 use super::repository::{RepositoryArgs, retention};
-use crate::backups::{ConsentArgs, outcome};
+use crate::backups::{OverrideArgs, outcome};
 use crate::cluster_volumes;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
@@ -38,7 +38,7 @@ restored cluster and its volumes write to their repositories.
 A file has no images and is not encrypted. Keep it secret: it contains the cluster's keys.")]
 pub(crate) struct Args {
     /// Write the state to this file, or - for standard output [default: -]
-    #[arg(short, long, value_name = "FILE", conflicts_with_all = ["repo", "now", "off", "consent"])]
+    #[arg(short, long, value_name = "FILE", conflicts_with_all = ["repo", "now", "off", "override"])]
     output: Option<PathBuf>,
     #[command(flatten)]
     repository: RepositoryArgs,
@@ -52,15 +52,15 @@ pub(crate) struct Args {
     #[arg(long)]
     now: bool,
     /// End the schedule; the backups stay
-    #[arg(long, conflicts_with_all = ["repo", "now", "consent"])]
+    #[arg(long, conflicts_with_all = ["repo", "now", "override"])]
     off: bool,
     #[command(flatten)]
-    consent: ConsentArgs,
+    safety_override: OverrideArgs,
 }
 
 pub(crate) fn backup(args: &Args, invocation: &Invocation) -> Outcome {
     let given = args.repository.given()?;
-    let consent = args.consent.given();
+    let safety_override = args.safety_override.given();
     let client = invocation.client()?;
     if args.off {
         set_schedule(&client, None, None)?;
@@ -71,17 +71,17 @@ pub(crate) fn backup(args: &Args, invocation: &Invocation) -> Outcome {
         Some(mut backups) => {
             backups.policy.schedule.clone_from(&args.schedule);
             backups.policy.keep = args.keep.unwrap_or_default();
-            set_schedule(&client, Some(backups), consent)?;
+            set_schedule(&client, Some(backups), safety_override)?;
             print(&format!(
                 "The cluster is backed up at `{}`\n",
                 args.schedule
             ))?;
         }
-        None if args.now || consent.is_some() => {}
+        None if args.now || safety_override.is_some() => {}
         None => return write_file(&client, args.output.as_deref().unwrap_or(Path::new("-"))),
     }
-    let mut code = back_up_now(&client, consent)?;
-    if code == 0 && consent == Some(Consent::TakeOver) {
+    let mut code = back_up_now(&client, safety_override)?;
+    if code == 0 && safety_override == Some(SafetyOverride::TakeOver) {
         code = take_over_volumes(&client)?;
     }
     warn_of_volumes_without_backups(&client)?;
@@ -109,22 +109,22 @@ fn schedule(text: &str) -> Result<String, Failure> {
 fn set_schedule(
     client: &Client,
     backups: Option<ClusterBackups>,
-    consent: Option<Consent>,
+    safety_override: Option<SafetyOverride>,
 ) -> Result<(), Failure> {
     let request = ScheduleClusterBackupsRequest {
         backups,
-        consent: BackupConsent::from(consent).into(),
+        safety_override: StoredOverride::from(safety_override).into(),
     };
     client.schedule_cluster_backups(request)?;
     Ok(())
 }
 
-fn back_up_now(client: &Client, consent: Option<Consent>) -> Outcome {
+fn back_up_now(client: &Client, safety_override: Option<SafetyOverride>) -> Outcome {
     let request = BackUpClusterRequest {
-        consent: BackupConsent::from(consent).into(),
+        safety_override: StoredOverride::from(safety_override).into(),
     };
     let result = client.back_up_cluster(request)?;
-    outcome::show(&BackupOf::Cluster, Duty::BackUp, result.outcome())
+    outcome::show(&BackupSubject::Cluster, BackupJob::BackUp, result.outcome())
 }
 
 /// Lets the volumes that were restored with the cluster write to their repositories. The cluster's
@@ -142,11 +142,11 @@ fn take_over_volumes(client: &Client) -> Outcome {
         } else if is_restored && volume.has_backups {
             let node = Some(&volume.node_id);
             let request = VolumeRequest {
-                consent: BackupConsent::TakeOver.into(),
+                safety_override: StoredOverride::TakeOver.into(),
                 only: true,
                 ..cluster_volumes::request(OperationKind::Backup, &volume.name, node)
             };
-            let done = outcome::in_cluster(client, &request, Duty::BackUp);
+            let done = outcome::in_cluster(client, &request, BackupJob::BackUp);
             code = code.max(done.unwrap_or_else(Failure::report));
         }
     }

@@ -18,7 +18,7 @@ use crate::failure::{Failure, Outcome, print};
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long it waits while nothing is being restored or started.
-const PATIENCE: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Prints each volume that is back. Returns when all services run, or when the rest needs a person.
 pub(super) fn follow(client: &Client) -> Outcome {
@@ -58,7 +58,7 @@ pub(super) fn follow(client: &Client) -> Outcome {
         }
         if has_running_job || volumes.iter().any(is_downloading) || has_first_start_ahead(client)? {
             last_progress = Instant::now();
-        } else if last_progress.elapsed() > PATIENCE {
+        } else if last_progress.elapsed() > IDLE_TIMEOUT {
             return Ok(unfinished(&volumes, &services).report());
         }
         sleep(POLL_INTERVAL);

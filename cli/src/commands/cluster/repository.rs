@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use model::volume::{BackupPolicy, Retention};
 use model::{ClusterBackups, SecretSpec};
-use spec::backup::{BackupOf, Keys, Location};
+use spec::backup::{BackupSubject, Keys, Location};
 
 use crate::failure::Failure;
 
@@ -25,7 +25,7 @@ impl RepositoryArgs {
         let Some((to, path)) = self.repo.clone().zip(self.secret_file.as_ref()) else {
             return Ok(None);
         };
-        let own_name = format!("/{}", BackupOf::Cluster.repository_name());
+        let own_name = format!("/{}", BackupSubject::Cluster.repository_name());
         if let Some(parent) = to.trim_end_matches('/').strip_suffix(&own_name) {
             return Err(
                 format!("--repo names the place that has the repositories; use {parent}").into(),

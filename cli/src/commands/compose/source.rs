@@ -135,7 +135,7 @@ impl ProjectSource {
         &self,
         services: &[String],
         invocation: &Invocation,
-    ) -> Result<(Opened, Selection, Vec<Container>), Failure> {
+    ) -> Result<(OpenProject, Selection, Vec<Container>), Failure> {
         let opened = self.open(invocation)?;
         let selection = self.selection(services)?;
         let containers = opened.runner().select(Verb::Stop, &selection)?;
@@ -156,8 +156,8 @@ impl ProjectSource {
 
     /// Opens the project for a command on the containers that it has. With `--project-name`, that
     /// needs no files.
-    pub(super) fn open(&self, invocation: &Invocation) -> Result<Opened, Failure> {
-        Ok(Opened {
+    pub(super) fn open(&self, invocation: &Invocation) -> Result<OpenProject, Failure> {
+        Ok(OpenProject {
             name: self.name()?,
             engine: invocation.engine()?,
         })
@@ -203,7 +203,7 @@ impl ProjectSource {
         &self,
         services: &[String],
         invocation: &Invocation,
-    ) -> Result<(Opened, Vec<Container>), Failure> {
+    ) -> Result<(OpenProject, Vec<Container>), Failure> {
         let opened = self.open(invocation)?;
         let containers = opened.runner().replicas(services)?;
         self.check(services, &containers)?;
@@ -218,7 +218,7 @@ impl ProjectSource {
         service: &str,
         index: Option<u64>,
         invocation: &Invocation,
-    ) -> Result<(Opened, Container), Failure> {
+    ) -> Result<(OpenProject, Container), Failure> {
         let opened = self.open(invocation)?;
         let mut containers = opened.runner().containers()?;
         self.check(&[service.to_owned()], &containers)?;
@@ -239,7 +239,7 @@ impl ProjectSource {
         service: &str,
         index: Option<u64>,
         invocation: &Invocation,
-    ) -> Result<(Opened, Container), Failure> {
+    ) -> Result<(OpenProject, Container), Failure> {
         let (opened, container) = self.container(service, index, invocation)?;
         if container.is_alive() {
             Ok((opened, container))
@@ -269,12 +269,12 @@ fn not_running(service: &str, index: Option<u64>) -> Failure {
 }
 
 /// A project of this host.
-pub(super) struct Opened {
+pub(super) struct OpenProject {
     pub(super) engine: Engine,
     pub(super) name: String,
 }
 
-impl Opened {
+impl OpenProject {
     pub(super) fn runner(&self) -> Runner<'_> {
         Runner::new(&self.engine, &self.name, &report)
     }

@@ -95,7 +95,7 @@ impl Event {
                 &of.id,
                 of.spec.name.clone(),
                 of.meta,
-                of.trouble.clone(),
+                of.error.clone(),
             ),
         };
         Some(Event {

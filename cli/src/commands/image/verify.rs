@@ -1,6 +1,6 @@
 //! `minictl image verify`: finds and repairs damage in the image store.
 
-use engine::{Damage, Remedy};
+use engine::{Damage, RepairAction};
 
 use crate::arguments::image::store::VerifyArgs;
 use crate::failure::{Outcome, print};
@@ -12,16 +12,21 @@ pub(crate) fn verify(args: &VerifyArgs, invocation: &Invocation) -> Outcome {
         print("No damage found\n")?;
     }
     print(&found.iter().map(line).collect::<String>())?;
-    let remains = |damage: &Damage| matches!(damage.remedy, Remedy::Reported | Remedy::Refused(_));
+    let remains = |damage: &Damage| {
+        matches!(
+            damage.remedy,
+            RepairAction::Reported | RepairAction::Refused(_)
+        )
+    };
     Ok(found.iter().any(remains).into())
 }
 
 fn line(damage: &Damage) -> String {
     let remedy = match &damage.remedy {
-        Remedy::Rebuilt => "; repaired".to_owned(),
-        Remedy::Dropped => "; deleted".to_owned(),
-        Remedy::Reported => String::new(),
-        Remedy::Refused(reason) => format!("; not repaired: {reason}"),
+        RepairAction::Rebuilt => "; repaired".to_owned(),
+        RepairAction::Dropped => "; deleted".to_owned(),
+        RepairAction::Reported => String::new(),
+        RepairAction::Refused(reason) => format!("; not repaired: {reason}"),
     };
     format!("{}: {}{remedy}\n", damage.object, damage.finding)
 }

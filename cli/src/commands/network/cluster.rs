@@ -125,7 +125,7 @@ fn object(reply: &NetworkReply) -> Value {
     let extra = json!({
         "Encrypted": network.spec.encrypted,
         "StackID": network.stack_id,
-        "Trouble": network.trouble,
+        "Error": network.error,
         "Peers": members::peers(reply),
         "Services": members::services(reply),
     });

@@ -70,10 +70,10 @@ pub(crate) fn list(args: LsArgs, invocation: &Invocation) -> Outcome {
         for network in of_cluster
             .iter()
             .flatten()
-            .filter(|network| !network.trouble.is_empty())
+            .filter(|network| !network.error.is_empty())
         {
             let name = &network.spec.name;
-            print_error(&format!("warning: network {name}: {}", network.trouble));
+            print_error(&format!("warning: network {name}: {}", network.error));
         }
     }
     Ok(0)

@@ -101,7 +101,7 @@ mod tests {
                 name: "web.1".to_owned(),
                 node_id: "n".to_owned(),
                 version: None,
-                duty: model::Duty::Active.into(),
+                role: model::EndpointRole::Active.into(),
                 state: EndpointState::Draining.into(),
                 addresses: vec![
                     address("net", "10.0.0.242"),

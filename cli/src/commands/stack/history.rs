@@ -95,7 +95,7 @@ fn status<'a>(deployment: &'a Deployment, view: &StackView) -> (&'a str, &'a str
     let newest = view.stack.as_ref().map(|stack| stack.deployment);
     let is_newest = newest == Some(deployment.number);
     let is_running = deployment.number == view.running;
-    if let Some(parts) = deployment.trouble_parts() {
+    if let Some(parts) = deployment.error_parts() {
         return parts;
     }
     let status = match State::of(view) {
@@ -179,7 +179,7 @@ mod tests {
         let check = |newest: u64, running: u64, of: (u64, &str), expected: (&str, &str)| {
             let deployment = Deployment {
                 number: of.0,
-                trouble: of.1.to_owned(),
+                error: of.1.to_owned(),
                 outcome: if of.1.is_empty() {
                     DeploymentOutcome::Succeeded
                 } else {

@@ -1,9 +1,9 @@
 //! `minictl volume backup`.
 
 use engine::copies::Cancellation;
-use model::volume::BackupConsent;
+use model::volume::StoredOverride;
 use model::{OperationKind, VolumeRequest};
-use spec::backup::{BackupOf, Duty};
+use spec::backup::{BackupJob, BackupSubject};
 
 use super::cluster;
 use crate::arguments::volume::backups::BackupArgs;
@@ -16,10 +16,10 @@ pub(crate) fn back_up(args: &BackupArgs, invocation: &Invocation) -> Outcome {
     if let Some(client) = args.repository.managers(name, invocation)? {
         let node = args.repository.scope.node.as_ref();
         let request = VolumeRequest {
-            consent: BackupConsent::from(args.consent.given()).into(),
+            safety_override: StoredOverride::from(args.safety_override.given()).into(),
             ..cluster::request(OperationKind::Backup, name, node)
         };
-        return outcome::in_cluster(&client, &request, Duty::BackUp);
+        return outcome::in_cluster(&client, &request, BackupJob::BackUp);
     }
     args.repository.refuse_namesake(name, invocation)?;
     let engine = invocation.engine()?;
@@ -27,14 +27,14 @@ pub(crate) fn back_up(args: &BackupArgs, invocation: &Invocation) -> Outcome {
     let group = args.repository.group(&engine, name, &invocation.caller)?;
     let done = engine.backups().back_up(
         &group,
-        args.consent.given(),
+        args.safety_override.given(),
         &mut None,
         &Cancellation::default(),
     );
     let mut code = 0;
     for (one, outcome) in group.iter().zip(done.outcomes) {
-        let of = BackupOf::Volume(one.volume.name.clone());
-        code = code.max(outcome::show(&of, Duty::BackUp, outcome)?);
+        let of = BackupSubject::Volume(one.volume.name.clone());
+        code = code.max(outcome::show(&of, BackupJob::BackUp, outcome)?);
     }
     Ok(code)
 }

@@ -27,7 +27,7 @@ pub(crate) fn cancel(args: &CancelArgs, invocation: &Invocation) -> Outcome {
                 .node
                 .as_ref()
                 .is_none_or(|node| [&volume.node, &volume.node_id].contains(&node))
-            && !(volume.relocation.is_empty() && volume.duties.is_empty())
+            && !(volume.relocation.is_empty() && volume.backup_jobs.is_empty())
     });
     if busy.is_empty() {
         return Err(idle().into());
@@ -35,7 +35,7 @@ pub(crate) fn cancel(args: &CancelArgs, invocation: &Invocation) -> Outcome {
     for volume in busy {
         // A backup that is running beside a move is not what the person means.
         if volume.relocation.is_empty() {
-            for id in volume.duties {
+            for id in volume.backup_jobs {
                 cancel_operation(&client, id)?;
             }
             print(&cancelled)?;

@@ -2,7 +2,7 @@
 
 use engine::copies::Cancellation;
 use model::{OperationKind, VolumeRequest};
-use spec::backup::{BackupOf, Duty};
+use spec::backup::{BackupJob, BackupSubject};
 
 use super::cluster;
 use crate::arguments::volume::backups::DrillArgs;
@@ -18,7 +18,7 @@ pub(crate) fn drill(args: DrillArgs, invocation: &Invocation) -> Outcome {
             check: args.check,
             ..cluster::request(OperationKind::Drill, name, node)
         };
-        return outcome::in_cluster(&client, &request, Duty::Drill);
+        return outcome::in_cluster(&client, &request, BackupJob::Drill);
     }
     args.repository.refuse_namesake(name, invocation)?;
     let engine = invocation.engine()?;
@@ -26,5 +26,9 @@ pub(crate) fn drill(args: DrillArgs, invocation: &Invocation) -> Outcome {
     let check = &mut group[0].plan.drill.check;
     *check = args.check.or(check.take());
     let tried = engine.backups().drill(&group, &Cancellation::default());
-    outcome::show(&BackupOf::Volume(args.volume.clone()), Duty::Drill, tried)
+    outcome::show(
+        &BackupSubject::Volume(args.volume.clone()),
+        BackupJob::Drill,
+        tried,
+    )
 }

@@ -3,12 +3,12 @@
 use api::v1::VolumeSummary;
 use client::Client;
 use console::warn;
-use engine::copies::Protected;
+use engine::copies::BackupTarget;
 use engine::{Engine, ErrorKind, Volume};
 use jiff::Timestamp;
 use model::OperationKind;
 use remote::Caller;
-use spec::backup::{Destination, Keep, Keys, Location, Wanted};
+use spec::backup::{BackupSelector, Destination, Keys, Location, RetentionPolicy};
 
 use super::cluster;
 use crate::arguments::volume::backups::RepositoryArgs;
@@ -117,7 +117,7 @@ impl RepositoryArgs {
         Ok(Some(Destination {
             to,
             secret,
-            keep: Keep::default(),
+            keep: RetentionPolicy::default(),
         }))
     }
 
@@ -127,7 +127,7 @@ impl RepositoryArgs {
         engine: &Engine,
         name: &str,
         caller: &Caller,
-    ) -> Result<Protected, Failure> {
+    ) -> Result<BackupTarget, Failure> {
         let given = self.given(caller)?;
         let volume = match given {
             Some(_) => existing_or_new(engine, name)?,
@@ -144,7 +144,7 @@ impl RepositoryArgs {
         engine: &Engine,
         name: &str,
         caller: &Caller,
-    ) -> Result<Vec<Protected>, Failure> {
+    ) -> Result<Vec<BackupTarget>, Failure> {
         let mut group = vec![self.one(engine, name, caller)?];
         let others = match engine.copies().volume_group(name) {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
@@ -174,7 +174,7 @@ impl RepositoryArgs {
             (protected.destination, protected.owner_id)
         };
         let name = spec::mount::volume_name(name).map_err(Failure::new)?;
-        let wanted = choice.wanted().unwrap_or(Wanted::Latest);
+        let wanted = choice.wanted().unwrap_or(BackupSelector::Latest);
         let browser = backup::Browser::open(&destination, &name, &owner_id, &wanted);
         let browser = browser.map_err(|error| {
             let repository = destination.repository(&name);

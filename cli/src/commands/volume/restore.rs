@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use model::{OperationKind, VolumeRequest};
 use project::labels;
 use remote::Caller;
-use spec::backup::Wanted;
+use spec::backup::BackupSelector;
 
 use super::cluster;
 use super::repository::existing_or_new;
@@ -115,7 +115,7 @@ fn on_host(args: &RestoreArgs, engine: &Engine, caller: &Caller) -> Result<Resto
 fn from_backups(
     args: &RestoreArgs,
     engine: &Engine,
-    wanted: Wanted,
+    wanted: BackupSelector,
     caller: &Caller,
 ) -> Result<Restore, Failure> {
     let mut downloads: Vec<Download> = match &args.from {

@@ -2,7 +2,7 @@
 
 use engine::copies::Cancellation;
 use model::OperationKind;
-use spec::backup::{BackupOf, Duty, PARTS};
+use spec::backup::{BackupJob, BackupSubject, PARTS};
 
 use super::cluster;
 use crate::arguments::volume::backups::VerifyArgs;
@@ -15,7 +15,7 @@ pub(crate) fn verify(args: &VerifyArgs, invocation: &Invocation) -> Outcome {
     if let Some(client) = args.repository.managers(name, invocation)? {
         let node = args.repository.scope.node.as_ref();
         let request = cluster::request(OperationKind::Verify, name, node);
-        return outcome::in_cluster(&client, &request, Duty::ReadBack);
+        return outcome::in_cluster(&client, &request, BackupJob::ReadBack);
     }
     let engine = invocation.engine()?;
     let protected = args.repository.one(&engine, name, &invocation.caller)?;
@@ -23,5 +23,9 @@ pub(crate) fn verify(args: &VerifyArgs, invocation: &Invocation) -> Outcome {
         engine
             .backups()
             .read_back(&protected, (0..PARTS).collect(), &Cancellation::default());
-    outcome::show(&BackupOf::Volume(args.volume.clone()), Duty::ReadBack, read)
+    outcome::show(
+        &BackupSubject::Volume(args.volume.clone()),
+        BackupJob::ReadBack,
+        read,
+    )
 }

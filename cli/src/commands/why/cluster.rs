@@ -15,7 +15,7 @@ use super::{LOG_LINES, lines};
 use crate::commands::service::view::replicas;
 use crate::commands::task::view::{current, tasks};
 use crate::failure::Failure;
-use crate::problems::{self, OfHost};
+use crate::problems::{self, HostProblems};
 
 /// How long a node may take to send the last lines of a log.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,7 +24,7 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 /// nothing if there are none.
 pub(super) fn services(
     client: &Client,
-    host: Option<&OfHost>,
+    host: Option<&HostProblems>,
     name: &str,
 ) -> Result<Vec<Report>, Failure> {
     let services_of = |stack: &str| {
@@ -138,7 +138,7 @@ fn is_id(id: &str, name: &str) -> bool {
 
 /// Returns the details of a task's container if that runs on this host, and the problems of its
 /// log.
-fn of_local_container(host: &OfHost, task: &Task) -> Vec<Problem> {
+fn of_local_container(host: &HostProblems, task: &Task) -> Vec<Problem> {
     let Some(engine) = host
         .engine
         .as_ref()

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::gc::{GcKind, GcOptions, GcOutcome};
-use crate::verify::{Remedy, VerifyOptions};
+use crate::verify::{RepairAction, VerifyOptions};
 
 fn count_kept(report: &crate::gc::GcReport, kind: GcKind) -> usize {
     report
@@ -142,24 +142,24 @@ fn damage_is_found_and_repaired() {
             .join("fs")
             .join(name)
     };
-    let cases: &[(&str, Damage<'_>, &str, Remedy)] = &[
+    let cases: &[(&str, Damage<'_>, &str, RepairAction)] = &[
         (
             "an emptied file",
             &|test, image| fs::write(file(test, image, "d/b"), "").unwrap(),
             "/d/b differs in size",
-            Remedy::Rebuilt,
+            RepairAction::Rebuilt,
         ),
         (
             "a missing file",
             &|test, image| fs::remove_file(file(test, image, "d/b")).unwrap(),
             "/d/b is missing",
-            Remedy::Rebuilt,
+            RepairAction::Rebuilt,
         ),
         (
             "an added file",
             &|test, image| fs::write(file(test, image, "d/c"), "").unwrap(),
             "unknown entry c",
-            Remedy::Rebuilt,
+            RepairAction::Rebuilt,
         ),
         (
             "an emptied record",
@@ -167,7 +167,7 @@ fn damage_is_found_and_repaired() {
                 fs::write(test.store.layer_path(&image.layers[1]).join("meta"), "").unwrap();
             },
             "record is missing",
-            Remedy::Dropped,
+            RepairAction::Dropped,
         ),
     ];
     for (case, damage, finding, remedy) in cases {
@@ -181,7 +181,7 @@ fn damage_is_found_and_repaired() {
             reported[0].finding.contains(finding),
             "{case}: {reported:?}"
         );
-        assert_eq!(reported[0].remedy, Remedy::Reported, "{case}");
+        assert_eq!(reported[0].remedy, RepairAction::Reported, "{case}");
         let options = VerifyOptions {
             repair: true,
             ..VerifyOptions::default()
@@ -207,13 +207,13 @@ fn a_damaged_blob_is_deleted_and_a_layer_in_use_is_not() {
     };
     let found = test.store.verify(&options).unwrap();
     assert!(
-        matches!(&found[..], [damage] if matches!(damage.remedy, Remedy::Refused(_))),
+        matches!(&found[..], [damage] if matches!(damage.remedy, RepairAction::Refused(_))),
         "{found:?}"
     );
     let blob = test.store.blob_path(&Digest::of(&fixture.layers[0]));
     fs::remove_file(&blob).unwrap();
     fs::write(&blob, "rubbish").unwrap();
     let found = test.store.verify(&options).unwrap();
-    assert_eq!(found[0].remedy, Remedy::Dropped);
+    assert_eq!(found[0].remedy, RepairAction::Dropped);
     assert!(!blob.exists());
 }

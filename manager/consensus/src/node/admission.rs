@@ -33,9 +33,9 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
     /// and reaches the other members. Only works on the leader.
     ///
     /// # Errors
-    /// What is still missing after `patience`.
-    pub async fn await_ready(&self, id: u64, patience: Duration) -> Result<(), NotReady> {
-        let deadline = Instant::now() + patience;
+    /// What is still missing after `max_wait`.
+    pub async fn await_ready(&self, id: u64, max_wait: Duration) -> Result<(), NotReady> {
+        let deadline = Instant::now() + max_wait;
         let needed = self.status().last_index;
         loop {
             match self.check_ready(id, needed) {

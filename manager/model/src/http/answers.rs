@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// A failed request is only in them if it says something about the task, and not only about the
 /// visitor who sent it. A *probe* is a request for the front page that the ingress sends itself.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message, Serialize, Deserialize)]
-pub struct TaskAnswers {
+pub struct ResponseCounts {
     /// The number of requests of visitors.
     #[prost(uint64, tag = "1")]
     pub total: u64,
@@ -39,13 +39,13 @@ pub struct TaskAnswers {
     pub recoveries: u64,
 }
 
-impl TaskAnswers {
+impl ResponseCounts {
     /// The number of requests that count as recent.
     pub const RECENT: u64 = 32;
 
     /// Adds the numbers of another port, ingress or task.
-    pub fn include(&mut self, other: TaskAnswers) {
-        *self = TaskAnswers {
+    pub fn include(&mut self, other: ResponseCounts) {
+        *self = ResponseCounts {
             longest_wait_ms: self.longest_wait_ms.max(other.longest_wait_ms),
             has_transfers: self.has_transfers || other.has_transfers,
             ..self.combine(other, u64::saturating_add)
@@ -55,7 +55,7 @@ impl TaskAnswers {
     /// Returns what the counters have gained since an `earlier` reading. Counters that have shrunk
     /// are those of an ingress that was restarted, so they count in full.
     #[must_use]
-    pub fn since(self, earlier: TaskAnswers) -> TaskAnswers {
+    pub fn since(self, earlier: ResponseCounts) -> ResponseCounts {
         if self.total < earlier.total || self.probes() < earlier.probes() {
             return self;
         }
@@ -69,8 +69,8 @@ impl TaskAnswers {
             .saturating_add(self.unanswered_probes)
     }
 
-    fn combine(self, other: TaskAnswers, operation: fn(u64, u64) -> u64) -> TaskAnswers {
-        TaskAnswers {
+    fn combine(self, other: ResponseCounts, operation: fn(u64, u64) -> u64) -> ResponseCounts {
+        ResponseCounts {
             total: operation(self.total, other.total),
             failed: operation(self.failed, other.failed),
             recently_failed: operation(self.recently_failed, other.recently_failed),

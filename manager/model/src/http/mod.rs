@@ -11,7 +11,7 @@ mod users;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use answers::TaskAnswers;
+pub use answers::ResponseCounts;
 pub use conflict::{Conflict, Site};
 pub use labels::{KEYS, PREFIX, keep_secrets, label, names_secret, rules, secrets, split_label};
 pub use options::{ForwardAuth, RateLimit, RouteOptions};

@@ -1,7 +1,7 @@
 //! The stored forms of the types of [`spec::backup`], which documents their fields.
 
 use spec::Timestamp;
-use spec::backup::{Attempt, Backup, Cause, Failure, History, Outcome, Proof, Report};
+use spec::backup::{Attempt, Backup, Cause, Failure, History, Outcome, Report, Verification};
 
 use super::provenance::StoredProvenance;
 
@@ -71,10 +71,10 @@ pub struct BackupHistory {
     pub shrunk_from: Option<StoredBackup>,
     /// The last backup that was read back.
     #[prost(message, optional, tag = "9")]
-    pub verified: Option<BackupProof>,
+    pub verified: Option<BackupVerification>,
     /// The last backup that has passed a drill.
     #[prost(message, optional, tag = "10")]
-    pub drilled: Option<BackupProof>,
+    pub drilled: Option<BackupVerification>,
     /// The last attempt to read the repository back.
     #[prost(message, optional, tag = "11")]
     pub read_back: Option<StoredAttempt>,
@@ -101,10 +101,10 @@ pub struct StoredAttempt {
     pub error: Option<String>,
 }
 
-/// The stored form of [`Proof`].
+/// The stored form of [`Verification`].
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 #[prost(prost_path = "crate::wire")]
-pub struct BackupProof {
+pub struct BackupVerification {
     /// The ID of the backup.
     #[prost(string, tag = "1")]
     pub backup_id: String,
@@ -199,7 +199,7 @@ impl BackupResult {
 impl BackupHistory {
     /// Stores the history of the backups that go `to` a destination.
     pub fn new(to: String, history: History) -> BackupHistory {
-        let proof = |Proof { backup_id, at }| BackupProof { backup_id, at };
+        let proof = |Verification { backup_id, at }| BackupVerification { backup_id, at };
         BackupHistory {
             to,
             since: history.since,
@@ -222,7 +222,7 @@ impl BackupHistory {
 impl From<&BackupHistory> for History {
     fn from(stored: &BackupHistory) -> History {
         let attempt = |StoredAttempt { ended_at, error }| Attempt { ended_at, error };
-        let proof = |BackupProof { backup_id, at }| Proof { backup_id, at };
+        let proof = |BackupVerification { backup_id, at }| Verification { backup_id, at };
         let cause = stored.cause().into();
         let stored = stored.clone();
         History {

@@ -12,12 +12,12 @@ mod provenance;
 mod writer;
 
 pub use backups::{
-    BackupFault, BackupHistory, BackupProof, BackupResult, StoredAttempt, StoredBackup,
+    BackupFault, BackupHistory, BackupResult, BackupVerification, StoredAttempt, StoredBackup,
 };
 pub use lineage::{StoredLineage, StoredMark};
-pub use object::{FormerNode, Holding, Inheritance, Replica, Volume, VolumeSnapshot};
+pub use object::{FormerNode, Inheritance, LocalCopies, Replica, Volume, VolumeSnapshot};
 pub use operation::{
-    BackupConsent, Direction, OperationKind, OperationPhase, SlotRef, StepReport, VolumeOperation,
+    Direction, OperationKind, OperationPhase, SlotRef, StepReport, StoredOverride, VolumeOperation,
     VolumeRequest,
 };
 pub use orders::{

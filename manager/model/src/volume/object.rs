@@ -41,7 +41,7 @@ pub struct Volume {
     pub node_name: String,
     /// What nodes have reported, sorted by node.
     #[prost(message, repeated, tag = "9")]
-    pub holdings: Vec<Holding>,
+    pub holdings: Vec<LocalCopies>,
     /// The nodes that have to give it up, if they have it.
     #[prost(message, repeated, tag = "10")]
     pub former_nodes: Vec<FormerNode>,
@@ -102,7 +102,7 @@ pub enum Inheritance {
 
 /// What one node has of a volume.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct Holding {
+pub struct LocalCopies {
     /// The node.
     #[prost(string, tag = "1")]
     pub node_id: String,
@@ -149,7 +149,7 @@ pub struct Holding {
     pub provenance: Option<StoredProvenance>,
 }
 
-impl Holding {
+impl LocalCopies {
     /// Returns the latest mark of the live volume.
     pub fn last_mark(&self) -> Option<StoredMark> {
         self.lineage.as_ref()?.marks.last().copied()
@@ -262,7 +262,7 @@ impl Volume {
     }
 
     /// What a node has of it.
-    pub fn on(&self, node_id: &str) -> Option<&Holding> {
+    pub fn on(&self, node_id: &str) -> Option<&LocalCopies> {
         self.holdings
             .iter()
             .find(|holding| holding.node_id == node_id)
@@ -291,7 +291,7 @@ impl Volume {
     }
 
     /// Returns the latest mark of the files that a node has beside the volume itself.
-    pub fn mark_of_copy(&self, holding: &Holding) -> Option<StoredMark> {
+    pub fn mark_of_copy(&self, holding: &LocalCopies) -> Option<StoredMark> {
         if holding.live && holding.node_id != self.node_id {
             holding.last_mark()
         } else {

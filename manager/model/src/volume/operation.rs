@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use spec::Timestamp;
-use spec::backup::{Consent, Duty};
+use spec::backup::{BackupJob, SafetyOverride};
 
 use super::backups::{BackupResult, StoredBackup};
 use crate::Meta;
@@ -55,45 +55,45 @@ pub struct VolumeRequest {
     #[prost(bool, tag = "12")]
     pub ignore_mounts: bool,
     /// What a backup is allowed to do.
-    #[prost(enumeration = "BackupConsent", tag = "13")]
-    pub consent: i32,
+    #[prost(enumeration = "StoredOverride", tag = "13")]
+    pub safety_override: i32,
     /// A drill runs this shell command in place of its usual check.
     #[prost(string, optional, tag = "14")]
     pub check: Option<String>,
 }
 
-/// The stored form of an optional [`Consent`].
+/// The stored form of an optional [`SafetyOverride`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
-pub enum BackupConsent {
-    /// No consent is given.
+pub enum StoredOverride {
+    /// No safety check is overridden.
     None = 0,
-    /// See [`Consent::TakeOver`].
+    /// See [`SafetyOverride::TakeOver`].
     TakeOver = 1,
-    /// See [`Consent::StartOver`].
+    /// See [`SafetyOverride::StartOver`].
     StartOver = 2,
-    /// See [`Consent::AcceptSize`].
+    /// See [`SafetyOverride::AcceptSize`].
     AcceptSize = 3,
 }
 
-impl From<Option<Consent>> for BackupConsent {
-    fn from(consent: Option<Consent>) -> BackupConsent {
-        match consent {
-            None => BackupConsent::None,
-            Some(Consent::TakeOver) => BackupConsent::TakeOver,
-            Some(Consent::StartOver) => BackupConsent::StartOver,
-            Some(Consent::AcceptSize) => BackupConsent::AcceptSize,
+impl From<Option<SafetyOverride>> for StoredOverride {
+    fn from(safety_override: Option<SafetyOverride>) -> StoredOverride {
+        match safety_override {
+            None => StoredOverride::None,
+            Some(SafetyOverride::TakeOver) => StoredOverride::TakeOver,
+            Some(SafetyOverride::StartOver) => StoredOverride::StartOver,
+            Some(SafetyOverride::AcceptSize) => StoredOverride::AcceptSize,
         }
     }
 }
 
-impl From<BackupConsent> for Option<Consent> {
-    fn from(stored: BackupConsent) -> Option<Consent> {
+impl From<StoredOverride> for Option<SafetyOverride> {
+    fn from(stored: StoredOverride) -> Option<SafetyOverride> {
         match stored {
-            BackupConsent::None => None,
-            BackupConsent::TakeOver => Some(Consent::TakeOver),
-            BackupConsent::StartOver => Some(Consent::StartOver),
-            BackupConsent::AcceptSize => Some(Consent::AcceptSize),
+            StoredOverride::None => None,
+            StoredOverride::TakeOver => Some(SafetyOverride::TakeOver),
+            StoredOverride::StartOver => Some(SafetyOverride::StartOver),
+            StoredOverride::AcceptSize => Some(SafetyOverride::AcceptSize),
         }
     }
 }
@@ -105,7 +105,7 @@ impl VolumeRequest {
             OperationKind::Restore => {
                 self.snapshot.is_empty() && (self.at.is_some() || !self.backup_id.is_empty())
             }
-            kind => kind == OperationKind::ListBackups || kind.is_duty(),
+            kind => kind == OperationKind::ListBackups || kind.is_backup_job(),
         }
     }
 }
@@ -290,7 +290,7 @@ pub struct StepReport {
 
 impl OperationKind {
     /// Whether it makes backups or proves them, which may take long and can be cancelled.
-    pub fn is_duty(self) -> bool {
+    pub fn is_backup_job(self) -> bool {
         matches!(self, Self::Backup | Self::Verify | Self::Drill)
     }
 
@@ -306,13 +306,13 @@ impl VolumeOperation {
         self.request.kind()
     }
 
-    /// Returns the duty of a volume's backups that it carries out, if any.
-    pub fn duty(&self) -> Option<Duty> {
+    /// Returns the job of a volume's backups that it carries out, if any.
+    pub fn backup_job(&self) -> Option<BackupJob> {
         match self.kind() {
-            OperationKind::ListBackups if self.automatic => Some(Duty::Probe),
-            OperationKind::Backup => Some(Duty::BackUp),
-            OperationKind::Verify => Some(Duty::ReadBack),
-            OperationKind::Drill => Some(Duty::Drill),
+            OperationKind::ListBackups if self.automatic => Some(BackupJob::Probe),
+            OperationKind::Backup => Some(BackupJob::BackUp),
+            OperationKind::Verify => Some(BackupJob::ReadBack),
+            OperationKind::Drill => Some(BackupJob::Drill),
             _ => None,
         }
     }

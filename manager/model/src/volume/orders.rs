@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use spec::Timestamp;
-use spec::backup::Wanted;
+use spec::backup::BackupSelector;
 use spec::lineage::{Lineage, Relation};
 
 use super::backups::BackupHistory;
@@ -152,11 +152,11 @@ pub struct StepOrder {
 impl StepOrder {
     /// Returns the backup that a restore asks for. The managers only begin one by themselves after
     /// the loss of a cluster.
-    pub fn wanted_backup(&self) -> Wanted {
+    pub fn wanted_backup(&self) -> BackupSelector {
         if self.automatic {
-            return Wanted::OfWriter;
+            return BackupSelector::OfWriter;
         }
-        Wanted::new(&self.request.backup_id, self.request.at.unwrap_or_default())
+        BackupSelector::new(&self.request.backup_id, self.request.at.unwrap_or_default())
     }
 }
 

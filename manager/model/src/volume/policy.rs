@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use spec::backup::{Destination, Drill, Keep, Plan};
+use spec::backup::{Destination, Drill, Plan, RetentionPolicy};
 
 use crate::SecretSpec;
 
@@ -75,7 +75,7 @@ pub struct DrillPolicy {
     pub timeout_ms: Option<u64>,
 }
 
-/// The stored form of [`Keep`].
+/// The stored form of [`RetentionPolicy`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 pub struct Retention {
     /// The number of newest backups that are kept.
@@ -134,7 +134,7 @@ impl BackupPolicy {
         Destination {
             to: self.to.clone(),
             secret: String::from_utf8_lossy(&secret.data).into_owned(),
-            keep: Keep {
+            keep: RetentionPolicy {
                 last,
                 hourly,
                 daily,

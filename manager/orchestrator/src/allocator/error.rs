@@ -17,8 +17,8 @@ pub(crate) enum AllocationError {
     NoFreePort { first: u32, last: u32 },
     #[error("network `{name}` does not exist; create it or remove it from the service")]
     NoSuchNetwork { name: String },
-    #[error("network `{name}` can't be used: {trouble}")]
-    UnusableNetwork { name: String, trouble: String },
+    #[error("network `{name}` can't be used: {error}")]
+    UnusableNetwork { name: String, error: String },
     #[error(
         "network `{name}` ({range}) has no address {requested}; choose another one or another subnet"
     )]

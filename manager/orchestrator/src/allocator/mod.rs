@@ -5,7 +5,7 @@
 //!
 //! In the range of a network, services get single addresses from the beginning, and nodes get
 //! slices from the end, from which they give addresses to their tasks. If something can't be
-//! allocated, the object's `trouble` says why, and it is allocated as soon as something is free.
+//! allocated, the object's `error` says why, and it is allocated as soon as something is free.
 
 mod error;
 mod hosts;

@@ -63,7 +63,7 @@ pub(super) fn allocate(view: &View, hosts: &HostRanges<'_>) -> Networks {
         .values_mut()
         .filter(|network| !network.subnet.is_empty())
     {
-        network.trouble.clear();
+        network.error.clear();
     }
     if needs_ingress(view) && view.networks().named(INGRESS).is_none() {
         all.insert(INGRESS.to_owned(), new_ingress_network());
@@ -87,9 +87,9 @@ pub(super) fn allocate(view: &View, hosts: &HostRanges<'_>) -> Networks {
             match taken.allocate_range(network, settings) {
                 Ok(subnet) => {
                     network.subnet = subnet.to_string();
-                    network.trouble.clear();
+                    network.error.clear();
                 }
-                Err(trouble) => network.trouble = trouble.to_string(),
+                Err(error) => network.error = error.to_string(),
             }
         }
     }
@@ -99,10 +99,10 @@ pub(super) fn allocate(view: &View, hosts: &HostRanges<'_>) -> Networks {
 /// Reports networks whose ranges overlap with what hosts use. This happens if a host joined later,
 /// or if the range was requested.
 pub(super) fn report_overlaps(networks: &mut Networks, hosts: &HostRanges<'_>) {
-    let untroubled = networks
+    let usable = networks
         .values_mut()
-        .filter(|network| network.trouble.is_empty());
-    for network in untroubled {
+        .filter(|network| network.error.is_empty());
+    for network in usable {
         let range = network.subnet.parse::<Ipv4Net>().ok();
         let Some((range, users)) = range.and_then(|range| Some((range, hosts.users_of(range)?)))
         else {
@@ -118,7 +118,7 @@ pub(super) fn report_overlaps(networks: &mut Networks, hosts: &HostRanges<'_>) {
         } else {
             "remove it and create it again with another subnet"
         };
-        network.trouble = format!(
+        network.error = format!(
             "range {range} overlaps {users}, so no tasks of this network are placed there; {remedy}"
         );
     }

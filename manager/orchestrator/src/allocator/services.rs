@@ -15,7 +15,7 @@ use super::slices::{self, Shortages};
 use super::{attach_ingress, attached_networks, find_network, is_published, publishes};
 use crate::Plan;
 
-/// Allocates addresses and ports to services. The plan contains those whose allocation or `trouble`
+/// Allocates addresses and ports to services. The plan contains those whose allocation or `error`
 /// changes.
 pub(super) fn allocate(view: &View, networks: &Networks, shortages: &Shortages, plan: &mut Plan) {
     let mut services: Vec<&Arc<Service>> = view
@@ -58,22 +58,22 @@ pub(super) fn allocate(view: &View, networks: &Networks, shortages: &Shortages, 
             }
             Ok(ServiceAllocation { ports, vips })
         });
-        let (allocation, trouble) = match given {
+        let (allocation, error) = match given {
             Ok(allocation) => {
                 let lacks_room = shortages.get(&service.id).cloned();
                 let is_unreached = !is_exposed(view, service);
-                let trouble = lacks_room.or_else(|| is_unreached.then(unreachable_message));
-                (allocation, trouble.unwrap_or_default())
+                let error = lacks_room.or_else(|| is_unreached.then(unreachable_message));
+                (allocation, error.unwrap_or_default())
             }
-            Err(trouble) => {
+            Err(error) => {
                 let ports = kept_ports(service).into_iter().flatten().collect();
-                (ServiceAllocation { ports, vips }, trouble.to_string())
+                (ServiceAllocation { ports, vips }, error.to_string())
             }
         };
-        if service.allocation != allocation || service.trouble != trouble {
+        if service.allocation != allocation || service.error != error {
             plan.changes.push(Change::update(Service {
                 allocation,
-                trouble,
+                error,
                 ..Service::clone(service)
             }));
         }
@@ -237,7 +237,7 @@ impl Addresses {
             let range = network.subnet.parse::<Ipv4Net>().map_err(|_| {
                 AllocationError::UnusableNetwork {
                     name: name.to_owned(),
-                    trouble: network.trouble.clone(),
+                    error: network.error.clone(),
                 }
             })?;
             if !balanced || kept.iter().any(|vip| vip.network_id == *id) {

@@ -91,30 +91,30 @@ fn state(cluster: Cluster, networks: Vec<Network>, services: Vec<Service>) -> St
     state
 }
 
-/// Range and identifier of each network by name, or what troubles it.
+/// Range and identifier of each network by name, or its error.
 fn networks(state: &State) -> Vec<String> {
     let mut told: Vec<_> = state
         .networks()
         .iter()
-        .map(|network| match network.trouble.as_str() {
+        .map(|network| match network.error.as_str() {
             "" => format!("{} {}", network.spec.name, network.subnet),
-            trouble => format!("{} {trouble}", network.spec.name),
+            error => format!("{} {error}", network.spec.name),
         })
         .collect();
     told.sort();
     told
 }
 
-/// Addresses and published ports of each service by name, or what troubles it.
+/// Addresses and published ports of each service by name, or its error.
 fn services(state: &State) -> Vec<String> {
     let told = |service: &Service| {
         assert_eq!(
             is_allocated(state, service),
-            service.trouble.is_empty(),
+            service.error.is_empty(),
             "{service:?}"
         );
-        if !service.trouble.is_empty() {
-            return format!("{} {}", service.spec.name, service.trouble);
+        if !service.error.is_empty() {
+            return format!("{} {}", service.spec.name, service.error);
         }
         let vips = service
             .allocation
@@ -462,7 +462,7 @@ fn a_service_whose_ports_lead_nowhere_says_so() {
     let told: Vec<_> = state
         .services()
         .iter()
-        .map(|service| service.trouble.split(':').next().unwrap_or_default())
+        .map(|service| service.error.split(':').next().unwrap_or_default())
         .collect();
     let line = "its tasks can't be reached through its published ports";
     assert_eq!(told, [line, "", line]);

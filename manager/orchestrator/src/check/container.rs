@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::mistake::Mistake;
+use super::mistake::ValidationError;
 use model::image::CLUSTER_PREFIX;
 use model::{ContainerSpec, FileKind, FileReference, MountKind, ResourceSpec, ServiceSpec};
 use spec::resources::MIN_MEMORY;
@@ -15,7 +15,7 @@ const MIN_NANO_CPUS: i64 = 1_000_000;
 const LONG_GRACE: Duration = Duration::from_hours(1);
 
 /// Refuses files that are not there.
-pub(super) fn files_of(view: &View, container: &ContainerSpec) -> Result<(), Mistake> {
+pub(super) fn files_of(view: &View, container: &ContainerSpec) -> Result<(), ValidationError> {
     files(FileKind::Secret, &container.secrets, |name| {
         view.secrets().named(name).is_some()
     })?;
@@ -40,11 +40,11 @@ fn files(
     noun: FileKind,
     files: &[FileReference],
     exists: impl Fn(&str) -> bool,
-) -> Result<(), Mistake> {
+) -> Result<(), ValidationError> {
     let mut targets = BTreeSet::new();
     for file in files {
         if !exists(&file.source) {
-            return Err(Mistake::NoSuchFile {
+            return Err(ValidationError::NoSuchFile {
                 kind: noun,
                 name: file.source.clone(),
             });
@@ -54,13 +54,13 @@ fn files(
                 "" => file.source.as_str(),
                 target => target,
             };
-            return Err(Mistake::SameTarget {
+            return Err(ValidationError::SameTarget {
                 kind: noun,
                 target: target.to_owned(),
             });
         }
         if file.mode.is_some_and(|mode| mode > 0o7777) {
-            return Err(Mistake::InvalidFileMode {
+            return Err(ValidationError::InvalidFileMode {
                 kind: noun,
                 name: file.source.clone(),
             });
@@ -69,7 +69,7 @@ fn files(
     Ok(())
 }
 
-pub(super) fn resources(resources: &ResourceSpec) -> Result<(), Mistake> {
+pub(super) fn resources(resources: &ResourceSpec) -> Result<(), ValidationError> {
     let limits = &resources.limits;
     let reservations = &resources.reservations;
     let table = [
@@ -92,7 +92,7 @@ pub(super) fn resources(resources: &ResourceSpec) -> Result<(), Mistake> {
     ];
     for (of, what, value, least, words) in table {
         if value != 0 && value < least.max(1) {
-            return Err(Mistake::ResourceTooLow {
+            return Err(ValidationError::ResourceTooLow {
                 resource: of,
                 what,
                 least: words,
@@ -100,20 +100,20 @@ pub(super) fn resources(resources: &ResourceSpec) -> Result<(), Mistake> {
         }
     }
     if limits.nano_cpus > 0 && reservations.nano_cpus > limits.nano_cpus {
-        return Err(Mistake::CpuReservationAboveLimit);
+        return Err(ValidationError::CpuReservationAboveLimit);
     }
     if limits.memory_bytes > 0 && reservations.memory_bytes > limits.memory_bytes {
-        return Err(Mistake::MemoryReservationAboveLimit);
+        return Err(ValidationError::MemoryReservationAboveLimit);
     }
     if resources.pids < 0 {
-        return Err(Mistake::NegativeProcessLimit);
+        return Err(ValidationError::NegativeProcessLimit);
     }
     Ok(())
 }
 
 /// Checks that files of a project come from an image of the cluster, and that only a volume lets a
 /// container write to them.
-pub(super) fn project_files(container: &ContainerSpec) -> Result<(), Mistake> {
+pub(super) fn project_files(container: &ContainerSpec) -> Result<(), ValidationError> {
     let is_of_cluster = |image: &str| image.starts_with(CLUSTER_PREFIX) && image.contains('@');
     for mount in &container.mounts {
         let is_valid = match (mount.kind(), &mount.files) {
@@ -130,14 +130,17 @@ pub(super) fn project_files(container: &ContainerSpec) -> Result<(), Mistake> {
             (MountKind::Bind | MountKind::Tmpfs | MountKind::Volume, None) => true,
         };
         if !is_valid {
-            return Err(Mistake::ProjectFiles(mount.target.clone()));
+            return Err(ValidationError::ProjectFiles(mount.target.clone()));
         }
     }
     Ok(())
 }
 
 /// Checks the log driver, and warns about options without an effect.
-pub(super) fn log(container: &ContainerSpec, warnings: &mut Vec<String>) -> Result<(), Mistake> {
+pub(super) fn log(
+    container: &ContainerSpec,
+    warnings: &mut Vec<String>,
+) -> Result<(), ValidationError> {
     let unsupported = container.log()?.settings()?.unsupported.into_iter();
     warnings.extend(unsupported.map(|name| format!("the log option {name} has no effect")));
     Ok(())

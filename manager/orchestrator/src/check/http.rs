@@ -1,6 +1,6 @@
 //! HTTP routing rules, which are labels of the service.
 
-use super::mistake::Mistake;
+use super::mistake::ValidationError;
 use model::http::{self, Conflict, PREFIX, Site};
 use model::{PublishMode, STACK_LABEL, ServiceSpec, UpdateOrder};
 use store::View;
@@ -10,7 +10,7 @@ pub(super) fn check(
     view: &View,
     spec: &ServiceSpec,
     warnings: &mut Vec<String>,
-) -> Result<(), Mistake> {
+) -> Result<(), ValidationError> {
     let sites = Site::of(spec)?;
     if !Site::is_served(spec) && spec.labels.keys().any(|name| name.starts_with(PREFIX)) {
         warnings.push(format!(
@@ -50,14 +50,14 @@ pub(super) fn check(
         return Ok(());
     }
     if let Some(why) = Site::obstacle(&sites) {
-        return Err(Mistake::UnservableSite(why));
+        return Err(ValidationError::UnservableSite(why));
     }
     conflicts_with_projects(view, &sites)?;
     conflicts(view, spec, &sites, warnings)
 }
 
 /// The ingress of a node also serves the projects of that node.
-fn conflicts_with_projects(view: &View, sites: &[Site]) -> Result<(), Mistake> {
+fn conflicts_with_projects(view: &View, sites: &[Site]) -> Result<(), ValidationError> {
     let nodes = view.nodes().iter();
     for node in nodes.filter(|node| node.status.gets_traffic()) {
         let reported = node.storage.iter();
@@ -65,7 +65,7 @@ fn conflicts_with_projects(view: &View, sites: &[Site]) -> Result<(), Mistake> {
             if let Some(conflict) = Site::conflict(sites, &other.sites()) {
                 let service = &other.service;
                 let node = &node.description.hostname;
-                return Err(Mistake::SiteConflict {
+                return Err(ValidationError::SiteConflict {
                     conflict: format!("service `{service}` of a project on {node} {conflict}"),
                 });
             }
@@ -80,7 +80,7 @@ fn conflicts(
     spec: &ServiceSpec,
     sites: &[Site],
     warnings: &mut Vec<String>,
-) -> Result<(), Mistake> {
+) -> Result<(), ValidationError> {
     let others = view.services().iter().filter(|other| {
         !sites[0].ports.is_empty() && !other.removing && other.spec.name != spec.name
     });
@@ -96,7 +96,7 @@ fn conflicts(
                 spec.name.as_str().min(&other.name)
             )),
             (_, true) if stack.is_some() => {}
-            _ => return Err(Mistake::SiteConflict { conflict: text }),
+            _ => return Err(ValidationError::SiteConflict { conflict: text }),
         }
     }
     Ok(())

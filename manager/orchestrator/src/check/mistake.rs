@@ -17,7 +17,7 @@ pub(super) const MAX_REPLICAS: u64 = 1_000_000;
 /// A rule that the specification of a service breaks. The message follows the name of the service,
 /// and says what to write instead.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Mistake {
+pub(super) enum ValidationError {
     #[error("a service needs a name")]
     NoName,
     #[error(

@@ -22,7 +22,7 @@ use store::{Change, View};
 
 use crate::constraint::{Constraint, Key};
 use crate::{allocator, data, volumes};
-use mistake::{MAX_NAME_LENGTH, MAX_REPLICAS, Mistake};
+use mistake::{MAX_NAME_LENGTH, MAX_REPLICAS, ValidationError};
 
 /// A service that is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -80,17 +80,21 @@ fn named(service: &str, text: &str) -> String {
     }
 }
 
-fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), Mistake> {
+fn check_all(
+    view: &View,
+    spec: &ServiceSpec,
+    warnings: &mut Vec<String>,
+) -> Result<(), ValidationError> {
     name(&spec.name)?;
     mode(spec)?;
     if spec.is_one_off() {
-        return Err(Mistake::OneOff);
+        return Err(ValidationError::OneOff);
     }
     if spec
         .labels
         .contains_key(ContainerConfig::CLOUD_METADATA_LABEL)
     {
-        return Err(Mistake::CloudMetadataOfService);
+        return Err(ValidationError::CloudMetadataOfService);
     }
     container::project_files(&spec.task.container)?;
     container::resources(&spec.task.resources)?;
@@ -121,25 +125,25 @@ fn check_all(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
     Ok(())
 }
 
-fn name(name: &str) -> Result<(), Mistake> {
+fn name(name: &str) -> Result<(), ValidationError> {
     let letters = |letter: char| letter.is_ascii_alphanumeric() || "_.-".contains(letter);
     if name.is_empty() {
-        return Err(Mistake::NoName);
+        return Err(ValidationError::NoName);
     }
     if !name.starts_with(|first: char| first.is_ascii_alphanumeric()) || !name.chars().all(letters)
     {
-        return Err(Mistake::InvalidName);
+        return Err(ValidationError::InvalidName);
     }
     if name.len() > MAX_NAME_LENGTH {
-        return Err(Mistake::NameTooLong { length: name.len() });
+        return Err(ValidationError::NameTooLong { length: name.len() });
     }
     Ok(())
 }
 
-fn mode(spec: &ServiceSpec) -> Result<(), Mistake> {
+fn mode(spec: &ServiceSpec) -> Result<(), ValidationError> {
     let few = |what: &str, number: u64| {
         if number > MAX_REPLICAS {
-            Err(Mistake::TooManyTasks {
+            Err(ValidationError::TooManyTasks {
                 what: what.to_owned(),
                 number,
             })
@@ -148,7 +152,7 @@ fn mode(spec: &ServiceSpec) -> Result<(), Mistake> {
         }
     };
     match &spec.mode {
-        None => Err(Mistake::NoMode),
+        None => Err(ValidationError::NoMode),
         Some(ServiceMode::Replicated(mode)) => few("the number of replicas", mode.replicas),
         Some(ServiceMode::ReplicatedJob(mode)) => {
             few("the number of completions", mode.completions)
@@ -157,7 +161,11 @@ fn mode(spec: &ServiceSpec) -> Result<(), Mistake> {
     }
 }
 
-fn placement(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), Mistake> {
+fn placement(
+    view: &View,
+    spec: &ServiceSpec,
+    warnings: &mut Vec<String>,
+) -> Result<(), ValidationError> {
     let placement = &spec.task.placement;
     let constraints = placement.constraints.iter();
     let constraints: Vec<Constraint> = constraints
@@ -173,29 +181,34 @@ fn placement(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Res
         warnings.push("no node satisfies its constraints, so it has no task".to_owned());
     }
     for preference in &placement.preferences {
-        Key::parse(&preference.over).map_err(|error| Mistake::InvalidPreference { error })?;
+        Key::parse(&preference.over)
+            .map_err(|error| ValidationError::InvalidPreference { error })?;
     }
     if placement.max_replicas_per_node > 0 && spec.is_global() {
-        return Err(Mistake::MaxReplicasOfGlobal);
+        return Err(ValidationError::MaxReplicasOfGlobal);
     }
     if !placement.preferences.is_empty() && spec.is_global() {
         warnings.push("spread preferences have no effect on a global service".to_owned());
     }
     if placement.rebalance && !matches!(spec.mode, Some(ServiceMode::Replicated(_))) {
-        return Err(Mistake::RebalanceNeedsReplicas);
+        return Err(ValidationError::RebalanceNeedsReplicas);
     }
     Ok(())
 }
 
-fn networks(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), Mistake> {
+fn networks(
+    view: &View,
+    spec: &ServiceSpec,
+    warnings: &mut Vec<String>,
+) -> Result<(), ValidationError> {
     let attached = &spec.task.networks;
     let mut seen = BTreeSet::new();
     for attachment in attached {
         let name = attachment.network.as_str();
         let id = match name {
-            "" => return Err(Mistake::UnnamedNetwork),
+            "" => return Err(ValidationError::UnnamedNetwork),
             "host" | "none" if attached.len() > 1 => {
-                return Err(Mistake::ExclusiveNetwork {
+                return Err(ValidationError::ExclusiveNetwork {
                     name: name.to_owned(),
                 });
             }
@@ -208,14 +221,14 @@ fn networks(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Resu
             {
                 Some(network) => network.id.as_str(),
                 None => {
-                    return Err(Mistake::NoSuchNetwork {
+                    return Err(ValidationError::NoSuchNetwork {
                         name: name.to_owned(),
                     });
                 }
             },
         };
         if !seen.insert(id) {
-            return Err(Mistake::NetworkTwice {
+            return Err(ValidationError::NetworkTwice {
                 name: name.to_owned(),
             });
         }
@@ -233,22 +246,22 @@ fn networks(view: &View, spec: &ServiceSpec, warnings: &mut Vec<String>) -> Resu
 }
 
 /// Addresses that a service asks for.
-fn addresses(spec: &ServiceSpec) -> Result<(), Mistake> {
+fn addresses(spec: &ServiceSpec) -> Result<(), ValidationError> {
     for (network, address) in &spec.endpoint.addresses {
         if address.parse::<Ipv4Addr>().is_err() {
-            return Err(Mistake::InvalidAddress {
+            return Err(ValidationError::InvalidAddress {
                 address: address.to_owned(),
                 network: network.to_owned(),
             });
         }
         if !allocator::attached_networks(&spec.task).any(|attached| attached == network) {
-            return Err(Mistake::AddressWithoutNetwork {
+            return Err(ValidationError::AddressWithoutNetwork {
                 address: address.to_owned(),
                 network: network.to_owned(),
             });
         }
         if spec.endpoint.mode() == EndpointMode::Dnsrr {
-            return Err(Mistake::AddressWithoutVip {
+            return Err(ValidationError::AddressWithoutVip {
                 address: address.to_owned(),
                 network: network.to_owned(),
             });
@@ -257,7 +270,7 @@ fn addresses(spec: &ServiceSpec) -> Result<(), Mistake> {
     Ok(())
 }
 
-fn ports(view: &View, spec: &ServiceSpec) -> Result<(), Mistake> {
+fn ports(view: &View, spec: &ServiceSpec) -> Result<(), ValidationError> {
     let mut published = BTreeSet::new();
     let mut seen = BTreeSet::new();
     for port in &spec.endpoint.ports {
@@ -267,14 +280,15 @@ fn ports(view: &View, spec: &ServiceSpec) -> Result<(), Mistake> {
             PublishMode::Ingress | PublishMode::Http => "",
         };
         if !(1..=65_535).contains(&port.target) {
-            return Err(Mistake::InvalidTargetPort { port: port.target });
+            return Err(ValidationError::InvalidTargetPort { port: port.target });
         }
-        port.check_host_ip().map_err(|why| Mistake::InvalidHostIp {
-            port: port.target,
-            why,
-        })?;
+        port.check_host_ip()
+            .map_err(|why| ValidationError::InvalidHostIp {
+                port: port.target,
+                why,
+            })?;
         let Ok(on_node) = u16::try_from(port.published) else {
-            return Err(Mistake::InvalidPublishedPort {
+            return Err(ValidationError::InvalidPublishedPort {
                 port: port.published,
             });
         };
@@ -289,25 +303,25 @@ fn ports(view: &View, spec: &ServiceSpec) -> Result<(), Mistake> {
             *held == number && (on.is_empty() || address.is_empty() || *on == address)
         };
         if port.published != 0 && published.iter().any(of_number) {
-            return Err(Mistake::PublishedTwice {
+            return Err(ValidationError::PublishedTwice {
                 port: port_text(port),
             });
         }
         published.insert((number, address));
         if !seen.insert((number, port.target, port.mode, address)) {
-            return Err(Mistake::TargetPublishedTwice {
+            return Err(ValidationError::TargetPublishedTwice {
                 port: port.target,
                 protocol: protocol(port).to_owned(),
             });
         }
         if port.mode() == PublishMode::Http && port.protocol() != PortProtocol::Tcp {
-            return Err(Mistake::HttpWithoutTcp {
+            return Err(ValidationError::HttpWithoutTcp {
                 port: port_text(port),
             });
         }
         if allocator::is_published(port) {
             if spec.endpoint.mode() == EndpointMode::Dnsrr {
-                return Err(Mistake::PublishedWithoutVip {
+                return Err(ValidationError::PublishedWithoutVip {
                     port: port_text(port),
                 });
             }
@@ -374,15 +388,15 @@ fn update(
     config: &UpdateConfig,
     spec: &ServiceSpec,
     warnings: &mut Vec<String>,
-) -> Result<(), Mistake> {
+) -> Result<(), ValidationError> {
     if !(0.0..=1.0).contains(&config.max_failure_ratio) {
-        return Err(Mistake::InvalidFailureRatio {
+        return Err(ValidationError::InvalidFailureRatio {
             what: what.to_owned(),
             ratio: config.max_failure_ratio,
         });
     }
     if what == "rollback" && config.failure_action() == model::FailureAction::Rollback {
-        return Err(Mistake::RollbackOfRollback);
+        return Err(ValidationError::RollbackOfRollback);
     }
     if spec.is_job() {
         warnings.push(format!(
@@ -392,15 +406,15 @@ fn update(
     Ok(())
 }
 
-fn canary(spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), Mistake> {
+fn canary(spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), ValidationError> {
     let Some(canary) = &spec.canary else {
         return Ok(());
     };
     if spec.is_job() {
-        return Err(Mistake::CanaryOfJob);
+        return Err(ValidationError::CanaryOfJob);
     }
     if canary.replicas == 0 {
-        return Err(Mistake::EmptyCanary);
+        return Err(ValidationError::EmptyCanary);
     }
     if let Some(ServiceMode::Replicated(mode)) = &spec.mode
         && spec.autoscale.is_none()
@@ -414,20 +428,20 @@ fn canary(spec: &ServiceSpec, warnings: &mut Vec<String>) -> Result<(), Mistake>
     Ok(())
 }
 
-fn dependencies(spec: &ServiceSpec) -> Result<(), Mistake> {
+fn dependencies(spec: &ServiceSpec) -> Result<(), ValidationError> {
     let mut seen = BTreeSet::new();
     for dependency in &spec.depends_on {
         let name = dependency.service.as_str();
         if name.is_empty() {
-            return Err(Mistake::UnnamedDependency);
+            return Err(ValidationError::UnnamedDependency);
         }
         if name == spec.name {
-            return Err(Mistake::DependsOnItself {
+            return Err(ValidationError::DependsOnItself {
                 name: name.to_owned(),
             });
         }
         if !seen.insert(name) {
-            return Err(Mistake::DependencyTwice {
+            return Err(ValidationError::DependencyTwice {
                 name: name.to_owned(),
             });
         }
@@ -435,14 +449,14 @@ fn dependencies(spec: &ServiceSpec) -> Result<(), Mistake> {
     Ok(())
 }
 
-fn gate(spec: &ServiceSpec) -> Result<(), Mistake> {
+fn gate(spec: &ServiceSpec) -> Result<(), ValidationError> {
     let most = match (&spec.mode, &spec.autoscale) {
         (Some(ServiceMode::Replicated(_)), Some(autoscale)) => autoscale.max,
         (Some(ServiceMode::Replicated(mode)), None) => mode.replicas,
         _ => return Ok(()),
     };
     if most > 0 && spec.gate.min_healthy > most {
-        return Err(Mistake::MinHealthyTooHigh {
+        return Err(ValidationError::MinHealthyTooHigh {
             least: spec.gate.min_healthy,
             most,
         });
@@ -454,17 +468,17 @@ fn autoscaling(
     autoscale: &Autoscale,
     spec: &ServiceSpec,
     warnings: &mut Vec<String>,
-) -> Result<(), Mistake> {
+) -> Result<(), ValidationError> {
     let Some(ServiceMode::Replicated(mode)) = &spec.mode else {
-        return Err(Mistake::AutoscaleNeedsReplicas);
+        return Err(ValidationError::AutoscaleNeedsReplicas);
     };
     let min = autoscale.min;
     let max = autoscale.max;
     if max == 0 || max > MAX_REPLICAS {
-        return Err(Mistake::InvalidAutoscaleMaximum { max });
+        return Err(ValidationError::InvalidAutoscaleMaximum { max });
     }
     if min > max {
-        return Err(Mistake::AutoscaleMinimumTooHigh { min, max });
+        return Err(ValidationError::AutoscaleMinimumTooHigh { min, max });
     }
     let targets = [
         ("cpu", autoscale.cpu),
@@ -473,11 +487,11 @@ fn autoscaling(
     ];
     for (what, target) in targets {
         if !target.is_finite() || target < 0.0 {
-            return Err(Mistake::InvalidAutoscaleTarget { what, target });
+            return Err(ValidationError::InvalidAutoscaleTarget { what, target });
         }
     }
     if targets.iter().all(|(_, target)| *target == 0.0) {
-        return Err(Mistake::NoAutoscaleTarget);
+        return Err(ValidationError::NoAutoscaleTarget);
     }
     let resources = &spec.task.resources;
     let memory = resources
@@ -485,7 +499,7 @@ fn autoscaling(
         .memory_bytes
         .max(resources.limits.memory_bytes);
     if autoscale.memory > 0.0 && memory == 0 {
-        return Err(Mistake::AutoscaleWithoutMemory);
+        return Err(ValidationError::AutoscaleWithoutMemory);
     }
     let mut ports = spec.endpoint.ports.iter();
     if autoscale.requests_per_second > 0.0 && ports.all(|port| port.mode() != PublishMode::Http) {
@@ -503,16 +517,16 @@ fn autoscaling(
     Ok(())
 }
 
-fn schedule(spec: &ServiceSpec) -> Result<(), Mistake> {
+fn schedule(spec: &ServiceSpec) -> Result<(), ValidationError> {
     if spec.schedule.is_empty() {
         return Ok(());
     }
     if !spec.is_job() {
-        return Err(Mistake::ScheduleNeedsJob);
+        return Err(ValidationError::ScheduleNeedsJob);
     }
     Schedule::parse(&spec.schedule)
         .map(drop)
-        .map_err(|error| Mistake::InvalidSchedule {
+        .map_err(|error| ValidationError::InvalidSchedule {
             schedule: spec.schedule.clone(),
             error,
         })

@@ -52,7 +52,7 @@ pub(crate) use claims::{claim_for, claim_on, put, record};
 pub(crate) use error::DataError;
 pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, is_relocated};
 pub use location::{kept_by_drain, wait_of};
-pub use moves::{MoveError, Moved, move_slot};
+pub use moves::{MoveError, SlotMove, move_slot};
 pub(crate) use project_files::check_renamed;
 pub use project_files::nodes_with_files;
 pub(crate) use storage::sources;

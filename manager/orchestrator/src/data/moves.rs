@@ -16,7 +16,7 @@ use crate::service::slots::{NodeCondition, node_condition, node_name};
 
 /// The result of [`move_slot`].
 #[derive(Debug, Default)]
-pub struct Moved {
+pub struct SlotMove {
     /// The changes, to be committed together; empty if the slot is on that node already.
     pub changes: Vec<Change>,
     /// What stays behind, for people.
@@ -64,7 +64,7 @@ pub fn move_slot(
     slot: Option<u64>,
     node: &Node,
     only: &[String],
-) -> Result<Moved, MoveError> {
+) -> Result<SlotMove, MoveError> {
     let name = &service.spec.name;
     let slot = match (slot, slot_count(service)) {
         (None, count @ 2..) => return Err(MoveError::SlotNeeded(name.clone(), count)),
@@ -112,7 +112,7 @@ pub fn move_slot(
     }
     written.retain(|mount| kept.iter().all(|claim| claim.source != mount.source));
 
-    let mut moved = Moved::default();
+    let mut moved = SlotMove::default();
     let locator = Locator::new(view);
     let mut staying = BTreeSet::new();
     for mount in &written {

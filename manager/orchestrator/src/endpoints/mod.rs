@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::site::SiteKeys;
 use model::{
-    Duty, Endpoint, EndpointAddress, EndpointState, Network, Service, ServiceEndpoints,
+    Endpoint, EndpointAddress, EndpointRole, EndpointState, Network, Service, ServiceEndpoints,
     ServiceNetwork, Task, TaskState, http,
 };
 use store::View;
@@ -201,15 +201,15 @@ fn endpoint(view: &View, service: &Service, task: &Task, state: EndpointState) -
     let mut ports = service.spec.endpoint.ports.iter();
     let is_served = ports.any(|port| port.mode() == model::PublishMode::Http);
     let revision = view.revision(&service.id, task.revision);
-    let duty = if state == EndpointState::Ready || is_lost(view, task) {
-        Duty::Active
+    let role = if state == EndpointState::Ready || is_lost(view, task) {
+        EndpointRole::Active
     } else if task.reserved_until().is_some() {
-        Duty::Reserve
+        EndpointRole::Reserve
     } else {
-        Duty::Withdrawn
+        EndpointRole::Withdrawn
     };
     Some(Endpoint {
-        duty: duty.into(),
+        role: role.into(),
         version: revision
             .filter(|_| is_served)
             .map(|revision| revision.version()),

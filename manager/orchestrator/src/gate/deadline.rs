@@ -10,7 +10,7 @@ use super::GateStatus;
 use super::scene::{Scene, on, state, web_on_db};
 
 #[test]
-fn gate_point_09_a_wait_ends_at_its_deadline_which_stands_still_without_a_leader() {
+fn a_wait_ends_at_its_deadline_which_stands_still_without_a_leader() {
     let mut scene = web_on_db();
     scene.edit("web", |web| web.spec.gate.timeout_ms = 60_000);
     let start = scene.now;
@@ -64,7 +64,7 @@ fn gate_point_09_a_wait_ends_at_its_deadline_which_stands_still_without_a_leader
 }
 
 #[test]
-fn gate_point_09_the_time_in_which_images_are_pulled_does_not_count() {
+fn the_time_in_which_images_are_pulled_does_not_count() {
     let mut scene = web_on_db();
     scene.service("proxy", |proxy| {
         proxy.spec.depends_on = vec![on("web", Healthy)];
@@ -124,7 +124,7 @@ fn gate_point_09_the_time_in_which_images_are_pulled_does_not_count() {
 }
 
 #[test]
-fn gate_point_09_another_revision_waits_anew() {
+fn another_revision_waits_anew() {
     let mut scene = web_on_db();
     scene.update_gate("web");
     scene.now += Duration::from_secs(5);
@@ -138,7 +138,7 @@ fn gate_point_09_another_revision_waits_anew() {
 }
 
 #[test]
-fn gate_point_09_the_time_in_which_a_dependency_recovers_its_data_does_not_count() {
+fn the_time_in_which_a_dependency_recovers_its_data_does_not_count() {
     for (health, expires) in [
         (model::Health::Starting, true),
         (model::Health::Recovering, false),

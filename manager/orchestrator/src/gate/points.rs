@@ -14,7 +14,7 @@ fn message(gate: &GateStatus) -> &str {
 }
 
 #[test]
-fn gate_point_01_a_gate_holds_the_start_and_nothing_before_it() {
+fn a_gate_holds_the_start_and_nothing_before_it() {
     let mut scene = web_on_db();
     scene.task("db", 1, |_| {});
     scene.reconcile("web");
@@ -38,7 +38,7 @@ fn gate_point_01_a_gate_holds_the_start_and_nothing_before_it() {
 }
 
 #[test]
-fn gate_point_02_started_is_one_task_with_a_process() {
+fn started_is_one_task_with_a_process() {
     let check = |set: fn(&mut Scene), expected: &str| {
         let mut scene = Scene::new();
         scene.service("db", |db| db.spec.mode = replicas(2));
@@ -86,7 +86,7 @@ fn gate_point_02_started_is_one_task_with_a_process() {
 }
 
 #[test]
-fn gate_point_02_healthy_is_all_replicas_or_as_many_as_it_says() {
+fn healthy_is_all_replicas_or_as_many_as_it_says() {
     let check = |set: fn(&mut Scene), expected: &str| {
         let mut scene = Scene::new();
         scene.service("db", |db| db.spec.mode = replicas(3));
@@ -183,7 +183,7 @@ fn gate_point_02_healthy_is_all_replicas_or_as_many_as_it_says() {
 }
 
 #[test]
-fn gate_point_02_completed_is_every_slot_ended_with_0() {
+fn completed_is_every_slot_ended_with_0() {
     let check = |completions: u64, set: fn(&mut Scene), expected: &str| {
         let mut scene = Scene::new();
         scene.service("db", |db| {
@@ -265,7 +265,7 @@ fn gate_point_02_completed_is_every_slot_ended_with_0() {
 }
 
 #[test]
-fn gate_point_03_an_optional_dependency_that_is_missing_or_failed_lets_through_with_a_warning() {
+fn an_optional_dependency_that_is_missing_or_failed_lets_through_with_a_warning() {
     let optional = |name: &str| model::Dependency {
         optional: true,
         ..on(name, Healthy)
@@ -325,7 +325,7 @@ fn gate_point_03_an_optional_dependency_that_is_missing_or_failed_lets_through_w
 }
 
 #[test]
-fn gate_point_04_an_update_waits_for_the_new_revision_and_stays_when_that_fails() {
+fn an_update_waits_for_the_new_revision_and_stays_when_that_fails() {
     let mut scene = web_on_db();
     (1..=2).for_each(|slot| scene.task("db", slot, |_| {}));
     scene.update_gate("web");
@@ -381,7 +381,7 @@ fn gate_point_04_an_update_waits_for_the_new_revision_and_stays_when_that_fails(
 }
 
 #[test]
-fn gate_point_05_a_gate_that_has_opened_stays_open() {
+fn a_gate_that_has_opened_stays_open() {
     let mut scene = web_on_db();
     (1..=2).for_each(|slot| scene.task("db", slot, |_| {}));
     let gate = scene.update_gate("web");
@@ -408,7 +408,7 @@ fn gate_point_05_a_gate_that_has_opened_stays_open() {
 }
 
 #[test]
-fn gate_point_06_restarts_do_not_wait_unless_they_are_asked_to() {
+fn restarts_do_not_wait_unless_they_are_asked_to() {
     for always in [false, true] {
         let mut scene = web_on_db();
         scene.edit("web", |web| {
@@ -445,7 +445,7 @@ fn gate_point_06_restarts_do_not_wait_unless_they_are_asked_to() {
 }
 
 #[test]
-fn gate_point_06_a_gate_that_nothing_waits_at_is_not_waited_at() {
+fn a_gate_that_nothing_waits_at_is_not_waited_at() {
     let mut scene = web_on_db();
     scene.edit("web", |web| web.spec.gate.always = true);
     scene.task("web", 1, |_| {});
@@ -465,7 +465,7 @@ fn gate_point_06_a_gate_that_nothing_waits_at_is_not_waited_at() {
 }
 
 #[test]
-fn gate_point_07_dependents_restart_when_an_update_has_ended_and_never_for_a_crash() {
+fn dependents_restart_when_an_update_has_ended_and_never_for_a_crash() {
     let mut scene = web_on_db();
     scene.edit("web", |web| web.spec.depends_on[0].restart = true);
     (1..=2).for_each(|slot| scene.task("db", slot, |_| {}));

@@ -17,7 +17,7 @@ const MAX_UPLOADS: usize = 3;
 const MAX_FAILURES: usize = 2;
 /// How long a node waits for a source at least, and the rate in bytes per second that is added for
 /// the size of the blob.
-const MIN_PATIENCE: Duration = Duration::from_secs(60);
+const MIN_TIMEOUT: Duration = Duration::from_secs(60);
 const SLOWEST_RATE: u64 = 256 << 10;
 
 /// Where a blob is when no node has downloaded it yet.
@@ -124,7 +124,7 @@ impl Downloads {
         }
     }
 
-    /// Records that a download has waited for longer than its [`patience`]. Slow nodes no longer
+    /// Records that a download has waited for longer than its [`max_wait`]. Slow nodes no longer
     /// hold it up.
     pub fn set_overdue(&mut self, number: u64) {
         if let Some(download) = self.downloads.get_mut(&number) {
@@ -211,8 +211,8 @@ impl Sources<'_> {
 }
 
 /// How long a node waits for others to download a blob of `size` bytes.
-pub fn patience(size: u64) -> Duration {
-    MIN_PATIENCE + Duration::from_secs((size / SLOWEST_RATE).min(86_400))
+pub fn max_wait(size: u64) -> Duration {
+    MIN_TIMEOUT + Duration::from_secs((size / SLOWEST_RATE).min(86_400))
 }
 
 /// The origin of an image's blobs, and the nodes that should have those that `asker` needs.

@@ -39,7 +39,7 @@ pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
         prune: _,
         allow_dip: _,
     } = spec;
-    let mut needs = Needs {
+    let mut needs = RequiredAllowances {
         stack: Owner::new(view, name),
         object: String::new(),
         found: BTreeMap::new(),
@@ -74,14 +74,14 @@ pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
     needs.found
 }
 
-struct Needs<'a> {
+struct RequiredAllowances<'a> {
     stack: Owner<'a>,
     /// The object that is being checked.
     object: String,
     found: BTreeMap<String, String>,
 }
 
-impl Needs<'_> {
+impl RequiredAllowances<'_> {
     fn add(&mut self, kind: &str, value: &str) {
         let entry = self.found.entry(format!("{kind}={value}"));
         entry.or_insert_with(|| self.object.clone());

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use model::TaskAnswers;
+use model::ResponseCounts;
 
 use crate::rollout::trial::Verdict;
 
@@ -15,13 +15,13 @@ const START_TIMEOUT: Duration = Duration::from_mins(1);
 /// Follows the probes of one site's front page.
 #[derive(Debug, Default)]
 pub struct FrontPage {
-    last: Option<TaskAnswers>,
+    last: Option<ResponseCounts>,
     has_answered: bool,
 }
 
 impl FrontPage {
     /// Takes the sum of the counters of the site's tasks, `waited` after the first call.
-    pub fn judge(&mut self, site: &str, answers: TaskAnswers, waited: Duration) -> Verdict {
+    pub fn judge(&mut self, site: &str, answers: ResponseCounts, waited: Duration) -> Verdict {
         let news = answers.since(self.last.replace(answers).unwrap_or(answers));
         self.has_answered |= news.good_probes > 0 && news.good_probes == news.probes();
 

@@ -204,18 +204,18 @@ pub fn check_not_too_late(
 
 /// The snapshot of a volume that the next `rollback --with-data` would use.
 #[derive(Clone, Copy, Debug)]
-pub struct WayBack<'a> {
+pub struct RollbackSnapshot<'a> {
     /// The name of the snapshot.
     pub name: &'a str,
     /// Whether no deployment has worked since, so that it must stay however old it is.
     pub is_needed: bool,
 }
 
-impl<'a> WayBack<'a> {
+impl<'a> RollbackSnapshot<'a> {
     /// Finds it in the `record` of the deployment that a rollback returns to.
     pub fn of(record: &'a [ReleaseSnapshot], volume_id: &str, is_needed: bool) -> Option<Self> {
         let snapshot = outstanding(record).find(|snapshot| snapshot.volume_id == volume_id)?;
-        Some(WayBack {
+        Some(RollbackSnapshot {
             name: &snapshot.name,
             is_needed,
         })
@@ -226,7 +226,7 @@ impl<'a> WayBack<'a> {
 /// before releases expire. `lacks_room` says that the disk can't take another one.
 pub fn expired<'a>(
     snapshots: impl Iterator<Item = (&'a str, Option<Timestamp>)>,
-    way_back: Option<WayBack<'_>>,
+    way_back: Option<RollbackSnapshot<'_>>,
     lacks_room: bool,
     now: Timestamp,
 ) -> Vec<&'a str> {

@@ -1,7 +1,7 @@
 //! Tests of the rules that tie a release to its data.
 
 use model::DependencyCondition::{CompletedSuccessfully, Healthy};
-use model::{Dependency, TaskAnswers};
+use model::{Dependency, ResponseCounts};
 
 use super::*;
 use crate::rollout::trial::Verdict;
@@ -90,7 +90,7 @@ fn snapshots_expire_by_number_age_and_room() {
         (Some(false), false, 10, "3 2 1"),
         (Some(true), true, 99, "4 3 2"),
     ] {
-        let way_back = first_is_needed.map(|is_needed| WayBack {
+        let way_back = first_is_needed.map(|is_needed| RollbackSnapshot {
             name: &names[0].0,
             is_needed,
         });
@@ -111,9 +111,9 @@ fn only_new_answers_of_a_front_page_count() {
         (0, 0, 60, failed("does not answer")),
     ] {
         let mut page = FrontPage::default();
-        let mut answers = TaskAnswers {
+        let mut answers = ResponseCounts {
             good_probes: 9,
-            ..TaskAnswers::default()
+            ..ResponseCounts::default()
         };
         page.judge("web", answers, Duration::ZERO);
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Add;
 
-use model::TaskAnswers;
+use model::ResponseCounts;
 
 /// Fewer failures prove nothing.
 const MIN_FAILED: u64 = 5;
@@ -22,7 +22,7 @@ pub struct Requests {
 
 impl Requests {
     /// Returns all requests of a task.
-    pub fn all_of(answers: TaskAnswers) -> Requests {
+    pub fn all_of(answers: ResponseCounts) -> Requests {
         Requests {
             total: answers.total,
             failed: answers.failed.min(answers.total),
@@ -30,8 +30,8 @@ impl Requests {
     }
 
     /// Returns the last requests of a task.
-    pub(super) fn recent_of(answers: TaskAnswers) -> Requests {
-        let total = answers.total.min(TaskAnswers::RECENT);
+    pub(super) fn recent_of(answers: ResponseCounts) -> Requests {
+        let total = answers.total.min(ResponseCounts::RECENT);
         Requests {
             total,
             failed: answers.recently_failed.min(total),

@@ -7,7 +7,7 @@ use model::{Node, Revision};
 use spec::Timestamp;
 use store::View;
 
-use super::chooser::{Chooser, is_last_resort};
+use super::chooser::{NodeSelector, is_last_resort};
 use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, leaves_room, passes};
 use super::group::Group;
 use super::node_set::{NodeInfo, NodeSet};
@@ -30,8 +30,8 @@ pub(crate) fn crowded_node(view: &View, revision: &Revision, now: Timestamp) -> 
     }
     let mut node_set = Scheduler::new(view).node_set;
     room::keep(&mut node_set, view, &group);
-    let to =
-        Chooser::new(&node_set, &group, &location, &HashMap::new(), now).next(&node_set, &group)?;
+    let to = NodeSelector::new(&node_set, &group, &location, &HashMap::new(), now)
+        .next(&node_set, &group)?;
     let target = node_set.at(to);
     let to = target.node.as_deref()?;
     if is_last_resort(&group, target, now) || !leaves_room(&group, target) {

@@ -28,7 +28,7 @@ const MAX_FAILURES: usize = 5;
 const FAILURE_WINDOW: Duration = Duration::from_mins(5);
 
 /// Chooses nodes for the tasks of one group. The caller adds each choice to the [`NodeSet`].
-pub(super) struct Chooser {
+pub(super) struct NodeSelector {
     nodes: Vec<Candidate>,
     tree: Branch,
     /// Whether nodes of last resort, and the room for failovers, are still left out.
@@ -59,7 +59,7 @@ struct Split {
     branches: Vec<Branch>,
 }
 
-impl Chooser {
+impl NodeSelector {
     /// `replaced` has the number of tasks that are being replaced, by the place of their node.
     pub(super) fn new(
         node_set: &NodeSet,
@@ -83,7 +83,7 @@ impl Chooser {
             .iter()
             .any(|node| node.fit && (node.failing || keeps_room(node)));
         let tree = build_tree(node_set, group, &nodes, !is_selective);
-        Chooser {
+        NodeSelector {
             nodes,
             tree,
             is_selective,

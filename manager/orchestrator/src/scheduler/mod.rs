@@ -32,7 +32,7 @@ use crate::allocator;
 use crate::data::{self, Location};
 use crate::volumes;
 pub(crate) use balance::crowded_node;
-use chooser::Chooser;
+use chooser::NodeSelector;
 pub(crate) use filter::shortage;
 use filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
 pub(crate) use fit::fits;
@@ -269,7 +269,7 @@ impl Scheduler {
             .collect();
         if decisions.iter().any(Option::is_none) {
             let mut chooser =
-                Chooser::new(&self.node_set, group, &Location::default(), &replaced, now);
+                NodeSelector::new(&self.node_set, group, &Location::default(), &replaced, now);
             let mut reason: Option<Arc<str>> = None;
             for (pending, decision) in pending_tasks.iter().zip(&mut decisions) {
                 if decision.is_some() {
@@ -463,9 +463,9 @@ fn unallocated(view: &View, service_id: &str) -> Option<String> {
     if allocator::is_allocated(view, service) {
         return None;
     }
-    Some(match service.trouble.as_str() {
+    Some(match service.error.as_str() {
         "" => "waits for the addresses and ports of its service".to_owned(),
-        trouble => trouble.to_owned(),
+        error => error.to_owned(),
     })
 }
 

@@ -34,7 +34,7 @@ pub(super) struct NodeInfo {
     /// The sum of the reservations of tasks that may still be running.
     pub(super) reserved: Resources,
     /// The room that the tasks being placed have to leave for failovers.
-    pub(super) kept: KeptRoom,
+    pub(super) kept: FailoverReservation,
     /// How many tasks may still run.
     pub(super) tasks: u32,
     /// The tasks of each revision, sorted.
@@ -47,7 +47,7 @@ pub(super) struct NodeInfo {
 
 /// The room that a node keeps for the tasks of volumes that fail over.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct KeptRoom {
+pub(super) struct FailoverReservation {
     /// These resources are needed now, and no other task gets them.
     pub(super) closed: Resources,
     /// These resources are needed if another node fails, and are given away last.
@@ -119,7 +119,7 @@ impl NodeSet {
     }
 
     /// Replaces the room that the nodes keep. `rooms` has it by the ID of the node.
-    pub(super) fn keep_room(&mut self, rooms: &BTreeMap<&str, KeptRoom>) {
+    pub(super) fn keep_room(&mut self, rooms: &BTreeMap<&str, FailoverReservation>) {
         for info in &mut self.places {
             info.kept = rooms.get(&*info.id).copied().unwrap_or_default();
         }

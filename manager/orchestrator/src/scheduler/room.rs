@@ -11,7 +11,7 @@ use store::View;
 
 use super::filter::{Filter, ReadyFilter};
 use super::group::Group;
-use super::node_set::{KeptRoom, NodeSet};
+use super::node_set::{FailoverReservation, NodeSet};
 use crate::data;
 use crate::volumes::{Policies, Standby, standbys};
 
@@ -30,7 +30,7 @@ pub(super) fn keep(node_set: &mut NodeSet, view: &View, group: &Group) {
         *sum = sum.plus(standby.needs);
     }
 
-    let mut rooms = BTreeMap::<&str, KeptRoom>::new();
+    let mut rooms = BTreeMap::<&str, FailoverReservation>::new();
     for ((node_id, home_id), needs) in by_node_and_home {
         let room = rooms.entry(node_id).or_default();
         let home = node_set.find(home_id).map(|place| node_set.at(place));

@@ -8,7 +8,7 @@ use model::{DataClaim, Task};
 use spec::Timestamp;
 use store::{Change, Transaction, View};
 
-use super::chooser::Chooser;
+use super::chooser::NodeSelector;
 use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
 use super::group::Group;
 use super::{Decision, PendingTask, Scheduler, room, unallocated};
@@ -57,7 +57,7 @@ impl<'a> DataPlacement<'a> {
         let replaced = scheduler.replaced(view, group, &pending);
         room::keep(&mut scheduler.node_set, view, group);
         let nodes = &scheduler.node_set;
-        let place = Chooser::new(nodes, group, &location, &replaced, now).next(nodes, group);
+        let place = NodeSelector::new(nodes, group, &location, &replaced, now).next(nodes, group);
         let place = place.or_else(|| {
             let place = nodes.find(location.last_resort(view, spec)?)?;
             refusal(CAPACITY_FILTERS, group, nodes.at(place))

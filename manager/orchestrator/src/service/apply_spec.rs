@@ -6,7 +6,7 @@ use store::{Change, View};
 
 use super::approve::holding;
 use super::details;
-use super::releases::{self, Occasion};
+use super::releases::{self, ReleaseContext};
 use super::revision;
 use super::rollback::unfinished;
 use super::rolling::new_rollout;
@@ -63,7 +63,7 @@ pub fn apply_spec(
     now: Timestamp,
     ids: Ids<'_>,
 ) -> AppliedSpec {
-    let occasion = Occasion {
+    let occasion = ReleaseContext {
         application: &releases::application(view, known.map_or(stack_id, |known| &known.stack_id)),
         is_rollback: false,
     };
@@ -72,7 +72,7 @@ pub fn apply_spec(
 
 /// Works like [`apply_spec`], for a service that is deployed together with others.
 pub(crate) fn apply_spec_on(
-    occasion: Occasion<'_>,
+    occasion: ReleaseContext<'_>,
     view: &View,
     known: Option<&Service>,
     spec: ServiceSpec,

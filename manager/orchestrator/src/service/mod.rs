@@ -114,7 +114,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
         _ => Gate::Closed(&message),
     };
     // If something can't be allocated, tasks are created anyway, because they show the reason.
-    let may_grow = is_allocated || !draft.service.trouble.is_empty();
+    let may_grow = is_allocated || !draft.service.error.is_empty();
     let rules = Rules::new(view, &draft.service, &slots, open, now);
     for task in slots.tasks() {
         if !slots::is_runnable(task) {
@@ -204,9 +204,9 @@ fn starts_nothing(service: &Service) -> bool {
 }
 
 fn what_is_missing(service: &Service, is_allocated: bool) -> String {
-    match service.trouble.as_str() {
+    match service.error.as_str() {
         _ if is_allocated => String::new(),
         "" => "its addresses and ports".to_owned(),
-        trouble => trouble.to_owned(),
+        error => error.to_owned(),
     }
 }

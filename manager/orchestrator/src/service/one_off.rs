@@ -21,7 +21,7 @@ use crate::allocator::INGRESS;
 use crate::data;
 
 /// How long a command waits for a node, and how long it stays after its end.
-const PATIENCE: Duration = Duration::from_mins(1);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A command, and how it differs from its service.
 #[derive(Clone, Debug, Default)]
@@ -135,10 +135,10 @@ pub(super) fn reconcile<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
     } else {
         return;
     };
-    if since + PATIENCE <= draft.now {
+    if since + IDLE_TIMEOUT <= draft.now {
         draft.service.removing = true;
     } else {
-        draft.recheck_at(since + PATIENCE);
+        draft.recheck_at(since + IDLE_TIMEOUT);
     }
 }
 

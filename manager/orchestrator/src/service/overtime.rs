@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use model::http::Site;
-use model::{RolloutState, StopTerms, Task};
+use model::{RolloutState, StopPolicy, Task};
 use store::View;
 
 use super::draft::Draft;
@@ -13,7 +13,7 @@ use super::slots::{NodeCondition, has_lease, node_condition};
 use crate::data;
 
 /// Returns the terms for a task that is told to stop now.
-pub(super) fn terms(draft: &Draft<'_, '_>, task: &Task, successor_serves: bool) -> StopTerms {
+pub(super) fn terms(draft: &Draft<'_, '_>, task: &Task, successor_serves: bool) -> StopPolicy {
     let is_last_of_revision = || {
         let mut tasks = draft.view.tasks_of(&task.service_id);
         !tasks.any(|other| {
@@ -21,7 +21,7 @@ pub(super) fn terms(draft: &Draft<'_, '_>, task: &Task, successor_serves: bool) 
         })
     };
     let reserve = reserve_time(draft, task).filter(|_| successor_serves && is_last_of_revision());
-    StopTerms {
+    StopPolicy {
         is_outdated: task.revision != draft.service.revision,
         allows_overtime: allows_overtime(draft, task),
         reserved_until: reserve.map(|time| draft.now + time),
@@ -33,7 +33,7 @@ pub(super) fn review<'a>(draft: &mut Draft<'a, '_>, task: &'a Task) {
     let Some(before) = task.stop_terms.filter(|_| task.is_live()) else {
         return;
     };
-    let terms = StopTerms {
+    let terms = StopPolicy {
         allows_overtime: before.allows_overtime && allows_overtime(draft, task),
         reserved_until: before
             .reserved_until

@@ -125,7 +125,7 @@ pub(super) fn hold_for_trial(draft: &Draft<'_, '_>, step: &RolloutStep) -> Optio
 }
 
 /// What a slot does about a new task that keeps failing while its update is paused.
-pub(super) enum Retreat {
+pub(super) enum FailureResponse {
     /// The old task serves alone, because the new one would get requests before each crash.
     StopNewTask,
     /// The old task was stopped first, so a task of this revision takes the slot again.
@@ -159,7 +159,7 @@ pub(crate) fn is_retreating(view: &View, service: &Service) -> bool {
 }
 
 /// Returns how a slot gets its old version back, if it has to.
-pub(super) fn retreat(view: &View, service: &Service, slot: &[&Task]) -> Option<Retreat> {
+pub(super) fn retreat(view: &View, service: &Service, slot: &[&Task]) -> Option<FailureResponse> {
     let rollout = service.rollout.as_ref()?;
     if rollout.state() != RolloutState::Paused {
         return None;
@@ -174,7 +174,7 @@ pub(super) fn retreat(view: &View, service: &Service, slot: &[&Task]) -> Option<
     if current.older.is_some() {
         let had_requests = failed.status.running_since.is_some()
             && takes_connections(service, failed) == Some(true);
-        return had_requests.then_some(Retreat::StopNewTask);
+        return had_requests.then_some(FailureResponse::StopNewTask);
     }
     // A second attempt that already runs keeps the slot for as long as it does.
     if newest.is_live() {
@@ -186,5 +186,5 @@ pub(super) fn retreat(view: &View, service: &Service, slot: &[&Task]) -> Option<
             && task.status.running_since.is_some()
     };
     (slot.iter().any(was_stopped_for_it) && view.revision(&service.id, rollout.from).is_some())
-        .then_some(Retreat::Restore(rollout.from))
+        .then_some(FailureResponse::Restore(rollout.from))
 }

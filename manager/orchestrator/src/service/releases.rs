@@ -15,7 +15,7 @@ use crate::{data, volumes};
 
 /// The circumstances in which a service gets a specification.
 #[derive(Clone, Copy)]
-pub(crate) struct Occasion<'a> {
+pub(crate) struct ReleaseContext<'a> {
     /// The services of its application, as they will be.
     pub(crate) application: &'a [&'a ServiceSpec],
     pub(crate) is_rollback: bool,
@@ -35,7 +35,7 @@ pub(super) fn begin(
     view: &View,
     known: Option<&Service>,
     service: &mut Service,
-    occasion: Occasion<'_>,
+    occasion: ReleaseContext<'_>,
     now: Timestamp,
 ) {
     if occasion.is_rollback {
@@ -121,7 +121,7 @@ pub(super) fn may_be_missed(view: &View, service: &Service) -> bool {
     is_skipped(service)
         && deployments
             .max_by_key(|deployment| deployment.number)
-            .is_some_and(|newest| newest.rollback_to.is_some() && !newest.trouble.is_empty())
+            .is_some_and(|newest| newest.rollback_to.is_some() && !newest.error.is_empty())
 }
 
 /// Returns why the snapshot has failed that a service waits for.

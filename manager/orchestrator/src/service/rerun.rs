@@ -26,7 +26,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The consequences for jobs of data that has gone back.
 #[derive(Default)]
-pub(crate) struct Undone {
+pub(crate) struct UndoneJobs {
     pub(crate) changes: Vec<Change>,
     /// The names of the jobs that run again.
     pub(crate) reruns: Vec<String>,
@@ -41,8 +41,8 @@ pub(crate) fn undo(
     owners: &[&Service],
     instant: Timestamp,
     has_job: impl Fn(&String) -> bool,
-) -> Undone {
-    let mut undone = Undone::default();
+) -> UndoneJobs {
+    let mut undone = UndoneJobs::default();
     for job in neighbours(view, owners) {
         let name = &job.spec.name;
         let is_awaited = is_awaited(view, job);
@@ -91,7 +91,7 @@ fn recall_unplaced_tasks(view: &View, service: &Service) -> Vec<Change> {
 }
 
 /// Works like [`undo`] for services that start without their data. The warnings name all jobs.
-pub(crate) fn undo_all(view: &View, owners: &[&Service]) -> Undone {
+pub(crate) fn undo_all(view: &View, owners: &[&Service]) -> UndoneJobs {
     let mut undone = undo(view, owners, Timestamp::EPOCH, |_| false);
     for name in &undone.reruns {
         undone.warnings.push(format!("job {name} runs again"));

@@ -13,7 +13,7 @@ use spec::Timestamp;
 
 use super::draft::Draft;
 use super::overtime::is_in_background;
-use super::proof::{self, Retreat};
+use super::proof::{self, FailureResponse};
 use super::releases;
 use super::rules::Rules;
 use super::slots::{
@@ -62,8 +62,12 @@ pub(super) fn reconcile_slot<'a>(
         (_, Some(task)) if let Some(retreat) = proof::retreat(draft.view, &draft.service, slot) => {
             let reason = "the update has failed, so the old version serves";
             match retreat {
-                Retreat::StopNewTask => draft.take_out(task, None, TaskState::Shutdown, reason),
-                Retreat::Restore(revision) => replace(draft, rules, slot, task, revision, reason),
+                FailureResponse::StopNewTask => {
+                    draft.take_out(task, None, TaskState::Shutdown, reason)
+                }
+                FailureResponse::Restore(revision) => {
+                    replace(draft, rules, slot, task, revision, reason)
+                }
             }
             proof::note_retreat(&mut draft.service);
             true

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::plan::Ids;
 use crate::release::{Refusal, is_skipped, no_snapshot_warning};
-use crate::service::releases::{Occasion, unprotected_directories};
+use crate::service::releases::{ReleaseContext, unprotected_directories};
 use crate::{allocator, check, data, service, volumes};
 
 /// Where a specification comes from.
@@ -150,7 +150,7 @@ pub(super) fn run(
     let kept = objects::kept(&spec);
     // A result never changes, so repeating a deployment that went wrong makes a new one.
     let is_same =
-        newest.is_some_and(|newest| newest.trouble.is_empty() && objects::is_same(newest, &kept));
+        newest.is_some_and(|newest| newest.error.is_empty() && objects::is_same(newest, &kept));
     if draft.planned.len() == draft.renewals && is_same {
         return Ok(DeploymentPlan {
             changes: draft.changes,
@@ -370,7 +370,7 @@ fn deploy_service(
         ));
     }
     let application: Vec<&ServiceSpec> = stack.services.iter().collect();
-    let occasion = Occasion {
+    let occasion = ReleaseContext {
         application: &application,
         is_rollback: matches!(origin, Origin::Kept { .. }),
     };

@@ -2,7 +2,7 @@
 //!
 //! A deployment is one transaction. It creates networks, secrets and configs first, then services
 //! in the order of their dependencies, and removes what is no longer listed. Rollouts and gates
-//! decide when tasks start, and the [`Judge`] decides how the deployment has ended.
+//! decide when tasks start, and the [`OutcomeTracker`] decides how the deployment has ended.
 
 use model::{Deployment, Node, ServiceSpec, Stack, StackSpec};
 use spec::Timestamp;
@@ -37,7 +37,7 @@ pub use history::{changes, running, summary};
 pub use implicit::join;
 pub(crate) use objects::files_of;
 pub(crate) use outcome::abandon;
-pub use outcome::{Decisions, Judge, Observations, pending, probed_sites};
+pub use outcome::{Decisions, Observations, OutcomeTracker, pending, probed_sites};
 pub use plan::{ChangeKind, DeploymentPlan, PlannedChange};
 pub(crate) use records::{edit_snapshots, returning_data, rollback_command};
 pub use records::{fallback, rollback_target};

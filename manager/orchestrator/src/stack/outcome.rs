@@ -44,7 +44,7 @@ pub struct Decisions {
 
 /// Gives pending deployments their results. A leader has one for its term.
 #[derive(Debug)]
-pub struct Judge {
+pub struct OutcomeTracker {
     /// When the leader began to count requests.
     since: Timestamp,
     /// The watches of sites, by deployment ID and then by service ID.
@@ -84,10 +84,10 @@ pub(crate) fn abandon(deployment: &Deployment, why: String) -> Deployment {
     Ending::new(DeploymentOutcome::Failed, vec![why]).record_in(deployment)
 }
 
-impl Judge {
+impl OutcomeTracker {
     /// Creates the judge of a leader whose term began at `since`.
-    pub fn new(since: Timestamp) -> Judge {
-        Judge {
+    pub fn new(since: Timestamp) -> OutcomeTracker {
+        OutcomeTracker {
             since,
             watches: BTreeMap::new(),
         }
@@ -189,10 +189,10 @@ impl Ending {
     fn record_in(self, deployment: &Deployment) -> Deployment {
         let reasons = self.reasons.join("; ");
         let ending = self.outcome.failure_word();
-        let trouble = ending.map_or_else(String::new, |ending| format!("{ending}: {reasons}"));
+        let error = ending.map_or_else(String::new, |ending| format!("{ending}: {reasons}"));
         Deployment {
             outcome: self.outcome.into(),
-            trouble,
+            error,
             ..deployment.clone()
         }
     }

@@ -46,7 +46,7 @@ fn warnings(spec: &StackSpec) -> Vec<String> {
 }
 
 #[test]
-fn gate_point_02_what_can_never_come_true_is_refused() {
+fn what_can_never_come_true_is_refused() {
     let healthy = |db: ServiceSpec| stack(vec![db, needs(service("web"), &[("db", Healthy)])]);
     let error = refusal(&healthy(probed(service("db"), "NONE")));
     assert!(
@@ -77,7 +77,7 @@ fn gate_point_02_what_can_never_come_true_is_refused() {
 }
 
 #[test]
-fn gate_point_02_the_short_form_on_a_service_with_a_health_check_gets_a_hint() {
+fn the_short_form_on_a_service_with_a_health_check_gets_a_hint() {
     let spec = |db: ServiceSpec| stack(vec![db, needs(service("web"), &[("db", Started)])]);
     let told = warnings(&spec(probed(service("db"), "CMD")));
     assert_eq!(told.len(), 1);
@@ -90,7 +90,7 @@ fn gate_point_02_the_short_form_on_a_service_with_a_health_check_gets_a_hint() {
 }
 
 #[test]
-fn gate_point_03_an_optional_dependency_may_be_missing() {
+fn an_optional_dependency_may_be_missing() {
     let mut web = needs(service("web"), &[("db", Healthy)]);
     web.depends_on[0].optional = true;
     let told = warnings(&stack(vec![web]));
@@ -101,7 +101,7 @@ fn gate_point_03_an_optional_dependency_may_be_missing() {
 }
 
 #[test]
-fn gate_point_08_cycles_self_edges_and_unknown_services_are_refused_by_path() {
+fn cycles_self_edges_and_unknown_services_are_refused_by_path() {
     let of = |edges: &[(&str, &[&str])]| {
         let services = edges.iter().map(|(name, on)| {
             let on: Vec<_> = on.iter().map(|name| (*name, Started)).collect();
@@ -158,7 +158,7 @@ fn gate_point_08_cycles_self_edges_and_unknown_services_are_refused_by_path() {
 }
 
 #[test]
-fn gate_point_04_services_move_in_waves() {
+fn services_move_in_waves() {
     let services = [
         needs(
             service("web"),
@@ -188,7 +188,7 @@ fn gate_point_04_services_move_in_waves() {
 }
 
 #[test]
-fn gate_point_10_what_has_no_room_for_two_is_found_when_it_is_planned() {
+fn what_has_no_room_for_two_is_found_when_it_is_planned() {
     let host_port = |mut spec: ServiceSpec| {
         spec.endpoint.ports.push(PortSpec {
             target: 80,
@@ -268,7 +268,7 @@ fn gate_point_10_what_has_no_room_for_two_is_found_when_it_is_planned() {
 }
 
 #[test]
-fn gate_point_11_a_stack_goes_against_the_order_in_which_it_came() {
+fn a_stack_goes_against_the_order_in_which_it_came() {
     let mut scene = Scene::new();
     up(
         &mut scene,

@@ -489,7 +489,7 @@ fn a_rollback_passes_over_what_did_not_work() {
     let mut kept: Vec<(u64, String)> = scene
         .state
         .deployments_of(&shop.id)
-        .map(|deployment| (deployment.number, deployment.trouble.clone()))
+        .map(|deployment| (deployment.number, deployment.error.clone()))
         .collect();
     kept.sort_unstable();
     let expected = [(1, ""), (2, told), (3, "")].map(|(number, told)| (number, told.to_owned()));

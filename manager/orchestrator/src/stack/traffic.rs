@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use model::TaskAnswers;
+use model::ResponseCounts;
 use spec::Timestamp;
 
 use crate::release::FrontPage;
@@ -13,7 +13,7 @@ use crate::rollout::trial::Verdict;
 /// The time between two counts.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How long new tasks may keep requests waiting.
-const PATIENCE: Duration = Duration::from_mins(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_mins(1);
 /// Fewer failures prove nothing.
 const MIN_FAILED: u64 = 3;
 
@@ -25,7 +25,7 @@ pub struct SiteCount {
     /// The number of requests that wait for a task now.
     pub waiting: u64,
     /// The counters of the tasks that serve, if the site's front page is being probed.
-    pub probes: Option<TaskAnswers>,
+    pub probes: Option<ResponseCounts>,
 }
 
 /// What the requests of a site have shown.
@@ -124,7 +124,7 @@ impl SiteWatch {
             self.failures = 0;
         }
         let is_doubtful = count.waiting > 0 || has_stalled || is_failing;
-        if self.failures >= MIN_FAILED || (is_doubtful && watched_for > PATIENCE) {
+        if self.failures >= MIN_FAILED || (is_doubtful && watched_for > RESPONSE_TIMEOUT) {
             self.answers = Answers::Failing;
         } else if !is_doubtful {
             self.answers = Answers::Fine;

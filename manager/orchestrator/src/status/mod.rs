@@ -120,7 +120,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
             .iter()
             .any(|task| task.is_wanted() && data::is_displaced(view, service, task))
         && !moves(service)
-        && service.trouble.is_empty()
+        && service.error.is_empty()
         && match is_job {
             // A scheduled job is fine while it waits for its next run.
             true if is_scheduled(service) => true,
@@ -417,8 +417,8 @@ fn reasons(
     if let Some(owner) = rerun::awaited_owner(view, service, now) {
         reasons.push(ReasonKind::Gate.with(format!("{owner}, whose data has gone back")));
     }
-    if !service.trouble.is_empty() {
-        reasons.push(Obstacle.with(&service.trouble));
+    if !service.error.is_empty() {
+        reasons.push(Obstacle.with(&service.error));
     }
     if let Some(rollout) = &service.rollout
         && rollout.state() != RolloutState::Completed

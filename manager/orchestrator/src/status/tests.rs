@@ -129,7 +129,7 @@ fn replicas_are_counted() {
     check(
         |scene| {
             run(scene, 1..=3);
-            scene.edit("web", |web| web.trouble = "no subnet is free".into());
+            scene.edit("web", |web| web.error = "no subnet is free".into());
         },
         (3, 3, "under way"),
         &["no subnet is free"],
@@ -475,7 +475,7 @@ fn a_service_whose_tasks_end_and_stay_ended_converges() {
 }
 
 #[test]
-fn gate_point_05_a_dependency_that_turned_ill_is_told() {
+fn a_dependency_that_turned_ill_is_told() {
     let mut scene = Scene::new();
     scene.service("db", |_| {});
     scene.task("db", 1, |_| {});
@@ -492,7 +492,7 @@ fn gate_point_05_a_dependency_that_turned_ill_is_told() {
 }
 
 #[test]
-fn gate_point_12_who_waits_says_for_what_since_when_and_until_when() {
+fn who_waits_says_for_what_since_when_and_until_when() {
     let mut scene = Scene::new();
     scene.service("db", |db| db.spec.mode = replicas(2));
     scene.task("db", 1, |_| {});

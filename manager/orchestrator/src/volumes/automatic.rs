@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::obstacle::Obstacle;
-use model::volume::{BackupHistory, FormerNode, Holding, LEASE, ReplicationPolicy};
+use model::volume::{BackupHistory, FormerNode, LEASE, LocalCopies, ReplicationPolicy};
 use model::{DataClaim, OperationKind, Volume, VolumeOperation, VolumeRequest};
 use spec::Timestamp;
 use spec::backup::History;
@@ -19,7 +19,7 @@ use super::newest::{Newest, former, generation, is_lost, newest};
 use super::policy::Policies;
 use super::progress::advance;
 use super::request::{create, plan, unfenced, was_lost_without_leases};
-use super::{before_release, duties, recovery, rollback};
+use super::{backup_jobs, before_release, recovery, rollback};
 use crate::Acks;
 use crate::data;
 use crate::plan::{Ids, Plan};
@@ -106,7 +106,7 @@ fn next_operation(
     failed_over
         .or_else(drained)
         .or_else(|| recovery::next(view, policies, now, timers))
-        .or_else(|| duties::next(view, policies, now, timers))
+        .or_else(|| backup_jobs::next(view, policies, now, timers))
 }
 
 pub(super) fn request(kind: OperationKind, volume: &Volume) -> VolumeRequest {
@@ -293,7 +293,8 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now: Timestamp) ->
 /// Tells the nodes that may not have a volume to give it up, if they report it in a generation that
 /// the managers don't know. Their files become snapshots, which are reported as problems.
 fn dismiss_excluded(view: &View, volume: &mut Volume, now: Timestamp) {
-    let is_unknown = |holding: &&Holding| holding.live && holding.generation > volume.generation;
+    let is_unknown =
+        |holding: &&LocalCopies| holding.live && holding.generation > volume.generation;
     let unknown = volume.holdings.iter().filter(is_unknown);
     let excluded = unknown
         .filter(|holding| !is_eligible(view, volume, &holding.node_id))

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use model::OperationKind::{RemoveSnapshot, Snapshot};
 use model::OperationPhase::{Start, Stop};
-use model::volume::Holding;
+use model::volume::LocalCopies;
 use model::{
     PendingSnapshot, ReleaseSnapshot, STACK_LABEL, Service, ServiceSpec, SnapshotStage, Volume,
     VolumeOperation, VolumeRequest,
@@ -20,7 +20,7 @@ use store::{Change, View};
 use super::group::{is_up, named, on_node, operations_on, relocation_of};
 use super::request::create;
 use crate::plan::{Ids, Plan};
-use crate::release::{self, Refusal, TURN_OFF, WayBack};
+use crate::release::{self, Refusal, RollbackSnapshot, TURN_OFF};
 use crate::{data, stack};
 
 /// How often the age of snapshots is checked.
@@ -78,7 +78,7 @@ pub(crate) fn planned_snapshots(
     let mut names = Vec::new();
     for volume in volumes_of(view, pending, application.iter().copied()) {
         let needed = way_back(view, volume).filter(|way_back| way_back.is_needed);
-        let is_full = |holding: &Holding| {
+        let is_full = |holding: &LocalCopies| {
             holding.lacks_room && expired(holding, needed, Timestamp::MAX).is_empty()
         };
         if volume.on(&volume.node_id).is_some_and(is_full) {
@@ -300,8 +300,8 @@ fn next_removal(view: &View, now: Timestamp, timers: &mut Plan) -> Option<Volume
 }
 
 fn expired<'a>(
-    holding: &'a Holding,
-    way_back: Option<WayBack<'_>>,
+    holding: &'a LocalCopies,
+    way_back: Option<RollbackSnapshot<'_>>,
     now: Timestamp,
 ) -> Vec<&'a str> {
     let snapshots = holding.snapshots.iter();
@@ -310,18 +310,18 @@ fn expired<'a>(
 }
 
 /// A service that was updated by itself has no deployment that would name its snapshot.
-fn way_back<'a>(view: &'a View, volume: &Volume) -> Option<WayBack<'a>> {
+fn way_back<'a>(view: &'a View, volume: &Volume) -> Option<RollbackSnapshot<'a>> {
     let of_stack = view.stacks().iter().find_map(|stack| {
         let target = stack::rollback_target(view, stack)?;
         let is_needed = stack::fallback(view, stack).is_some();
-        WayBack::of(&target.snapshots, &volume.id, is_needed)
+        RollbackSnapshot::of(&target.snapshots, &volume.id, is_needed)
     });
     of_stack.or_else(|| {
         let services = data::services_of(view, volume).into_iter();
         let name = services
             .filter_map(|one| one.release.taken.as_deref())
             .max()?;
-        Some(WayBack {
+        Some(RollbackSnapshot {
             name,
             is_needed: false,
         })

@@ -6,7 +6,7 @@ use model::volume::{BackupPolicy, LEASE, ReplicationPolicy};
 use model::{
     ClusterBackups, MountKind, MountSpec, SecretSpec, ServiceMode, ServiceSpec, UpdateOrder,
 };
-use spec::backup::{BackupOf, Keys, Location, left_out};
+use spec::backup::{BackupSubject, Keys, Location, left_out};
 use spec::duration::rough;
 use spec::schedule::Schedule;
 use store::View;
@@ -219,7 +219,7 @@ fn backup(view: &View, policy: &BackupPolicy) -> Result<(), PolicyError> {
         Schedule::parse(text)?;
     }
     let mut parts = policy.to.split('/');
-    if parts.any(|part| part == BackupOf::Cluster.repository_name()) {
+    if parts.any(|part| part == BackupSubject::Cluster.repository_name()) {
         return Err(PolicyError::InClusterRepository);
     }
     let secret = view.secrets().named(&policy.secret);

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use model::{MountKind, MountSpec, Service, Volume, anonymous_volume};
-use spec::backup::{Content, LeftOut, WrittenMount};
+use spec::backup::{Content, UncoveredMounts, WrittenMount};
 use spec::mount::normal;
 use spec::volume::TARGET_LABEL;
 use store::View;
@@ -44,7 +44,11 @@ pub(super) fn nested<'a>(
 }
 
 /// Finds the mounts of a service that its backups leave out. All slots have the same ones.
-pub(super) fn left_out(view: &View, policies: &Policies<'_>, service: &Service) -> Option<LeftOut> {
+pub(super) fn left_out(
+    view: &View,
+    policies: &Policies<'_>,
+    service: &Service,
+) -> Option<UncoveredMounts> {
     let own = of_service(service);
     own.values().find(|policy| policy.backup.is_some())?;
     let slot = u64::from(!service.spec.is_global());

@@ -13,7 +13,7 @@ use crate::service::slots::{NodeCondition, condition_of};
 
 /// What has to happen to the volumes of a node before it can go.
 #[derive(Debug, Default, PartialEq)]
-pub struct Departure {
+pub struct EvacuationPlan {
     /// Whether volumes are being moved, or will be once the node is drained.
     pub is_moving: bool,
     /// The changes that drain the node for that; empty if none are needed.
@@ -22,7 +22,7 @@ pub struct Departure {
     pub stuck: Vec<String>,
 }
 
-impl Departure {
+impl EvacuationPlan {
     /// Why the node has to stay unless a person insists.
     pub fn refusal(&self, node: &Node) -> Option<String> {
         (!self.stuck.is_empty()).then(|| {
@@ -37,8 +37,8 @@ impl Departure {
 
 /// Plans the next step of handing over a node's volumes. Call it again until nothing is moving. A
 /// node that is lost has nothing to hand over.
-pub fn departure(view: &View, node: &Node, now: Timestamp) -> Departure {
-    let mut departure = Departure::default();
+pub fn departure(view: &View, node: &Node, now: Timestamp) -> EvacuationPlan {
+    let mut departure = EvacuationPlan::default();
     if is_lost(view, &node.id) || condition_of(node) == NodeCondition::Leaving {
         return departure;
     }

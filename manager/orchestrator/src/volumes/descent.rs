@@ -4,7 +4,7 @@
 //! moment. The leader therefore doesn't conclude that a volume has gone back in time. It sends the
 //! [`expected_marks`] to the volume's node, which compares them with its disk.
 
-use model::volume::{Holding, StoredMark};
+use model::volume::{LocalCopies, StoredMark};
 use model::{Service, Volume};
 use spec::lineage::{Lineage, Relation};
 use store::View;
@@ -32,7 +32,7 @@ pub(super) fn expected_marks(view: &View, volume: &Volume) -> Vec<StoredMark> {
 
 /// Says how the replica of a node is related to the volume, by the last reports. What an older
 /// version has made or keeps has no marks, and counts as an ancestor.
-pub(super) fn relation(view: &View, volume: &Volume, holding: &Holding) -> Relation {
+pub(super) fn relation(view: &View, volume: &Volume, holding: &LocalCopies) -> Relation {
     let home = volume.on(&volume.node_id);
     let mark = holding.replica.and_then(|replica| replica.mark);
     let (Some(home), Some(mark)) = (home, mark) else {
@@ -49,7 +49,7 @@ pub(super) fn relation(view: &View, volume: &Volume, holding: &Holding) -> Relat
 }
 
 /// Whether the files of a node that the volume has left are older than those that it had then.
-pub(super) fn is_from_old_image(volume: &Volume, holding: &Holding) -> bool {
+pub(super) fn is_from_old_image(volume: &Volume, holding: &LocalCopies) -> bool {
     let home = volume.on(&volume.node_id);
     let (Some(current), Some(own)) = (
         home.and_then(|home| home.lineage.as_ref()),

@@ -27,13 +27,13 @@
 //! Most tests are in `tests/sim/services/tests/simulations`.
 
 mod automatic;
+mod backup_jobs;
 mod before_release;
 mod check;
 mod coverage;
 mod departure;
 mod descent;
 mod description;
-mod duties;
 mod group;
 mod lease;
 mod newest;
@@ -59,7 +59,7 @@ pub use automatic::reconcile;
 pub(crate) use before_release::{planned_snapshots, written_by};
 pub use check::{InvalidBackups, check_cluster_backups, shared_store_warning};
 pub(crate) use check::{PolicyError, check};
-pub use departure::{Departure, departure, leave_behind};
+pub use departure::{EvacuationPlan, departure, leave_behind};
 pub use description::describe;
 pub use group::relocation_of;
 pub(crate) use lease::needs_lease;
@@ -72,7 +72,7 @@ pub use protection::ended_protection;
 pub use provenance::ahead_of_code;
 pub use recovery::{DataWithoutBackups, inherit, recover, unreported};
 pub use report::report;
-pub use request::{Refused, backup_access, begin, create};
+pub use request::{VolumeRequestError, backup_access, begin, create};
 pub(crate) use rollback::planned_restores;
 pub(crate) use standby::{Standby, standbys};
 pub use status::{VolumeStatus, node_problems, periodic_jobs, service_problems, status};

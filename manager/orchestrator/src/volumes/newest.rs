@@ -4,7 +4,7 @@
 //! record is not enough: after a restore from a backup, it may name a node that the volume has
 //! left. Nor is a report, because a node may lie, or may have been restored from an image.
 
-use model::volume::{FormerNode, Holding};
+use model::volume::{FormerNode, LocalCopies};
 use model::{Node, Volume};
 use spec::Timestamp;
 use store::View;
@@ -127,7 +127,8 @@ pub(super) fn copy_time(view: &View, volume: &Volume, node_id: &str) -> Option<T
 /// Whether a node that may have the volume reports it as live, in a generation that the managers
 /// don't know. Unless something else bears that out, these files only count as a copy.
 pub(super) fn has_unknown_volume(view: &View, volume: &Volume, node_id: &str) -> bool {
-    let is_unknown = |holding: &Holding| holding.live && holding.generation > generation(volume);
+    let is_unknown =
+        |holding: &LocalCopies| holding.live && holding.generation > generation(volume);
     volume.on(node_id).is_some_and(is_unknown) && is_eligible(view, volume, node_id)
 }
 
@@ -211,12 +212,12 @@ fn newer_live<'a>(view: &View, volume: &'a Volume) -> Option<&'a str> {
         .max_by_key(|holding| holding.generation);
     // Its host has joined again, or a person has sent its slots to an older copy.
     let is_claimed_at_home = is_claimed(view, &volume.name, home);
-    let has_slots = |holding: &&Holding| {
+    let has_slots = |holding: &&LocalCopies| {
         !is_claimed_at_home && is_claimed(view, &volume.name, &holding.node_id)
     };
     // A node that is down may have newer data, so its slots wait for it.
     let is_missing = has_left_home || (!is_up(view, home) && !is_claimed_at_home);
-    let is_current = |holding: &&Holding| {
+    let is_current = |holding: &&LocalCopies| {
         let node = view.nodes().get(&holding.node_id);
         is_up(view, &holding.node_id) && node.is_some_and(|node| former(volume, node).is_none())
     };

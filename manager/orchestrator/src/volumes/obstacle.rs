@@ -14,7 +14,7 @@ pub(super) enum Obstacle {
     #[error("it is busy ({operation}); wait, or use `minictl volume cancel {volume}`")]
     Busy { operation: String, volume: String },
     #[error("{what} is running; try again when that has ended")]
-    DutyRuns { what: &'static str },
+    BackupJobRuns { what: &'static str },
     #[error("the name {name} is taken; choose another one")]
     SnapshotExists { name: String },
     #[error("{node} is down; try again when it is back")]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use model::OperationKind::{Drill, Move, Remove, Restore};
 use model::OperationPhase::{Activate, Copy, Finish, Prepare, Start, Stop};
 use model::volume::{
-    BackupAccess, ExpectedMarks, Holding, IncomingVolumes, NestedMount, ReplicationOrder,
+    BackupAccess, ExpectedMarks, IncomingVolumes, LocalCopies, NestedMount, ReplicationOrder,
     ReplicationPolicy, Retirement, StandbyImage, StepOrder, StoredLineage, VolumePeer,
 };
 use model::{ClaimState, ContainerSpec, Service, Volume, VolumeOperation, VolumeOrders};
@@ -344,7 +344,7 @@ fn replaced_lineages(
     volumes.iter().filter_map(lineage).collect()
 }
 
-fn retirement(view: &View, volume: &Volume, holding: &Holding) -> Option<Retirement> {
+fn retirement(view: &View, volume: &Volume, holding: &LocalCopies) -> Option<Retirement> {
     let node = view
         .nodes()
         .get(&holding.node_id)
@@ -369,13 +369,18 @@ fn retirement(view: &View, volume: &Volume, holding: &Holding) -> Option<Retirem
 
 /// Whether a replica has writes that were given up, so that it becomes a snapshot. While the volume
 /// is not in good order, it may still be needed for a failover.
-fn has_diverged(view: &View, volume: &Volume, holding: &Holding) -> bool {
+fn has_diverged(view: &View, volume: &Volume, holding: &LocalCopies) -> bool {
     relation(view, volume, holding) == Relation::Diverged
         && newest(view, volume) == Newest::AtHome
         && relocation_of(view, volume).is_none()
 }
 
-fn is_surplus(view: &View, policies: &Policies<'_>, volume: &Volume, holding: &Holding) -> bool {
+fn is_surplus(
+    view: &View,
+    policies: &Policies<'_>,
+    volume: &Volume,
+    holding: &LocalCopies,
+) -> bool {
     let Some(replica) = holding.replica else {
         return false;
     };

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::obstacle::StepError;
 use super::start::{self, TASK_TIMEOUT};
-use crate::service::rerun::Undone;
+use crate::service::rerun::UndoneJobs;
 use model::OperationKind::{Backup, Failover, Move, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
-use model::volume::{BackupHistory, Direction, FormerNode, Holding, Inheritance};
+use model::volume::{BackupHistory, Direction, FormerNode, Inheritance, LocalCopies};
 use model::{DataClaim, Service, StepReport, TaskState, Volume, VolumeOperation};
 use spec::Timestamp;
 use spec::backup::{Cause, Failure, History, Report};
@@ -16,7 +16,7 @@ use store::{Change, View};
 use super::group::{Group, has_broken_disk, is_up};
 use super::newest::{has_unknown_volume, highest_generation, is_lost};
 use super::policy::Policies;
-use super::request::{Refused, split_warning};
+use super::request::{VolumeRequestError, split_warning};
 use super::{provenance, recovery};
 use crate::service::slots::{
     NodeCondition, is_runnable, may_live, node_condition, node_name, serves,
@@ -42,7 +42,7 @@ pub fn cancel(
     view: &View,
     operation: &VolumeOperation,
     now: Timestamp,
-) -> Result<Vec<Change>, Refused> {
+) -> Result<Vec<Change>, VolumeRequestError> {
     // Tasks that recover and jobs that run again may take long, and must not block another restore.
     let only_waits = operation.phase() == Start && operation.kind() != Move;
     if operation.phase() >= Activate && !only_waits {
@@ -51,7 +51,10 @@ pub fn cancel(
         } else {
             "it is too late to cancel: that has just ended".to_owned()
         };
-        return Err(Refused::Because(operation.request.volume.clone(), why));
+        return Err(VolumeRequestError::Because(
+            operation.request.volume.clone(),
+            why,
+        ));
     }
     let mut step = Step::new(view, operation, now);
     step.cause = Cause::Cancelled;
@@ -393,7 +396,7 @@ impl<'a> Step<'a> {
     fn undo_jobs(&mut self) {
         // A rollback returns the code together with its data.
         let undone = if self.known.kind() == Move || self.known.request.release.is_some() {
-            Undone::default()
+            UndoneJobs::default()
         } else {
             provenance::undo(self.view, self.known, &self.volumes)
         };
@@ -482,7 +485,7 @@ impl<'a> Step<'a> {
 
             let volume = &mut self.volumes[index];
             if self.known.kind() == Backup && history.last_good != volume.backups.last_good {
-                volume.backup_mark = volume.on(&self.known.to).and_then(Holding::last_mark);
+                volume.backup_mark = volume.on(&self.known.to).and_then(LocalCopies::last_mark);
             }
             volume.backups = BackupHistory::new(volume.backups.to.clone(), history);
         }
@@ -504,8 +507,8 @@ impl<'a> Step<'a> {
             }
             None => Ok(Report::default()),
         };
-        match (self.known.duty(), &outcome) {
-            (Some(duty), _) => history.record(duty, &outcome, self.now),
+        match (self.known.backup_job(), &outcome) {
+            (Some(job), _) => history.record(job, &outcome, self.now),
             (None, Err(failure)) => history.note_damage(failure, self.now),
             (None, Ok(_)) => {}
         }

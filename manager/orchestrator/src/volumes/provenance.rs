@@ -10,7 +10,7 @@ use store::{Change, View};
 use super::group::relocation_of;
 use crate::data;
 use crate::gate::condition::is_complete;
-use crate::service::rerun::{self, Undone, awaited_jobs, job_id};
+use crate::service::rerun::{self, UndoneJobs, awaited_jobs, job_id};
 
 /// Returns the record that a volume's node has to store. It arrives after the jobs in it have
 /// ended, so a copy may lack the record of a job, but never its work.
@@ -45,7 +45,7 @@ pub(super) fn order(view: &View, volume: &Volume) -> Option<ProvenanceOrder> {
 
 /// Takes back the jobs that the `volumes` of a failover or a restore lack. `view` is the state
 /// before they got their new files.
-pub(super) fn undo(view: &View, operation: &VolumeOperation, volumes: &[Volume]) -> Undone {
+pub(super) fn undo(view: &View, operation: &VolumeOperation, volumes: &[Volume]) -> UndoneJobs {
     let before = volumes
         .iter()
         .filter_map(|volume| view.volumes().get(&volume.id));
@@ -60,7 +60,7 @@ pub(super) fn undo(view: &View, operation: &VolumeOperation, volumes: &[Volume])
         .flatten()
         .any(|record| is_ahead(view, &owners, record))
     {
-        return Undone::default();
+        return UndoneJobs::default();
     }
 
     let has_job = |id: &String| {

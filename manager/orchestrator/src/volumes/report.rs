@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::volume::{Holding, Inheritance};
+use model::volume::{Inheritance, LocalCopies};
 use model::{STACK_LABEL, StepReport, Volume, VolumeOperation};
 use store::{Change, View};
 
@@ -35,7 +35,7 @@ pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepRepor
         let is_confirmed = known.inheritance() == Inheritance::Unconfirmed
             && now.as_ref().is_some_and(|holding| holding.live)
             && (node_id == known.node_id || is_eligible(view, known, node_id));
-        let has_arrived = |holding: &Holding| {
+        let has_arrived = |holding: &LocalCopies| {
             holding.live && holding.generation > known.generation && node_id != known.node_id
         };
         let is_ruled_out = known.possible_nodes.iter().any(|id| id == node_id)
@@ -89,7 +89,7 @@ pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepRepor
 
 /// Returns what a node says it has of a volume. A generation that no manager can have begun counts
 /// as 0, so that a higher one is always left to overrule it.
-fn holding(node_id: &str, described: &Volume, known_generation: u64) -> Option<Holding> {
+fn holding(node_id: &str, described: &Volume, known_generation: u64) -> Option<LocalCopies> {
     let mut holding = described.holdings.first()?.clone();
     node_id.clone_into(&mut holding.node_id);
 

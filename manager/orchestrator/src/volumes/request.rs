@@ -20,7 +20,7 @@ use crate::service::slots::{NodeCondition, has_lease, node_condition, node_name}
 
 /// A request that can't be carried out.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum VolumeRequestError {
     /// No node has reported a volume with this name.
     #[error("no such volume: {0}; see `minictl volume ls`")]
     NotFound(String),
@@ -34,10 +34,10 @@ pub fn begin(
     view: &View,
     request: &VolumeRequest,
     now: Timestamp,
-) -> Result<VolumeOperation, Refused> {
+) -> Result<VolumeOperation, VolumeRequestError> {
     let volume = find(view, request)?;
     plan(view, &Policies::of(view), volume, request, now)
-        .map_err(|why| Refused::Because(volume.name.clone(), why.to_string()))
+        .map_err(|why| VolumeRequestError::Because(volume.name.clone(), why.to_string()))
 }
 
 /// Stores a new operation. Its volumes are written too, so that of two operations that were planned
@@ -52,18 +52,18 @@ pub fn create(view: &View, operation: VolumeOperation) -> Vec<Change> {
     changes
 }
 
-fn find<'a>(view: &'a View, request: &VolumeRequest) -> Result<&'a Volume, Refused> {
+fn find<'a>(view: &'a View, request: &VolumeRequest) -> Result<&'a Volume, VolumeRequestError> {
     // `NAME@ID` chooses among the volumes that have had one name.
     let (name, id) = request
         .volume
         .split_once('@')
         .unwrap_or((&request.volume, ""));
     let on = &request.on;
-    let refused = |why| Err(Refused::Because(name.to_owned(), why));
+    let refused = |why| Err(VolumeRequestError::Because(name.to_owned(), why));
     let mut found: Vec<&Volume> = view.volumes_named(name).map(AsRef::as_ref).collect();
     found.retain(|volume| volume.id.starts_with(id));
     if found.is_empty() {
-        return Err(Refused::NotFound(request.volume.clone()));
+        return Err(VolumeRequestError::NotFound(request.volume.clone()));
     }
     match request.kind() {
         RemoveSnapshot
@@ -164,13 +164,13 @@ pub(super) fn plan<'a>(
     }
 
     let is_running = |other: &VolumeOperation| other.kind() == kind && !other.has_ended();
-    if kind.is_duty() && operations_on(view, volume).any(is_running) {
+    if kind.is_backup_job() && operations_on(view, volume).any(is_running) {
         let what = match kind {
             Backup => "a backup of it",
             Verify => "a check of its backups",
             _ => "a drill of it",
         };
-        return Err(Obstacle::DutyRuns { what });
+        return Err(Obstacle::BackupJobRuns { what });
     }
 
     let keeps_volumes = kind == Failover && request.to == group.node_id && group.is_disputed(view);
@@ -290,14 +290,17 @@ fn require_backups(
 }
 
 /// Returns all that is needed to read the backups of the volume that a request names.
-pub fn backup_access(view: &View, request: &VolumeRequest) -> Result<BackupAccess, Refused> {
+pub fn backup_access(
+    view: &View,
+    request: &VolumeRequest,
+) -> Result<BackupAccess, VolumeRequestError> {
     let volume = find(view, request)?;
     let policies = Policies::of(view);
     let access = require_backups(&policies, volume, volume).and_then(|()| {
         let access = policies.access(view, volume);
         access.ok_or(Obstacle::NoSecret)
     });
-    access.map_err(|why| Refused::Because(volume.name.clone(), why.to_string()))
+    access.map_err(|why| VolumeRequestError::Because(volume.name.clone(), why.to_string()))
 }
 
 /// The warning for taking over from a node that may only be cut off. Without leases, even the tasks

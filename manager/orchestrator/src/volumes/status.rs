@@ -6,7 +6,7 @@ use model::periodic::PeriodicJob;
 use model::volume::{BackupPolicy, Direction, Inheritance, ReplicationPolicy};
 use model::{Node, STACK_LABEL, Service, Volume};
 use spec::Timestamp;
-use spec::backup::{BackupOf, History};
+use spec::backup::{BackupSubject, History};
 use spec::duration::rough;
 use store::View;
 
@@ -25,7 +25,7 @@ use crate::data;
 use crate::service::slots::{has_lease, node_name};
 
 /// How long a round of replication, and a new volume's first report, may take without an alert.
-const PATIENCE: Duration = Duration::from_mins(2);
+const ALERT_DELAY: Duration = Duration::from_mins(2);
 
 /// The state of a volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct VolumeStatus {
     /// Whether it has a schedule for backups.
     pub has_backups: bool,
     /// The IDs of its backups, checks and drills that are under way.
-    pub duties: Vec<String>,
+    pub backup_jobs: Vec<String>,
     /// What needs a person, as sentences that name the volume.
     pub problems: Vec<String>,
 }
@@ -82,8 +82,8 @@ pub fn status(
         users: users.iter().map(data::User::name).collect(),
         summary,
         has_backups: policies.backup(volume).is_some(),
-        duties: operations_on(view, volume)
-            .filter(|operation| operation.kind().is_duty() && !operation.has_ended())
+        backup_jobs: operations_on(view, volume)
+            .filter(|operation| operation.kind().is_backup_job() && !operation.has_ended())
             .map(|operation| operation.id.clone())
             .collect(),
         problems,
@@ -124,7 +124,7 @@ fn project_of(volume: &Volume) -> Option<&String> {
 /// Lists the jobs that make and prove the backups of volumes.
 pub fn periodic_jobs(view: &View, now: Timestamp) -> Vec<PeriodicJob> {
     let jobs_of = |(volume, policy): (&Volume, &BackupPolicy)| {
-        let of = BackupOf::Volume(volume.name.clone());
+        let of = BackupSubject::Volume(volume.name.clone());
         PeriodicJob::of_backups(&of, &History::from(&volume.backups), &policy.plan(), now)
     };
     let backups = Policies::of(view).backups;
@@ -140,7 +140,7 @@ pub fn service_problems(
 ) -> Vec<String> {
     let is_overdue = || {
         view.tasks_of(&service.id)
-            .any(|task| task.is_live() && now - task.meta.created_at > PATIENCE)
+            .any(|task| task.is_live() && now - task.meta.created_at > ALERT_DELAY)
     };
     let problems = of_service(service).into_keys().flat_map(|name| {
         let why = match &named(view, &name)[..] {
@@ -275,9 +275,9 @@ fn of_policies(
         && policy.to == volume.backups.to
     {
         let history = History::from(&volume.backups);
-        let of = BackupOf::Volume(volume.name.clone());
-        let troubles = history.troubles(&of, &policy.plan(), now);
-        problems.extend(troubles.iter().map(ToString::to_string));
+        let of = BackupSubject::Volume(volume.name.clone());
+        let of_backups = history.problems(&of, &policy.plan(), now);
+        problems.extend(of_backups.iter().map(ToString::to_string));
     }
     if policies.left_out.contains(&*volume.id) {
         problems.push(format!("on {}, {LEFT_OUT}", volume.node_name));
@@ -339,17 +339,17 @@ fn of_replication(
             volume.node_name
         ));
     }
-    let mut limit = 2 * Duration::from_millis(policy.every_ms) + PATIENCE;
+    let mut limit = 2 * Duration::from_millis(policy.every_ms) + ALERT_DELAY;
     if policy.failover_age_ms > 0 {
         limit = limit.min(Duration::from_millis(policy.failover_age_ms));
     }
     let moved_at = volume.moved_at.unwrap_or_default();
-    let is_new = now - volume.meta.created_at.max(moved_at) < PATIENCE;
+    let is_new = now - volume.meta.created_at.max(moved_at) < ALERT_DELAY;
     holders.iter().find_map(|node| {
         let name = node_name(view, &node.id);
         match group.replica_time(&node.id) {
             None => (!is_new).then(|| format!("its copy on {name} is not complete yet")),
-            Some(taken_at) if taken_at > now + PATIENCE => {
+            Some(taken_at) if taken_at > now + ALERT_DELAY => {
                 Some(format!("the clock of {} is wrong", volume.node_name))
             }
             Some(taken_at) => (now.abs_diff(taken_at) > limit)

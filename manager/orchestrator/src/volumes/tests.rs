@@ -1,6 +1,8 @@
 use std::time::Duration;
 
-use model::volume::{BackupHistory, BackupPolicy, Holding, Inheritance, Replica, VolumeSnapshot};
+use model::volume::{
+    BackupHistory, BackupPolicy, Inheritance, LocalCopies, Replica, VolumeSnapshot,
+};
 use model::{
     ClaimState, DataClaim, MountKind, MountSpec, Node, NodeState, OperationKind, Replicated,
     Service, ServiceMode, Volume, VolumePolicy, VolumeRequest,
@@ -62,10 +64,10 @@ fn shop(tried_at: Timestamp) -> View {
             id: name.to_owned(),
             name: name.to_owned(),
             node_id: "old".to_owned(),
-            holdings: vec![Holding {
+            holdings: vec![LocalCopies {
                 node_id: "old".to_owned(),
                 live: true,
-                ..Holding::default()
+                ..LocalCopies::default()
             }],
             backups: BackupHistory::new("/backups".to_owned(), history.clone()),
             ..Volume::default()
@@ -182,14 +184,14 @@ fn a_move_without_data_gives_up_a_volume_with_backups_only_if_that_is_named() {
 
 #[test]
 fn nothing_is_removed_under_a_name_that_could_mean_two_things() {
-    let holding = |node_id: &str| Holding {
+    let holding = |node_id: &str| LocalCopies {
         node_id: node_id.to_owned(),
         replica: Some(Replica::default()),
         snapshots: vec![VolumeSnapshot {
             name: "monday".to_owned(),
             ..VolumeSnapshot::default()
         }],
-        ..Holding::default()
+        ..LocalCopies::default()
     };
     let volume = |id: &str| {
         Change::create(Volume {

@@ -35,7 +35,7 @@ pub(crate) async fn stream(
 
 /// The first manager of a cluster that is restored from a backup, or that is forced to continue
 /// after its majority was lost.
-pub struct Founder {
+pub struct BootstrapManager {
     /// The ID of the manager's node.
     pub node_id: String,
     /// Its new Raft id.
@@ -49,7 +49,7 @@ pub async fn plant(
     directory: &Path,
     key: DataKey,
     cluster_id: &str,
-    founder: &Founder,
+    founder: &BootstrapManager,
     state: State,
 ) -> Result<(), ManagerError> {
     let storage = Storage::open(directory, key).await?;
@@ -80,8 +80,8 @@ pub async fn force(
     directory: &Path,
     key: DataKey,
     cluster_id: &str,
-    founder: &Founder,
-) -> Result<consensus::Forced, ManagerError> {
+    founder: &BootstrapManager,
+) -> Result<consensus::ForcedGroup, ManagerError> {
     let storage = Storage::open(directory, key).await?;
     let member = Member {
         node_id: founder.node_id.clone(),
@@ -122,7 +122,7 @@ pub async fn secede(manager: &Manager) -> Result<(), Status> {
 /// again.
 pub async fn settle(
     manager: &Manager,
-    founder: &Founder,
+    founder: &BootstrapManager,
     description: &NodeDescription,
 ) -> Result<(), Status> {
     manager.settle(std::time::Duration::from_secs(10)).await?;

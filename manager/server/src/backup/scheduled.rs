@@ -11,7 +11,9 @@ use model::{Cluster, ClusterBackups};
 use orchestrator::exposure;
 use orchestrator::volumes::{check_cluster_backups, shared_store_warning};
 use spec::Timestamp;
-use spec::backup::{Action, BackupOf, Consent, Duty, History, Outcome, Repository, Trouble};
+use spec::backup::{
+    Action, BackupJob, BackupProblem, BackupSubject, History, Outcome, Repository, SafetyOverride,
+};
 use store::{Change, State, View};
 use tonic::Status;
 
@@ -29,8 +31,12 @@ const PAUSE: Duration = Duration::from_secs(60);
 #[tonic::async_trait]
 pub trait Repositories: Send + Sync {
     /// Backs up a state, and the images that it names.
-    async fn save(&self, repository: Repository, state: State, consent: Option<Consent>)
-    -> Outcome;
+    async fn save(
+        &self,
+        repository: Repository,
+        state: State,
+        safety_override: Option<SafetyOverride>,
+    ) -> Outcome;
 
     /// Does something that needs no files.
     async fn run(&self, repository: Repository, action: Action) -> Outcome;
@@ -43,10 +49,10 @@ pub(crate) async fn follow_schedule(manager: Manager) {
         let Ok(turn) = manager.backup_turn().try_lock() else {
             continue;
         };
-        let Some(duty) = due(&manager.replica().view(), now()) else {
+        let Some(job) = due(&manager.replica().view(), now()) else {
             continue;
         };
-        if let Err(status) = carry_out(&manager, duty, None).await {
+        if let Err(status) = carry_out(&manager, job, None).await {
             tracing::debug!(error = status.message(), "can't back up the cluster now");
             drop(turn);
             tokio::time::sleep(PAUSE).await;
@@ -57,10 +63,10 @@ pub(crate) async fn follow_schedule(manager: Manager) {
 /// Answers `BackUpCluster`.
 pub(crate) async fn back_up_now(
     manager: &Manager,
-    consent: Option<Consent>,
+    safety_override: Option<SafetyOverride>,
 ) -> Result<BackupResult, Status> {
-    let _turn = manager.backup_turn().lock().await;
-    let mut result = carry_out(manager, Duty::BackUp, consent).await?;
+    let _guard = manager.backup_turn().lock().await;
+    let mut result = carry_out(manager, BackupJob::BackUp, safety_override).await?;
     let view = manager.replica().view();
     result
         .warnings
@@ -80,15 +86,17 @@ pub(crate) async fn schedule(
         check_keys(manager, &view, wanted).await?;
         let tried = with_history(cluster(&view)?, wanted);
         let repository = tried.repository(cluster(&view)?.backup_owner());
-        let probe = Action::Probe(request.consent().into());
+        let probe = Action::Probe(request.safety_override().into());
         if let Err(failure) = host(manager)?.run(repository, probe).await {
-            return Err(Status::failed_precondition(match failure.cause.consent() {
-                Some(consent) => format!(
-                    "{failure}; choose another destination, or repeat this with {}",
-                    consent.option()
-                ),
-                None => failure.message,
-            }));
+            return Err(Status::failed_precondition(
+                match failure.cause.safety_override() {
+                    Some(safety_override) => format!(
+                        "{failure}; choose another destination, or repeat this with {}",
+                        safety_override.option()
+                    ),
+                    None => failure.message,
+                },
+            ));
         }
     }
     let change = |view: &View| {
@@ -156,53 +164,60 @@ pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Problem> {
         return Vec::new();
     };
     let history = History::from(&backups.history);
-    let troubles = history.troubles(&BackupOf::Cluster, &backups.policy.plan(), now);
-    let problem = |trouble: Trouble| {
-        Problem::new(Subject::Cluster, Kind::ClusterBackup, trouble.cause)
-            .with_advice(Advice::run(trouble.advice, trouble.command))
+    let found = history.problems(&BackupSubject::Cluster, &backups.policy.plan(), now);
+    let problem = |found: BackupProblem| {
+        Problem::new(Subject::Cluster, Kind::ClusterBackup, found.cause)
+            .with_advice(Advice::run(found.advice, found.command))
     };
-    troubles.into_iter().map(problem).collect()
+    found.into_iter().map(problem).collect()
 }
 
 /// Lists the jobs that make and verify the cluster's own backups.
 pub(crate) fn periodic_jobs(view: &View, now: Timestamp) -> Vec<PeriodicJob> {
     scheduled(view).map_or_else(Vec::new, |backups| {
         let history = History::from(&backups.history);
-        PeriodicJob::of_backups(&BackupOf::Cluster, &history, &backups.policy.plan(), now)
+        PeriodicJob::of_backups(
+            &BackupSubject::Cluster,
+            &history,
+            &backups.policy.plan(),
+            now,
+        )
     })
 }
 
 /// A backup of the cluster takes so little that it also serves as the probe of a destination.
-fn due(view: &View, now: Timestamp) -> Option<Duty> {
+fn due(view: &View, now: Timestamp) -> Option<BackupJob> {
     let backups = scheduled(view)?;
     let history = History::from(&backups.history);
-    let is_due = |duty| {
-        let due_at = history.due_at(duty, &backups.policy.plan(), now);
+    let is_due = |job| {
+        let due_at = history.due_at(job, &backups.policy.plan(), now);
         due_at.is_some_and(|due_at| due_at <= now)
     };
-    if is_due(Duty::Probe) || is_due(Duty::BackUp) {
-        return Some(Duty::BackUp);
+    if is_due(BackupJob::Probe) || is_due(BackupJob::BackUp) {
+        return Some(BackupJob::BackUp);
     }
-    is_due(Duty::ReadBack).then_some(Duty::ReadBack)
+    is_due(BackupJob::ReadBack).then_some(BackupJob::ReadBack)
 }
 
-/// Carries out a duty, and stores its outcome. The caller has the turn.
+/// Carries out a job, and stores its outcome. The caller has the turn.
 async fn carry_out(
     manager: &Manager,
-    duty: Duty,
-    consent: Option<Consent>,
+    job: BackupJob,
+    safety_override: Option<SafetyOverride>,
 ) -> Result<BackupResult, Status> {
     let view = manager.read().await?;
     let known = cluster(&view)?;
     let used = settings(known)?;
     let repository = used.repository(known.backup_owner());
-    let outcome = if duty == Duty::ReadBack {
+    let outcome = if job == BackupJob::ReadBack {
         let parts = repository.history.parts_due(now());
         host(manager)?
             .run(repository, Action::ReadBack(parts))
             .await
     } else {
-        host(manager)?.save(repository, view.clone(), consent).await
+        host(manager)?
+            .save(repository, view.clone(), safety_override)
+            .await
     };
     let record = |view: &View| {
         let mut cluster = cluster(view)?.clone();
@@ -212,7 +227,7 @@ async fn carry_out(
             return Ok(Vec::new());
         };
         let mut history = History::from(&current.history);
-        history.record(duty, &outcome, now());
+        history.record(job, &outcome, now());
         current.history = BackupHistory::new(used.policy.to.clone(), history);
         Ok(vec![Change::update(cluster)])
     };

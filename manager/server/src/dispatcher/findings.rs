@@ -34,13 +34,13 @@ impl FindingsCache {
         })
     }
 
-    /// Waits until the findings are fresh, for `patience` at most.
-    pub(crate) async fn refresh(&self, patience: Duration) {
+    /// Waits until the findings are fresh, for `max_wait` at most.
+    pub(crate) async fn refresh(&self, max_wait: Duration) {
         let mut latest = self.latest.subscribe();
         if self.younger_than(FRESH).is_none() {
             self.is_wanted.notify_one();
             // The other problems must be listed all the same.
-            let _ = tokio::time::timeout(patience, latest.changed()).await;
+            let _ = tokio::time::timeout(max_wait, latest.changed()).await;
         }
     }
 

@@ -9,9 +9,9 @@ pub(crate) const ACK_DEADLINE: Duration = Duration::from_secs(30);
 /// The nodes that are behind, each with the version that it has to reach, and since when. A new
 /// session doesn't give a node more time.
 #[derive(Debug, Default)]
-pub(crate) struct Laggards(BTreeMap<String, (u64, Instant)>);
+pub(crate) struct LaggingNodes(BTreeMap<String, (u64, Instant)>);
 
-impl Laggards {
+impl LaggingNodes {
     /// Notes the version that each node has programmed, while `newest` is the latest.
     pub(crate) fn note(&mut self, programmed: &BTreeMap<String, u64>, newest: u64, now: Instant) {
         self.0
@@ -37,7 +37,7 @@ mod tests {
 
     #[test]
     fn a_node_is_overdue_while_it_is_stuck_but_not_while_it_follows() {
-        let mut laggards = Laggards::default();
+        let mut laggards = LaggingNodes::default();
         let start = Instant::now();
         let mut overdue = |seconds, busy, stuck, newest| {
             let now = start + Duration::from_secs(seconds);

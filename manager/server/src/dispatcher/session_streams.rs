@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
-use api::v1::{AssignmentsMessage, Errand, NodeProblems, Problem, errand};
+use api::v1::{AssignmentsMessage, NodeProblems, NodeRequest, Problem, node_request};
 use store::View;
 use tokio::sync::{Notify, watch};
 
@@ -21,7 +21,7 @@ pub(crate) struct SessionStreams {
     /// The number of the current stream of assignments; older ones end.
     stream: AtomicU64,
     sent: Mutex<SentAssignments>,
-    errands: Mutex<VecDeque<Errand>>,
+    node_requests: Mutex<VecDeque<NodeRequest>>,
     programmed: Progress,
     /// The problems that the node reported last.
     problems: Mutex<NodeProblems>,
@@ -157,44 +157,46 @@ impl SessionStreams {
             let version = found.as_ref().map_or(0, |message| message.version);
             (found, self.programmed.sent(version, expected))
         };
-        let errands: Vec<Errand> = self.errands().drain(..).collect();
-        if errands.is_empty() {
+        let node_requests: Vec<NodeRequest> = self.node_requests().drain(..).collect();
+        if node_requests.is_empty() {
             return (found, is_less);
         }
         let message = AssignmentsMessage {
-            errands,
+            node_requests,
             ..found.unwrap_or_default()
         };
         (Some(message), is_less)
     }
 
-    /// Gives the node an errand.
-    pub(crate) fn send(&self, errand: Errand) {
-        self.errands().push_back(errand);
+    /// Gives the node a node request.
+    pub(crate) fn send(&self, node_request: NodeRequest) {
+        self.node_requests().push_back(node_request);
         self.wake_assignments();
     }
 
-    /// Cancels an errand, also if it was already sent to the node.
+    /// Cancels a node request, also if it was already sent to the node.
     pub(crate) fn take_back(&self, id: &str) {
-        let mut errands = self.errands();
-        let before = errands.len();
-        errands.retain(|errand| errand.id != id);
-        if errands.len() == before {
-            errands.push_back(Errand {
+        let mut node_requests = self.node_requests();
+        let before = node_requests.len();
+        node_requests.retain(|node_request| node_request.id != id);
+        if node_requests.len() == before {
+            node_requests.push_back(NodeRequest {
                 id: identity::new_id(),
-                what: Some(errand::What::Cancel(id.to_owned())),
+                what: Some(node_request::What::Cancel(id.to_owned())),
             });
         }
-        drop(errands);
+        drop(node_requests);
         self.wake_assignments();
     }
 
-    /// Whether there are errands that were not sent yet. They are sent without delay.
-    pub(crate) fn has_errands(&self) -> bool {
-        !self.errands().is_empty()
+    /// Whether there are requests that were not sent yet. They are sent without delay.
+    pub(crate) fn has_node_requests(&self) -> bool {
+        !self.node_requests().is_empty()
     }
 
-    fn errands(&self) -> MutexGuard<'_, VecDeque<Errand>> {
-        self.errands.lock().unwrap_or_else(PoisonError::into_inner)
+    fn node_requests(&self) -> MutexGuard<'_, VecDeque<NodeRequest>> {
+        self.node_requests
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::v1::ServiceRequests;
 use diagnosis::requests::{Count, Counters, History};
-use model::{Service, TaskAnswers};
+use model::{ResponseCounts, Service};
 use spec::Timestamp;
 use store::View;
 
@@ -27,7 +27,7 @@ impl SiteHistories {
             ..Counters::default()
         };
         for task in &reported.tasks {
-            let TaskAnswers {
+            let ResponseCounts {
                 total,
                 failed,
                 recoveries,

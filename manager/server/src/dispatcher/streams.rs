@@ -88,7 +88,7 @@ pub(crate) async fn send_assignments(
     let mut due = Instant::now();
     loop {
         // What comes meanwhile goes with the next message.
-        while Instant::now() < due && !streams.has_errands() && streams.is_newest(stream) {
+        while Instant::now() < due && !streams.has_node_requests() && streams.is_newest(stream) {
             tokio::select! {
                 () = tokio::time::sleep_until(due) => {}
                 () = streams.assignments_changed() => {}

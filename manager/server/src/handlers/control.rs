@@ -14,9 +14,9 @@ use super::{
     overview, periodic, secrets, services, stacks, tasks, volumes, watch,
 };
 use crate::backup::scheduled;
-use crate::errands::{exec, logs};
 use crate::leader::requests;
 use crate::manager::Manager;
+use crate::node_requests::{exec, logs};
 
 pub(crate) struct Control(pub(crate) Manager);
 
@@ -96,8 +96,8 @@ impl Service for Control {
     }
 
     async fn query_history(&self, request: Request<HistoryQuery>) -> Answer<HistoryReply> {
-        let query = crate::errands::history::decode(request.get_ref())?;
-        crate::errands::history::answer(&self.0, &query)
+        let query = crate::node_requests::history::decode(request.get_ref())?;
+        crate::node_requests::history::answer(&self.0, &query)
             .await
             .map(Response::new)
     }
@@ -106,7 +106,7 @@ impl Service for Control {
         &self,
         request: Request<CompareFilesRequest>,
     ) -> Answer<CompareFilesReply> {
-        crate::errands::files::compare(&self.0, request.get_ref())
+        crate::node_requests::files::compare(&self.0, request.get_ref())
             .await
             .map(Response::new)
     }
@@ -482,8 +482,8 @@ impl Service for Control {
         &self,
         request: Request<BackUpClusterRequest>,
     ) -> Answer<model::volume::BackupResult> {
-        let consent = request.get_ref().consent().into();
-        let result = scheduled::back_up_now(&self.0, consent).await;
+        let safety_override = request.get_ref().safety_override().into();
+        let result = scheduled::back_up_now(&self.0, safety_override).await;
         result.map(Response::new)
     }
 

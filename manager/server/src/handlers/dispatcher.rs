@@ -23,9 +23,9 @@ use super::description::{self, Reservation, UniqueValue};
 use super::request::caller;
 use super::{clones, nodes};
 use crate::dispatcher::{Report, check_report, send_assignments, send_session};
-use crate::errands::{CallerChannels, Errands, LogMessage};
 use crate::leader;
 use crate::manager::Manager;
+use crate::node_requests::{CallerChannels, LogMessage, NodeRequests};
 
 /// The reply to a node whose session has ended. It registers again.
 const SESSION_OVER: &str = "this session has ended; start a new one";
@@ -276,9 +276,9 @@ impl Service for Dispatcher {
         let node_id = caller(&request)?.node_id()?.to_owned();
         let mut sent = request.into_inner();
         let first = first(sent.message().await?)?;
-        let errand = first.errand.clone();
-        let CallerChannels::Logs(tx) = self.0.errands().take(&errand, &node_id)? else {
-            return Err(Status::invalid_argument("this errand is not for logs"));
+        let node_request = first.node_request.clone();
+        let CallerChannels::Logs(tx) = self.0.node_requests().take(&node_request, &node_id)? else {
+            return Err(Status::invalid_argument("this request is not for logs"));
         };
         let mut message = Some(first);
         let mut is_complete = false;
@@ -295,7 +295,7 @@ impl Service for Dispatcher {
                 () = tx.closed() => return Ok(Response::new(SendLogsReply {})),
             };
         }
-        self.0.errands().done(&errand);
+        self.0.node_requests().done(&node_request);
         if is_complete {
             let _ = tx.send(LogMessage::End).await;
         }
@@ -313,13 +313,15 @@ impl Service for Dispatcher {
             input,
             output,
             ends_with,
-        } = self.0.errands().take(&first.errand, &node_id)?
+        } = self.0.node_requests().take(&first.node_request, &node_id)?
         else {
-            return Err(Status::invalid_argument("this errand is not for a command"));
+            return Err(Status::invalid_argument(
+                "this request is not for a command",
+            ));
         };
-        let errands = self.0.errands().clone();
+        let node_requests = self.0.node_requests().clone();
         tokio::spawn(async move {
-            pass_back(first, sent, &output, &errands).await;
+            pass_back(first, sent, &output, &node_requests).await;
             drop((output, ends_with));
         });
         let input = ReceiverStream::new(input).map(Ok);
@@ -444,7 +446,7 @@ fn within(mut problems: NodeProblems) -> NodeProblems {
 }
 
 fn first<T>(message: Option<T>) -> Result<T, Status> {
-    message.ok_or_else(|| Status::invalid_argument("the first message must name the errand"))
+    message.ok_or_else(|| Status::invalid_argument("the first message must name the request"))
 }
 
 /// Forwards the output of a process until it has ended or the caller has disconnected.
@@ -452,14 +454,14 @@ async fn pass_back(
     first: NodeExec,
     mut sent: Streaming<NodeExec>,
     output: &mpsc::Sender<Result<ExecOutput, Status>>,
-    errands: &Errands,
+    node_requests: &NodeRequests,
 ) {
-    let errand = first.errand.clone();
+    let node_request = first.node_request.clone();
     let mut message = Some(first);
     let mut ended = false;
     while let Some(part) = message {
         if !part.error.is_empty() {
-            errands.done(&errand);
+            node_requests.done(&node_request);
             let _ = output
                 .send(Err(Status::failed_precondition(part.error)))
                 .await;
@@ -476,7 +478,7 @@ async fn pass_back(
             () = output.closed() => return,
         };
     }
-    errands.done(&errand);
+    node_requests.done(&node_request);
     if !ended {
         let lost = "the connection to the task's node was lost; the command may still be running";
         let _ = output.send(Err(Status::unavailable(lost))).await;

@@ -27,10 +27,10 @@ use super::while_leading::while_leading;
 use super::{certificates, diagnose, images, run, services, stacks, strip, tasks};
 use crate::access::not_for_keys;
 use crate::actor;
-use crate::budget::{Budget, Work};
-use crate::errands::{files, history, logs};
+use crate::budget::{Budget, RequestClass};
 use crate::leader::requests;
 use crate::manager::Manager;
+use crate::node_requests::{files, history, logs};
 
 /// The size of the largest request other than a deployment, in bytes.
 const MAX_QUESTION_BYTES: usize = 64 << 10;
@@ -117,13 +117,13 @@ impl KeyApi {
     {
         let path = request.uri().path();
         let (work, limit) = if path.ends_with("/DeployStack") || path.ends_with("/CompareFiles") {
-            (Work::Deployment, api::MAX_MESSAGE_BYTES)
+            (RequestClass::Deployment, api::MAX_MESSAGE_BYTES)
         } else if path.ends_with("/RollbackStack") || path.ends_with("/QueryHistory") {
-            (Work::Deployment, MAX_QUESTION_BYTES)
+            (RequestClass::Deployment, MAX_QUESTION_BYTES)
         } else {
-            (Work::Question, MAX_QUESTION_BYTES)
+            (RequestClass::Question, MAX_QUESTION_BYTES)
         };
-        let _turn = self.budget.clone().turn(work).await;
+        let _guard = self.budget.clone().turn(work).await;
         let service = service_fn(move |message| {
             let mut api = self.clone();
             async move {
@@ -393,7 +393,7 @@ impl KeyApi {
         }
         let manager = self.manager;
         let id = self.key.id;
-        drop(self.budget.turn(Work::Deployment).await);
+        drop(self.budget.turn(RequestClass::Deployment).await);
         let is_valid = {
             let manager = manager.clone();
             let id = id.clone();

@@ -79,14 +79,14 @@ pub async fn refuse_beside_majority(manager: &Manager) -> Result<(), Status> {
     let status = manager.status();
     let mut voters = status.members.clone();
     voters.retain(|member| member.voter);
-    let deadline = Instant::now() + status.patience * 4;
+    let deadline = Instant::now() + status.max_wait * 4;
     while voters.len() > 1 && Instant::now() < deadline {
         let answers = ask_all(manager, &voters, None).await;
         let answering = answers.iter().flatten().count();
         if answering < status.quorum() {
             break;
         }
-        let attempts = ask_all(manager, &voters, Some(status.patience)).await;
+        let attempts = ask_all(manager, &voters, Some(status.max_wait)).await;
         // An earlier version doesn't try, so it has to be trusted.
         let commits = |answer: &DescribeReply| answer.commits != Some(false);
         if attempts.iter().flatten().any(commits) {
@@ -117,9 +117,9 @@ async fn ask_all(
             return Some(describe(manager, request).await);
         }
         let distance = member.round_trip.unwrap_or_default() * DESCRIBE_ROUND_TRIPS;
-        let patience = DESCRIBE_TIMEOUT + distance + commit_within.unwrap_or_default();
+        let max_wait = DESCRIBE_TIMEOUT + distance + commit_within.unwrap_or_default();
         let mut client = manager.peers().raft(&member.member).ok()?;
-        let answer = timeout(patience, client.describe(request)).await;
+        let answer = timeout(max_wait, client.describe(request)).await;
         Some(answer.ok()?.ok()?.into_inner())
     };
     let mut asking = Vec::new();

@@ -13,7 +13,7 @@ use api::v1::{
 };
 use model::image::CLUSTER_PREFIX;
 use model::{ClusterImage, DiskRetention, Node};
-use orchestrator::images::downloads::{Source, patience};
+use orchestrator::images::downloads::{Source, max_wait};
 use orchestrator::images::{self, ImageUse, Inventory, NodeWork};
 use store::View;
 use tokio::sync::mpsc;
@@ -227,7 +227,7 @@ async fn send_sources(
     sources: &SourceSender,
 ) -> bool {
     loop {
-        if timeout(patience(size), download.source()).await.is_err() {
+        if timeout(max_wait(size), download.source()).await.is_err() {
             download.set_overdue(&manager.replica().view());
         }
         let source = download.source().await;

@@ -6,7 +6,7 @@ use api::v1::ListPeriodicJobsReply;
 use model::periodic::{PeriodicJob, PeriodicWork};
 use model::volume::StoredAttempt;
 use orchestrator::volumes;
-use spec::backup::BackupOf;
+use spec::backup::BackupSubject;
 use tonic::Status;
 
 use crate::backup::scheduled;
@@ -28,7 +28,7 @@ pub(super) async fn list(manager: &Manager) -> Result<ListPeriodicJobsReply, Sta
         jobs.push(PeriodicJob::every(
             Duration::from_millis(alerting.interval_ms),
             PeriodicWork::SendAlerts,
-            BackupOf::Cluster.to_string(),
+            BackupSubject::Cluster.to_string(),
             last_runs.alerts.clone(),
         ));
     }

@@ -127,7 +127,7 @@ async fn commits(manager: &Manager) -> bool {
     let status = manager.status();
     let committing = manager.propose(status.leadership.term, Vec::new());
     status.leadership.is_self
-        && tokio::time::timeout(status.patience, committing)
+        && tokio::time::timeout(status.max_wait, committing)
             .await
             .is_ok_and(|result| result.is_ok())
 }

@@ -16,8 +16,8 @@ use tonic::Status;
 
 use super::find::find;
 use crate::clock::now;
-use crate::errands::exec;
 use crate::manager::Manager;
+use crate::node_requests::exec;
 use crate::{actor, handlers};
 
 /// How long a command waits for a node before the caller is told why it has none.

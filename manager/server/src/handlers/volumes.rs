@@ -5,7 +5,7 @@ use std::time::Duration;
 use api::v1::{CopySummary, ListVolumesReply, OperationView, VolumeSummary};
 use model::volume::Inheritance;
 use model::{BackupAccess, Volume, VolumeOperation, VolumeRequest};
-use orchestrator::volumes::{self, Policies, Refused};
+use orchestrator::volumes::{self, Policies, VolumeRequestError};
 use spec::Timestamp;
 use spec::provenance::Provenance;
 use store::View;
@@ -108,10 +108,10 @@ fn find<'a>(view: &'a View, id: &str) -> Result<&'a VolumeOperation, Status> {
     })
 }
 
-fn refusal(refused: Refused) -> Status {
+fn refusal(refused: VolumeRequestError) -> Status {
     match refused {
-        Refused::NotFound(_) => Status::not_found(refused.to_string()),
-        Refused::Because(..) => Status::failed_precondition(refused.to_string()),
+        VolumeRequestError::NotFound(_) => Status::not_found(refused.to_string()),
+        VolumeRequestError::Because(..) => Status::failed_precondition(refused.to_string()),
     }
 }
 
@@ -195,7 +195,7 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
             .drilled
             .as_ref()
             .map_or(0, |proof| proof.at.as_millis()),
-        duties: status.duties,
+        backup_jobs: status.backup_jobs,
         backup_owner: volume.backup_owner().to_owned(),
         stack: (volume.labels.get(model::STACK_LABEL).cloned()).unwrap_or_default(),
         project_path: volume.labels.get(model::ProjectFiles::PATH_LABEL).cloned(),

@@ -1,8 +1,9 @@
-//! Shows the pending deployments to the orchestrator's [`Judge`], and commits their results.
+//! Shows the pending deployments to the orchestrator's [`OutcomeTracker`], and commits their
+//! results.
 
 use std::time::{Duration, Instant};
 
-use orchestrator::stack::{self, Judge, Observations};
+use orchestrator::stack::{self, Observations, OutcomeTracker};
 use tokio::time::sleep;
 
 use super::requests;
@@ -20,7 +21,7 @@ const REST_FACTOR: u32 = 4;
 
 /// Records the results of deployments for as long as this manager leads.
 pub(super) async fn record_results(manager: Manager) {
-    let mut judge = Judge::new(now());
+    let mut judge = OutcomeTracker::new(now());
     let mut version = manager.replica().version();
     let mut needs_counts = false;
     let mut rest = Duration::ZERO;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use telemetry::findings::{self, Findings};
 
-use crate::errands::history::ask_nodes;
 use crate::manager::Manager;
+use crate::node_requests::history::ask_nodes;
 
 /// How long a node may take. `why` and `doctor` wait for it.
 const TIMEOUT: Duration = Duration::from_secs(2);

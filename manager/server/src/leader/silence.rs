@@ -12,7 +12,7 @@ impl SilentManagers {
     /// Looks at the group, and tells what has changed.
     pub(super) fn look(&mut self, status: &Status) {
         let silent = |member: &MemberStatus| {
-            member.id != status.id && member.silent_for.is_some_and(|ago| ago > status.patience)
+            member.id != status.id && member.silent_for.is_some_and(|ago| ago > status.max_wait)
         };
         for member in &status.members {
             let was = self.0.contains(&member.id);

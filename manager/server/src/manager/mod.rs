@@ -25,10 +25,10 @@ use crate::background::Background;
 use crate::backup::Repositories;
 use crate::counters::Counters;
 use crate::dispatcher::DispatcherState;
-use crate::errands::Errands;
 use crate::event_journal::EventJournal;
 use crate::failure;
 use crate::image_tracker::ImageTracker;
+use crate::node_requests::NodeRequests;
 use crate::proposer::Proposer;
 use crate::raft_runtime::RaftRuntime;
 use crate::replica::{Machine, Replica};
@@ -118,7 +118,7 @@ struct Inner {
     peers: Peers,
     sessions: Mutex<Sessions>,
     dispatcher: DispatcherState,
-    errands: Errands,
+    node_requests: NodeRequests,
     event_journal: Arc<EventJournal>,
     images: ImageTracker,
     volume_orders: OrdersByNode,
@@ -169,7 +169,7 @@ impl Manager {
             peers,
             sessions: Mutex::default(),
             dispatcher: DispatcherState::default(),
-            errands: Errands::default(),
+            node_requests: NodeRequests::default(),
             event_journal: Arc::new(EventJournal::new(
                 setup.directory.join("events"),
                 setup.data_key,
@@ -249,8 +249,8 @@ impl Manager {
     }
 
     /// Waits until there is a leader and this manager is up to date.
-    pub async fn settle(&self, patience: Duration) -> Result<(), Status> {
-        self.leader(patience, false).await.map(|_| ())
+    pub async fn settle(&self, max_wait: Duration) -> Result<(), Status> {
+        self.leader(max_wait, false).await.map(|_| ())
     }
 
     /// Transfers leadership to another manager, if there is one.
@@ -326,8 +326,8 @@ impl Manager {
         &self.0.dispatcher
     }
 
-    pub(crate) fn errands(&self) -> &Errands {
-        &self.0.errands
+    pub(crate) fn node_requests(&self) -> &NodeRequests {
+        &self.0.node_requests
     }
 
     pub(crate) fn event_journal(&self) -> &Arc<EventJournal> {
@@ -385,7 +385,7 @@ impl Manager {
     /// forwarded is not forwarded again.
     pub(crate) async fn leader(
         &self,
-        patience: Duration,
+        max_wait: Duration,
         forwarded: bool,
     ) -> Result<Leader, Status> {
         let started = tokio::time::Instant::now();
@@ -413,17 +413,17 @@ impl Manager {
             }
             // The other manager may be wrong, or this one may have been elected just now and is
             // about to be ready.
-            let patience = if forwarded && !now.is_self {
-                patience.min(FORWARD_TIMEOUT)
+            let max_wait = if forwarded && !now.is_self {
+                max_wait.min(FORWARD_TIMEOUT)
             } else {
-                patience
+                max_wait
             };
             tokio::select! {
                 changed = leadership.changed() => if changed.is_err() {
                     return Err(Status::unavailable("this manager is stopping"));
                 },
                 _ = ready.changed() => {}
-                () = tokio::time::sleep_until(started + patience) => return Err(Status::unavailable(self.leaderless())),
+                () = tokio::time::sleep_until(started + max_wait) => return Err(Status::unavailable(self.leaderless())),
             }
         }
     }
@@ -455,7 +455,7 @@ impl Manager {
         status.voters() == 1
             || status
                 .quorum_acknowledged
-                .is_none_or(|ago| ago < status.patience)
+                .is_none_or(|ago| ago < status.max_wait)
     }
 
     fn leaderless(&self) -> String {

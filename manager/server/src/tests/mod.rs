@@ -1,9 +1,9 @@
 //! A manager with fake nodes: user requests, assignments, and their results.
 
-mod errands;
 mod group;
 mod messages;
 mod networks;
+mod node_requests;
 mod place;
 mod roaming;
 mod scaling;

@@ -235,7 +235,7 @@ pub(crate) struct Hollow {
     pub(crate) dispatcher: DispatcherClient<Channel>,
     pub(crate) session_id: String,
     pub(crate) told: Arc<Mutex<Told>>,
-    pub(crate) errands: mpsc::UnboundedReceiver<Errand>,
+    pub(crate) node_requests: mpsc::UnboundedReceiver<NodeRequest>,
     pub(crate) manners: Arc<Manners>,
     work: tokio::task::JoinHandle<()>,
 }
@@ -270,7 +270,7 @@ impl Hollow {
         assert!(!first.roots_pem.is_empty() && !first.manager_addresses.is_empty());
         let session_id = first.session_id;
         let told = Arc::<Mutex<Told>>::default();
-        let (gives, errands) = mpsc::unbounded_channel();
+        let (gives, node_requests) = mpsc::unbounded_channel();
         let manners = Arc::<Manners>::default();
         let mut pretended = Pretended {
             name: name.to_owned(),
@@ -286,7 +286,7 @@ impl Hollow {
             dispatcher,
             session_id,
             told,
-            errands,
+            node_requests,
             work,
         }
     }
@@ -296,10 +296,11 @@ impl Hollow {
         self.told.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The next errand.
-    pub(crate) async fn errand(&mut self) -> Errand {
-        let next = tokio::time::timeout(wait::timeout(), self.errands.recv()).await;
-        next.expect("an errand in time").expect("an errand")
+    /// The next request.
+    pub(crate) async fn node_request(&mut self) -> NodeRequest {
+        let next = tokio::time::timeout(wait::timeout(), self.node_requests.recv()).await;
+        next.expect("a node request in time")
+            .expect("a node request")
     }
 
     /// Says that it has programmed what it was told.
@@ -338,7 +339,7 @@ impl Pretended {
     async fn live(
         &mut self,
         mut session: tonic::Streaming<SessionMessage>,
-        gives: mpsc::UnboundedSender<Errand>,
+        gives: mpsc::UnboundedSender<NodeRequest>,
     ) {
         let asked = AssignmentsRequest {
             session_id: self.session_id.clone(),
@@ -355,8 +356,8 @@ impl Pretended {
                         "the first is everything, others are not"
                     );
                     complete = false;
-                    for errand in message.errands.drain(..) {
-                        drop(gives.send(errand));
+                    for node_request in message.node_requests.drain(..) {
+                        drop(gives.send(node_request));
                     }
                     self.answer(message).await;
                 }

@@ -40,7 +40,7 @@ pub fn query(now: Timestamp) -> Query {
             Window::of_frames(medium..fine, Resolution::Medium),
             Window::of_frames(fine..Resolution::Fine.floor(now), Resolution::Fine),
         ],
-        usage: UsageDetail::Troubled,
+        usage: UsageDetail::UnderPressure,
         ..Query::default()
     }
 }

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::{Answer, DiskSpace, Frame, NodeAnswer, Release, SiteKey, Usage};
+use crate::{DiskSpace, Frame, NodeResponse, QueryResponse, Release, SiteKey, Usage};
 
 /// Records some minutes up to 14:10, and returns the findings. `fill` gets each frame with the
 /// seconds since its start.
@@ -22,12 +22,12 @@ fn findings(minutes: i64, fill: impl Fn(&mut Frame, i64)) -> Vec<String> {
             .or_insert(Frame::starting_at(start))
             .append(&frame);
     }
-    let node = NodeAnswer {
+    let node = NodeResponse {
         id: "n".to_owned(),
         name: "node1".to_owned(),
-        answer: Answer {
+        answer: QueryResponse {
             frames: frames.into_values().collect(),
-            ..Answer::default()
+            ..QueryResponse::default()
         },
     };
     let found = Findings::of(

@@ -71,7 +71,7 @@ pub(super) fn slowdown(
         .p99()
         .filter(|p99| *p99 > NOTICEABLE)?;
     let rise = (1..samples.len())
-        .filter_map(|index| Rise::at(samples, index, current))
+        .filter_map(|index| Slowdown::at(samples, index, current))
         .max_by(|one, other| one.weight.total_cmp(&other.weight))?;
     // The release must lie between the two measurements.
     let earliest = (rise.time.start - AFTER_RELEASE).max(samples[0].time.end);
@@ -113,7 +113,7 @@ pub(super) fn slowdown(
 }
 
 /// A step from which on a site is slower than before.
-struct Rise {
+struct Slowdown {
     time: Range<Timestamp>,
     before: Duration,
     after: Duration,
@@ -122,9 +122,9 @@ struct Rise {
     weight: f64,
 }
 
-impl Rise {
+impl Slowdown {
     /// Compares the requests before a sample with those from it on. `current` is the latest p99.
-    fn at(samples: &[Sample], index: usize, current: Duration) -> Option<Rise> {
+    fn at(samples: &[Sample], index: usize, current: Duration) -> Option<Slowdown> {
         const MIN_BASELINE: u64 = 20;
         const MIN_SLOW_REQUESTS: u64 = 10;
         /// One stall, such as that of a restart, can touch two steps.
@@ -144,7 +144,7 @@ impl Rise {
         let slow_steps = later.iter().filter(|sample| is_slow(sample)).count();
         // Otherwise these are separate spikes.
         let is_steady = slow_steps >= MIN_SLOW_STEPS.max(later.len() / 2);
-        (is_steady && slow >= MIN_SLOW_REQUESTS).then_some(Rise {
+        (is_steady && slow >= MIN_SLOW_REQUESTS).then_some(Slowdown {
             time: later[0].time.clone(),
             before,
             after: since.p99().filter(|after| *after > limit)?,

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::backup::record::{Backup, Cause, Consent, Failure, Outcome, Report};
-use crate::backup::subject::BackupOf;
+use crate::backup::record::{Backup, Cause, Failure, Outcome, Report, SafetyOverride};
+use crate::backup::subject::BackupSubject;
 use crate::duration::rough;
 use crate::schedule::Schedule;
 use crate::timestamp::{Timestamp, zero_for_none};
@@ -52,7 +52,7 @@ pub struct Drill {
 
 /// The kinds of work on the backups of a volume, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Duty {
+pub enum BackupJob {
     /// Try a new destination, so that a mistake doesn't wait for the schedule.
     Probe,
     /// Make a backup.
@@ -63,9 +63,14 @@ pub enum Duty {
     Drill,
 }
 
-impl Duty {
-    /// All duties, the most urgent first.
-    pub const ALL: [Duty; 4] = [Duty::Probe, Duty::BackUp, Duty::ReadBack, Duty::Drill];
+impl BackupJob {
+    /// All jobs, the most urgent first.
+    pub const ALL: [BackupJob; 4] = [
+        BackupJob::Probe,
+        BackupJob::BackUp,
+        BackupJob::ReadBack,
+        BackupJob::Drill,
+    ];
 }
 
 /// How the backups of a volume have gone.
@@ -90,9 +95,9 @@ pub struct History {
     /// The last backup of full size, while the new ones are only a fraction of that.
     pub shrunk_from: Option<Backup>,
     /// The last backup that was read back.
-    pub verified: Option<Proof>,
+    pub verified: Option<Verification>,
     /// The last backup that has passed a drill.
-    pub drilled: Option<Proof>,
+    pub drilled: Option<Verification>,
     /// The last attempt to read the repository back.
     pub read_back: Option<Attempt>,
     /// The last drill.
@@ -116,7 +121,7 @@ pub struct Attempt {
 
 /// The evidence that a backup is good.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Proof {
+pub struct Verification {
     /// The ID of the backup.
     pub backup_id: String,
     /// When it was found to be good.
@@ -126,7 +131,7 @@ pub struct Proof {
 
 /// Something about the backups of a volume that needs a person.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trouble {
+pub struct BackupProblem {
     /// The rest of a sentence about the volume.
     pub cause: String,
     /// What to do, with `{}` in place of the command.
@@ -137,7 +142,7 @@ pub struct Trouble {
     pub is_late: bool,
 }
 
-impl std::fmt::Display for Trouble {
+impl std::fmt::Display for BackupProblem {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let advice = self.advice.replace("{}", &format!("`{}`", self.command));
         write!(f, "{}; {advice}", self.cause)
@@ -153,8 +158,8 @@ impl History {
         }
     }
 
-    /// Returns when a duty is due; `None` for never. One that was missed is made up for.
-    pub fn due_at(&self, duty: Duty, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
+    /// Returns when a job is due; `None` for never. One that was missed is made up for.
+    pub fn due_at(&self, job: BackupJob, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         let after = |last_at: Timestamp, next: &dyn Fn(Timestamp) -> Option<Timestamp>| {
             if last_at > now + SKEW {
                 Some(now)
@@ -169,9 +174,9 @@ impl History {
         let later = |last_at, pause| after(last_at, &|last_at| Some(last_at + pause));
         let ended_at =
             |last: &Option<Attempt>| last.as_ref().map_or(self.since, |attempt| attempt.ended_at);
-        match duty {
-            Duty::Probe => (self.tried_at.is_none()).then_some(now),
-            Duty::BackUp => {
+        match job {
+            BackupJob::Probe => (self.tried_at.is_none()).then_some(now),
+            BackupJob::BackUp => {
                 let last_at = self.tried_at.unwrap_or(self.since);
                 let damaged_at = self.damage.as_ref().map(|found| found.ended_at);
                 let failed_at = (!self.error.is_empty()).then_some(last_at).or(damaged_at);
@@ -182,26 +187,26 @@ impl History {
                     .min()
             }
             _ if self.last_good.is_none() => None,
-            Duty::ReadBack => {
+            BackupJob::ReadBack => {
                 let has_failed = error_of(&self.read_back).is_some();
                 let pause = if has_failed { RETRY_AFTER } else { DAY };
                 later(ended_at(&self.read_back), pause)
             }
-            Duty::Drill => by_schedule(plan.drill.schedule.as_ref()?, ended_at(&self.drill)),
+            BackupJob::Drill => by_schedule(plan.drill.schedule.as_ref()?, ended_at(&self.drill)),
         }
     }
 
-    /// Returns how a duty has last ended; `None` if it never has.
-    pub fn last_attempt(&self, duty: Duty) -> Option<Attempt> {
-        match duty {
-            Duty::Probe | Duty::BackUp => {
+    /// Returns how a job has last ended; `None` if it never has.
+    pub fn last_attempt(&self, job: BackupJob) -> Option<Attempt> {
+        match job {
+            BackupJob::Probe | BackupJob::BackUp => {
                 let error = Some(self.error.clone()).filter(|error| !error.is_empty());
                 (self.last_good.is_some() || error.is_some()).then_some(Attempt {
                     ended_at: self.tried_at.unwrap_or(self.since),
                     error,
                 })
             }
-            Duty::ReadBack => {
+            BackupJob::ReadBack => {
                 // Each new backup is read back too.
                 let of_backup = self.verified.as_ref().map(|proof| Attempt {
                     ended_at: proof.at,
@@ -209,7 +214,7 @@ impl History {
                 });
                 self.damage.clone().or(self.read_back.clone()).or(of_backup)
             }
-            Duty::Drill => self.drill.clone(),
+            BackupJob::Drill => self.drill.clone(),
         }
     }
 
@@ -222,8 +227,8 @@ impl History {
             .collect()
     }
 
-    /// Notes the outcome of a duty.
-    pub fn record(&mut self, duty: Duty, outcome: &Outcome, now: Timestamp) {
+    /// Notes the outcome of a job.
+    pub fn record(&mut self, job: BackupJob, outcome: &Outcome, now: Timestamp) {
         let failure = outcome.as_ref().err();
         let cause = failure.map(|failure| failure.cause);
         let error = failure.map(|failure| failure.message.clone());
@@ -236,26 +241,28 @@ impl History {
                 _ => error.clone(),
             },
         };
-        match duty {
-            Duty::Probe if self.tried_at.is_some() => return,
+        match job {
+            BackupJob::Probe if self.tried_at.is_some() => return,
             // It doesn't postpone the first backup.
-            Duty::Probe => self.tried_at = Some(self.since),
-            Duty::BackUp => {
+            BackupJob::Probe => self.tried_at = Some(self.since),
+            BackupJob::BackUp => {
                 self.tried_at = Some(now);
                 if let Some(damage) = &mut self.damage {
                     damage.ended_at = damage.ended_at.min(now);
                 }
             }
-            Duty::ReadBack => self.read_back = Some(attempt(&self.read_back)),
-            Duty::Drill => self.drill = Some(attempt(&self.drill)),
+            BackupJob::ReadBack => self.read_back = Some(attempt(&self.read_back)),
+            BackupJob::Drill => self.drill = Some(attempt(&self.drill)),
         }
         // Only a backup can tell that a destination is in order again.
-        if (duty <= Duty::BackUp && cause != Some(Cause::Cancelled)) || cause == Some(Cause::Lost) {
+        if (job <= BackupJob::BackUp && cause != Some(Cause::Cancelled))
+            || cause == Some(Cause::Lost)
+        {
             self.error = error.clone().unwrap_or_default();
             self.cause = cause.unwrap_or_default();
         }
         match outcome {
-            Ok(report) => self.record_success(duty, report, now),
+            Ok(report) => self.record_success(job, report, now),
             Err(failure) => self.note_damage(failure, now),
         }
     }
@@ -270,17 +277,17 @@ impl History {
         }
     }
 
-    fn record_success(&mut self, duty: Duty, report: &Report, now: Timestamp) {
+    fn record_success(&mut self, job: BackupJob, report: &Report, now: Timestamp) {
         let Some(backup) = report.backups.last() else {
             return;
         };
-        let proof = Some(Proof {
+        let proof = Some(Verification {
             backup_id: backup.id.clone(),
             at: now,
         });
-        match duty {
-            Duty::Probe => {}
-            Duty::BackUp => {
+        match job {
+            BackupJob::Probe => {}
+            BackupJob::BackUp => {
                 self.last_good = Some(backup.taken_at);
                 self.shrunk_from.clone_from(&report.shrunk_from);
                 self.damage = None;
@@ -289,7 +296,7 @@ impl History {
                     attempt.error = None;
                 }
             }
-            Duty::ReadBack => {
+            BackupJob::ReadBack => {
                 self.next_part = (self.next_part + report.parts_read) % PARTS;
                 self.part_read_at = Some(now);
                 self.damage.take_if(|_| report.parts_read == PARTS);
@@ -297,7 +304,7 @@ impl History {
                     self.verified = proof;
                 }
             }
-            Duty::Drill => self.drilled = proof,
+            BackupJob::Drill => self.drilled = proof,
         }
     }
 
@@ -311,10 +318,11 @@ impl History {
     }
 
     /// Returns what needs a person.
-    pub fn troubles(&self, of: &BackupOf, plan: &Plan, now: Timestamp) -> Vec<Trouble> {
-        let mut troubles: Vec<Trouble> = self.backup_trouble(of, plan, now).into_iter().collect();
+    pub fn problems(&self, of: &BackupSubject, plan: &Plan, now: Timestamp) -> Vec<BackupProblem> {
+        let mut problems: Vec<BackupProblem> =
+            self.backup_problem(of, plan, now).into_iter().collect();
         let mut add = |cause, advice, command| {
-            troubles.push(Trouble {
+            problems.push(BackupProblem {
                 cause,
                 advice,
                 command,
@@ -336,7 +344,7 @@ impl History {
                     full.short_id()
                 ),
                 "restore that one, or if it was meant to shrink, run {}",
-                of.backup_command(Some(Consent::AcceptSize)),
+                of.backup_command(Some(SafetyOverride::AcceptSize)),
             );
         }
         if let Some(error) = error_of(&self.read_back).filter(|error| **error != self.error) {
@@ -353,11 +361,16 @@ impl History {
                 format!("minictl volume drill {}", of.repository_name()),
             );
         }
-        troubles
+        problems
     }
 
     /// A backup may take a quarter of its interval, but at least 5 minutes and at most 6 hours.
-    fn backup_trouble(&self, of: &BackupOf, plan: &Plan, now: Timestamp) -> Option<Trouble> {
+    fn backup_problem(
+        &self,
+        of: &BackupSubject,
+        plan: &Plan,
+        now: Timestamp,
+    ) -> Option<BackupProblem> {
         let last = match self.last_good {
             None => "it has no good one yet".to_owned(),
             Some(last_good) => format!("the last good one is {} old", rough(now - last_good)),
@@ -368,13 +381,13 @@ impl History {
             } else {
                 format!("its backup has failed, and {last}: {}", self.error)
             };
-            return Some(Trouble::of_backup(cause, self.cause, of));
+            return Some(BackupProblem::of_backup(cause, self.cause, of));
         }
         let schedule = match Schedule::parse(&plan.cron) {
             Ok(schedule) => schedule,
             // A time zone may have been known where the schedule was checked, and not here.
             Err(why) => {
-                return Some(Trouble {
+                return Some(BackupProblem {
                     cause: format!("its schedule can't be followed, and {last}: {why}"),
                     advice: "change the schedule, and back it up now with {}",
                     command: of.backup_command(None),
@@ -382,10 +395,10 @@ impl History {
                 });
             }
         };
-        let due_at = self.due_at(Duty::BackUp, plan, now)?;
+        let due_at = self.due_at(BackupJob::BackUp, plan, now)?;
         let interval = schedule.next_after(due_at)? - due_at;
         let is_late = now > due_at + (interval / 4).clamp(5 * MINUTE, 360 * MINUTE);
-        is_late.then(|| Trouble {
+        is_late.then(|| BackupProblem {
             cause: format!("its backup is late, and {last}"),
             advice: "back it up now with {}",
             command: of.backup_command(None),
@@ -394,9 +407,9 @@ impl History {
     }
 }
 
-impl Trouble {
+impl BackupProblem {
     /// Adds the advice for a backup that has failed.
-    pub fn of_backup(cause: String, kind: Cause, of: &BackupOf) -> Trouble {
+    pub fn of_backup(cause: String, kind: Cause, of: &BackupSubject) -> BackupProblem {
         let advice = match kind {
             Cause::Foreign => {
                 "choose another destination, or if that writer is no longer in use, restore what you need from it, and then run {}"
@@ -404,10 +417,10 @@ impl Trouble {
             Cause::Lost => "bring them back, or begin again with {}",
             _ => "when the cause is gone, back it up with {}",
         };
-        Trouble {
+        BackupProblem {
             cause,
             advice,
-            command: of.backup_command(kind.consent()),
+            command: of.backup_command(kind.safety_override()),
             is_late: false,
         }
     }

@@ -28,67 +28,67 @@ fn failure(cause: Cause) -> Outcome {
 
 fn backed_up_at(now: Timestamp) -> History {
     let mut history = History::since(hour(1));
-    history.record(Duty::BackUp, &success(now), now);
+    history.record(BackupJob::BackUp, &success(now), now);
     history
 }
 
-/// Returns the most urgent duty that is due, or else the next one, and its time.
-fn next_duty(history: &History, plan: &Plan, now: Timestamp) -> Option<(Duty, Timestamp)> {
-    let with_time = |duty| Some((duty, history.due_at(duty, plan, now)?));
-    let pending = Duty::ALL.into_iter().filter_map(with_time);
-    pending.min_by_key(|(duty, due_at)| ((*due_at).max(now), *duty))
+/// Returns the most urgent job that is due, or else the next one, and its time.
+fn next_job(history: &History, plan: &Plan, now: Timestamp) -> Option<(BackupJob, Timestamp)> {
+    let with_time = |job| Some((job, history.due_at(job, plan, now)?));
+    let pending = BackupJob::ALL.into_iter().filter_map(with_time);
+    pending.min_by_key(|(job, due_at)| ((*due_at).max(now), *job))
 }
 
 fn causes(history: &History, now: Timestamp) -> Vec<String> {
-    let troubles = history.troubles(&BackupOf::Volume("v".to_owned()), &nightly(), now);
-    troubles.into_iter().map(|trouble| trouble.cause).collect()
+    let problems = history.problems(&BackupSubject::Volume("v".to_owned()), &nightly(), now);
+    problems.into_iter().map(|problem| problem.cause).collect()
 }
 
 #[test]
 fn a_new_destination_is_probed_without_postponing_its_first_backup() {
     let mut history = History::since(hour(1));
     assert_eq!(
-        next_duty(&history, &nightly(), hour(1)),
-        Some((Duty::Probe, hour(1)))
+        next_job(&history, &nightly(), hour(1)),
+        Some((BackupJob::Probe, hour(1)))
     );
-    history.record(Duty::Probe, &Ok(Report::default()), hour(4));
-    let next = next_duty(&history, &nightly(), hour(4));
-    assert_eq!(next, Some((Duty::BackUp, hour(3))));
+    history.record(BackupJob::Probe, &Ok(Report::default()), hour(4));
+    let next = next_job(&history, &nightly(), hour(4));
+    assert_eq!(next, Some((BackupJob::BackUp, hour(3))));
 }
 
 #[test]
 fn missed_and_failed_backups_are_due_and_are_problems() {
     let mut history = backed_up_at(hour(3));
-    let due_at = |history: &History| history.due_at(Duty::BackUp, &nightly(), hour(4));
+    let due_at = |history: &History| history.due_at(BackupJob::BackUp, &nightly(), hour(4));
     assert_eq!(due_at(&history), Some(hour(27)));
     assert!(causes(&history, hour(33)).is_empty());
     assert_eq!(
         causes(&history, hour(34)),
         ["its backup is late, and the last good one is 31h old"]
     );
-    history.record(Duty::BackUp, &failure(Cause::Cancelled), hour(4));
+    history.record(BackupJob::BackUp, &failure(Cause::Cancelled), hour(4));
     assert_eq!(due_at(&history), Some(hour(27)));
-    history.record(Duty::BackUp, &failure(Cause::Other), hour(4));
+    history.record(BackupJob::BackUp, &failure(Cause::Other), hour(4));
     assert_eq!(due_at(&history), Some(hour(4) + RETRY_AFTER));
     assert!(causes(&history, hour(4))[0].ends_with("60m old: no room"));
 }
 
 #[test]
-fn every_duty_goes_on_after_the_clock_was_ahead() {
+fn every_job_goes_on_after_the_clock_was_ahead() {
     let mut plan = nightly();
     plan.drill.schedule = Some("@weekly".to_owned());
     let year = hour(365 * 24);
     let now = hour(5);
     let mut history = History::since(year);
-    for duty in [Duty::BackUp, Duty::ReadBack, Duty::Drill] {
-        history.record(duty, &success(year), year);
+    for job in [BackupJob::BackUp, BackupJob::ReadBack, BackupJob::Drill] {
+        history.record(job, &success(year), year);
     }
-    for duty in [Duty::BackUp, Duty::ReadBack, Duty::Drill] {
-        assert_eq!(next_duty(&history, &plan, now), Some((duty, now)));
-        history.record(duty, &success(now), now);
+    for job in [BackupJob::BackUp, BackupJob::ReadBack, BackupJob::Drill] {
+        assert_eq!(next_job(&history, &plan, now), Some((job, now)));
+        history.record(job, &success(now), now);
     }
-    let next = next_duty(&history, &plan, now);
-    assert_eq!(next, Some((Duty::BackUp, hour(27))));
+    let next = next_job(&history, &plan, now);
+    assert_eq!(next, Some((BackupJob::BackUp, hour(27))));
 }
 
 #[test]
@@ -99,12 +99,17 @@ fn all_parts_are_read_within_a_month_even_if_the_host_is_often_off() {
         let mut now = hour(1);
         while now < hour(28 * 24) {
             now += days_between * DAY;
-            assert!(history.due_at(Duty::ReadBack, &nightly(), now).unwrap() <= now);
+            assert!(
+                history
+                    .due_at(BackupJob::ReadBack, &nightly(), now)
+                    .unwrap()
+                    <= now
+            );
             let parts = history.parts_due(now);
             unread.retain(|part| !parts.contains(part));
             let mut report = success(now).unwrap();
             report.parts_read = parts.len() as u32;
-            history.record(Duty::ReadBack, &Ok(report), now);
+            history.record(BackupJob::ReadBack, &Ok(report), now);
         }
         assert!(unread.is_empty(), "{days_between}: {unread:?}");
     }
@@ -113,17 +118,17 @@ fn all_parts_are_read_within_a_month_even_if_the_host_is_often_off() {
 #[test]
 fn damage_is_a_problem_until_a_backup_has_repaired_it() {
     let mut history = backed_up_at(hour(3));
-    history.record(Duty::ReadBack, &failure(Cause::Damage), hour(5));
-    history.record(Duty::ReadBack, &success(hour(5)), hour(5));
+    history.record(BackupJob::ReadBack, &failure(Cause::Damage), hour(5));
+    history.record(BackupJob::ReadBack, &success(hour(5)), hour(5));
     assert_eq!(
         causes(&history, hour(5)),
         ["its backups are damaged: no room"]
     );
     assert_eq!(
-        next_duty(&history, &nightly(), hour(5)),
-        Some((Duty::BackUp, hour(5) + RETRY_AFTER))
+        next_job(&history, &nightly(), hour(5)),
+        Some((BackupJob::BackUp, hour(5) + RETRY_AFTER))
     );
-    history.record(Duty::BackUp, &success(hour(6)), hour(6));
+    history.record(BackupJob::BackUp, &success(hour(6)), hour(6));
     assert!(causes(&history, hour(6)).is_empty());
 }
 
@@ -133,11 +138,11 @@ fn a_schedule_that_cannot_be_read_is_a_problem() {
         cron: "CRON_TZ=Nowhere/Town 0 3 * * *".to_owned(),
         ..Plan::default()
     };
-    let troubles = History::since(hour(0)).troubles(&BackupOf::Cluster, &plan, hour(0));
+    let problems = History::since(hour(0)).problems(&BackupSubject::Cluster, &plan, hour(0));
     assert!(
-        troubles[0]
+        problems[0]
             .cause
             .starts_with("its schedule can't be followed")
     );
-    assert_eq!(troubles[0].command, "minictl cluster backup --now");
+    assert_eq!(problems[0].command, "minictl cluster backup --now");
 }

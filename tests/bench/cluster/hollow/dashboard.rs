@@ -16,7 +16,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout_at};
 use tonic::transport::Channel;
 
 use super::fleet::Fleets;
-use super::{PATIENCE, drain, plans};
+use super::{WAIT_TIMEOUT, drain, plans};
 use crate::cluster::group::free_port;
 use crate::cluster::ours::{daemon, init, socket};
 use crate::cluster::services::{create, sleeper};
@@ -90,7 +90,7 @@ async fn measure(home: &Path, scene: Scene) -> Vec<Row> {
     drain(&mut control).await;
     let fleets = Fleets::start(plans(&mut control, scene.nodes).await);
     fleets
-        .until("all agents have a session", PATIENCE, |seen| {
+        .until("all agents have a session", WAIT_TIMEOUT, |seen| {
             seen.here == scene.nodes
         })
         .await;
@@ -99,7 +99,7 @@ async fn measure(home: &Path, scene: Scene) -> Vec<Row> {
     }
     let tasks = scene.services * scene.replicas as usize;
     fleets
-        .until("all tasks run", PATIENCE, |seen| seen.runs == tasks)
+        .until("all tasks run", WAIT_TIMEOUT, |seen| seen.runs == tasks)
         .await;
     let mut script = Script::start(&home.join("run"));
 
@@ -124,7 +124,7 @@ async fn measure(home: &Path, scene: Scene) -> Vec<Row> {
     let control = api::control(socket(home));
     sleep(2 * SETTLE).await;
     fleets
-        .until("all agents are back", PATIENCE, |seen| {
+        .until("all agents are back", WAIT_TIMEOUT, |seen| {
             seen.here == scene.nodes
         })
         .await;

@@ -209,11 +209,11 @@ impl Fleets {
     }
 
     /// Waits until they have seen something, and tells now and then what it has come to.
-    pub(super) async fn until(&self, what: &str, patience: Duration, so: impl Fn(Seen) -> bool) {
+    pub(super) async fn until(&self, what: &str, max_wait: Duration, so: impl Fn(Seen) -> bool) {
         let began = Instant::now();
         let mut told = began;
         while !so(self.seen()) {
-            assert!(began.elapsed() < patience, "{what}: {:?}", self.seen());
+            assert!(began.elapsed() < max_wait, "{what}: {:?}", self.seen());
             if told.elapsed() > Duration::from_secs(2) {
                 told = Instant::now();
                 eprintln!("bench: {:.1?} {:?}", began.elapsed(), self.seen());

@@ -50,7 +50,7 @@ const ROUNDS: Count = Count(3);
 /// How long the managers are left alone before their memory is read.
 const SETTLE: Duration = Duration::from_secs(10);
 /// How long a deployment may take.
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let agents = std::env::var("MINI_HOLLOW_AGENTS").ok();
@@ -65,7 +65,7 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
     let began = Instant::now();
     let mut fleets = Fleets::start(plans(&mut control, agents).await);
     fleets
-        .until("all agents have a session", PATIENCE, |seen| {
+        .until("all agents have a session", WAIT_TIMEOUT, |seen| {
             seen.here == agents
         })
         .await;
@@ -214,7 +214,7 @@ async fn deploy(
     eprintln!("bench: {SERVICES} services made in {:.1?}", began.elapsed());
     if let Some((ours, leader)) = kill.take() {
         fleets
-            .until("half of the tasks run", PATIENCE, |seen| {
+            .until("half of the tasks run", WAIT_TIMEOUT, |seen| {
                 seen.runs >= tasks / 2
             })
             .await;
@@ -222,7 +222,7 @@ async fn deploy(
         eprintln!("bench: leader killed after {:.1?}", began.elapsed());
     }
     fleets
-        .until("all tasks run", PATIENCE, |seen| seen.runs == tasks)
+        .until("all tasks run", WAIT_TIMEOUT, |seen| seen.runs == tasks)
         .await;
     began.elapsed().as_secs_f64()
 }
@@ -239,10 +239,10 @@ async fn remove(control: &mut ControlClient<Channel>, fleets: &Fleets, name: &st
     });
     join_all(gone).await;
     fleets
-        .until("all tasks have ended", PATIENCE, |seen| seen.runs == 0)
+        .until("all tasks have ended", WAIT_TIMEOUT, |seen| seen.runs == 0)
         .await;
     let took = began.elapsed().as_secs_f64();
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + WAIT_TIMEOUT;
     while !tasks(control).await.is_ok_and(|left| left.is_empty()) {
         assert!(Instant::now() < end, "tasks are left");
         tokio::time::sleep(Duration::from_millis(500)).await;

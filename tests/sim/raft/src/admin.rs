@@ -5,15 +5,15 @@ use std::collections::VecDeque;
 
 use crate::network::Time;
 use crate::rng::Rng;
-use crate::wire::{Address, Body, Errand, Message, Outbox};
+use crate::wire::{Address, AdminOperation, Body, Message, Outbox};
 
-/// How often an errand is tried.
-const PATIENCE: u32 = 25;
+/// How often an operation is tried.
+const MAX_ATTEMPTS: u32 = 25;
 
 /// The administrator.
 pub(crate) struct Admin {
     rng: Rng,
-    errands: VecDeque<Errand>,
+    operations: VecDeque<AdminOperation>,
     requested: Option<(u64, Time)>,
     believed: Option<u64>,
     rests_until: Time,
@@ -24,7 +24,7 @@ impl Admin {
     pub(crate) fn new(rng: Rng) -> Self {
         Admin {
             rng,
-            errands: VecDeque::new(),
+            operations: VecDeque::new(),
             requested: None,
             believed: None,
             rests_until: 0,
@@ -32,29 +32,29 @@ impl Admin {
         }
     }
 
-    pub(crate) fn queue(&mut self, errand: Errand) {
-        self.errands.push_back(errand);
+    pub(crate) fn queue(&mut self, operation: AdminOperation) {
+        self.operations.push_back(operation);
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.errands.is_empty()
+        self.operations.is_empty()
     }
 
     /// Leaves what is not done.
     pub(crate) fn stop(&mut self) {
-        self.errands.clear();
+        self.operations.clear();
     }
 
     /// Asks when there is something to ask for.
     pub(crate) fn act(&mut self, now: Time, members: &[u64], outbox: &Outbox) {
-        if let Some((_, patience)) = self.requested {
-            if now >= patience {
+        if let Some((_, max_wait)) = self.requested {
+            if now >= max_wait {
                 self.believed = None;
                 self.failed(now);
             }
             return;
         }
-        let Some(errand) = self.errands.front() else {
+        let Some(operation) = self.operations.front() else {
             return;
         };
         if now < self.rests_until || members.is_empty() {
@@ -67,7 +67,7 @@ impl Admin {
             from: Address::Admin,
             to: Address::Member(member),
             id,
-            body: Body::Errand(*errand),
+            body: Body::AdminOperation(*operation),
         });
         self.requested = Some((id, now + 3000));
     }
@@ -76,30 +76,30 @@ impl Admin {
         self.requested = None;
         self.rests_until = now + self.rng.between(20, 200);
         self.tries += 1;
-        if self.tries > PATIENCE {
+        if self.tries > MAX_ATTEMPTS {
             self.tries = 0;
             // A member that could not be added is not promoted.
-            if let Some(Errand::Learner(_)) = self.errands.pop_front()
-                && matches!(self.errands.front(), Some(Errand::Promote(_)))
+            if let Some(AdminOperation::Learner(_)) = self.operations.pop_front()
+                && matches!(self.operations.front(), Some(AdminOperation::Promote(_)))
             {
-                self.errands.pop_front();
+                self.operations.pop_front();
             }
         }
     }
 
     /// Handles a reply, and returns the request that is done.
-    pub(crate) fn hear(&mut self, now: Time, message: &Message) -> Option<Errand> {
+    pub(crate) fn hear(&mut self, now: Time, message: &Message) -> Option<AdminOperation> {
         if self.requested?.0 != message.id {
             return None;
         }
         match &message.body {
-            Body::ErrandDone => {
+            Body::AdminOperationDone => {
                 self.requested = None;
                 self.tries = 0;
-                return self.errands.pop_front();
+                return self.operations.pop_front();
             }
             Body::NotLeader(leader) => self.believed = *leader,
-            Body::ErrandFailed(_) => {}
+            Body::AdminOperationFailed(_) => {}
             _ => self.believed = None,
         }
         self.failed(now);

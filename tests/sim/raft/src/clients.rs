@@ -64,7 +64,7 @@ enum Doing {
     Resting(Time),
     Waiting {
         id: u64,
-        patience: Time,
+        max_wait: Time,
         record: usize,
     },
 }
@@ -147,8 +147,8 @@ impl Client {
     ) {
         match self.doing {
             Doing::Waiting {
-                patience, record, ..
-            } if now >= patience => {
+                max_wait, record, ..
+            } if now >= max_wait => {
                 self.believed = None;
                 self.end(now, record, End::Unknown, history);
             }
@@ -205,10 +205,10 @@ impl Client {
             body,
         });
         let invoked = history.event();
-        let patience = now + self.rng.pick(&[150, 400, 1000, 2000]);
+        let max_wait = now + self.rng.pick(&[150, 400, 1000, 2000]);
         self.doing = Doing::Waiting {
             id,
-            patience,
+            max_wait,
             record: history.records.len(),
         };
         history.records.push(Record {

@@ -15,7 +15,7 @@ use crate::planted::Planted;
 use crate::power::{Disks, Power, PoweredDisk, lock};
 use crate::registers::{Registers, Reply, Window};
 use crate::rng::Rng;
-use crate::wire::{Body, Errand, Message, Outbox, Wire, id_of, member};
+use crate::wire::{AdminOperation, Body, Message, Outbox, Wire, id_of, member};
 
 type Node = Consensus<Registers, PoweredDisk>;
 
@@ -221,7 +221,7 @@ async fn serve(
                 Body::Snapshot(records, whole) => take_in(&node, records, whole, pace).await,
                 Body::Write(command) => written(node.propose(command.encode()).await, wire.planted),
                 Body::Read(key) => read(&node, &window, key, wire.planted).await,
-                Body::Errand(errand) => run_errand(&node, errand).await,
+                Body::AdminOperation(operation) => run_operation(&node, operation).await,
                 _ => return,
             };
             wire.outbox.send(message.answer(body));
@@ -285,17 +285,17 @@ async fn read(node: &Node, window: &Window, key: u64, planted: Option<Planted>) 
     }
 }
 
-async fn run_errand(node: &Node, errand: Errand) -> Body {
-    let done = match errand {
-        Errand::Learner(id) => node.add_learner(id, member(id)).await,
-        Errand::Promote(id) => node.promote([id].into()).await,
-        Errand::Remove(id) => node.remove(id).await,
-        Errand::HandOver => node.transfer_leadership(None, Duration::from_secs(1)).await,
-        Errand::Snapshot => node.take_snapshot().await,
+async fn run_operation(node: &Node, operation: AdminOperation) -> Body {
+    let done = match operation {
+        AdminOperation::Learner(id) => node.add_learner(id, member(id)).await,
+        AdminOperation::Promote(id) => node.promote([id].into()).await,
+        AdminOperation::Remove(id) => node.remove(id).await,
+        AdminOperation::HandOver => node.transfer_leadership(None, Duration::from_secs(1)).await,
+        AdminOperation::Snapshot => node.take_snapshot().await,
     };
     match done {
-        Ok(()) => Body::ErrandDone,
+        Ok(()) => Body::AdminOperationDone,
         Err(MembershipError::NotLeader(leader)) => Body::NotLeader(leader.as_ref().map(id_of)),
-        Err(error) => Body::ErrandFailed(error.to_string()),
+        Err(error) => Body::AdminOperationFailed(error.to_string()),
     }
 }

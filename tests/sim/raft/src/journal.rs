@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use consensus::record::{LogEntry, LogIdRecord};
 use prost::Message;
-use wal::{Change, Done, Submit, WalError, Writer};
+use wal::{Change, Submit, SyncCallback, WalError, Writer};
 
 use crate::planted::Planted;
 use crate::power::{PoweredDisk, lock};
@@ -33,7 +33,7 @@ struct View {
     entries: BTreeMap<u64, Bytes>,
     vote: Option<Bytes>,
     purged: Option<(u64, Bytes)>,
-    waiting: Vec<(Change, Done)>,
+    waiting: Vec<(Change, SyncCallback)>,
     busy: bool,
     rng: Rng,
 }
@@ -92,7 +92,7 @@ impl Journal {
     }
 
     /// Queues a change, and starts the disk if it is idle.
-    fn queue(&self, slow: (Duration, Duration), change: Change, done: Done) {
+    fn queue(&self, slow: (Duration, Duration), change: Change, done: SyncCallback) {
         let mut view = lock(&self.view);
         view.show(&change);
         view.waiting.push((change, done));
@@ -116,7 +116,7 @@ impl Journal {
             view.busy = false;
             std::mem::take(&mut view.waiting)
         };
-        let done: Vec<(io::Result<()>, Done)> = waiting
+        let done: Vec<(io::Result<()>, SyncCallback)> = waiting
             .into_iter()
             .map(|(change, done)| (self.write(change), done))
             .collect();
@@ -148,7 +148,7 @@ impl Journal {
     }
 
     /// Acknowledges a vote without writing it.
-    fn drop_vote(&self, vote: &Change, done: Done) {
+    fn drop_vote(&self, vote: &Change, done: SyncCallback) {
         lock(&self.view).show(vote);
         done(Ok(()));
     }
@@ -179,7 +179,7 @@ fn millis(duration: Duration) -> u64 {
 }
 
 impl Submit for Journal {
-    fn submit(&self, change: Change, done: Done) {
+    fn submit(&self, change: Change, done: SyncCallback) {
         let change = match (self.planted, change) {
             (Some(Planted::VoteNotSynced), change @ Change::Vote(_)) => {
                 return self.drop_vote(&change, done);

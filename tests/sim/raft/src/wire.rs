@@ -27,7 +27,7 @@ pub(crate) enum Address {
 
 /// What the administrator asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Errand {
+pub(crate) enum AdminOperation {
     Learner(u64),
     Promote(u64),
     Remove(u64),
@@ -43,7 +43,7 @@ pub(crate) enum Body {
     Snapshot(Vec<Bytes>, bool),
     Write(Command),
     Read(u64),
-    Errand(Errand),
+    AdminOperation(AdminOperation),
     /// Bytes of another member.
     Answer(Bytes),
     /// It could not be served.
@@ -56,9 +56,9 @@ pub(crate) enum Body {
     NotLeader(Option<u64>),
     #[expect(dead_code, reason = "it is read where what happens is printed")]
     Unknown(String),
-    ErrandDone,
+    AdminOperationDone,
     #[expect(dead_code, reason = "it is read where what happens is printed")]
-    ErrandFailed(String),
+    AdminOperationFailed(String),
 }
 
 /// A message.
@@ -85,7 +85,11 @@ impl Message {
     pub(crate) fn is_answer(&self) -> bool {
         !matches!(
             self.body,
-            Body::Raft(..) | Body::Snapshot(..) | Body::Write(_) | Body::Read(_) | Body::Errand(_)
+            Body::Raft(..)
+                | Body::Snapshot(..)
+                | Body::Write(_)
+                | Body::Read(_)
+                | Body::AdminOperation(_)
         )
     }
 
@@ -139,7 +143,7 @@ pub(crate) struct Wire {
 }
 
 /// The timeout of a snapshot transfer.
-const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(2);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The member that lives at an address.
 pub(crate) fn id_of(member: &Member) -> u64 {
@@ -176,7 +180,7 @@ impl Wire {
         &self,
         to: &Member,
         body: Body,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<Bytes, TransportError> {
         let id = self.outbox.number();
         let (told, hears) = oneshot::channel();
@@ -188,7 +192,7 @@ impl Wire {
             id,
             body,
         });
-        match tokio::time::timeout(patience, hears).await {
+        match tokio::time::timeout(max_wait, hears).await {
             Ok(Ok(Body::Answer(bytes))) => Ok(bytes),
             Ok(Ok(Body::Closed)) => Err(TransportError::Unreachable("nobody listens".to_owned())),
             Ok(Ok(Body::Broken(reason))) => Err(TransportError::Broken(reason)),
@@ -236,7 +240,7 @@ impl Transport for Wire {
         let whole = records.iter().all(Result::is_ok);
         let records = records.into_iter().map_while(Result::ok).collect();
         let body = Body::Snapshot(records, whole);
-        self.ask(to, body, SNAPSHOT_PATIENCE).await
+        self.ask(to, body, SNAPSHOT_TIMEOUT).await
     }
 }
 

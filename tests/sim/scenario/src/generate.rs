@@ -14,7 +14,7 @@ pub fn generate(seed: u64, lines: usize, stage: Stage) -> Script {
         file: File::default(),
         done: Vec::new(),
     };
-    // A script that leaves out some kinds of trouble gets deeper into the others.
+    // A script that leaves out some kinds of fault gets deeper into the others.
     for entry in VERBS {
         let is_kept = entry.verb == Verb::Up || !undone_by(entry.verb).is_empty();
         if is_kept || !generator.once_in(3) {

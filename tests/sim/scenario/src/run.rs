@@ -59,7 +59,7 @@ pub fn run<D: Driver>(
     }
 }
 
-/// Observes until every new violation has gone away or has outlasted its patience.
+/// Observes until every new violation has gone away or has outlasted its time limit.
 fn watch<D: Driver>(
     driver: &mut D,
     model: &Model,
@@ -86,7 +86,7 @@ fn watch<D: Driver>(
             if is_verbose && known.is_none() {
                 println!("    watching {:?}: {}", violation.kind, violation.detail);
             }
-            if waited - since >= violation.kind.patience(D::STAGE) {
+            if waited - since >= violation.kind.max_wait(D::STAGE) {
                 lasting.push(violation);
             } else {
                 suspects.push((violation, since));

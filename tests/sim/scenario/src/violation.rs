@@ -87,7 +87,7 @@ pub enum Kind {
 impl Kind {
     /// Returns how long the state may last before it counts. An observation of a lab is not one
     /// instant, so even what must never happen has to be seen twice.
-    pub(crate) fn patience(self, stage: Stage) -> Duration {
+    pub(crate) fn max_wait(self, stage: Stage) -> Duration {
         let needs_time = matches!(
             self,
             Kind::DataNotFound

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::volume::{Holding, Replica, Retirement, StepOrder, VolumeSnapshot};
+use model::volume::{LocalCopies, Replica, Retirement, StepOrder, VolumeSnapshot};
 use model::{OperationKind, OperationPhase, StepReport, Volume, VolumeOrders};
 use spec::Timestamp;
 
@@ -28,7 +28,7 @@ fn key(operation: &str, volume: &Volume) -> (String, String) {
 
 impl NodeVolumes {
     pub(crate) fn report(&self) -> Vec<Volume> {
-        let mut all = BTreeMap::<&String, Holding>::new();
+        let mut all = BTreeMap::<&String, LocalCopies>::new();
         for name in self.live.keys() {
             all.entry(name).or_default().live = true;
         }
@@ -48,7 +48,7 @@ impl NodeVolumes {
                 ..VolumeSnapshot::default()
             });
         }
-        let volume = |(name, holding): (&String, Holding)| Volume {
+        let volume = |(name, holding): (&String, LocalCopies)| Volume {
             id: name.clone(),
             name: name.clone(),
             holdings: vec![holding],

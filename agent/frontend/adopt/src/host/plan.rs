@@ -14,7 +14,8 @@ use crate::docker::{self, Container};
 use crate::files::Files;
 use crate::object::{Kind, Object};
 use crate::plan::{
-    DockerPaths, Loss, MountedPath, Plan, Report, Ties, groups, list, own_files, sample, waves,
+    DockerPaths, Loss, MountedPath, Plan, Report, SharedResources, groups, list, own_files, sample,
+    waves,
 };
 use crate::ports::EPHEMERAL_PORTS;
 use crate::volumes::Volume;
@@ -152,8 +153,8 @@ impl Survey {
             .collect()
     }
 
-    fn ties(&self, container: &Observed) -> Ties {
-        let mut ties = Ties::default();
+    fn ties(&self, container: &Observed) -> SharedResources {
+        let mut ties = SharedResources::default();
         ties.objects.insert(Kind::Name.named(container.name()));
         ties.objects.insert(Kind::Name.named(container.selector()));
         for name in self.needs(container).into_keys() {

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use network::nft::Nft;
 use network::nft::clause::Clause;
-use network::nft::table::{Chain, Datum, Element, Hook, Point, Set, Table, Type};
+use network::nft::table::{Chain, Datum, Element, Hook, HookPoint, Set, Table, Type};
 use network::nft::wire::Family;
 use spec::port::PortSpec;
 
@@ -60,22 +60,25 @@ pub(super) fn install(targets: &[Target<'_>]) -> Result<()> {
             }
         }));
     }
-    let chains =
-        [("prerouting", Point::Prerouting), ("output", Point::Output)].map(|(name, point)| Chain {
-            name: name.into(),
-            hook: Some(Hook {
-                kind: "nat",
-                point,
-                priority: -101,
-            }),
-            rules: vec![
-                vec![
-                    Clause::DestinationLocal,
-                    Clause::ToAddressAndPortOf(of_one.name),
-                ],
-                vec![Clause::DestinationLocal, Clause::ToPortOf(of_any.name)],
+    let chains = [
+        ("prerouting", HookPoint::Prerouting),
+        ("output", HookPoint::Output),
+    ]
+    .map(|(name, point)| Chain {
+        name: name.into(),
+        hook: Some(Hook {
+            kind: "nat",
+            point,
+            priority: -101,
+        }),
+        rules: vec![
+            vec![
+                Clause::DestinationLocal,
+                Clause::ToAddressAndPortOf(of_one.name),
             ],
-        });
+            vec![Clause::DestinationLocal, Clause::ToPortOf(of_any.name)],
+        ],
+    });
     let table = Table {
         family: Family::Ip,
         name: TABLE,

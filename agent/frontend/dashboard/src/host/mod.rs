@@ -170,10 +170,10 @@ impl Host {
 
     /// Answers a query from this host's history.
     pub(crate) async fn history(&self, query: telemetry::Query) -> Result<telemetry::Reply> {
-        let turn = self.0.readers.clone().acquire_owned().await;
+        let permit = self.0.readers.clone().acquire_owned().await;
         let host = self.clone();
         let reply = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
+            let _guard = permit;
             recorder::ask_host(&host.0.engine, &query)
         });
         Ok(reply

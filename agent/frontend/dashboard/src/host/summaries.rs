@@ -14,7 +14,7 @@ use engine::{
 };
 use recorder::HOST_ID;
 use spec::Timestamp;
-use spec::backup::{History, Proof};
+use spec::backup::{History, Verification};
 
 /// The project and the service of a container. Labels that it only has from its image don't count.
 fn compose_names(container: &Container) -> Option<(&String, &String)> {
@@ -107,7 +107,7 @@ pub(super) fn volume(
     let problems: Vec<String> = problems.iter().map(Problem::to_string).collect();
     let has_backups = backups.is_some();
     let backups = backups.unwrap_or_default();
-    let time_of = |proof: Option<Proof>| proof.map_or(0, |proof| proof.at.as_millis());
+    let time_of = |proof: Option<Verification>| proof.map_or(0, |proof| proof.at.as_millis());
     VolumeSummary {
         // No service or container has a colon in its ID.
         id: format!("volume:{}", volume.name),

@@ -278,7 +278,7 @@ impl Series {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use telemetry::{Answer, NodeAnswer, Traffic};
+    use telemetry::{NodeResponse, QueryResponse, Traffic};
 
     use super::*;
 
@@ -287,8 +287,8 @@ mod tests {
     }
 
     /// Returns a node with this many requests in each step, or a gap.
-    fn node(requests: [Option<u64>; 4]) -> NodeAnswer {
-        let mut answer = Answer::default();
+    fn node(requests: [Option<u64>; 4]) -> NodeResponse {
+        let mut answer = QueryResponse::default();
         for (start, count) in (0..).step_by(10).zip(requests) {
             let Some(count) = count else {
                 answer.gaps.push(second(start)..second(start + 10));
@@ -307,7 +307,7 @@ mod tests {
             );
             answer.frames.push(frame);
         }
-        NodeAnswer {
+        NodeResponse {
             id: String::new(),
             name: String::new(),
             answer,

@@ -35,7 +35,7 @@ const TRY_AGAIN_LATER: u16 = 1013;
 const POLICY_VIOLATION: u16 = 1008;
 
 /// The code and the reason with which a socket is closed.
-type Goodbye = (u16, &'static str);
+type CloseReason = (u16, &'static str);
 
 /// Waits for the first message, which is the token.
 pub(super) async fn receive_token(connection: Upgraded) -> Option<(Socket, String)> {
@@ -108,7 +108,7 @@ async fn invalidated(key: &mut watch::Receiver<TokenKey>, token: &str) -> &'stat
 }
 
 /// Returns when the viewer has left, or must leave.
-async fn relay(socket: &mut Socket, dashboard: &Dashboard, access: Access) -> Option<Goodbye> {
+async fn relay(socket: &mut Socket, dashboard: &Dashboard, access: Access) -> Option<CloseReason> {
     let (mut session, mut replies) = Session::open(dashboard, access);
     loop {
         tokio::select! {

@@ -25,7 +25,7 @@ async fn inspect(call: Call) -> Result<Response> {
     let found = call.blocking(move |engine, _| {
         let options = images::PullOptions {
             credentials,
-            ..engine.images().pull_options(None)?.impatient()
+            ..engine.images().pull_options(None)?.fail_fast()
         };
         Ok(images::describe(&reference, &options)?)
     });

@@ -68,13 +68,13 @@ impl Call {
         let name = self.name.clone();
         let read_only = self.read_only;
         async move {
-            let turn = if read_only {
+            let permit = if read_only {
                 READ_ONLY_THREADS.acquire().await.ok()
             } else {
                 None
             };
             let work = move |engine: &Engine| {
-                let _turn = turn;
+                let _guard = permit;
                 work(engine, &name)
             };
             state.blocking(work).await

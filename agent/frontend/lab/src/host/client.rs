@@ -24,7 +24,7 @@ const HOST_VARIABLES: [&str; 5] = [
 
 #[derive(Debug)]
 pub(crate) struct StartingHolder {
-    process: background::Starting,
+    process: background::StartingProcess,
     host: String,
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn start(
         holder.env_remove(variable);
     }
     Ok(StartingHolder {
-        process: background::Starting::spawn(&mut holder).map_err(failed)?,
+        process: background::StartingProcess::spawn(&mut holder).map_err(failed)?,
         host: host.to_owned(),
     })
 }

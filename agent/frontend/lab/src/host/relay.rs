@@ -8,7 +8,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Instant;
 
-use network::{Plug, Switch};
+use network::{Switch, SwitchPort};
 
 use super::daemon::spawn_thread;
 use super::protocol::Cable;
@@ -26,7 +26,7 @@ pub(super) fn connect(cable: &Cable) -> Result<()> {
         Err(error) => Err(Error::system("open", &path)(error)),
     };
     let mut switch = Switch::open(open("/proc/self/ns/net".to_owned())?)?;
-    let ends = switch.plug_open(&Plug {
+    let ends = switch.plug_open(&SwitchPort {
         port: &cable.node.name,
         netns: &open(format!("/proc/{}/ns/net", cable.holder))?,
         link: LINK,

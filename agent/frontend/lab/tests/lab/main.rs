@@ -34,17 +34,17 @@ fn own_network() -> (Vec<String>, String) {
 
 /// Connects from one node to the echo server of another. Returns the connection, or the kind of
 /// failure.
-fn call(lab: &Lab, from: &str, to: &str, patience: u64) -> Result<TcpStream, ErrorKind> {
+fn call(lab: &Lab, from: &str, to: &str, max_wait: u64) -> Result<TcpStream, ErrorKind> {
     let target = SocketAddr::from((lab.plan().node(to).unwrap().address, 7000));
-    let patience = Duration::from_millis(patience);
-    lab.inside(from, || TcpStream::connect_timeout(&target, patience))
+    let max_wait = Duration::from_millis(max_wait);
+    lab.inside(from, || TcpStream::connect_timeout(&target, max_wait))
         .unwrap()
         .map_err(|error| error.kind())
 }
 
-fn echoes(stream: &mut TcpStream, patience: u64) -> Result<(), ErrorKind> {
-    let patience = Duration::from_millis(patience);
-    stream.set_read_timeout(Some(patience)).unwrap();
+fn echoes(stream: &mut TcpStream, max_wait: u64) -> Result<(), ErrorKind> {
+    let max_wait = Duration::from_millis(max_wait);
+    stream.set_read_timeout(Some(max_wait)).unwrap();
     stream.write_all(b"x").map_err(|error| error.kind())?;
     let mut byte = [0];
     stream.read_exact(&mut byte).map_err(|error| error.kind())

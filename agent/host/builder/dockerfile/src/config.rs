@@ -12,7 +12,7 @@ use spec::port::ExposedPort;
 use crate::error::Error;
 use crate::expand::Scope;
 use crate::instruction::{Command, Kind, Setting};
-use crate::mistake::Mistake;
+use crate::mistake::InstructionError;
 use crate::{parse, path};
 
 /// The `config` object of an image's configuration (image-spec, config.md), with Docker's
@@ -76,9 +76,9 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub fn apply_changes(config: &mut Config, changes: &[String]) -> Result<(), Error> {
     let mut has_own_cmd = false;
     for change in changes {
-        let fail = |why: Mistake| Error::new(format!("invalid change {change:?}: {why}"));
+        let fail = |why: InstructionError| Error::new(format!("invalid change {change:?}: {why}"));
         let Kind::Set(setting) = parse::single(change).map_err(fail)?.kind else {
-            return Err(fail(Mistake::NotASetting));
+            return Err(fail(InstructionError::NotASetting));
         };
         let scope = Scope {
             variables: &config.env.clone(),
@@ -93,11 +93,11 @@ pub fn apply_changes(config: &mut Config, changes: &[String]) -> Result<(), Erro
 impl Setting {
     /// Expands variables. All words see the variables from before the instruction. Commands are
     /// left to the shell.
-    pub(crate) fn expanded(&self, scope: Scope<'_>) -> Result<Setting, Mistake> {
-        let words = |words: &[String]| -> Result<Vec<_>, Mistake> {
+    pub(crate) fn expanded(&self, scope: Scope<'_>) -> Result<Setting, InstructionError> {
+        let words = |words: &[String]| -> Result<Vec<_>, InstructionError> {
             words.iter().map(|word| scope.word(word)).collect()
         };
-        let pairs = |pairs: &[(String, String)]| -> Result<Vec<_>, Mistake> {
+        let pairs = |pairs: &[(String, String)]| -> Result<Vec<_>, InstructionError> {
             let pair =
                 |(name, value): &(String, String)| Ok((scope.word(name)?, scope.word(value)?));
             pairs.iter().map(pair).collect()
@@ -122,7 +122,7 @@ impl Config {
         &mut self,
         setting: &Setting,
         has_own_cmd: &mut bool,
-    ) -> Result<String, Mistake> {
+    ) -> Result<String, InstructionError> {
         Ok(match setting {
             Setting::Cmd(command) => {
                 self.cmd = self.arguments(command);
@@ -175,7 +175,7 @@ impl Config {
             }
             Setting::Volume(paths) => {
                 if paths.iter().any(String::is_empty) {
-                    return Err(Mistake::EmptyVolume);
+                    return Err(InstructionError::EmptyVolume);
                 }
                 self.volumes.extend(as_keys(paths));
                 format!("VOLUME [{}]", paths.join(" "))
@@ -215,7 +215,7 @@ fn as_keys(names: &[String]) -> impl Iterator<Item = (String, Value)> {
 }
 
 /// A variable may contain several ports. Of `8080:80`, only the container's port counts.
-fn ports(words: &[String]) -> Result<Vec<String>, Mistake> {
+fn ports(words: &[String]) -> Result<Vec<String>, InstructionError> {
     let mut ports = Vec::new();
     for word in words.iter().flat_map(|word| word.split_whitespace()) {
         let range: ExposedPort = word.rsplit(':').next().unwrap_or(word).parse()?;

@@ -3,7 +3,7 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
-use crate::mistake::Mistake;
+use crate::mistake::InstructionError;
 use crate::pattern::Pattern;
 
 /// Why a text can't be expanded.
@@ -38,23 +38,23 @@ pub(crate) struct Scope<'a> {
 
 impl Scope<'_> {
     /// Expands an argument. The result is one word, even if it has spaces.
-    pub(crate) fn word(&self, text: &str) -> Result<String, Mistake> {
+    pub(crate) fn word(&self, text: &str) -> Result<String, InstructionError> {
         self.expand(text, self.escape, true)
-            .map_err(|why| Mistake::Expansion {
+            .map_err(|why| InstructionError::Expansion {
                 text: text.to_owned(),
                 why: why.to_string(),
             })
     }
 
-    pub(crate) fn optional(&self, text: Option<&str>) -> Result<Option<String>, Mistake> {
+    pub(crate) fn optional(&self, text: Option<&str>) -> Result<Option<String>, InstructionError> {
         text.map(|text| self.word(text)).transpose()
     }
 
     /// Expands a here-document of `COPY`. Quotes stay; each backslash is removed, and protects the
     /// next character.
-    pub(crate) fn heredoc(&self, text: &str) -> Result<String, Mistake> {
+    pub(crate) fn heredoc(&self, text: &str) -> Result<String, InstructionError> {
         self.expand(text, '\\', false)
-            .map_err(|why| Mistake::HeredocExpansion {
+            .map_err(|why| InstructionError::HeredocExpansion {
                 why: why.to_string(),
             })
     }

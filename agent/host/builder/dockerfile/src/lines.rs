@@ -5,7 +5,7 @@ use std::ops::RangeFrom;
 use std::str::SplitInclusive;
 
 use crate::error::{Error, Lines};
-use crate::mistake::Mistake;
+use crate::mistake::InstructionError;
 use crate::words;
 
 /// The parser directives at the top of a file.
@@ -184,7 +184,7 @@ pub(crate) fn heredoc_word(word: &str) -> Option<&str> {
 }
 
 /// Returns the here-document and the number of its last line.
-fn heredoc(word: &str, lines: &mut Numbered<'_>) -> Result<(Heredoc, usize), Mistake> {
+fn heredoc(word: &str, lines: &mut Numbered<'_>) -> Result<(Heredoc, usize), InstructionError> {
     let quoted = word.strip_prefix('-').unwrap_or(word);
     let name = words::unquote(quoted);
     let mut body = String::new();
@@ -200,5 +200,5 @@ fn heredoc(word: &str, lines: &mut Numbered<'_>) -> Result<(Heredoc, usize), Mis
         }
         body.push_str(line);
     }
-    Err(Mistake::EndlessHeredoc { name })
+    Err(InstructionError::EndlessHeredoc { name })
 }

@@ -3,7 +3,7 @@
 /// What is wrong with one instruction, and what to write instead. [`Error`](crate::Error) adds the
 /// lines.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Mistake {
+pub(crate) enum InstructionError {
     #[error("unknown instruction {written}; did you mean {keyword}?")]
     Misspelled {
         written: String,

@@ -5,7 +5,7 @@ use spec::fields::{fields, flag, needed};
 use spec::size::ByteSize;
 
 use crate::expand::Scope;
-use crate::mistake::Mistake;
+use crate::mistake::InstructionError;
 use crate::{chmod, path};
 
 /// Something that is mounted while one command runs. It doesn't become part of the image.
@@ -94,7 +94,7 @@ pub(crate) fn parse(
     index: usize,
     scope: Scope<'_>,
     workdir: &str,
-) -> Result<(Mount, Option<String>), Mistake> {
+) -> Result<(Mount, Option<String>), InstructionError> {
     let mut options = Options {
         fields: fields(text)?,
         scope,
@@ -132,7 +132,7 @@ pub(crate) fn parse(
             }
         }
         other => {
-            return Err(Mistake::MountType {
+            return Err(InstructionError::MountType {
                 kind: other.to_owned(),
             });
         }
@@ -145,15 +145,15 @@ pub(crate) fn parse(
     let read_only = options.switch(&["ro", "readonly"])?;
     let read_only = read_only.or(writable.map(|writable| !writable));
     if let Some((key, _)) = options.fields.first() {
-        return Err(Mistake::MountOption {
+        return Err(InstructionError::MountOption {
             kind: kind_name.to_owned(),
             key: key.to_owned(),
         });
     }
     let target = target.map(|target| path::absolute(workdir, &target));
     match target.as_deref() {
-        None if kind_name != "secret" => Err(Mistake::NoMountTarget),
-        Some("/") => Err(Mistake::MountOnRoot),
+        None if kind_name != "secret" => Err(InstructionError::NoMountTarget),
+        Some("/") => Err(InstructionError::MountOnRoot),
         _ => {
             let read_only = read_only.unwrap_or(matches!(kind_name, "bind" | "secret"));
             let mount = Mount {
@@ -166,12 +166,12 @@ pub(crate) fn parse(
     }
 }
 
-fn sharing(text: Option<&str>) -> Result<CacheSharing, Mistake> {
+fn sharing(text: Option<&str>) -> Result<CacheSharing, InstructionError> {
     match text {
         None | Some("shared") => Ok(CacheSharing::Shared),
         Some("locked") => Ok(CacheSharing::Locked),
         Some("private") => Ok(CacheSharing::Private),
-        Some(other) => Err(Mistake::CacheSharing {
+        Some(other) => Err(InstructionError::CacheSharing {
             value: other.to_owned(),
         }),
     }
@@ -191,12 +191,12 @@ impl Options<'_> {
         last.map(|(_, value)| value)
     }
 
-    fn text(&mut self, names: &[&str]) -> Result<Option<String>, Mistake> {
+    fn text(&mut self, names: &[&str]) -> Result<Option<String>, InstructionError> {
         let value = self.take(names).map(|value| needed(names[0], value));
         self.scope.optional(value.transpose()?.as_deref())
     }
 
-    fn switch(&mut self, names: &[&str]) -> Result<Option<bool>, Mistake> {
+    fn switch(&mut self, names: &[&str]) -> Result<Option<bool>, InstructionError> {
         let Some(value) = self.take(names) else {
             return Ok(None);
         };
@@ -204,21 +204,20 @@ impl Options<'_> {
         Ok(Some(flag(names[0], value.as_deref())?))
     }
 
-    fn permissions(&mut self, default_mode: u32) -> Result<Permissions, Mistake> {
-        let mut id =
-            |name: &str| match self.text(&[name])? {
-                Some(text) => spec::user::numeric_id(&text).ok().flatten().ok_or_else(|| {
-                    Mistake::MountOwner {
-                        name: name.to_owned(),
-                        text,
-                    }
-                }),
-                None => Ok(0),
-            };
+    fn permissions(&mut self, default_mode: u32) -> Result<Permissions, InstructionError> {
+        let mut id = |name: &str| match self.text(&[name])? {
+            Some(text) => spec::user::numeric_id(&text).ok().flatten().ok_or_else(|| {
+                InstructionError::MountOwner {
+                    name: name.to_owned(),
+                    text,
+                }
+            }),
+            None => Ok(0),
+        };
         let uid = id("uid")?;
         let gid = id("gid")?;
         let mode = match self.text(&["mode"])? {
-            Some(text) => chmod::octal(&text).ok_or(Mistake::MountMode { text })?,
+            Some(text) => chmod::octal(&text).ok_or(InstructionError::MountMode { text })?,
             None => default_mode,
         };
         Ok(Permissions { uid, gid, mode })
@@ -229,12 +228,12 @@ impl Options<'_> {
         &mut self,
         source: Option<String>,
         target: &mut Option<String>,
-    ) -> Result<MountKind, Mistake> {
+    ) -> Result<MountKind, InstructionError> {
         let base_name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_owned();
         let id = self.text(&["id"])?.or(source);
         let id = id
             .or_else(|| target.as_deref().map(base_name))
-            .ok_or(Mistake::UnnamedSecret)?;
+            .ok_or(InstructionError::UnnamedSecret)?;
         let env = self.text(&["env"])?;
         if env.is_none() {
             target.get_or_insert(format!("/run/secrets/{}", base_name(&id)));

@@ -6,7 +6,7 @@ use spec::health::HealthCheck;
 use crate::error::{Error, Lines};
 use crate::instruction::{Command, CopyLine, FromLine, Instruction, Kind, RunLine, Setting};
 use crate::lines::{self, Statement};
-use crate::mistake::Mistake;
+use crate::mistake::InstructionError;
 use crate::words::{self, Flags};
 
 /// A Dockerfile whose syntax is valid.
@@ -91,7 +91,7 @@ impl Dockerfile {
                 (_, Some(stage)) => stage.instructions.push(instruction),
                 (Kind::Arg(_), None) => file.arguments.push(instruction),
                 (_, None) => {
-                    return Err(fail(Mistake::BeforeFrom));
+                    return Err(fail(InstructionError::BeforeFrom));
                 }
             }
         }
@@ -107,23 +107,23 @@ impl Dockerfile {
 
 /// Parses one instruction that is not part of a file: an `ONBUILD` trigger, or a change of
 /// `commit`.
-pub(crate) fn single(text: &str) -> Result<Instruction, Mistake> {
+pub(crate) fn single(text: &str) -> Result<Instruction, InstructionError> {
     let (directives, statements) =
-        lines::read(text).map_err(|error| Mistake::Unreadable(error.message))?;
+        lines::read(text).map_err(|error| InstructionError::Unreadable(error.message))?;
     match statements.as_slice() {
         [statement] => instruction(statement, directives.escape),
-        _ => Err(Mistake::NotOneInstruction),
+        _ => Err(InstructionError::NotOneInstruction),
     }
 }
 
-fn instruction(statement: &Statement, escape: char) -> Result<Instruction, Mistake> {
+fn instruction(statement: &Statement, escape: char) -> Result<Instruction, InstructionError> {
     let (written, rest) = words::keyword(&statement.text);
     let mut known = INSTRUCTIONS.iter();
     let &(keyword, flags, example) = known
         .find(|(keyword, ..)| keyword.eq_ignore_ascii_case(written))
         .ok_or_else(|| unknown(written, escape))?;
     let (flags, rest) = Flags::take(keyword, rest, flags)?;
-    let usage = |why| Mistake::Usage {
+    let usage = |why| InstructionError::Usage {
         keyword,
         why,
         example,
@@ -131,7 +131,7 @@ fn instruction(statement: &Statement, escape: char) -> Result<Instruction, Mista
     if rest.is_empty() && !matches!(keyword, "CMD" | "ENTRYPOINT") {
         return Err(usage("needs an argument"));
     }
-    let list = || -> Result<Vec<String>, Mistake> {
+    let list = || -> Result<Vec<String>, InstructionError> {
         Ok(words::json(rest)?.unwrap_or_else(|| lines::arguments(rest, escape)))
     };
     let pairs = || pairs(rest, escape).ok_or_else(|| usage("needs a value for each name"));
@@ -166,14 +166,14 @@ fn instruction(statement: &Statement, escape: char) -> Result<Instruction, Mista
     })
 }
 
-fn unknown(written: &str, escape: char) -> Mistake {
+fn unknown(written: &str, escape: char) -> InstructionError {
     let keywords = INSTRUCTIONS.map(|(keyword, ..)| keyword);
     match spec::suggest::nearest(&written.to_uppercase(), keywords) {
-        Some(keyword) => Mistake::Misspelled {
+        Some(keyword) => InstructionError::Misspelled {
             written: written.to_owned(),
             keyword,
         },
-        None => Mistake::UnknownInstruction {
+        None => InstructionError::UnknownInstruction {
             written: written.to_owned(),
             escape,
         },
@@ -183,8 +183,8 @@ fn unknown(written: &str, escape: char) -> Mistake {
 fn from(
     text: &str,
     flags: &Flags,
-    usage: impl Fn(&'static str) -> Mistake,
-) -> Result<FromLine, Mistake> {
+    usage: impl Fn(&'static str) -> InstructionError,
+) -> Result<FromLine, InstructionError> {
     let (image, name) = match text.split_whitespace().collect::<Vec<_>>()[..] {
         [image] => (image, None),
         [image, word, name] if word.eq_ignore_ascii_case("AS") => (image, Some(name)),
@@ -197,7 +197,7 @@ fn from(
                 .all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
     };
     if let Some(name) = name.filter(|name| !is_valid(name)) {
-        return Err(Mistake::StageName {
+        return Err(InstructionError::StageName {
             name: name.to_owned(),
         });
     }
@@ -232,11 +232,11 @@ fn pairs(text: &str, escape: char) -> Option<Vec<(String, String)>> {
     words.into_iter().map(pair).collect()
 }
 
-fn command(text: &str) -> Result<Command, Mistake> {
+fn command(text: &str) -> Result<Command, InstructionError> {
     Ok(words::json(text)?.map_or_else(|| Command::Shell(text.to_owned()), Command::Exec))
 }
 
-fn run(statement: &Statement, text: &str, flags: &Flags) -> Result<RunLine, Mistake> {
+fn run(statement: &Statement, text: &str, flags: &Flags) -> Result<RunLine, InstructionError> {
     let is_only_heredoc = lines::arguments(text, '\\').len() == 1;
     let (command, script) = match statement.heredocs.as_slice() {
         [] => (command(text)?, None),
@@ -247,7 +247,7 @@ fn run(statement: &Statement, text: &str, flags: &Flags) -> Result<RunLine, Mist
         _ => (Command::Shell(statement.with_heredocs(text)), None),
     };
     if command == Command::Exec(Vec::new()) {
-        return Err(Mistake::EmptyRun);
+        return Err(InstructionError::EmptyRun);
     }
     Ok(RunLine {
         command,
@@ -263,8 +263,8 @@ fn copy(
     is_add: bool,
     mut sources: Vec<String>,
     flags: &Flags,
-    usage: impl Fn(&'static str) -> Mistake,
-) -> Result<CopyLine, Mistake> {
+    usage: impl Fn(&'static str) -> InstructionError,
+) -> Result<CopyLine, InstructionError> {
     let is_path = |word: &String| lines::heredoc_word(word).is_none();
     let destination = sources
         .pop()
@@ -291,8 +291,8 @@ fn copy(
 fn health_check(
     text: &str,
     flags: &Flags,
-    usage: impl Fn(&'static str) -> Mistake,
-) -> Result<HealthCheck, Mistake> {
+    usage: impl Fn(&'static str) -> InstructionError,
+) -> Result<HealthCheck, InstructionError> {
     let (form, rest) = words::keyword(text);
     let test = match (form.to_uppercase().as_str(), command(rest)?) {
         ("NONE", _) if rest.is_empty() => vec!["NONE".to_owned()],
@@ -300,13 +300,13 @@ fn health_check(
         ("CMD", Command::Shell(line)) if !line.is_empty() => vec!["CMD-SHELL".to_owned(), line],
         _ => return Err(usage("takes NONE, or CMD and a command")),
     };
-    let duration = |name| -> Result<_, Mistake> {
+    let duration = |name| -> Result<_, InstructionError> {
         let span = flags.one(name)?.map(|text| text.parse::<Span>());
         Ok(span.transpose()?.map(|span| span.0))
     };
     let retries = flags.one("retries")?.map(|text| {
         text.parse()
-            .map_err(|_| Mistake::Retries { text: text.clone() })
+            .map_err(|_| InstructionError::Retries { text: text.clone() })
     });
     let check = HealthCheck {
         test,
@@ -321,10 +321,10 @@ fn health_check(
 }
 
 /// Checks the instruction after `ONBUILD`, and returns the text that is stored in the image.
-fn trigger(statement: &Statement, text: &str, escape: char) -> Result<String, Mistake> {
+fn trigger(statement: &Statement, text: &str, escape: char) -> Result<String, InstructionError> {
     let keyword = words::keyword(text).0.to_uppercase();
     if matches!(keyword.as_str(), "ONBUILD" | "FROM" | "MAINTAINER") {
-        return Err(Mistake::Trigger { keyword });
+        return Err(InstructionError::Trigger { keyword });
     }
     let inner = Statement {
         text: text.to_owned(),

@@ -1,6 +1,6 @@
 //! Splits the arguments of an instruction into flags and words.
 
-use crate::mistake::Mistake;
+use crate::mistake::InstructionError;
 
 /// Splits at white space outside quotes. Quotes and escape characters stay, because expansion
 /// removes them.
@@ -23,13 +23,13 @@ pub(crate) fn keyword(text: &str) -> (&str, &str) {
 
 /// The words of the JSON form, `["a", "b"]`; `None` for the shell form. Text that is not valid
 /// JSON, such as `['a']`, is the shell form.
-pub(crate) fn json(text: &str) -> Result<Option<Vec<String>>, Mistake> {
+pub(crate) fn json(text: &str) -> Result<Option<Vec<String>>, InstructionError> {
     let Ok(values) = serde_json::from_str::<Vec<serde_json::Value>>(text) else {
         return Ok(None);
     };
     let word = |value: serde_json::Value| match value {
         serde_json::Value::String(word) => Ok(word),
-        other => Err(Mistake::NotAString { value: other }),
+        other => Err(InstructionError::NotAString { value: other }),
     };
     let words: Result<_, _> = values.into_iter().map(word).collect();
     words.map(Some)
@@ -79,7 +79,7 @@ impl Flags {
         keyword: &str,
         mut text: &'t str,
         known: &[&str],
-    ) -> Result<(Flags, &'t str), Mistake> {
+    ) -> Result<(Flags, &'t str), InstructionError> {
         let mut flags = Vec::new();
         while text.starts_with("--") {
             let (word, rest) = first_word(text, '\\');
@@ -92,11 +92,11 @@ impl Flags {
             };
             if !known.contains(&name) {
                 return Err(match known {
-                    [] => Mistake::NoFlags {
+                    [] => InstructionError::NoFlags {
                         keyword: keyword.to_owned(),
                         name: name.to_owned(),
                     },
-                    _ => Mistake::UnknownFlag {
+                    _ => InstructionError::UnknownFlag {
                         keyword: keyword.to_owned(),
                         name: name.to_owned(),
                         known: known.join(", --"),
@@ -109,8 +109,8 @@ impl Flags {
     }
 
     /// The values of a flag that may be repeated.
-    pub(crate) fn all(&self, name: &str) -> Result<Vec<String>, Mistake> {
-        let missing = || Mistake::FlagWithoutValue {
+    pub(crate) fn all(&self, name: &str) -> Result<Vec<String>, InstructionError> {
+        let missing = || InstructionError::FlagWithoutValue {
             name: name.to_owned(),
         };
         let values = self.values(name);
@@ -120,11 +120,11 @@ impl Flags {
     }
 
     /// The value of a flag that may be given once.
-    pub(crate) fn one(&self, name: &str) -> Result<Option<String>, Mistake> {
+    pub(crate) fn one(&self, name: &str) -> Result<Option<String>, InstructionError> {
         let mut values = self.all(name)?;
         match values.len() {
             0 | 1 => Ok(values.pop()),
-            _ => Err(Mistake::FlagTwice {
+            _ => Err(InstructionError::FlagTwice {
                 name: name.to_owned(),
             }),
         }

@@ -37,11 +37,11 @@ const RECORD_SIZE: usize = size_of::<Version>() + size_of::<Hash>();
 pub(crate) struct Checksums {
     /// Where they are kept between builds.
     file: Option<PathBuf>,
-    known: Mutex<HashMap<Version, Known>>,
+    known: Mutex<HashMap<Version, CachedChecksum>>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Known {
+struct CachedChecksum {
     hash: Hash,
     state: State,
 }
@@ -60,7 +60,7 @@ impl Checksums {
     pub(crate) fn load(file: PathBuf) -> Checksums {
         let bytes = fs::read(&file).unwrap_or_default();
         let record = |record: &[u8]| {
-            let known = Known {
+            let known = CachedChecksum {
                 hash: *record.last_chunk()?,
                 state: State::Unused,
             };
@@ -81,7 +81,7 @@ impl Checksums {
         };
         let keep_unused = count(State::Unused) < count(State::Used) + SPARE_RECORDS;
         let mut bytes = Vec::new();
-        for (version, Known { hash, state }) in known.iter() {
+        for (version, CachedChecksum { hash, state }) in known.iter() {
             if *state != State::Unsettled && (keep_unused || *state != State::Unused) {
                 bytes.extend(version.iter().chain(hash));
             }
@@ -136,11 +136,11 @@ impl Checksums {
             State::Unsettled
         };
         let hash = read_and_hash(tree, entry)?;
-        self.known().insert(version, Known { hash, state });
+        self.known().insert(version, CachedChecksum { hash, state });
         Ok(hash)
     }
 
-    fn known(&self) -> MutexGuard<'_, HashMap<Version, Known>> {
+    fn known(&self) -> MutexGuard<'_, HashMap<Version, CachedChecksum>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

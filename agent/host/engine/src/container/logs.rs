@@ -94,9 +94,9 @@ fn read(
         }
         match &mut watch {
             Some(watching) => match watching.wait(stop)? {
-                Woken::Written => {}
-                Woken::Stopped => return Ok(()),
-                Woken::Ended => {
+                WakeReason::Written => {}
+                WakeReason::Stopped => return Ok(()),
+                WakeReason::Ended => {
                     stop::wait_for_cleanup(base, &record)?;
                     // Read once more what was written last.
                     watch = None;
@@ -166,11 +166,11 @@ impl LogCursor {
         let failed = |error| Error::io("read the log in", &self.directory)(error);
         while let Some(line) = self.reader.next_entry().map_err(failed)? {
             match take(&line, &self.options) {
-                Take::Stop => return Ok(LogProgress::Complete),
-                Take::Show(time) if !show(&line, time, each) => {
+                LineAction::Stop => return Ok(LogProgress::Complete),
+                LineAction::Show(time) if !show(&line, time, each) => {
                     return Ok(LogProgress::Interrupted);
                 }
-                Take::Show(_) | Take::Skip => {}
+                LineAction::Show(_) | LineAction::Skip => {}
             }
         }
         Ok(LogProgress::AtEnd)
@@ -179,7 +179,7 @@ impl LogCursor {
     /// Passes the lines to `each` that have no newline yet.
     pub fn finish(mut self, each: &mut dyn FnMut(LogEntry<'_>) -> bool) {
         for line in self.reader.unfinished() {
-            if let Take::Show(time) = take(&line, &self.options)
+            if let LineAction::Show(time) = take(&line, &self.options)
                 && !show(&line, time, each)
             {
                 break;
@@ -190,19 +190,19 @@ impl LogCursor {
 
 /// What to do with a line.
 #[derive(Debug, PartialEq)]
-enum Take {
+enum LineAction {
     Show(Timestamp),
     Skip,
     /// It is later than `until`.
     Stop,
 }
 
-fn take(line: &log::LogEntry, options: &LogOptions) -> Take {
+fn take(line: &log::LogEntry, options: &LogOptions) -> LineAction {
     let time = timestamp(line.time);
     match (options.since, options.until) {
-        (Some(since), _) if time < since => Take::Skip,
-        (_, Some(until)) if time > until => Take::Stop,
-        _ => Take::Show(time),
+        (Some(since), _) if time < since => LineAction::Skip,
+        (_, Some(until)) if time > until => LineAction::Stop,
+        _ => LineAction::Show(time),
     }
 }
 
@@ -228,7 +228,7 @@ fn show(line: &log::LogEntry, time: Timestamp, each: &mut dyn FnMut(LogEntry<'_>
 
 /// The reason why `wait` returned.
 #[derive(Debug, PartialEq)]
-enum Woken {
+enum WakeReason {
     Written,
     Ended,
     Stopped,
@@ -259,7 +259,7 @@ impl Watch {
         Ok(Some(Watch { changes, process }))
     }
 
-    fn wait(&mut self, stop: Option<BorrowedFd<'_>>) -> Result<Woken> {
+    fn wait(&mut self, stop: Option<BorrowedFd<'_>>) -> Result<WakeReason> {
         loop {
             let ended: &OwnedFd = self.process.descriptor();
             let mut descriptors = vec![
@@ -276,14 +276,14 @@ impl Watch {
                 descriptor.is_some_and(|descriptor| descriptor.any().unwrap_or(true))
             };
             if is_ready(2) {
-                return Ok(Woken::Stopped);
+                return Ok(WakeReason::Stopped);
             }
             if is_ready(0) {
-                return Ok(Woken::Ended);
+                return Ok(WakeReason::Ended);
             }
             if is_ready(1) {
                 return match self.changes.read_events() {
-                    Ok(_) | Err(Errno::EAGAIN | Errno::EINTR) => Ok(Woken::Written),
+                    Ok(_) | Err(Errno::EAGAIN | Errno::EINTR) => Ok(WakeReason::Written),
                     Err(errno) => Err(Error::errno("watch", "the container's log")(errno)),
                 };
             }
@@ -312,9 +312,9 @@ mod tests {
                 bytes: Vec::new(),
             };
             let taken = match take(&line, &options) {
-                Take::Show(_) => "show",
-                Take::Skip => "skip",
-                Take::Stop => "stop",
+                LineAction::Show(_) => "show",
+                LineAction::Skip => "skip",
+                LineAction::Stop => "stop",
             };
             assert_eq!(taken, expected, "{since:?} {until:?} {at}");
         }

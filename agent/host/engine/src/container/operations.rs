@@ -19,7 +19,7 @@ use crate::container::stats::{Meter, ProcessTable, Stats};
 use crate::container::{Containers, exec, stats};
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
-use crate::record::lifecycle::{StartedBy, Wanted};
+use crate::record::lifecycle::{DesiredState, StartedBy};
 use crate::record::request::{ExecSpec, RunSpec, Stdio};
 use crate::record::{Container, ExitStatus, Record, Status, records, running};
 use crate::run;
@@ -129,7 +129,7 @@ impl Containers<'_> {
 
         let room = start::reserve_space(self.base, &record)?;
         let _operation = Operation::begin(self.base, &record.id, None)?;
-        let losses = stop::stop(self.base, &record, timeout, Wanted::Restarted)?;
+        let losses = stop::stop(self.base, &record, timeout, DesiredState::Restarted)?;
         drop(room);
         start::after_restart(self.base, &record, StartedBy::Person)?;
         Ok(losses)

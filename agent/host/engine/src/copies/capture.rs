@@ -31,7 +31,7 @@ pub struct Capture {
 
 /// The instant that copies show.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Taken {
+pub struct CaptureTiming {
     /// When it was taken.
     pub at: Timestamp,
     /// How long containers were frozen.
@@ -59,7 +59,11 @@ impl Capture {
     ///
     /// # Errors
     /// A hook fails, the pause is too long, or the disk too full. The containers run on.
-    pub fn take(&mut self, copies: Copies<'_>, max_pause: Option<Duration>) -> Result<Taken> {
+    pub fn take(
+        &mut self,
+        copies: Copies<'_>,
+        max_pause: Option<Duration>,
+    ) -> Result<CaptureTiming> {
         let volumes = self.volumes.clone();
         // A volume that is being deleted would look like one that has lost files.
         let reserved = volumes
@@ -80,12 +84,12 @@ impl Capture {
             let at = now();
             self.provenances = copies.provenances(&volumes)?;
             let paused = writers.frozen(max_pause, || self.pass(copies.base, Pass::Last))?;
-            Ok(Taken { at, paused })
+            Ok(CaptureTiming { at, paused })
         })
     }
 
     /// Completes copies that were filled ahead. If their writers have stopped, one pass does that.
-    pub(super) fn finish(&mut self, copies: Copies<'_>) -> Result<Taken> {
+    pub(super) fn finish(&mut self, copies: Copies<'_>) -> Result<CaptureTiming> {
         let (locks, running) = copies.block_starts(&self.volumes)?;
         if !running.is_empty() {
             drop(locks);
@@ -96,7 +100,7 @@ impl Capture {
         self.provenances = copies.provenances(&self.volumes)?;
         let at = now();
         self.pass(copies.base, Pass::Last)?;
-        Ok(Taken {
+        Ok(CaptureTiming {
             at,
             paused: Duration::ZERO,
         })

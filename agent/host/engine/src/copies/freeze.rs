@@ -235,7 +235,7 @@ fn start_guard(base: &Base, records: &[Record]) -> io::Result<Option<PipeWriter>
         .args(&words[1..])
         .args(records.iter().map(|record| &record.id))
         .stdin(input);
-    sys::background::Starting::spawn(&mut command)?.ready()?;
+    sys::background::StartingProcess::spawn(&mut command)?.ready()?;
     Ok(Some(guard))
 }
 

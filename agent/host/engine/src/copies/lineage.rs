@@ -126,7 +126,7 @@ impl Copies<'_> {
         edit: impl FnOnce(&mut CopyInfo),
     ) -> Result<()> {
         let live = self.directory_of(volume, &Place::Live)?;
-        let _turn = Lock::wait(&self.base.layout.volumes())?;
+        let _guard = Lock::wait(&self.base.layout.volumes())?;
 
         let mut info = read_info(&live)?;
         edit(&mut info);

@@ -30,10 +30,10 @@ mod tests;
 mod transfer;
 
 pub use backup::{
-    Author, BackedUp, BackupSchedule, CancelOnDrop, Cancellation, NestedVolume, Protected,
+    Author, BackupResults, BackupSchedule, BackupTarget, CancelOnDrop, Cancellation, NestedVolume,
     ScheduledBackups,
 };
-pub use capture::{Capture, Taken};
+pub use capture::{Capture, CaptureTiming};
 pub use replace::Activation;
 pub use restore::{Download, Fetched, Restore};
 pub use snapshot::snapshot_name;

@@ -7,7 +7,7 @@ use rustix::fs::statfs;
 use spec::Timestamp;
 use spec::volume::{BEFORE_RELEASE, BEFORE_RESTORE};
 
-use super::capture::{Capture, Taken};
+use super::capture::{Capture, CaptureTiming};
 use super::replace::Activation;
 use super::store::{Place, StoredCopy, now, sync_file_system};
 use crate::copies::handle::Copies;
@@ -47,7 +47,7 @@ impl Copies<'_> {
     }
 
     /// Makes snapshots of the copies. A volume that has one with this name already keeps that.
-    pub fn finish_snapshot(&self, mut capture: Capture, name: &str) -> Result<Taken> {
+    pub fn finish_snapshot(&self, mut capture: Capture, name: &str) -> Result<CaptureTiming> {
         let place = Place::Snapshot(name.to_owned());
         for copy in self.list()?.iter().filter(|copy| copy.place == place) {
             capture.leave_out(&copy.volume);

@@ -2,11 +2,11 @@
 
 use mirror::{Mirror, Pass};
 use spec::Timestamp;
-use spec::backup::{Action, Backup, Wanted};
+use spec::backup::{Action, Backup, BackupSelector};
 use spec::provenance::Provenance;
 use sys::files::Durable;
 
-use super::backup::{NestedVolume, Protected, Turn, directory};
+use super::backup::{BackupTarget, JobGuard, NestedVolume, directory};
 use super::capture::Capture;
 use super::store::{
     CopyInfo, DATA, Draft, Place, RECORD, now, refusal, sync_file_system, write_info,
@@ -31,9 +31,9 @@ pub enum Restore {
     Backups {
         /// One download for each volume, without the nested ones.
         downloads: Vec<Download>,
-        /// The backup of the first one. With [`Wanted::OfWriter`], each gets its own last one,
-        /// because their schedules may differ.
-        wanted: Wanted,
+        /// The backup of the first one. With [`BackupSelector::OfWriter`], each gets its own last
+        /// one, because their schedules may differ.
+        wanted: BackupSelector,
         /// Whether a backup may have been made with other nested volumes.
         ignores_mounts: bool,
     },
@@ -42,7 +42,7 @@ pub enum Restore {
 /// The restore of one backup.
 pub struct Download {
     /// The volume whose backups are used.
-    pub source: Protected,
+    pub source: BackupTarget,
     /// The volume that gets the files. It may be the same one.
     pub target: Volume,
     /// Its nested volumes, which get those that belong there.
@@ -62,7 +62,7 @@ type Drafts = Vec<(Draft, Option<Provenance>)>;
 
 impl Download {
     /// Restores a volume from its own backups.
-    pub fn in_place(source: Protected) -> Download {
+    pub fn in_place(source: BackupTarget) -> Download {
         Download {
             target: source.volume.clone(),
             nested: source.nested.clone(),
@@ -175,7 +175,7 @@ impl Copies<'_> {
     fn download(
         &self,
         downloads: &[Download],
-        wanted: &Wanted,
+        wanted: &BackupSelector,
         ignores_mounts: bool,
     ) -> Result<(Drafts, Vec<Backup>)> {
         let mut drafts = Vec::new();
@@ -192,7 +192,9 @@ impl Copies<'_> {
             }
             let request = spec::backup::Restore {
                 wanted: match backups.first() {
-                    Some(first) if *wanted != Wanted::OfWriter => Wanted::Instant(first.taken_at),
+                    Some(first) if *wanted != BackupSelector::OfWriter => {
+                        BackupSelector::Instant(first.taken_at)
+                    }
                     _ => wanted.clone(),
                 },
                 targets,
@@ -200,7 +202,7 @@ impl Copies<'_> {
             };
             let source = &download.source;
             let report = Backups::new(self.base)
-                .run_job(source, Action::Restore(request), &Turn::default())
+                .run_job(source, Action::Restore(request), &JobGuard::default())
                 .map_err(|failure| {
                     // The failure matters more than its note.
                     let _ = Backups::new(self.base)

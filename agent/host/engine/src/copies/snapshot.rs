@@ -5,7 +5,7 @@ use std::time::Duration;
 use spec::Timestamp;
 pub use spec::volume::snapshot_name;
 
-use super::capture::{Capture, Taken};
+use super::capture::{Capture, CaptureTiming};
 use super::store::{CopyInfo, Origin, Place, refusal, sync_file_system};
 use crate::copies::handle::Copies;
 use crate::error::Result;
@@ -52,7 +52,7 @@ impl Copies<'_> {
         volumes: Vec<Volume>,
         name: &str,
         max_pause: Option<Duration>,
-    ) -> Result<Taken> {
+    ) -> Result<CaptureTiming> {
         let stored = self.list()?;
         let place = Place::Snapshot(name.to_owned());
         for volume in &volumes {

@@ -136,7 +136,7 @@ impl Copies<'_> {
     pub fn list(&self) -> Result<Vec<StoredCopy>> {
         let volumes = self.base.layout.volumes();
         // Renames take it too, so that none is seen half done.
-        let _turn = Lock::wait(&volumes)?;
+        let _guard = Lock::wait(&volumes)?;
         let mut copies = Vec::new();
         for name in json::names(&volumes)? {
             let directory = volumes.join(&name);
@@ -237,10 +237,10 @@ impl Copies<'_> {
 
     /// Renames a directory durably.
     pub(super) fn rename_copy(&self, from: &Path, to: &Path, flags: RenameFlags) -> Result<()> {
-        let turn = Lock::wait(&self.base.layout.volumes())?;
+        let guard = Lock::wait(&self.base.layout.volumes())?;
         renameat_with(CWD, from, CWD, to, flags)
             .map_err(|errno| Error::io("create", to)(errno.into()))?;
-        drop(turn);
+        drop(guard);
         json::sync_parent(to)
     }
 

@@ -26,7 +26,7 @@ use spec::lineage::Lineage;
 use spec::provenance::Provenance;
 use sys::files::Durable;
 
-use super::capture::{Capture, Taken};
+use super::capture::{Capture, CaptureTiming};
 use super::replica::{JOURNAL, OpenCopy};
 use super::store::{
     CopyInfo, DATA, INFO, NEXT_INFO, Origin, Place, now, refusal, sync_file_system, write_info,
@@ -135,7 +135,7 @@ impl Sender {
         &mut self,
         copies: Copies<'_>,
         capture: &Capture,
-        taken: Taken,
+        taken: CaptureTiming,
         wire: Wire<'_>,
     ) -> Result<()> {
         let captured = capture.volumes.iter().zip(&capture.copies);

@@ -17,7 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use spec::merge::{Entry, Files, Plan, Sides, below, name_some, same_content, spare, subtree};
+use spec::merge::{
+    Entry, Files, MergeInputs, Plan, below, name_some, same_content, spare, subtree,
+};
 use sys::files::Durable;
 
 use crate::error::{Error, Result};
@@ -144,7 +146,7 @@ impl WritableCopy {
                 *entry = read(path)?.unwrap_or(Entry::Other);
             }
         }
-        let sides = Sides {
+        let sides = MergeInputs {
             sent: &sent,
             wanted: &wanted,
             found: &scan.found,

@@ -237,8 +237,8 @@ fn reserve(
 
     let group = record.spec.port_group.as_deref();
     // Members of a group take turns, so that each finds the ports that the others hold.
-    let turn = group.map(|_| Lock::wait(&base.layout.run_containers()));
-    let _turn = turn.transpose()?;
+    let guard = group.map(|_| Lock::wait(&base.layout.run_containers()));
+    let _guard = guard.transpose()?;
     let of_group = group.map_or(Ok(Vec::new()), |group| held_by_group(base, group))?;
     let of_predecessor = match &record.spec.replaces {
         Some(predecessor) => held_by(base, predecessor)?,

@@ -84,7 +84,7 @@ pub(super) fn follow(base: &Base, changes: &Receiver<()>) {
 }
 
 fn update(base: &Base) -> Result<ServiceUpdate> {
-    let _turn = take_turn(base)?;
+    let _guard = take_turn(base)?;
     let endpoints = base.networks.endpoints()?;
     let mut replicas = Vec::new();
     let mut replaced = BTreeSet::new();

@@ -24,20 +24,20 @@ pub(crate) fn state(layout: &Layout, runtime: &Runtime, record: &Record) -> Resu
     let mut lifecycle = stored::read(layout, id)?;
     while let Some(run) = lifecycle.run() {
         let state = match look(layout, runtime, id, run)? {
-            Seen::Alive(RunStatus { pid, status }) => {
+            Observation::Alive(RunStatus { pid, status }) => {
                 return Ok(State {
                     pid: Some(pid),
                     ..lifecycle.shown(Some(status))
                 });
             }
-            Seen::Orphan(pid) => State {
+            Observation::Orphan(pid) => State {
                 pid: Some(pid),
                 error: Some(orphan::PROBLEM.to_owned()),
                 ..lifecycle.shown(Some(Status::Running))
             },
-            Seen::Starting => lifecycle.shown(None),
-            Seen::Exiting => lifecycle.shown(Some(Status::Running)),
-            Seen::Ended(end) => {
+            Observation::Starting => lifecycle.shown(None),
+            Observation::Exiting => lifecycle.shown(Some(Status::Running)),
+            Observation::Ended(end) => {
                 let policy = record.spec.restart;
                 lifecycle
                     .clone()
@@ -56,7 +56,7 @@ pub(crate) fn state(layout: &Layout, runtime: &Runtime, record: &Record) -> Resu
     Ok(lifecycle.shown(None))
 }
 
-enum Seen {
+enum Observation {
     Starting,
     Alive(RunStatus),
     Orphan(i32),
@@ -65,30 +65,30 @@ enum Seen {
     Ended(Input),
 }
 
-fn look(layout: &Layout, runtime: &Runtime, id: &str, run: &Run) -> Result<Seen> {
+fn look(layout: &Layout, runtime: &Runtime, id: &str, run: &Run) -> Result<Observation> {
     let deadline = Instant::now() + EXIT_REPORT_TIMEOUT;
     loop {
         if let Some(status) = running::status(runtime, id) {
-            return Ok(Seen::Alive(status));
+            return Ok(Observation::Alive(status));
         }
         // A monitor reports the exit before it gives up these two, so they are read first.
         let had_process = run.process.is_some() || running::has_stopped(runtime, id);
         let has_monitor = lock::is_held(&layout.monitor_lock(id))?;
         if let Some(exit) = exit_file::read(layout, id)? {
-            return Ok(Seen::Ended(Input::Exited(exit)));
+            return Ok(Observation::Ended(Input::Exited(exit)));
         }
 
         if !layout.run_container(id).exists() {
             return Ok(match orphan::find(layout, id)? {
-                Some(orphan) => Seen::Orphan(orphan.pid),
-                None => Seen::Ended(Input::HostWentDown),
+                Some(orphan) => Observation::Orphan(orphan.pid),
+                None => Observation::Ended(Input::HostWentDown),
             });
         } else if !had_process {
-            return Ok(Seen::Starting);
+            return Ok(Observation::Starting);
         } else if !has_monitor {
-            return Ok(Seen::Ended(Input::MonitorKilled));
+            return Ok(Observation::Ended(Input::MonitorKilled));
         } else if Instant::now() >= deadline {
-            return Ok(Seen::Exiting);
+            return Ok(Observation::Exiting);
         }
         thread::sleep(Duration::from_millis(2));
     }

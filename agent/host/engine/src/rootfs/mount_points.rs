@@ -14,7 +14,7 @@ use crate::rootfs::in_root;
 
 /// The kind of file that a mount needs at its path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Needs {
+enum MountPointKind {
     /// A directory itself: the runtime follows no link to a file system of the kernel.
     Directory,
     /// A directory, or a link to one.
@@ -23,14 +23,14 @@ enum Needs {
     File,
 }
 
-const MOUNT_POINTS: [(&str, Needs); 7] = [
-    ("/proc", Needs::Directory),
-    ("/sys", Needs::Directory),
-    ("/dev", Needs::Directory),
-    ("/etc", Needs::WayToDirectory),
-    ("/etc/hosts", Needs::File),
-    ("/etc/hostname", Needs::File),
-    ("/etc/resolv.conf", Needs::File),
+const MOUNT_POINTS: [(&str, MountPointKind); 7] = [
+    ("/proc", MountPointKind::Directory),
+    ("/sys", MountPointKind::Directory),
+    ("/dev", MountPointKind::Directory),
+    ("/etc", MountPointKind::WayToDirectory),
+    ("/etc/hosts", MountPointKind::File),
+    ("/etc/hostname", MountPointKind::File),
+    ("/etc/resolv.conf", MountPointKind::File),
 ];
 
 /// Programs look for this empty file to see whether they run in a container.
@@ -40,7 +40,7 @@ pub(crate) const DOCKERENV: &str = ".dockerenv";
 pub(crate) fn paths() -> impl Iterator<Item = &'static str> {
     let mounted = MOUNT_POINTS
         .into_iter()
-        .filter(|(_, needs)| *needs != Needs::WayToDirectory);
+        .filter(|(_, needs)| *needs != MountPointKind::WayToDirectory);
     mounted.map(|(path, _)| path)
 }
 
@@ -68,10 +68,10 @@ pub(crate) fn clear(snapshot: &Snapshot, view: &OwnedFd, is_build_step: bool) ->
     Ok(())
 }
 
-fn is_in_the_way(root: impl AsFd, path: &Path, needs: Needs) -> io::Result<bool> {
+fn is_in_the_way(root: impl AsFd, path: &Path, needs: MountPointKind) -> io::Result<bool> {
     let flags = match needs {
-        Needs::WayToDirectory => OFlag::O_PATH,
-        Needs::Directory | Needs::File => OFlag::O_PATH | OFlag::O_NOFOLLOW,
+        MountPointKind::WayToDirectory => OFlag::O_PATH,
+        MountPointKind::Directory | MountPointKind::File => OFlag::O_PATH | OFlag::O_NOFOLLOW,
     };
     let found = match in_root::open(root, path, flags) {
         Ok(found) => fs::File::from(found).metadata()?,
@@ -85,8 +85,8 @@ fn is_in_the_way(root: impl AsFd, path: &Path, needs: Needs) -> io::Result<bool>
         }
     };
     Ok(match needs {
-        Needs::Directory | Needs::WayToDirectory => !found.is_dir(),
-        Needs::File => found.is_dir() || found.is_symlink(),
+        MountPointKind::Directory | MountPointKind::WayToDirectory => !found.is_dir(),
+        MountPointKind::File => found.is_dir() || found.is_symlink(),
     })
 }
 
@@ -114,7 +114,11 @@ mod tests {
         let opened: OwnedFd = fs::File::open(&root).unwrap().into();
         let check = |name: &str, expected: [bool; 3]| {
             let path = Path::new("/").join(name);
-            let all = [Needs::Directory, Needs::WayToDirectory, Needs::File];
+            let all = [
+                MountPointKind::Directory,
+                MountPointKind::WayToDirectory,
+                MountPointKind::File,
+            ];
             let seen = all.map(|needs| is_in_the_way(&opened, &path, needs).unwrap());
             assert_eq!(seen, expected, "{name}");
         };

@@ -13,7 +13,7 @@ use sys::files::Durable;
 
 use crate::base::Base;
 use crate::error::{Error, Result};
-use crate::record::lifecycle::{StoppedBy, UNKNOWN_EXIT_CODE, Wanted};
+use crate::record::lifecycle::{DesiredState, StoppedBy, UNKNOWN_EXIT_CODE};
 use crate::record::{ExitStatus, MountKind, Record, health};
 use crate::state::json;
 use crate::state::private::private_directory;
@@ -46,7 +46,7 @@ pub(crate) fn note_exit(
     base: &Base,
     record: &Record,
     exit: &ExitStatus,
-    wanted: Wanted,
+    wanted: DesiredState,
 ) -> Result<()> {
     if record
         .health
@@ -95,13 +95,15 @@ enum Ending {
     KilledByStop,
 }
 
-fn ending(exit: &ExitStatus, wanted: Wanted) -> Ending {
+fn ending(exit: &ExitStatus, wanted: DesiredState) -> Ending {
     // These are the codes of SIGABRT, SIGBUS, SIGKILL and SIGSEGV.
     let was_killed = matches!(exit.exit_code, 134 | 135 | 137 | 139);
     let was_lost = exit.exit_code == UNKNOWN_EXIT_CODE && exit.error.is_some();
     let is_planned = matches!(
         wanted,
-        Wanted::Stopped(StoppedBy::Person) | Wanted::Restarted | Wanted::Removed { .. }
+        DesiredState::Stopped(StoppedBy::Person)
+            | DesiredState::Restarted
+            | DesiredState::Removed { .. }
     );
 
     if was_killed && is_planned {
@@ -149,14 +151,14 @@ mod tests {
 
     #[test]
     fn only_a_run_that_could_not_close_its_files_leaves_a_mark() {
-        let by_person = Wanted::Stopped(StoppedBy::Person);
-        let by_host = Wanted::Stopped(StoppedBy::Host);
+        let by_person = DesiredState::Stopped(StoppedBy::Person);
+        let by_host = DesiredState::Stopped(StoppedBy::Host);
         for (exit_code, error, wanted, expected) in [
             (0, None, by_person, Ending::Orderly),
             (0, Some("shut down"), by_host, Ending::Orderly),
-            (255, None, Wanted::Running, Ending::Orderly),
+            (255, None, DesiredState::Running, Ending::Orderly),
             (255, Some("went down"), by_host, Ending::Crash),
-            (137, None, Wanted::Running, Ending::Crash),
+            (137, None, DesiredState::Running, Ending::Crash),
             (137, None, by_person, Ending::KilledByStop),
         ] {
             let exit = ExitStatus {

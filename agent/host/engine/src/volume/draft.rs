@@ -75,7 +75,7 @@ impl<'a> Volumes<'a> {
     /// Gives a volume a label, or another value for it.
     pub fn set_label(&self, name: &str, label: &str, value: &str) -> Result<()> {
         let volumes = self.base.layout.volumes();
-        let _turn = Lock::wait(&volumes)?;
+        let _guard = Lock::wait(&volumes)?;
         let mut volume = self.get(name)?;
         volume.labels.insert(label.to_owned(), value.to_owned());
         let record = volumes.join(name).join("volume.json");

@@ -195,7 +195,7 @@ pub(crate) fn create_filled(
 /// A new directory under a name that no volume has, and the lock that keeps `sweep` away from it.
 pub(crate) fn begin(volumes: &Path) -> Result<(PathBuf, Option<Lock>)> {
     // `sweep` takes it too: it finds nothing that is about to be locked.
-    let _turn = Lock::wait(volumes)?;
+    let _guard = Lock::wait(volumes)?;
     let path = volumes.join(format!(".{}", id::random_id()?));
     fs::create_dir(&path).map_err(Error::io("make", &path))?;
     let lock = Lock::attempt(&path)?;
@@ -240,7 +240,7 @@ pub(crate) fn readable(volumes: &Path) -> Result<(Vec<Volume>, Vec<Error>)> {
 /// Keeps a volume from being removed while a container that uses it has no record yet. `None` if
 /// the volume doesn't exist.
 pub(crate) fn reserve(volumes: &Path, name: &str) -> Result<Option<Lock>> {
-    let _turn = Lock::wait(volumes)?;
+    let _guard = Lock::wait(volumes)?;
     Lock::share(&volumes.join(name).join("volume.json"))
 }
 
@@ -256,7 +256,7 @@ pub(crate) fn remove(
     }
     let path = volumes.join(name);
     let record = path.join("volume.json");
-    let turn = Lock::wait(volumes)?;
+    let guard = Lock::wait(volumes)?;
     // A volume with options may be reserved for long if its server doesn't respond, and its files
     // aren't ours.
     let known = get(volumes, name);
@@ -286,7 +286,7 @@ pub(crate) fn remove(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
         other => other.map_err(Error::io("remove", &path))?,
     }
-    drop(turn);
+    drop(guard);
     json::sync_parent(&beside)?;
     if let Ok(Some(volume)) = &known {
         take_release_snapshots(volumes, volume, &beside)?;
@@ -298,7 +298,7 @@ pub(crate) fn remove(
 /// has asked for them, so they must not keep data that a person deletes.
 fn take_release_snapshots(volumes: &Path, volume: &Volume, removed: &Path) -> Result<()> {
     let prefix = snapshot_directory(&volume.id(), spec::volume::BEFORE_RELEASE);
-    let _turn = Lock::wait(volumes)?;
+    let _guard = Lock::wait(volumes)?;
     for name in json::names(volumes)? {
         if name.starts_with(&prefix) {
             let path = volumes.join(&name);
@@ -316,7 +316,7 @@ pub(crate) fn snapshot_directory(id: &str, name: &str) -> String {
 /// Removes the rest of interrupted `create` and `remove` calls. Returns the freed bytes.
 pub(crate) fn sweep(volumes: &Path) -> Result<u64> {
     let mut left = Vec::new();
-    let turn = Lock::wait(volumes)?;
+    let guard = Lock::wait(volumes)?;
     for name in json::names(volumes)? {
         if name.starts_with('.') {
             let path = volumes.join(name);
@@ -324,7 +324,7 @@ pub(crate) fn sweep(volumes: &Path) -> Result<u64> {
             left.extend(Lock::attempt(&path)?.map(|lock| (path, lock)));
         }
     }
-    drop(turn);
+    drop(guard);
     let mut space = 0;
     for (path, _lock) in left {
         space += size(&path);

@@ -21,7 +21,7 @@ const SERVICE_NAME_LABEL: &str = "com.docker.swarm.service.name";
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
     /// Keeps other writers waiting. It must be held until the container counts as running.
-    pub(crate) turn: Option<Lock>,
+    pub(crate) guard: Option<Lock>,
     /// The lease that the container runs under, if it needs one.
     pub(crate) lease_file: Option<PathBuf>,
 }
@@ -63,7 +63,7 @@ pub(crate) fn admit(base: &Base, record: &Record) -> Result<Admission> {
     if own.is_empty() {
         return Ok(admission);
     }
-    admission.turn = Lock::wait(&base.layout.run_containers())?;
+    admission.guard = Lock::wait(&base.layout.run_containers())?;
     for other in Volumes::new(base).active_writers()? {
         let Some((volume, writer)) = own.iter().find(|(volume, _)| *volume == other.volume) else {
             continue;

@@ -4,11 +4,11 @@ use spec::own_ports::VXLAN_PORT;
 
 use super::firewalld::{self, Zones};
 use super::limits::Limits;
-use super::needs::{Hook, Needs};
+use super::needs::{FirewallRequirements, Hook};
 use super::policy::{self, NamedPorts, Statement, Verdict};
 use super::rule::UDP;
 use super::survey::{OtherTable, Place, Survey};
-use super::{Edit, Opening, opening, plan};
+use super::{AcceptRule, Edit, opening, plan};
 use crate::nft::table::Table;
 use crate::nft::wire::Family;
 
@@ -22,7 +22,7 @@ pub(super) struct Change {
 }
 
 /// Returns the edits of other programs' chains.
-pub(super) fn edits(survey: &Survey, needs: &Needs) -> Vec<Change> {
+pub(super) fn edits(survey: &Survey, needs: &FirewallRequirements) -> Vec<Change> {
     let mut changes = Vec::new();
     for table in &survey.tables {
         for entry in &table.entries {
@@ -34,7 +34,7 @@ pub(super) fn edits(survey: &Survey, needs: &Needs) -> Vec<Change> {
                 let named = named_ports(survey, table.name());
                 // Rules written by hand often ask for a new connection, which our untracked VXLAN
                 // packets never are. Our own table takes those only from nodes.
-                let is_exempt = |opening: &Opening| {
+                let is_exempt = |opening: &AcceptRule| {
                     !table.is_ufw() && opening.public_port() == Some((UDP, VXLAN_PORT))
                 };
                 wanted.retain(|opening| is_exempt(opening) || !opening.is_among(&named));
@@ -53,7 +53,7 @@ pub(super) fn edits(survey: &Survey, needs: &Needs) -> Vec<Change> {
 }
 
 /// Returns the openings of a change for which its chain has no rule of its own.
-pub(super) fn lacking(survey: &Survey, change: &Change) -> Vec<Opening> {
+pub(super) fn lacking(survey: &Survey, change: &Change) -> Vec<AcceptRule> {
     let mut lacking = change.edit.add.clone();
     for table in survey
         .tables
@@ -79,7 +79,7 @@ pub(super) fn zones(survey: &Survey) -> Option<Zones> {
 pub(super) fn limits(
     survey: &Survey,
     zones: Option<&Zones>,
-    needs: &Needs,
+    needs: &FirewallRequirements,
     family: Family,
 ) -> Table {
     let mut limits = Limits::new(family, &needs.bridges);
@@ -192,10 +192,10 @@ mod tests {
             tables: vec![legacy::table(Family::Ip, "iptables", &listing)],
             ..Survey::default()
         };
-        let needs = Needs {
+        let needs = FirewallRequirements {
             endpoints: true,
             ports: [80, 443].into(),
-            ..Needs::default()
+            ..FirewallRequirements::default()
         };
 
         let edit = &edits(&survey, &needs)[0].edit;

@@ -37,7 +37,7 @@ const PROGRAMS: [(Family, &str, &str); 2] = [
 const DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/local/sbin", "/usr/bin"];
 /// How many seconds the program may wait for others that change its tables: meanwhile no container
 /// gets a network.
-const PATIENCE: &str = "5";
+const LOCK_WAIT_SECONDS: &str = "5";
 
 /// Reads the tables that the kernel has.
 pub(super) fn add_to(survey: &mut Survey) {
@@ -111,7 +111,7 @@ fn commands(chain: &str, edit: &Edit) -> Vec<Vec<String>> {
 fn run(program: &str, arguments: &[String]) -> Result<String> {
     let failed = |error: io::Error| Error::system("run", program)(error);
     let output = Command::new(find(program).map_err(failed)?)
-        .args(["-w", PATIENCE])
+        .args(["-w", LOCK_WAIT_SECONDS])
         .args(arguments)
         .logged()
         .output()
@@ -244,7 +244,7 @@ fn outcome(target: &str) -> Outcome {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Needs, opening};
+    use super::super::{FirewallRequirements, opening};
     use super::*;
 
     #[test]
@@ -278,9 +278,9 @@ mod tests {
 
     #[test]
     fn numbers_follow_what_is_removed() {
-        let needs = Needs {
+        let needs = FirewallRequirements {
             endpoints: true,
-            ..Needs::default()
+            ..FirewallRequirements::default()
         };
         let check = |remove: &[u64], before: Option<u64>, expected: &[&str]| {
             let edit = Edit {

@@ -20,7 +20,7 @@ use super::rule::{Connections, TCP, UDP};
 use crate::names::OUR_LINKS;
 use crate::nft::clause::{Clause, Is};
 use crate::nft::field::Field;
-use crate::nft::table::{Chain, Datum, Element, Hook, Point, Set, Table, Type};
+use crate::nft::table::{Chain, Datum, Element, Hook, HookPoint, Set, Table, Type};
 use crate::nft::wire::Family;
 use crate::transport::TUNNEL_LINK;
 
@@ -161,7 +161,7 @@ impl Limits {
             };
             rules.extend(self.rules(&statement.connections, verdict));
         }
-        self.add("containers", Point::Input, rules);
+        self.add("containers", HookPoint::Input, rules);
     }
 
     /// Keeps this host from routing for its neighbours. `uplink` is the link of the default route.
@@ -186,7 +186,7 @@ impl Limits {
         }));
         rules.extend(GUEST_KINDS.map(|kind| vec![Clause::InLinkKind(kind), Clause::Accept]));
         rules.push(vec![Clause::Drop]);
-        self.add("transit", Point::Forward, rules);
+        self.add("transit", HookPoint::Forward, rules);
     }
 
     /// Adds a chain for new connections from other hosts to translated ports. In the routing mesh,
@@ -211,10 +211,10 @@ impl Limits {
         for rule in &mut exempt {
             rule.push(Clause::Accept);
         }
-        self.add(name, Point::Forward, [exempt, rules].concat());
+        self.add(name, HookPoint::Forward, [exempt, rules].concat());
     }
 
-    fn add(&mut self, name: &'static str, point: Point, rules: Rules) {
+    fn add(&mut self, name: &'static str, point: HookPoint, rules: Rules) {
         let hook = Hook {
             kind: "filter",
             point,

@@ -37,8 +37,8 @@ use crate::nft::wire::Family;
 use crate::{names, owner, sysctl, transport};
 use changes::Change;
 use firewalld::Update;
-use needs::{Hook, Needs};
-pub(crate) use opening::Opening;
+use needs::{FirewallRequirements, Hook};
+pub(crate) use opening::AcceptRule;
 pub(crate) use plan::Edit;
 pub(crate) use ranges::Ranges;
 pub(crate) use rule::{Condition, Outcome, Rule};
@@ -188,9 +188,9 @@ impl Networks {
         // Such a chain would have to be changed either for endpoints or for none, depending on
         // whether it has our rules now.
         for endpoints in [true, false] {
-            let needs = Needs {
+            let needs = FirewallRequirements {
                 endpoints,
-                ..Needs::default()
+                ..FirewallRequirements::default()
             };
             let changes = changes::edits(&survey, &needs);
             let forwarding = changes.iter().filter(|change| change.hook == Hook::Forward);
@@ -210,7 +210,7 @@ impl Networks {
         Ok(zones.reload_problem(&self.needs()?, &addresses))
     }
 
-    fn needs(&self) -> Result<Needs> {
+    fn needs(&self) -> Result<FirewallRequirements> {
         let mut route = Route::open()?;
         let transport = transport::is_up(&mut route)?;
         let networks = self.state.networks()?;
@@ -232,7 +232,7 @@ impl Networks {
         }
 
         let has_ipv6 = |table| self.nft(|nft| nft.has_table(Family::Ip6, table));
-        Ok(Needs {
+        Ok(FirewallRequirements {
             own_forwarding,
             uplink: uplink.map(|link| link.name),
             bridges,
@@ -281,7 +281,7 @@ impl Change {
     }
 
     /// Explains to a person that these openings were refused.
-    fn failure(&self, openings: &[Opening], error: &Error) -> String {
+    fn failure(&self, openings: &[AcceptRule], error: &Error) -> String {
         let chain = &self.chain;
         let (what, then) = match self.hook {
             Hook::Forward => (
@@ -289,7 +289,7 @@ impl Change {
                 "containers may reach nothing outside, and published ports may not be reached from other hosts".to_owned(),
             ),
             Hook::Input => {
-                let mut closed: Vec<&str> = openings.iter().map(Opening::purpose).collect();
+                let mut closed: Vec<&str> = openings.iter().map(AcceptRule::purpose).collect();
                 closed.dedup();
                 let then = format!("this may be blocked: {}", closed.join("; "));
                 ("packets to this host", then)

@@ -6,7 +6,7 @@ use crate::nft::wire::Family;
 
 /// The parts of this host's networks that decide which packets have to pass.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Needs {
+pub(super) struct FirewallRequirements {
     /// There are endpoints, or some that still deliver.
     pub(super) endpoints: bool,
     /// This host shares networks with others.
@@ -25,7 +25,7 @@ pub(super) struct Needs {
     pub(super) uplink: Option<String>,
 }
 
-impl Needs {
+impl FirewallRequirements {
     /// Returns whether we have links, or may get them at any moment.
     pub(super) fn has_links(&self) -> bool {
         self.endpoints || self.transport || self.node

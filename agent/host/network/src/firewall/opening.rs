@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use spec::own_ports::{GOSSIP_PORT, IMAGE_PORT, RESOLVER_PORT};
 
 use super::Ranges;
-use super::needs::{Hook, Needs};
+use super::needs::{FirewallRequirements, Hook};
 use super::policy::NamedPorts;
 use super::rule::{Connections, TCP, UDP};
 use crate::names::OUR_LINKS;
@@ -20,7 +20,7 @@ pub(super) const OURS: &str = "mini: ";
 
 /// Packets that a chain accepts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Opening {
+pub(crate) struct AcceptRule {
     /// Its purpose, shown as the rule's comment.
     pub(crate) note: Cow<'static, str>,
     link: Link,
@@ -39,8 +39,8 @@ enum Link {
 }
 
 /// What a chain has to accept, in this order.
-pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> {
-    let opening = |note: &'static str, link, port| Opening {
+pub(super) fn wanted(hook: Hook, family: Family, needs: &FirewallRequirements) -> Vec<AcceptRule> {
+    let opening = |note: &'static str, link, port| AcceptRule {
         note: note.into(),
         link,
         name: OUR_LINKS.into(),
@@ -79,7 +79,7 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
                     port(NETWORKS, Link::In, Protocol::Udp, INNER_PORT),
                 ]);
             }
-            wanted.extend(needs.ports.iter().map(|number| Opening {
+            wanted.extend(needs.ports.iter().map(|number| AcceptRule {
                 note: format!("mini: published port {number}").into(),
                 link: Link::Any,
                 name: OUR_LINKS.into(),
@@ -92,7 +92,7 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
         opening.link != Link::Any && opening.port != Some((Protocol::Udp, INNER_PORT))
     });
     for bridge in &needs.bridges {
-        wanted.extend(by_link.iter().map(|usual| Opening {
+        wanted.extend(by_link.iter().map(|usual| AcceptRule {
             note: format!("{} on {bridge}", usual.note).into(),
             name: bridge.clone().into(),
             ..*usual
@@ -101,7 +101,7 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &Needs) -> Vec<Opening> 
     wanted
 }
 
-impl Opening {
+impl AcceptRule {
     /// Returns the clauses of the rule for nftables; `iptables` reads them too.
     pub(crate) fn clauses(&self) -> Vec<Clause> {
         let ours = || self.name.to_string();
@@ -193,13 +193,13 @@ mod tests {
 
     #[test]
     fn ports_that_this_host_answers_itself_are_opened_by_every_family() {
-        let needs = Needs {
+        let needs = FirewallRequirements {
             ports: [80, 443].into(),
-            ..Needs::default()
+            ..FirewallRequirements::default()
         };
         for family in [Family::Inet, Family::Ip, Family::Ip6] {
             let wanted = wanted(Hook::Input, family, &needs);
-            let words: Vec<String> = wanted.iter().map(Opening::words).collect();
+            let words: Vec<String> = wanted.iter().map(AcceptRule::words).collect();
             assert_eq!(words, ["tcp dport 80 accept", "tcp dport 443 accept"]);
             assert_eq!(wanted[0].purpose(), "published port 80");
             assert_eq!(wanted[0].public_port(), Some((TCP, 80)));

@@ -2,7 +2,7 @@
 
 use super::opening::OURS;
 use super::policy::DEPTH;
-use super::{Opening, Outcome, Rule};
+use super::{AcceptRule, Outcome, Rule};
 
 /// A change of a chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -11,12 +11,17 @@ pub(crate) struct Edit {
     pub(crate) remove: Vec<u64>,
     /// The rule before which the new ones go; none for the end of the chain.
     pub(crate) before: Option<u64>,
-    pub(crate) add: Vec<Opening>,
+    pub(crate) add: Vec<AcceptRule>,
 }
 
 /// The edit after which a chain accepts what is wanted and has none of our other rules; `None` if
 /// it already does. `rules` are those of the whole table. `drops` is the chain's policy.
-pub(super) fn edit(rules: &[Rule], chain: &str, drops: bool, wanted: Vec<Opening>) -> Option<Edit> {
+pub(super) fn edit(
+    rules: &[Rule],
+    chain: &str,
+    drops: bool,
+    wanted: Vec<AcceptRule>,
+) -> Option<Edit> {
     let own: Vec<&Rule> = rules.iter().filter(|rule| rule.chain == chain).collect();
     let (place, add) = match dropping_place(rules, chain, drops) {
         Some(place) => (before_it_is_logged(&own, place), wanted),
@@ -86,7 +91,7 @@ fn before_it_is_logged(own: &[&Rule], place: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::super::opening::wanted;
-    use super::super::{Hook, Needs};
+    use super::super::{FirewallRequirements, Hook};
     use super::*;
     use crate::nft::wire::Family;
 
@@ -115,10 +120,10 @@ mod tests {
         lines.iter().enumerate().map(read).collect()
     }
 
-    fn needed(endpoints: bool) -> Vec<Opening> {
-        let needs = Needs {
+    fn needed(endpoints: bool) -> Vec<AcceptRule> {
+        let needs = FirewallRequirements {
             endpoints,
-            ..Needs::default()
+            ..FirewallRequirements::default()
         };
         wanted(Hook::Forward, Family::Ip, &needs)
     }

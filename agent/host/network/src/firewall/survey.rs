@@ -20,7 +20,7 @@ const NF_INET_FORWARD: u32 = 2;
 /// How often the rules are read if other programs change them meanwhile.
 const TRIES: usize = 5;
 /// How long a command of ufw is waited for. It may be waiting for an answer itself.
-const UFW_PATIENCE: Duration = Duration::from_secs(10);
+const UFW_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of all firewalls.
 #[derive(Debug, Default)]
@@ -172,7 +172,7 @@ pub(super) fn hold_ufw() -> Result<Option<File>> {
     };
 
     let begun = Instant::now();
-    while begun.elapsed() < UFW_PATIENCE {
+    while begun.elapsed() < UFW_TIMEOUT {
         match fcntl(&file, FcntlArg::F_OFD_SETLK(&shared)) {
             Ok(_) => return Ok(Some(file)),
             Err(Errno::EAGAIN | Errno::EACCES) => std::thread::sleep(Duration::from_millis(10)),

@@ -9,8 +9,8 @@ use super::*;
 
 /// Checks whether another host and a container reach each other.
 fn passes(host: &Host, inside: &OwnedFd) -> bool {
-    let published = ask_tcp(&host.outside, "192.0.2.10:8080", IMPATIENCE).is_some();
-    let out = ask_tcp(inside, "192.0.2.20:80", IMPATIENCE).is_some();
+    let published = ask_tcp(&host.outside, "192.0.2.10:8080", SILENCE_TIMEOUT).is_some();
+    let out = ask_tcp(inside, "192.0.2.20:80", SILENCE_TIMEOUT).is_some();
     assert_eq!(published, out, "one way only");
     out
 }
@@ -61,7 +61,10 @@ fn firewalls_of_others_let_containers_pass() {
         if firewall.starts_with("iptables-nft -P FORWARD DROP; ") {
             let block = "iptables-nft -I DOCKER-USER -s 192.0.2.20 -j DROP";
             assert!(sh(&host.netns, block));
-            assert_eq!(ask_tcp(&host.outside, "192.0.2.10:8080", IMPATIENCE), None);
+            assert_eq!(
+                ask_tcp(&host.outside, "192.0.2.10:8080", SILENCE_TIMEOUT),
+                None
+            );
             assert!(sh(&host.netns, &block.replace("-I", "-D")));
         }
         // `iptables` can still read the table.
@@ -96,7 +99,7 @@ fn a_host_answers_behind_a_firewall_what_it_has_to() {
     let resolver = Server::udp(&host.netns, "names", 10053);
     let ask = |port: u16| {
         let to = format!("{}:{port}", attachment.endpoint.gateway);
-        ask_udp(&asks, &to, IMPATIENCE)
+        ask_udp(&asks, &to, SILENCE_TIMEOUT)
     };
     assert!(ask(10053).is_some());
     let _other = Server::udp(&host.netns, "other", 5000);
@@ -107,7 +110,7 @@ fn a_host_answers_behind_a_firewall_what_it_has_to() {
     for open in [BTreeSet::new(), BTreeSet::from([3001]), BTreeSet::new()] {
         host.on(|networks| networks.open_ports(crate::Ingress::Cluster, &open))
             .unwrap();
-        let answer = ask_tcp(&host.outside, "192.0.2.10:3001", IMPATIENCE);
+        let answer = ask_tcp(&host.outside, "192.0.2.10:3001", SILENCE_TIMEOUT);
         assert_eq!(answer.is_some(), !open.is_empty(), "{open:?}");
     }
     drop(proxy);
@@ -131,7 +134,7 @@ fn what_others_change_is_mended() {
     let client = inside(&host.outside, || {
         UdpSocket::bind("192.0.2.20:4000").unwrap()
     });
-    client.set_read_timeout(Some(IMPATIENCE)).unwrap();
+    client.set_read_timeout(Some(SILENCE_TIMEOUT)).unwrap();
     let ask = || {
         client.send_to(b"?", "192.0.2.10:8053").unwrap();
         client.recv(&mut [0; 100]).is_ok()
@@ -146,7 +149,7 @@ fn what_others_change_is_mended() {
         format!("nft 'flush ruleset; {drops}'"),
     ] {
         assert!(sh(&host.netns, &change));
-        let before = ask_tcp(&host.outside, "192.0.2.10:8080", IMPATIENCE);
+        let before = ask_tcp(&host.outside, "192.0.2.10:8080", SILENCE_TIMEOUT);
         assert_eq!(before, None, "{change}");
         host.on(|networks| networks.mend()).unwrap();
         assert!(passes(&host, &web) && ask(), "{change}");
@@ -220,8 +223,12 @@ fn the_rules_of_ufw_hold_for_translated_ports() {
             run(&format!("-A ufw-before-input {rule}"));
             host.on(|networks| networks.mend()).unwrap();
 
-            let patience = if is_open { wait::timeout() } else { IMPATIENCE };
-            let answer = ask_tcp(&host.outside, "192.0.2.10:8080", patience);
+            let max_wait = if is_open {
+                wait::timeout()
+            } else {
+                SILENCE_TIMEOUT
+            };
+            let answer = ask_tcp(&host.outside, "192.0.2.10:8080", max_wait);
             assert_eq!(answer.is_some(), is_open, "{program} {rule}");
         }
         run("-F");

@@ -137,24 +137,24 @@ impl Drop for Server {
 }
 
 /// The timeout for requests that must get no answer.
-pub(super) const IMPATIENCE: Duration = Duration::from_millis(300);
+pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// What a TCP server says to a client in `netns`; `None` when it is not reached.
-pub(super) fn ask_tcp(netns: &OwnedFd, to: &str, patience: Duration) -> Option<String> {
+pub(super) fn ask_tcp(netns: &OwnedFd, to: &str, max_wait: Duration) -> Option<String> {
     inside(netns, || {
         let mut stream =
-            TcpStream::connect_timeout(&to.parse::<SocketAddr>().unwrap(), patience).ok()?;
-        stream.set_read_timeout(Some(patience)).unwrap();
+            TcpStream::connect_timeout(&to.parse::<SocketAddr>().unwrap(), max_wait).ok()?;
+        stream.set_read_timeout(Some(max_wait)).unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).ok()?;
         Some(answer)
     })
 }
 
-pub(super) fn ask_udp(netns: &OwnedFd, to: &str, patience: Duration) -> Option<String> {
+pub(super) fn ask_udp(netns: &OwnedFd, to: &str, max_wait: Duration) -> Option<String> {
     inside(netns, || {
         let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
-        socket.set_read_timeout(Some(patience)).unwrap();
+        socket.set_read_timeout(Some(max_wait)).unwrap();
         socket.connect(to.parse::<SocketAddr>().unwrap()).ok()?;
         socket.send(b"?").ok()?;
         let mut buffer = [0; 100];

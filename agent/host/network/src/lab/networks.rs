@@ -38,7 +38,7 @@ fn published_ports_are_reached_from_everywhere() {
         );
     };
     let refuse =
-        |from: &OwnedFd, to: &str| assert_eq!(ask_tcp(from, to, IMPATIENCE), None, "tcp {to}");
+        |from: &OwnedFd, to: &str| assert_eq!(ask_tcp(from, to, SILENCE_TIMEOUT), None, "tcp {to}");
     // From the host: by 127.0.0.1 (and the rest of it), its address, the endpoint's own.
     check(&host.netns, "127.0.0.1:8080", "web 10.88.0.1");
     check(&host.netns, "127.1.2.3:8080", "web 10.88.0.1");
@@ -126,22 +126,22 @@ fn the_way_out_and_the_walls() {
     );
     assert!(ask_tcp(&host.netns, &to(&a3), wait::timeout()).is_some());
     // Never between networks, out of an internal one, or in from a neighbour that has a route.
-    assert_eq!(ask_tcp(&one, &to(&a2), IMPATIENCE), None);
-    assert_eq!(ask_tcp(&two, &to(&a1), IMPATIENCE), None);
-    assert_eq!(ask_tcp(&two, &to(&a3), IMPATIENCE), None);
-    assert_eq!(ask_tcp(&three, "192.0.2.20:80", IMPATIENCE), None);
+    assert_eq!(ask_tcp(&one, &to(&a2), SILENCE_TIMEOUT), None);
+    assert_eq!(ask_tcp(&two, &to(&a1), SILENCE_TIMEOUT), None);
+    assert_eq!(ask_tcp(&two, &to(&a3), SILENCE_TIMEOUT), None);
+    assert_eq!(ask_tcp(&three, "192.0.2.20:80", SILENCE_TIMEOUT), None);
     assert!(sh(
         &three,
         &format!("ip route add default via {}", vault.gateway)
     ));
-    assert_eq!(ask_tcp(&three, "192.0.2.20:80", IMPATIENCE), None);
-    assert_eq!(ask_tcp(&three, &to(&a1), IMPATIENCE), None);
+    assert_eq!(ask_tcp(&three, "192.0.2.20:80", SILENCE_TIMEOUT), None);
+    assert_eq!(ask_tcp(&three, &to(&a1), SILENCE_TIMEOUT), None);
     assert!(sh(
         &host.outside,
         "ip route add 10.88.0.0/15 via 192.0.2.10"
     ));
-    assert_eq!(ask_tcp(&host.outside, &to(&a1), IMPATIENCE), None);
-    assert_eq!(ask_tcp(&host.outside, &to(&a3), IMPATIENCE), None);
+    assert_eq!(ask_tcp(&host.outside, &to(&a1), SILENCE_TIMEOUT), None);
+    assert_eq!(ask_tcp(&host.outside, &to(&a3), SILENCE_TIMEOUT), None);
     // 127.0.0.1 of the host stays the host's, whatever an endpoint does to its own routes.
     let _local = Server::tcp(&host.netns, "local", 7000);
     assert_eq!(
@@ -153,7 +153,7 @@ fn the_way_out_and_the_walls() {
         "ip addr del 127.0.0.1/8 dev lo; echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet; \
          ip route add 127.0.0.1/32 via 10.88.0.1 src 10.88.0.2"
     ));
-    assert_eq!(ask_tcp(&one, "127.0.0.1:7000", IMPATIENCE), None);
+    assert_eq!(ask_tcp(&one, "127.0.0.1:7000", SILENCE_TIMEOUT), None);
 
     let refused = host.on(|networks| networks.remove("red")).unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::InUse, "{refused}");
@@ -287,7 +287,7 @@ fn one_id_on_two_networks() {
     host.on(|networks| networks.leave("web", "red", &netns))
         .unwrap();
     assert!(inner.link("eth1").unwrap().is_none());
-    assert_eq!(ask_tcp(&sibling, &direct, IMPATIENCE), None);
+    assert_eq!(ask_tcp(&sibling, &direct, SILENCE_TIMEOUT), None);
     assert!(
         ask_tcp(&host.netns, "127.0.0.1:8080", wait::timeout()).is_some(),
         "the other network is untouched"
@@ -308,7 +308,7 @@ fn udp_clients_follow_the_port() {
     let client = inside(&host.outside, || {
         UdpSocket::bind("192.0.2.20:4000").unwrap()
     });
-    client.set_read_timeout(Some(IMPATIENCE)).unwrap();
+    client.set_read_timeout(Some(SILENCE_TIMEOUT)).unwrap();
     let ask = || {
         client.send_to(b"?", "192.0.2.10:8053").unwrap();
         let mut buffer = [0; 100];
@@ -518,7 +518,7 @@ fn published_ports_go_over_to_another_network() {
     };
     host.on(|networks| networks.connect(&second)).unwrap();
     let server = Server::tcp(&web, "web", 80);
-    let is_reached = || ask_tcp(&host.outside, "192.0.2.10:8080", IMPATIENCE).is_some();
+    let is_reached = || ask_tcp(&host.outside, "192.0.2.10:8080", SILENCE_TIMEOUT).is_some();
     let leave =
         |network: &str, netns: &OwnedFd| host.on(|networks| networks.leave("web", network, netns));
     // What can't be done changes nothing.

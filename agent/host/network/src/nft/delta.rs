@@ -105,7 +105,7 @@ mod tests {
 
     use super::super::clause::Clause;
     use super::super::replay::Replay;
-    use super::super::table::{Datum, Hook, Point, Type};
+    use super::super::table::{Datum, Hook, HookPoint, Type};
     use super::super::wire::Family;
     use super::*;
 
@@ -140,7 +140,7 @@ mod tests {
                 name: "input".into(),
                 hook: Some(Hook {
                     kind: "filter",
-                    point: Point::Input,
+                    point: HookPoint::Input,
                     priority: 0,
                 }),
                 rules: vec![vec![Clause::PortIn("ports"), Clause::Accept]; chains.len()],

@@ -6,7 +6,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::clause::{Clause, Is};
-use super::table::{Chain, Datum, Element, Hook, Point, Set, Table, Type};
+use super::table::{Chain, Datum, Element, Hook, HookPoint, Set, Table, Type};
 use super::wire::Family;
 use crate::model::{Driver, Endpoint, Network};
 use crate::names::OUR_LINKS;
@@ -99,7 +99,7 @@ pub(super) fn add_to(table: &mut Table, networks: &[Network], endpoints: &[Endpo
             // A chain of this kind sees only the first packet of a connection.
             hook: Some(Hook {
                 kind: "nat",
-                point: Point::Prerouting,
+                point: HookPoint::Prerouting,
                 priority: -101,
             }),
             rules,

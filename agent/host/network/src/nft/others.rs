@@ -9,7 +9,7 @@ use super::inspect::find;
 use super::kernel::Nft;
 use super::wire::{self, APPEND, Attributes, Batch, CREATE, DUMP, Family, Kind, attributes};
 use crate::error::{Error, Result};
-use crate::firewall::{Condition, Edit, Opening, Ranges, Rule};
+use crate::firewall::{AcceptRule, Condition, Edit, Ranges, Rule};
 
 /// `NFTNL_UDATA_RULE_COMMENT`: what `nft` and `iptables` show as a rule's comment.
 const COMMENT: u8 = 0;
@@ -109,7 +109,7 @@ impl Nft {
     }
 }
 
-fn expressions(family: Family, opening: &Opening) -> Attributes {
+fn expressions(family: Family, opening: &AcceptRule) -> Attributes {
     let mut expressions = Expressions::of(family);
     for clause in opening.clauses() {
         clause.encode(&mut expressions);

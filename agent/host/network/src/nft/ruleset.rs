@@ -27,7 +27,7 @@ use ipnet::{IpNet, Ipv6Net};
 use spec::own_ports::RESOLVER_PORT;
 
 use super::clause::{Clause, Is};
-use super::table::{Chain, Datum, Element, Hook, LOOPBACK, NAME, Point, Set, Table, Type};
+use super::table::{Chain, Datum, Element, Hook, HookPoint, LOOPBACK, NAME, Set, Table, Type};
 use super::wire::Family;
 use super::{metadata, strangers};
 use crate::model::{Driver, Endpoint, Network, PortMapping};
@@ -153,7 +153,7 @@ impl Ruleset {
                     name: "prerouting".into(),
                     hook: Some(Hook {
                         kind: "nat",
-                        point: Point::Prerouting,
+                        point: HookPoint::Prerouting,
                         priority: -100,
                     }),
                     rules: vec![vec![Clause::DestinationLocal, Clause::Jump("publish")]],
@@ -162,7 +162,7 @@ impl Ruleset {
                     name: "output".into(),
                     hook: Some(Hook {
                         kind: "nat",
-                        point: Point::Output,
+                        point: HookPoint::Output,
                         priority: -100,
                     }),
                     rules: vec![vec![Clause::DestinationLocal, Clause::Jump("publish")]],
@@ -171,7 +171,7 @@ impl Ruleset {
                     name: "guard".into(),
                     hook: Some(Hook {
                         kind: "filter",
-                        point: Point::Prerouting,
+                        point: HookPoint::Prerouting,
                         priority: -300,
                     }),
                     rules: guard,
@@ -180,7 +180,7 @@ impl Ruleset {
                     name: "forward".into(),
                     hook: Some(Hook {
                         kind: "filter",
-                        point: Point::Forward,
+                        point: HookPoint::Forward,
                         priority: 0,
                     }),
                     rules: forwarded(&networks, family),
@@ -189,7 +189,7 @@ impl Ruleset {
                     name: "postrouting".into(),
                     hook: Some(Hook {
                         kind: "nat",
-                        point: Point::Postrouting,
+                        point: HookPoint::Postrouting,
                         priority: 100,
                     }),
                     rules: networks.iter().flat_map(|n| outgoing(n, family)).collect(),
@@ -217,7 +217,7 @@ impl Ruleset {
                 name: "leave".into(),
                 hook: Some(Hook {
                     kind: "filter",
-                    point: Point::Postrouting,
+                    point: HookPoint::Postrouting,
                     priority: -150,
                 }),
                 rules: encrypted,
@@ -272,7 +272,7 @@ impl Ruleset {
     pub(crate) fn of_output(family: Family, name: &'static str, rules: Vec<Vec<Clause>>) -> Table {
         let hook = Hook {
             kind: "nat",
-            point: Point::Output,
+            point: HookPoint::Output,
             priority: -100,
         };
         let chain = Chain {

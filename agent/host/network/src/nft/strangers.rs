@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::clause::{Clause, Is};
 use super::ruleset::{BRIDGES, INSIDE};
-use super::table::{Chain, Hook, Point};
+use super::table::{Chain, Hook, HookPoint};
 use super::wire::Family;
 use crate::names::OUR_LINKS;
 
@@ -51,7 +51,7 @@ pub(super) fn chain(family: Family) -> Chain {
         name: "strangers".into(),
         hook: Some(Hook {
             kind: "nat",
-            point: Point::Postrouting,
+            point: HookPoint::Postrouting,
             priority: 99,
         }),
         rules,

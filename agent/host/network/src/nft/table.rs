@@ -129,7 +129,7 @@ pub struct Hook {
     /// The type of the chain: `filter` or `nat`.
     pub kind: &'static str,
     /// When a packet comes to it.
-    pub point: Point,
+    pub point: HookPoint,
     /// The priority of the chain. Of several chains at one point, the lowest comes first.
     pub priority: i32,
 }
@@ -137,7 +137,7 @@ pub struct Hook {
 /// A point on a packet's way at which the kernel calls chains (`enum nf_inet_hooks`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u32)]
-pub enum Point {
+pub enum HookPoint {
     /// It has just come by a link.
     Prerouting = 0,
     /// It is for this host.

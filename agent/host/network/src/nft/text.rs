@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::table::{Datum, Element, Hook, Point, Table, Type, words};
+use super::table::{Datum, Element, Hook, HookPoint, Table, Type, words};
 use super::wire::Family;
 
 impl Type {
@@ -91,21 +91,21 @@ impl fmt::Display for Table {
 impl fmt::Display for Hook {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let point = match self.point {
-            Point::Prerouting => "prerouting",
-            Point::Input => "input",
-            Point::Forward => "forward",
-            Point::Output => "output",
-            Point::Postrouting => "postrouting",
+            HookPoint::Prerouting => "prerouting",
+            HookPoint::Input => "input",
+            HookPoint::Forward => "forward",
+            HookPoint::Output => "output",
+            HookPoint::Postrouting => "postrouting",
         };
         let priority = match (self.point, self.priority) {
             (_, -300) => "raw".to_owned(),
             (_, -150) => "mangle".to_owned(),
             (_, 0) => "filter".to_owned(),
-            (Point::Prerouting, -101) => "dstnat - 1".to_owned(),
-            (Point::Prerouting, -100) => "dstnat".to_owned(),
-            (Point::Prerouting, -99) => "dstnat + 1".to_owned(),
-            (Point::Postrouting, 99) => "srcnat - 1".to_owned(),
-            (Point::Postrouting, 100) => "srcnat".to_owned(),
+            (HookPoint::Prerouting, -101) => "dstnat - 1".to_owned(),
+            (HookPoint::Prerouting, -100) => "dstnat".to_owned(),
+            (HookPoint::Prerouting, -99) => "dstnat + 1".to_owned(),
+            (HookPoint::Postrouting, 99) => "srcnat - 1".to_owned(),
+            (HookPoint::Postrouting, 100) => "srcnat".to_owned(),
             (_, other) => other.to_string(),
         };
         write!(

@@ -26,8 +26,8 @@ pub(crate) fn read_question(bytes: &[u8]) -> Option<Message> {
     (message.metadata.message_type == MessageType::Query).then_some(message)
 }
 
-/// Answers a question out of the zone. `turn` says which of several addresses comes first.
-pub(crate) fn answer(question: &Message, zone: &Zone, turn: usize) -> Resolution {
+/// Answers a question out of the zone. `rotation` says which of several addresses comes first.
+pub(crate) fn answer(question: &Message, zone: &Zone, rotation: usize) -> Resolution {
     if question.metadata.op_code != OpCode::Query {
         return failure(question, ResponseCode::NotImp);
     }
@@ -41,7 +41,7 @@ pub(crate) fn answer(question: &Message, zone: &Zone, turn: usize) -> Resolution
         .to_ascii_lowercase();
     if query.query_class() == DNSClass::IN {
         if let Some(addresses) = zone.find(&name) {
-            return known(question, query, zone, &addresses, turn);
+            return known(question, query, zone, &addresses, rotation);
         }
         if let Some(address) = reverse(&name).or_else(|| reverse_ipv6(&name, zone)) {
             if let Some(own) = zone.name_of(address) {
@@ -75,21 +75,21 @@ fn known(
     query: &Query,
     zone: &Zone,
     addresses: &[Ipv4Addr],
-    turn: usize,
+    rotation: usize,
 ) -> Resolution {
     let mut response = respond(question);
     let wants = |kind: RecordType| [kind, RecordType::ANY].contains(&query.query_type());
     let mut data: Vec<RData> = Vec::new();
     if wants(RecordType::A) {
         data.extend(addresses.iter().map(|address| RData::A(A(*address))));
-        data.rotate_left(turn % addresses.len().max(1));
+        data.rotate_left(rotation % addresses.len().max(1));
     }
     if wants(RecordType::AAAA) {
         let found = addresses
             .iter()
             .filter_map(|address| zone.ipv6_of(*address));
         let mut found: Vec<RData> = found.map(|address| RData::AAAA(AAAA(address))).collect();
-        let first = turn % found.len().max(1);
+        let first = rotation % found.len().max(1);
         found.rotate_left(first);
         data.extend(found);
     }
@@ -186,11 +186,11 @@ mod tests {
         message
     }
 
-    fn resolve(question: &Message, client: &str, turn: usize) -> String {
+    fn resolve(question: &Message, client: &str, rotation: usize) -> String {
         let client: Ipv4Addr = client.parse().unwrap();
         let [a, b, c, _] = client.octets();
         let zone = directory().zone(Ipv4Addr::new(a, b, c, 1), client, |_| false);
-        match answer(question, &zone, turn) {
+        match answer(question, &zone, rotation) {
             Resolution::Forward => "forward".to_owned(),
             Resolution::Answer(message) => {
                 let bytes = message.to_vec().unwrap();
@@ -211,13 +211,14 @@ mod tests {
 
     #[test]
     fn questions_and_answers() {
-        let check = |client: &str, name: &str, kind: RecordType, turn: usize, expected: &str| {
-            assert_eq!(
-                resolve(&question(name, kind), client, turn),
-                expected,
-                "{client} asks for {kind} {name}"
-            );
-        };
+        let check =
+            |client: &str, name: &str, kind: RecordType, rotation: usize, expected: &str| {
+                assert_eq!(
+                    resolve(&question(name, kind), client, rotation),
+                    expected,
+                    "{client} asks for {kind} {name}"
+                );
+            };
         use RecordType::{A, AAAA, MX, PTR};
         check("10.1.0.2", "db.", A, 0, "NoError 10.1.0.2");
         check("10.1.0.2", "DB.", A, 0, "NoError 10.1.0.2");

@@ -10,7 +10,7 @@ use super::answer::{Resolution, failure, read_question};
 use super::upstream::Upstream;
 
 /// How long one server is waited for.
-const PATIENCE: Duration = Duration::from_secs(2);
+const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many times each server is asked.
 const ROUNDS: usize = 2;
 /// Longest answer: what UDP can carry.
@@ -26,7 +26,7 @@ pub(crate) struct Relay {
     pub(crate) socket: UdpSocket,
     question: Vec<u8>,
     upstream: Upstream,
-    turn: usize,
+    next_server: usize,
     done: bool,
 }
 
@@ -47,19 +47,19 @@ impl Relay {
         upstream: Upstream,
         now: Instant,
     ) -> Result<Relay, Vec<u8>> {
-        let mut turn = 0;
-        let socket = ask_in_turn(question, &upstream, &mut turn);
+        let mut next_server = 0;
+        let socket = ask_in_turn(question, &upstream, &mut next_server);
         let Some(socket) = socket else {
             return Err(server_failure(question));
         };
         Ok(Relay {
             client,
             gateway,
-            deadline: now + PATIENCE,
+            deadline: now + UPSTREAM_TIMEOUT,
             socket,
             question: question.to_vec(),
             upstream,
-            turn,
+            next_server,
             done: false,
         })
     }
@@ -95,7 +95,7 @@ impl Relay {
                 // If a server fails or refuses, try the next one. The last server's response is
                 // returned.
                 let unable = matches!(buffer[3] & 0x0f, 2 | 4 | 5);
-                if unable && self.turn < self.upstream.servers.len() {
+                if unable && self.next_server < self.upstream.servers.len() {
                     self.next(now)
                 } else {
                     Progress::Answered(buffer)
@@ -109,10 +109,10 @@ impl Relay {
 
     /// Gives up on this server, and tries the next one.
     pub(crate) fn next(&mut self, now: Instant) -> Progress {
-        match ask_in_turn(&self.question, &self.upstream, &mut self.turn) {
+        match ask_in_turn(&self.question, &self.upstream, &mut self.next_server) {
             Some(socket) => {
                 self.socket = socket;
-                self.deadline = now + PATIENCE;
+                self.deadline = now + UPSTREAM_TIMEOUT;
                 Progress::Waiting
             }
             None => Progress::Answered(server_failure(&self.question)),
@@ -122,11 +122,11 @@ impl Relay {
 
 /// Sends the question to the next server that can be sent to; a socket of its own for each, so that
 /// the kernel picks an unguessable port and lets through nothing but that server's answer.
-fn ask_in_turn(question: &[u8], upstream: &Upstream, turn: &mut usize) -> Option<UdpSocket> {
+fn ask_in_turn(question: &[u8], upstream: &Upstream, next_server: &mut usize) -> Option<UdpSocket> {
     let servers = &upstream.servers;
-    while *turn < servers.len() * ROUNDS {
-        let server = servers[*turn % servers.len()];
-        *turn += 1;
+    while *next_server < servers.len() * ROUNDS {
+        let server = servers[*next_server % servers.len()];
+        *next_server += 1;
         if let Ok(socket) = upstream.udp(server)
             && socket.send(question).is_ok()
         {

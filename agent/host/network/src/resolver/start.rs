@@ -12,7 +12,7 @@ use hickory_proto::rr::{Name, RecordType};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use sys::background::{self, Starting};
+use sys::background::{self, StartingProcess};
 use sys::lock::{self, Lock};
 
 use super::resolv_conf::{RESOLV_CONF, ResolvConf};
@@ -78,14 +78,14 @@ pub(crate) fn is_running(state: &State) -> Result<bool> {
 
 /// How long a resolver may take to start, or to learn of a new endpoint. That can be seconds on a
 /// slow or busy machine. A resolver that can't start reports it at once.
-const PATIENCE: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest timeout of one query. It must exceed the response time of a busy resolver.
 const LONGEST_WAIT: Duration = Duration::from_secs(3);
 
 /// Queries the server until it knows this endpoint, and starts it if necessary. Also returns if the
 /// endpoint is released meanwhile.
 pub(crate) fn ensure(command: &[OsString], state: &State, endpoint: &Endpoint) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + START_TIMEOUT;
     let failed = |reason: String| Error::Resolver {
         network: endpoint.network.clone(),
         reason,
@@ -94,7 +94,7 @@ pub(crate) fn ensure(command: &[OsString], state: &State, endpoint: &Endpoint) -
     while (!knows(endpoint, wait) || end_if_outdated(state)?) && state.is_recorded(endpoint) {
         if Instant::now() >= deadline {
             return Err(failed(format!(
-                "no answer from {}:53 within {PATIENCE:?}",
+                "no answer from {}:53 within {START_TIMEOUT:?}",
                 endpoint.name_server()
             )));
         }
@@ -132,15 +132,15 @@ fn start(command: &[OsString]) -> std::result::Result<(), String> {
     };
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null());
-    Starting::spawn(&mut command)
-        .and_then(Starting::ready)
+    StartingProcess::spawn(&mut command)
+        .and_then(StartingProcess::ready)
         .map_err(|error| format!("{}: {error}", program.display()))
 }
 
 /// Whether a server answers for the endpoint's address, by the way that endpoints ask: at port 53.
-fn knows(endpoint: &Endpoint, patience: Duration) -> bool {
+fn knows(endpoint: &Endpoint, max_wait: Duration) -> bool {
     let answers = || {
-        ask(endpoint, patience).is_some_and(|answer| {
+        ask(endpoint, max_wait).is_some_and(|answer| {
             answer.metadata.response_code == ResponseCode::NoError && !answer.answers.is_empty()
         })
     };
@@ -152,14 +152,14 @@ fn knows(endpoint: &Endpoint, patience: Duration) -> bool {
     }
 }
 
-fn ask(endpoint: &Endpoint, patience: Duration) -> Option<Message> {
+fn ask(endpoint: &Endpoint, max_wait: Duration) -> Option<Message> {
     let [a, b, c, d] = endpoint.ip.octets();
     let name = Name::from_ascii(format!("{d}.{c}.{b}.{a}.in-addr.arpa.")).ok()?;
     let mut question = Message::query();
     question.add_query(Query::query(name, RecordType::PTR));
     let socket = UdpSocket::bind((endpoint.name_server(), 0)).ok()?;
     socket.connect((endpoint.name_server(), 53)).ok()?;
-    socket.set_read_timeout(Some(patience)).ok()?;
+    socket.set_read_timeout(Some(max_wait)).ok()?;
     socket.send(&question.to_vec().ok()?).ok()?;
     let mut buffer = [0; 4096];
     let length = socket.recv(&mut buffer).ok()?;

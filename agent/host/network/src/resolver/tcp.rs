@@ -18,7 +18,7 @@ use crate::netlink::Route;
 pub(crate) struct Shared {
     pub(crate) directory: Mutex<Arc<Directory>>,
     resolv_conf: Mutex<ResolvConf>,
-    pub(crate) turn: AtomicUsize,
+    pub(crate) rotation: AtomicUsize,
     connections: AtomicUsize,
 }
 
@@ -27,14 +27,14 @@ const CONNECTIONS: usize = 64;
 /// How long a client may be idle.
 const IDLE: Duration = Duration::from_secs(10);
 /// How long a server is waited for.
-const PATIENCE: Duration = Duration::from_secs(3);
+const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Shared {
     pub(crate) fn new(resolv_conf: ResolvConf) -> Shared {
         Shared {
             directory: Mutex::default(),
             resolv_conf: Mutex::new(resolv_conf),
-            turn: AtomicUsize::new(0),
+            rotation: AtomicUsize::new(0),
             connections: AtomicUsize::new(0),
         }
     }
@@ -66,7 +66,7 @@ impl Shared {
     }
 
     pub(crate) fn next_turn(&self) -> usize {
-        self.turn.fetch_add(1, Ordering::Relaxed)
+        self.rotation.fetch_add(1, Ordering::Relaxed)
     }
 }
 
@@ -120,7 +120,7 @@ fn serve_connection(mut stream: TcpStream, gateway: Ipv4Addr, shared: &Shared) -
 /// Asks each server, by TCP and where that fails by UDP.
 fn forward(question: &[u8], upstream: &Upstream) -> Vec<u8> {
     for server in &upstream.servers {
-        let by_tcp = || by_tcp(question, upstream.tcp(*server, PATIENCE)?);
+        let by_tcp = || by_tcp(question, upstream.tcp(*server, UPSTREAM_TIMEOUT)?);
         let by_udp = || by_udp(question, upstream.udp(*server)?);
         let answered = by_tcp().or_else(|_| by_udp());
         if let Ok(answer) = answered
@@ -133,15 +133,15 @@ fn forward(question: &[u8], upstream: &Upstream) -> Vec<u8> {
 }
 
 fn by_tcp(question: &[u8], mut stream: TcpStream) -> io::Result<Vec<u8>> {
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(UPSTREAM_TIMEOUT))?;
+    stream.set_write_timeout(Some(UPSTREAM_TIMEOUT))?;
     write_message(&mut stream, question)?;
     read_message(&mut stream)
 }
 
 fn by_udp(question: &[u8], socket: UdpSocket) -> io::Result<Vec<u8>> {
     socket.set_nonblocking(false)?;
-    socket.set_read_timeout(Some(PATIENCE))?;
+    socket.set_read_timeout(Some(UPSTREAM_TIMEOUT))?;
     socket.send(question)?;
     let mut buffer = vec![0; 65_535];
     let length = socket.recv(&mut buffer)?;

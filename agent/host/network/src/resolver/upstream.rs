@@ -70,9 +70,9 @@ impl Upstream {
     }
 
     /// A connection to this server.
-    pub(crate) fn tcp(&self, server: IpAddr, patience: Duration) -> io::Result<TcpStream> {
+    pub(crate) fn tcp(&self, server: IpAddr, max_wait: Duration) -> io::Result<TcpStream> {
         self.reach(server, || {
-            TcpStream::connect_timeout(&(server, PORT).into(), patience)
+            TcpStream::connect_timeout(&(server, PORT).into(), max_wait)
         })
     }
 

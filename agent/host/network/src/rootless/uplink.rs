@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use sys::background::{self, Starting};
+use sys::background::{self, StartingProcess};
 use sys::files::beneath;
 use sys::lock::{self, Lock};
 
@@ -39,7 +39,7 @@ const RESTART_DELAY: Duration = Duration::from_millis(200);
 pub(super) fn update(state: &State, command: &[OsString]) -> Result<Problems> {
     let directory = open_run_directory(state)?;
     let path = state.run_dir().join(LOCK);
-    let _turn = lock::open(&path)
+    let _guard = lock::open(&path)
         .and_then(Lock::wait)
         .map_err(Error::system("lock", path.display()))?;
     if let Ok(problems) = ask(&directory) {
@@ -64,7 +64,7 @@ fn start(command: &[OsString]) -> io::Result<()> {
     let (program, arguments) = command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null());
-    Starting::spawn(&mut command)?.ready()
+    StartingProcess::spawn(&mut command)?.ready()
 }
 
 /// Serves until no endpoint is left, and the relay has delivered its data.

@@ -98,14 +98,14 @@ pub(super) struct Route {
 }
 
 /// Reads the TCP ports on which a replica listens. That is slow, so it is only called on demand.
-type PortsOf<'a> = &'a dyn Fn(&Endpoint) -> BTreeSet<u16>;
+type PortReader<'a> = &'a dyn Fn(&Endpoint) -> BTreeSet<u16>;
 
 /// Brings the services up to date with the endpoints of the host, of which some are `replicas`.
 pub(super) fn update(
     services: &mut Vec<Service>,
     endpoints: &[Endpoint],
     replicas: &[Replica<'_>],
-    ports_of: PortsOf<'_>,
+    ports_of: PortReader<'_>,
     now: Timestamp,
 ) {
     for replica in replicas {
@@ -187,7 +187,7 @@ impl Service {
     }
 
     /// Notes the ports of a replica that has served, whenever one comes or begins to leave.
-    fn learn_ports(&mut self, replicas: &[&Replica<'_>], ports_of: PortsOf<'_>) {
+    fn learn_ports(&mut self, replicas: &[&Replica<'_>], ports_of: PortReader<'_>) {
         let has_changed = replicas.iter().any(|replica| match self.stage_of(replica) {
             Some(stage) => replica.role == Role::Leaving && *stage != Stage::Leaving,
             None => true,
@@ -214,7 +214,7 @@ impl Service {
         &mut self,
         replicas: &[&Replica<'_>],
         neighbours: &[&Endpoint],
-        ports_of: PortsOf<'_>,
+        ports_of: PortReader<'_>,
         now: Timestamp,
     ) {
         let mut addresses = self.addresses.clone();
@@ -249,7 +249,7 @@ impl Service {
         self.addresses = addresses;
     }
 
-    fn next_stage(&self, replica: &Replica<'_>, ports_of: PortsOf<'_>, now: Timestamp) -> Stage {
+    fn next_stage(&self, replica: &Replica<'_>, ports_of: PortReader<'_>, now: Timestamp) -> Stage {
         let mut closed = match (replica.role, self.stage_of(replica)) {
             (Role::Standby, _) => return Stage::Standby,
             (Role::Leaving, _) => return Stage::Leaving,

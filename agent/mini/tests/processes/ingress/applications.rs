@@ -84,7 +84,7 @@ async fn sees_no_forged_headers(interpreter: &'static str, options: &[&str], app
     let number: u16 = numbers.find_map(|digits| digits.parse().ok()).expect(&line);
     let backend = Backend {
         names: Default::default(),
-        duty: Default::default(),
+        role: Default::default(),
         tier: 0,
         id: "a".to_owned(),
         address: ([127, 0, 0, 1], number).into(),
@@ -139,7 +139,7 @@ async fn no_trailer_of_a_client_becomes_a_header() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let backend = Backend {
         names: Default::default(),
-        duty: Default::default(),
+        role: Default::default(),
         tier: 0,
         id: "a".to_owned(),
         address: listener.local_addr().expect("an address"),

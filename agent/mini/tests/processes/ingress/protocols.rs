@@ -317,7 +317,7 @@ async fn grpc_passes_with_its_trailers() {
     let port = free_port();
     let backend = Backend {
         names: Default::default(),
-        duty: Default::default(),
+        role: Default::default(),
         tier: 0,
         id: "a".to_owned(),
         address: grpc_task().await,

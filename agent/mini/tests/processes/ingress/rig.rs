@@ -219,7 +219,7 @@ impl App {
     pub(crate) fn backend(&self, ready: bool) -> Backend {
         Backend {
             names: Default::default(),
-            duty: Default::default(),
+            role: Default::default(),
             tier: 0,
             id: self.name.clone(),
             address: self.address,

@@ -54,7 +54,7 @@ impl Servers {
         let address = ([127, 0, 0, 1], free_port()).into();
         let backend = Backend {
             names: Default::default(),
-            duty: Default::default(),
+            role: Default::default(),
             id: "a".to_owned(),
             address,
             ready: true,

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use network::nft::clause::{Clause, Is};
-use network::nft::table::{Chain, Hook, LOOPBACK, Point};
+use network::nft::table::{Chain, Hook, HookPoint, LOOPBACK};
 
 use super::balance::Balance;
 use super::*;
@@ -82,7 +82,7 @@ const ENCAPSULATED: u16 = 0x6d69;
 fn base_chain(
     name: &'static str,
     kind: &'static str,
-    point: Point,
+    point: HookPoint,
     priority: i32,
     rules: Vec<Vec<Clause>>,
 ) -> Chain {
@@ -132,7 +132,7 @@ fn guard(fabric: &Fabric) -> Chain {
     rules.extend(
         transports(fabric).map(|transport| vec![from_hosts(transport), Clause::Jump(FROM_HOSTS)]),
     );
-    base_chain(GUARD, "filter", Point::Prerouting, RAW, rules)
+    base_chain(GUARD, "filter", HookPoint::Prerouting, RAW, rules)
 }
 
 /// Returns the chain that gives packets the zone of their sender, and drops the rest. Only hosts of
@@ -225,7 +225,7 @@ pub(super) fn carry(fabric: &Fabric) -> Chain {
             Clause::Drop,
         ]);
     }
-    base_chain("carry", "filter", Point::Output, RAW, rules)
+    base_chain("carry", "filter", HookPoint::Output, RAW, rules)
 }
 
 fn by_tunnel() -> Clause {
@@ -265,7 +265,7 @@ fn arrive(fabric: &Fabric) -> Chain {
         Clause::DestinationIn(REFUSED_VIPS),
     ];
     rules.push(refused(by_bridge));
-    base_chain(ARRIVE, "filter", Point::Prerouting, MANGLE, rules)
+    base_chain(ARRIVE, "filter", HookPoint::Prerouting, MANGLE, rules)
 }
 
 fn send() -> Chain {
@@ -274,7 +274,7 @@ fn send() -> Chain {
         vec![Clause::Untracked, Clause::Accept],
         refused(vec![Clause::DestinationIn(REFUSED_VIPS)]),
     ];
-    base_chain("send", "filter", Point::Output, MANGLE, rules)
+    base_chain("send", "filter", HookPoint::Output, MANGLE, rules)
 }
 
 fn refused(mut rule: Vec<Clause>) -> Vec<Clause> {
@@ -312,8 +312,8 @@ fn balancing(fabric: &Fabric) -> [Chain; 2] {
     arriving.push(published.clone());
     let sent = vec![vec![Clause::FollowDestination(VIPS)], unserved, published];
     [
-        base_chain("balance", "nat", Point::Prerouting, BALANCE, arriving),
-        base_chain("balance-local", "nat", Point::Output, BALANCE, sent),
+        base_chain("balance", "nat", HookPoint::Prerouting, BALANCE, arriving),
+        base_chain("balance-local", "nat", HookPoint::Output, BALANCE, sent),
     ]
 }
 
@@ -378,7 +378,7 @@ fn shield() -> Chain {
 
 fn input() -> Chain {
     let rules = vec![shield_reset()];
-    base_chain(INPUT, "filter", Point::Input, FILTER, rules)
+    base_chain(INPUT, "filter", HookPoint::Input, FILTER, rules)
 }
 
 fn forward(fabric: &Fabric) -> Chain {
@@ -437,7 +437,7 @@ fn forward(fabric: &Fabric) -> Chain {
             Clause::Drop,
         ],
     ]);
-    base_chain(FORWARD, "filter", Point::Forward, FILTER, rules)
+    base_chain(FORWARD, "filter", HookPoint::Forward, FILTER, rules)
 }
 
 fn leave(fabric: &Fabric) -> Chain {
@@ -453,7 +453,7 @@ fn leave(fabric: &Fabric) -> Chain {
         value: RETURN_MARK,
     };
     rules.push(vec![returned, Clause::Unmark]);
-    base_chain("leave", "filter", Point::Postrouting, MANGLE, rules)
+    base_chain("leave", "filter", HookPoint::Postrouting, MANGLE, rules)
 }
 
 /// Returns the rules that keep encrypted traffic off other links. Without the tunnel, its packets
@@ -499,7 +499,7 @@ fn postrouting() -> Chain {
             Clause::Masquerade,
         ],
     ];
-    base_chain(LAST, "nat", Point::Postrouting, SOURCE_NAT, rules)
+    base_chain(LAST, "nat", HookPoint::Postrouting, SOURCE_NAT, rules)
 }
 
 /// IPv6 only: allows neighbour discovery.
@@ -537,7 +537,7 @@ pub(super) fn around_reverse_path_filter(fabric: &Fabric) -> [Chain; 2] {
                 Clause::MarkOfFlow,
             ]);
         }
-        base_chain(name, "filter", Point::Prerouting, priority, rules)
+        base_chain(name, "filter", HookPoint::Prerouting, priority, rules)
     };
     let requests = transports(fabric).map(from_hosts).collect();
     [

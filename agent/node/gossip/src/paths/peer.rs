@@ -9,7 +9,7 @@ use super::{Fault, OverlayLink, PathReport, Probe};
 /// The pause between rounds while their results are known.
 const INTERVAL: Duration = Duration::from_secs(4);
 /// An answer may take this long, plus two round trips.
-const PATIENCE: Duration = Duration::from_millis(450);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(450);
 /// A probe that is missed in this many rounds in a row is a fault. Where one packet in ten is lost,
 /// that happens by chance to one probe in 20,000.
 const MAX_MISSES: u32 = 6;
@@ -213,7 +213,7 @@ impl Peer {
     }
 
     fn deadline(&self, now: Duration) -> Duration {
-        now + PATIENCE + self.round_trip.estimate() * 2
+        now + PROBE_TIMEOUT + self.round_trip.estimate() * 2
     }
 }
 

@@ -13,7 +13,7 @@ use connections::Client;
 use foldhash::quality::FixedState;
 use http::Method;
 
-use super::witnesses::Standing;
+use super::witnesses::Reputation;
 
 const SLOTS: usize = 1 << 17;
 /// Each slot has the upper half of a fact's hash, and a value in its lower half.
@@ -89,7 +89,7 @@ impl Memory {
     }
 
     /// Returns how much it would mean if this request failed.
-    pub(super) fn standing(&self, visit: &Visit<'_>, now: u64) -> Standing {
+    pub(super) fn standing(&self, visit: &Visit<'_>, now: u64) -> Reputation {
         let kind = self.kind_of(visit);
         let visitor = self.visitor_of(visit);
         let headers = visit.headers;
@@ -100,16 +100,16 @@ impl Memory {
         let minute = now / MINUTE_MS;
 
         if self.get(kind, Fact::Worked).is_none() {
-            Standing::UnknownRequest
+            Reputation::UnknownRequest
         } else if self
             .get(kind, Fact::WorkedFor { visitor, headers })
             .is_none()
         {
-            Standing::Newcomer
+            Reputation::Newcomer
         } else if had_others(minute) || had_others(minute.saturating_sub(1)) {
-            Standing::Regular
+            Reputation::Regular
         } else {
-            Standing::OnlyUser
+            Reputation::OnlyUser
         }
     }
 
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn a_request_is_like_those_that_differ_only_in_ids_and_values() {
-        use Standing::{Newcomer, OnlyUser, Regular, UnknownRequest};
+        use Reputation::{Newcomer, OnlyUser, Regular, UnknownRequest};
         let memory = Memory {
             hasher: FixedState::with_seed(1),
         };

@@ -1,4 +1,4 @@
-//! Gathers the [`TaskAnswers`] by which updates and alerts are decided.
+//! Gathers the [`ResponseCounts`] by which updates and alerts are decided.
 //!
 //! Anybody can send a request that every version fails. So a failure is only held against a task if
 //! - requests of its kind have worked (`memory`), and enough visitors agree (`witnesses`), or
@@ -14,13 +14,13 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use model::TaskAnswers;
+use model::ResponseCounts;
 
 use crate::clock;
 use crate::mutex::lock;
 use memory::Memory;
 pub(crate) use memory::Visit;
-use witnesses::{Standing, Witnesses};
+use witnesses::{Reputation, Witnesses};
 
 /// A visitor who leaves without an answer after this time was kept waiting.
 pub(crate) const LONG_WAIT: Duration = Duration::from_secs(2);
@@ -33,7 +33,7 @@ const UPDATE_MS: u64 = 5 * 60_000;
 
 /// How a request has ended.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Ending {
+pub(crate) enum RequestOutcome {
     /// It got a status below 400 after this time.
     Worked(Duration),
     /// It got a status from 400 to 499.
@@ -72,7 +72,7 @@ impl ServiceEvidence {
 
     /// Whether a request of this kind has worked before.
     pub(crate) fn knows(&self, visit: &Visit<'_>) -> bool {
-        self.memory.standing(visit, clock::now()) != Standing::UnknownRequest
+        self.memory.standing(visit, clock::now()) != Reputation::UnknownRequest
     }
 }
 
@@ -96,7 +96,7 @@ pub(crate) struct TaskEvidence {
 #[derive(Debug, Default)]
 struct Findings {
     /// The counters of failures and probes.
-    answers: TaskAnswers,
+    answers: ResponseCounts,
     witnesses: Witnesses,
     /// The failures that the next probe confirms or dismisses.
     doubtful: u64,
@@ -116,24 +116,29 @@ pub(crate) struct Wait {
 
 impl TaskEvidence {
     /// Notes how a request has ended.
-    pub(crate) fn note(&self, service: &ServiceEvidence, visit: &Visit<'_>, ending: Ending) {
+    pub(crate) fn note(
+        &self,
+        service: &ServiceEvidence,
+        visit: &Visit<'_>,
+        ending: RequestOutcome,
+    ) {
         let now = clock::now();
         match ending {
-            Ending::Worked(took) => {
+            RequestOutcome::Worked(took) => {
                 service.memory.remember(visit, took >= LONG_WAIT, now);
                 if !service.has_worked.load(Relaxed) {
                     service.has_worked.store(true, Relaxed);
                 }
                 self.count_success();
             }
-            Ending::Refused => self.count_success(),
-            Ending::Abandoned(waited)
+            RequestOutcome::Refused => self.count_success(),
+            RequestOutcome::Abandoned(waited)
                 if waited < LONG_WAIT
                     || (waited < VERY_LONG_WAIT && service.memory.was_slow(visit)) =>
             {
                 lock(&self.slow_path).doubtful += 1;
             }
-            Ending::Abandoned(_) | Ending::Failed => {
+            RequestOutcome::Abandoned(_) | RequestOutcome::Failed => {
                 let standing = service.memory.standing(visit, now);
                 let mut findings = lock(&self.slow_path);
                 if findings.witnesses.confirm(visit.visitor, standing, now) {
@@ -174,10 +179,10 @@ impl TaskEvidence {
         Wait { _since: since }
     }
 
-    pub(crate) fn answers(&self) -> TaskAnswers {
+    pub(crate) fn answers(&self) -> ResponseCounts {
         let findings = lock(&self.slow_path);
         let oldest_wait = findings.waits.iter().find_map(Weak::upgrade);
-        TaskAnswers {
+        ResponseCounts {
             total: self.successes.load(Relaxed) + findings.answers.failed,
             recently_failed: self.recent.load(Relaxed).count_ones().into(),
             longest_wait_ms: oldest_wait.map_or(0, |since| clock::now().saturating_sub(*since)),
@@ -196,7 +201,7 @@ impl TaskEvidence {
 
     fn count_failures(&self, findings: &mut Findings, count: u64) {
         findings.answers.failed += count;
-        for _ in 0..count.min(TaskAnswers::RECENT) {
+        for _ in 0..count.min(ResponseCounts::RECENT) {
             let recent = self.recent.load(Relaxed);
             self.recent.store((recent << 1) | 1, Relaxed);
         }

@@ -2,14 +2,14 @@
 
 use connections::Client;
 
-/// The sum of [`Standing::weight`] at which failures count.
+/// The sum of [`Reputation::weight`] at which failures count.
 const ENOUGH: u32 = 6;
 /// For how long a visitor's failure supports those of others.
 const WINDOW_MS: u64 = 10 * 60_000;
 
 /// What the past says about a request and its visitor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum Reputation {
     /// No request of this kind has ever worked.
     UnknownRequest,
     /// It has worked, but only for others.
@@ -20,13 +20,13 @@ pub(super) enum Standing {
     OnlyUser,
 }
 
-impl Standing {
+impl Reputation {
     fn weight(self) -> u32 {
         match self {
-            Standing::UnknownRequest => 0,
-            Standing::Newcomer => ENOUGH / 3,
-            Standing::Regular => ENOUGH / 2,
-            Standing::OnlyUser => ENOUGH,
+            Reputation::UnknownRequest => 0,
+            Reputation::Newcomer => ENOUGH / 3,
+            Reputation::Regular => ENOUGH / 2,
+            Reputation::OnlyUser => ENOUGH,
         }
     }
 }
@@ -44,7 +44,7 @@ struct Witness {
 
 impl Witnesses {
     /// Notes a failure at a time of [`crate::clock`], and returns whether it counts.
-    pub(super) fn confirm(&mut self, visitor: Client, standing: Standing, now: u64) -> bool {
+    pub(super) fn confirm(&mut self, visitor: Client, standing: Reputation, now: u64) -> bool {
         let weight = standing.weight();
         if weight == 0 {
             return false;
@@ -74,13 +74,13 @@ mod tests {
     fn one_visitor_decides_only_where_there_is_no_other() {
         // So many visitors take turns at 12 requests, with this pause; so many of them count.
         for (standing, visitors, pause_ms, expected) in [
-            (Standing::UnknownRequest, 12, 0, 0),
-            (Standing::Newcomer, 2, 0, 0),
-            (Standing::Newcomer, 3, 0, 10),
-            (Standing::Newcomer, 3, WINDOW_MS, 0),
-            (Standing::Regular, 1, 0, 0),
-            (Standing::Regular, 2, 0, 11),
-            (Standing::OnlyUser, 1, WINDOW_MS, 12),
+            (Reputation::UnknownRequest, 12, 0, 0),
+            (Reputation::Newcomer, 2, 0, 0),
+            (Reputation::Newcomer, 3, 0, 10),
+            (Reputation::Newcomer, 3, WINDOW_MS, 0),
+            (Reputation::Regular, 1, 0, 0),
+            (Reputation::Regular, 2, 0, 11),
+            (Reputation::OnlyUser, 1, WINDOW_MS, 12),
         ] {
             let mut witnesses = Witnesses::default();
             let counted = (0..12).filter(|turn| {

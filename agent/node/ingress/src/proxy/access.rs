@@ -24,7 +24,7 @@ use crate::table::{CHALLENGES, Table};
 use crate::upload::Upload;
 
 /// The target of a request.
-pub(super) struct Asked<'a> {
+pub(super) struct RequestTarget<'a> {
     /// The `Host` header.
     pub(super) host: &'a HeaderValue,
     /// The name in that.
@@ -35,7 +35,11 @@ pub(super) struct Asked<'a> {
 }
 
 /// Applies the rules that need no credentials.
-pub(super) fn screen(target: &Target, asked: &Asked<'_>, visitor: &Visitor) -> Result<(), Reply> {
+pub(super) fn screen(
+    target: &Target,
+    asked: &RequestTarget<'_>,
+    visitor: &Visitor,
+) -> Result<(), Reply> {
     let site = &target.site;
     if !target.thumbprint.is_empty() && path::is_below(asked.decoded, CHALLENGES) {
         return Err(challenge(
@@ -83,7 +87,7 @@ fn challenge(rest: &str, thumbprint: &str) -> Reply {
 }
 
 /// Leads to TLS and to the site's first name, in one step.
-fn redirect(target: &Target, asked: &Asked<'_>, is_secure: bool) -> Option<String> {
+fn redirect(target: &Target, asked: &RequestTarget<'_>, is_secure: bool) -> Option<String> {
     let parent = || asked.name.split_once('.').map_or("", |parts| parts.1);
     let matches = |name: &String| name == asked.name || name.strip_prefix("*.") == Some(parent());
     let is_alias = target.site.options.redirect_from.iter().any(matches)
@@ -115,7 +119,7 @@ fn redirect(target: &Target, asked: &Asked<'_>, is_secure: bool) -> Option<Strin
 /// Returns cookies for the response.
 pub(super) async fn authenticate(
     target: &Target,
-    asked: &Asked<'_>,
+    asked: &RequestTarget<'_>,
     parts: &mut Parts,
     record: &Record,
 ) -> Result<Vec<HeaderValue>, Reply> {
@@ -189,7 +193,7 @@ pub(super) fn remove_approval(target: &Target, parts: &mut Parts) {
 /// that Traefik and Caddy send. It is logged as a request of its own.
 async fn ask(
     url: &ForwardAuth,
-    asked: &Asked<'_>,
+    asked: &RequestTarget<'_>,
     parts: &Parts,
     outer: &Record,
 ) -> Result<Reply, Reply> {

@@ -22,7 +22,7 @@ use crate::upload::{BodyError, Progress, Upload};
 const WAIT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A response, and its connection unless other requests share it.
-pub(crate) struct Answer {
+pub(crate) struct BackendResponse {
     pub(crate) response: Response<Incoming>,
     pub(crate) sender: Option<Sender>,
     pub(crate) upload: Option<Arc<Progress>>,
@@ -65,7 +65,7 @@ pub(crate) async fn exchange(
     next_target: impl Fn(&mut Record) -> Option<Arc<Target>>,
     request: Request<Upload>,
     record: &mut Record,
-) -> Result<Answer, Failure> {
+) -> Result<BackendResponse, Failure> {
     let upload = request.body().progress();
     let started = Instant::now();
     let allowed = target.timeout;
@@ -76,7 +76,7 @@ pub(crate) async fn exchange(
         tokio::select! {
             biased;
             answer = &mut answer => {
-                return answer.map(|(response, sender)| Answer { response, sender, upload });
+                return answer.map(|(response, sender)| BackendResponse { response, sender, upload });
             }
             () = &mut end => {
                 // The timeout restarts with each part of the body, so long uploads can finish,

@@ -15,7 +15,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use tokio::time::timeout;
 
-use super::exchange::{Answer, Failure, copy, deliver, exchange};
+use super::exchange::{BackendResponse, Failure, copy, deliver, exchange};
 use super::record::Record;
 use crate::backend::{Backend, Target};
 use crate::clock;
@@ -45,16 +45,16 @@ const TRIES_AT_PROXY: usize = 24;
 
 /// Something that a page needs from its own version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Need {
+pub(super) enum PageResource {
     File,
     /// A server action of Next.js. Each build gives them new names.
     Action,
 }
 
-impl Need {
+impl PageResource {
     /// Classifies a request. Unless the site [is changing](is_changing), only its path is looked
     /// at first, so that other requests cost no search of their headers.
-    pub(super) fn of(request: &Parts, is_changing: bool) -> Option<Need> {
+    pub(super) fn of(request: &Parts, is_changing: bool) -> Option<PageResource> {
         let has_extension = has_file_extension(request.uri.path());
         if !has_extension && !is_changing {
             return None;
@@ -62,7 +62,7 @@ impl Need {
 
         let headers = &request.headers;
         if request.method == Method::POST && headers.contains_key("next-action") {
-            return Some(Need::Action);
+            return Some(PageResource::Action);
         }
         if request.method != Method::GET || headers.contains_key(UPGRADE) {
             return None;
@@ -72,15 +72,17 @@ impl Need {
             // Plain HTTP has no destination, and `fetch()` names none.
             _ => has_extension && !is_html(headers.get(ACCEPT)),
         };
-        is_file.then_some(Need::File)
+        is_file.then_some(PageResource::File)
     }
 
     /// Whether the task lacks it. Single-page sites answer every unknown path with their page.
     fn is_missed_by<B>(self, response: &Response<B>) -> bool {
         match (self, response.status()) {
-            (Need::Action, _) => response.headers().contains_key("x-nextjs-action-not-found"),
-            (Need::File, StatusCode::OK) => is_html(response.headers().get(CONTENT_TYPE)),
-            (Need::File, status) => status == StatusCode::NOT_FOUND,
+            (PageResource::Action, _) => {
+                response.headers().contains_key("x-nextjs-action-not-found")
+            }
+            (PageResource::File, StatusCode::OK) => is_html(response.headers().get(CONTENT_TYPE)),
+            (PageResource::File, status) => status == StatusCode::NOT_FOUND,
         }
     }
 
@@ -88,7 +90,7 @@ impl Need {
     fn is_met_by<B>(self, response: &Response<B>) -> bool {
         let status = response.status();
         let is_good = status.is_success() || status == StatusCode::NOT_MODIFIED;
-        (is_good || self == Need::Action) && !self.is_missed_by(response)
+        (is_good || self == PageResource::Action) && !self.is_missed_by(response)
     }
 }
 
@@ -129,12 +131,12 @@ fn none_is_ready(backends: &[Arc<Backend>]) -> bool {
 
 /// An [`exchange`] that asks the other versions after a miss. If all miss, the first answer stands.
 pub(super) async fn fetch(
-    need: Need,
+    need: PageResource,
     target: &Arc<Target>,
     next_target: impl Fn(&mut Record) -> Option<Arc<Target>>,
     request: Request<Upload>,
     record: &mut Record,
-) -> Result<Answer, Failure> {
+) -> Result<BackendResponse, Failure> {
     // `retries: 0` says that no request of this site may be sent twice.
     let Some(spare) = copy(&request).filter(|_| target.retries > 0) else {
         return exchange(target, next_target, request, record).await;
@@ -153,7 +155,7 @@ pub(super) async fn fetch(
     {
         // If the client leaves meanwhile, the first task is not to blame.
         record.is_miss = true;
-        let other = if current.is_changing || need == Need::Action {
+        let other = if current.is_changing || need == PageResource::Action {
             ask_other_versions(need, &current, &spare, record).await
         } else {
             Ok(ask_proxy_again(&current, &spare, record).await)
@@ -167,14 +169,14 @@ pub(super) async fn fetch(
 /// Asks one task of each version that has not answered the request yet, until one has what is
 /// needed. Fails if an action may have run without an answer, because nobody else may get it then.
 async fn ask_other_versions(
-    need: Need,
+    need: PageResource,
     target: &Target,
     request: &Request<Upload>,
     record: &mut Record,
-) -> Result<Option<Answer>, Failure> {
-    let patience = match need {
-        Need::File => FILE_TIMEOUT.min(target.timeout),
-        Need::Action => target.timeout,
+) -> Result<Option<BackendResponse>, Failure> {
+    let max_wait = match need {
+        PageResource::File => FILE_TIMEOUT.min(target.timeout),
+        PageResource::Action => target.timeout,
     };
     let mut asked: Vec<u64> = record
         .lease
@@ -194,17 +196,17 @@ async fn ask_other_versions(
         record.tries += 1;
 
         let delivery = timeout(
-            patience,
+            max_wait,
             deliver(backend, target, request, record, false, None),
         );
         let outcome = match delivery.await.unwrap_or(Err((Failure::Late, None))) {
-            Ok((response, sender)) if need.is_met_by(&response) => Ok(Some(Answer {
+            Ok((response, sender)) if need.is_met_by(&response) => Ok(Some(BackendResponse {
                 response,
                 sender,
                 upload: None,
             })),
             Err((Failure::Unreachable, _)) => continue,
-            Err((failure, _)) if need == Need::Action => Err(failure),
+            Err((failure, _)) if need == PageResource::Action => Err(failure),
             Err((Failure::Broken, _)) => continue,
             _ => {
                 asked.push(backend.version);
@@ -225,18 +227,18 @@ async fn ask_proxy_again(
     target: &Target,
     request: &Request<Upload>,
     record: &mut Record,
-) -> Option<Answer> {
+) -> Option<BackendResponse> {
     let backend = record.lease.as_ref()?.backend().clone();
     let search = async {
         // Requests for invented files must not multiply the load of the application.
-        let _turn = target.site.patterns.search_turn.lock().await;
+        let _guard = target.site.patterns.search_turn.lock().await;
         for _ in 0..TRIES_AT_PROXY {
             record.tries += 1;
             let delivery = deliver(&backend, target, copy(request)?, record, false, None);
             let (response, sender) = delivery.await.ok()?;
-            if !Need::File.is_missed_by(&response) {
-                let is_found = Need::File.is_met_by(&response);
-                return is_found.then_some(Answer {
+            if !PageResource::File.is_missed_by(&response) {
+                let is_found = PageResource::File.is_met_by(&response);
+                return is_found.then_some(BackendResponse {
                     response,
                     sender,
                     upload: None,
@@ -252,7 +254,7 @@ async fn ask_proxy_again(
 
 /// Notes the final answer, for the log and for the site's hints.
 pub(super) fn note<B>(
-    need: Need,
+    need: PageResource,
     target: &Target,
     path: &str,
     response: &Response<B>,
@@ -264,9 +266,10 @@ pub(super) fn note<B>(
     let patterns = &target.site.patterns;
 
     if record.is_miss {
-        let is_lost = need == Need::Action || patterns.file_missed(path, version, clock::now());
+        let is_lost =
+            need == PageResource::Action || patterns.file_missed(path, version, clock::now());
         record.breaks_page = is_lost && target.counters.evidence.was_updated_lately();
-    } else if need == Need::File && response.status() == StatusCode::OK {
+    } else if need == PageResource::File && response.status() == StatusCode::OK {
         patterns.file_served(path, version);
     }
 }
@@ -277,7 +280,7 @@ mod tests {
 
     #[test]
     fn only_files_and_actions_belong_to_a_version() {
-        let file = Some(Need::File);
+        let file = Some(PageResource::File);
         for (method, path, name, value, expected) in [
             ("GET", "/chunk", "sec-fetch-dest", "script", file),
             ("GET", "/a.wasm?v=1", "sec-fetch-dest", "empty", file),
@@ -289,14 +292,14 @@ mod tests {
             ("GET", "/a.js/users?as=.js", "accept", "*/*", None),
             ("GET", "/a.js", "upgrade", "websocket", None),
             ("POST", "/a.js", "sec-fetch-dest", "script", None),
-            ("POST", "/", "next-action", "7f", Some(Need::Action)),
+            ("POST", "/", "next-action", "7f", Some(PageResource::Action)),
         ] {
             let request = Request::builder()
                 .method(method)
                 .uri(path)
                 .header(name, value);
             let (parts, ()) = request.body(()).unwrap().into_parts();
-            assert_eq!(Need::of(&parts, true), expected, "{parts:?}");
+            assert_eq!(PageResource::of(&parts, true), expected, "{parts:?}");
         }
     }
 }

@@ -38,11 +38,11 @@ use crate::shares::COMPRESSORS;
 use crate::site::Site;
 use crate::table::Table;
 use crate::upload::Upload;
-use access::Asked;
+use access::RequestTarget;
 pub(crate) use download::Download;
 use event_stream::EventStream;
-use exchange::{Answer, Failure, exchange};
-use files::Need;
+use exchange::{BackendResponse, Failure, exchange};
+use files::PageResource;
 pub(crate) use headers::MOST_HEADERS;
 use headers::{Origin, is_idempotent, to_backend, to_client};
 use record::Record;
@@ -137,7 +137,7 @@ async fn forward(
     let decoded = decoded.as_deref().unwrap_or(path.path());
     let version = parts.version;
     let expects_continue = headers::expects_continue(version, &parts.headers);
-    let asked = Asked {
+    let asked = RequestTarget {
         host: &host,
         name: &name,
         path: &path,
@@ -172,7 +172,7 @@ async fn forward(
             .filter(|found| found.continues(&target))?;
         Some(record.target.insert(found.clone()).clone())
     };
-    let need = Need::of(&parts, target.is_changing);
+    let need = PageResource::of(&parts, target.is_changing);
     let search =
         need.filter(|_| target.is_changing || files::may_change_behind(&target, path.path()));
     let waits_for_task = expects_continue && !target.protocol.is_http2();
@@ -298,7 +298,7 @@ fn prepare_http1(request: &mut Request<Upload>, version: Version, record: &Recor
 
 /// Finds the route, applies its rules, and removes the headers that a client must not send.
 fn admit(
-    asked: &Asked<'_>,
+    asked: &RequestTarget<'_>,
     parts: &mut Parts,
     record: &mut Record,
     is_additional: bool,
@@ -344,7 +344,7 @@ fn admit(
 /// Makes it a request for the tasks of a route.
 fn address(
     target: &Target,
-    asked: &Asked<'_>,
+    asked: &RequestTarget<'_>,
     parts: &mut Parts,
     upgrade: Option<HeaderValue>,
 ) -> Result<(), Reply> {
@@ -421,9 +421,9 @@ async fn upload(
     target: &Arc<Target>,
     next_target: impl Fn(&mut Record) -> Option<Arc<Target>>,
     request: Request<Upload>,
-    search: Option<Need>,
+    search: Option<PageResource>,
     record: &mut Record,
-) -> Result<Answer, Failure> {
+) -> Result<BackendResponse, Failure> {
     let (parts, body) = request.into_parts();
     let client = record.client.clone();
     let mut ticket = None;
@@ -468,7 +468,11 @@ async fn upload(
 }
 
 /// Turns the connection into a tunnel for raw bytes.
-fn switch(answer: Answer, client: Option<OnUpgrade>, target: &Target) -> Result<Outcome, Reply> {
+fn switch(
+    answer: BackendResponse,
+    client: Option<OnUpgrade>,
+    target: &Target,
+) -> Result<Outcome, Reply> {
     let Some(client) = client else {
         return Err(failed(target, &Failure::Broken));
     };

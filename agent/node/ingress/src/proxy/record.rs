@@ -11,7 +11,7 @@ use telemetry::requests::HIDDEN_PATH;
 use super::upstream::Claim;
 use crate::backend::{Backend, Lease, Target};
 use crate::departure::Transfer;
-use crate::evidence::{Ending, LONG_WAIT, Visit, Wait};
+use crate::evidence::{LONG_WAIT, RequestOutcome, Visit, Wait};
 use crate::log::{self, Fields};
 use crate::sender::Sender;
 use crate::server::client_connection::{ClientConnection, Visitor};
@@ -136,7 +136,7 @@ impl Record {
         }
     }
 
-    fn ending(&self) -> Ending {
+    fn ending(&self) -> RequestOutcome {
         let is_planned = || {
             self.target
                 .as_ref()
@@ -146,11 +146,11 @@ impl Record {
         let was_due = || self.lease.is_some() && self.upload.iter().all(|upload| upload.done());
 
         match self.status {
-            _ if self.at_fault => Ending::Failed,
-            0 if was_due() => Ending::Abandoned(self.started.elapsed()),
-            1..400 => Ending::Worked(self.head),
-            500.. if !is_planned() => Ending::Failed,
-            _ => Ending::Refused,
+            _ if self.at_fault => RequestOutcome::Failed,
+            0 if was_due() => RequestOutcome::Abandoned(self.started.elapsed()),
+            1..400 => RequestOutcome::Worked(self.head),
+            500.. if !is_planned() => RequestOutcome::Failed,
+            _ => RequestOutcome::Refused,
         }
     }
 
@@ -243,9 +243,9 @@ impl Drop for Record {
         }
 
         let has_failed = match ending {
-            Ending::Failed => true,
-            Ending::Abandoned(waited) => waited >= LONG_WAIT,
-            Ending::Worked(_) | Ending::Refused => self.breaks_page,
+            RequestOutcome::Failed => true,
+            RequestOutcome::Abandoned(waited) => waited >= LONG_WAIT,
+            RequestOutcome::Worked(_) | RequestOutcome::Refused => self.breaks_page,
         };
         if let Some(target) = &self.target {
             match &self.lease {

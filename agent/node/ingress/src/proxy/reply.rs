@@ -4,7 +4,7 @@ use http::header::{CONNECTION, CONTENT_TYPE};
 use http::{HeaderName, HeaderValue, Response, StatusCode, Version};
 
 use super::download::{Connection, Download};
-use super::exchange::{Answer, Failure};
+use super::exchange::{BackendResponse, Failure};
 use super::framing::repair_length;
 use super::headers::to_client;
 use crate::backend::Target;
@@ -38,7 +38,7 @@ pub(super) fn error(status: StatusCode, text: impl Into<String>) -> Reply {
     Reply::new(status, text.into() + "\n")
 }
 
-pub(super) fn pass_on(answer: Answer) -> Response<Download> {
+pub(super) fn pass_on(answer: BackendResponse) -> Response<Download> {
     let (mut parts, body) = answer.response.into_parts();
     repair_length(parts.status, &mut parts.headers);
     let keep_ms = to_client(&mut parts.headers);

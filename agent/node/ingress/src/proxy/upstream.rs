@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use trust::Trusted;
+use trust::TrustStore;
 
 use super::headers::MOST_HEADERS;
 use super::task_stream::TaskStream;
@@ -103,7 +103,7 @@ pub(crate) async fn open_new(backend: &Backend, target: &Target) -> io::Result<S
 /// The network decides which task has an address, so its certificate is not checked. Most are
 /// self-signed.
 fn connector(protocol: &[u8]) -> TlsConnector {
-    let mut config = Trusted::Anything.tls_client().with_no_client_auth();
+    let mut config = TrustStore::Anything.tls_client().with_no_client_auth();
     config.alpn_protocols = vec![protocol.to_vec()];
     Arc::new(config).into()
 }

@@ -10,9 +10,9 @@ use tokio::time::timeout;
 /// A close frame with the code 1012, "Service Restart".
 const SERVICE_RESTART: [u8; 4] = [0x88, 2, 0x03, 0xf4];
 /// How long the task waits for the client's last messages and its close frame.
-const TASK_PATIENCE: Duration = Duration::from_millis(250);
+const TASK_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long the client's connection stays after that. A reset could overtake the close frame.
-const CLIENT_PATIENCE: Duration = Duration::from_secs(2);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Passes bytes on until both sides have ended, or until `end`. Counts those to the client.
 pub(super) async fn relay(
@@ -46,12 +46,12 @@ pub(super) async fn relay(
         let mut nowhere = sink();
         tokio::select! {
             _ = upward => {}
-            _ = timeout(TASK_PATIENCE, copy(&mut from_task, &mut nowhere)) => {}
+            _ = timeout(TASK_TIMEOUT, copy(&mut from_task, &mut nowhere)) => {}
         }
     }
     // The client has been told, and may be gone.
     let _ = client.shutdown().await;
-    let _ = timeout(CLIENT_PATIENCE, copy(&mut client, &mut sink())).await;
+    let _ = timeout(CLIENT_TIMEOUT, copy(&mut client, &mut sink())).await;
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use connections::{Client, Connections};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
-use super::uploads::{Ticket, Uploads};
+use super::uploads::{UploadPermit, Uploads};
 use crate::clock;
 use crate::mutex::lock;
 use crate::upload::Progress;
@@ -66,13 +66,13 @@ struct Service {
 #[derive(Debug)]
 pub(crate) struct Permit {
     permits: Arc<Permits>,
-    seat: Mutex<Seat>,
+    seat: Mutex<PermitHolder>,
     pub(crate) activity: Arc<Activity>,
 }
 
 /// Whom a permit counts against, and its number among all.
 #[derive(Clone, Copy, Debug)]
-struct Seat {
+struct PermitHolder {
     client: Client,
     number: u64,
 }
@@ -174,7 +174,7 @@ impl Permits {
         }
         Some(Permit {
             permits: self.clone(),
-            seat: Mutex::new(Seat { client, number }),
+            seat: Mutex::new(PermitHolder { client, number }),
             activity,
         })
     }
@@ -272,7 +272,7 @@ impl Permit {
             let connections = &mut lock(&self.permits.open).connections;
             if let Some(activity) = connections.remove(seat.number) {
                 let number = connections.add(client, activity);
-                *seat = Seat { client, number };
+                *seat = PermitHolder { client, number };
             }
         }
     }
@@ -299,7 +299,7 @@ impl Permit {
         visitor: IpAddr,
         progress: Arc<Progress>,
         held: usize,
-    ) -> Option<Ticket<'_>> {
+    ) -> Option<UploadPermit<'_>> {
         self.permits.uploads.add(visitor.into(), progress, held)
     }
 }

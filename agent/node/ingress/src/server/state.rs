@@ -155,7 +155,7 @@ impl State {
                 }
                 backend.set_ready(wanted.ready);
                 backend.set_tier(wanted.tier);
-                backend.departure.set(wanted.duty, has_ready);
+                backend.departure.set(wanted.role, has_ready);
                 backends.insert(key, backend);
             }
         }

@@ -19,7 +19,7 @@ use crate::protocol::{
 use crate::sources::Sources;
 
 /// How long either side waits for the other.
-const PATIENCE: Duration = Duration::from_secs(10);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state that the old process hands over.
 pub(crate) struct InheritedState {
@@ -59,7 +59,7 @@ pub(crate) async fn ask(socket: &Path) -> io::Result<InheritedState> {
             old: OldProcess(stream),
         })
     };
-    timeout(PATIENCE, exchange)
+    timeout(HANDOVER_TIMEOUT, exchange)
         .await
         .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
         .map_err(|error| {
@@ -77,7 +77,7 @@ impl OldProcess {
             send(&mut self.0, &Request::Serving).await?;
             receive::<Reply>(&mut self.0).await
         };
-        match timeout(PATIENCE, confirmed).await {
+        match timeout(HANDOVER_TIMEOUT, confirmed).await {
             Ok(Ok(Some(Reply::Stopping))) => Ok(()),
             Ok(Err(error)) => Err(error),
             _ => Err(io::Error::other("the old process did not stop")),
@@ -105,7 +105,7 @@ pub(crate) async fn hand(mut stream: UnixStream, state: &State) -> io::Result<()
             _ => Err(io::Error::other("the new process gave up")),
         }
     };
-    timeout(PATIENCE, handed)
+    timeout(HANDOVER_TIMEOUT, handed)
         .await
         .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }

@@ -39,7 +39,7 @@ struct Entry {
 }
 
 /// An upload that counts against its client's share until this is dropped.
-pub(crate) struct Ticket<'a> {
+pub(crate) struct UploadPermit<'a> {
     uploads: &'a Uploads,
     client: Client,
     progress: Arc<Progress>,
@@ -54,7 +54,7 @@ impl Uploads {
         client: Client,
         progress: Arc<Progress>,
         held: usize,
-    ) -> Option<Ticket<'_>> {
+    ) -> Option<UploadPermit<'_>> {
         let units = 1 + held / BYTES_PER_UNIT;
         let mut all = lock(&self.0);
         let own = all.entry(client).or_default();
@@ -68,7 +68,7 @@ impl Uploads {
             admit: Some(sender),
         });
         admit(own);
-        Some(Ticket {
+        Some(UploadPermit {
             uploads: self,
             client,
             progress,
@@ -91,7 +91,7 @@ fn admit(own: &mut [Entry]) {
     }
 }
 
-impl Ticket<'_> {
+impl UploadPermit<'_> {
     /// Waits until the upload may be forwarded.
     pub(crate) async fn admitted(&mut self) {
         let _ = (&mut self.admitted).await;
@@ -139,7 +139,7 @@ impl Ticket<'_> {
     }
 }
 
-impl Drop for Ticket<'_> {
+impl Drop for UploadPermit<'_> {
     fn drop(&mut self) {
         let mut all = lock(&self.uploads.0);
         if let Some(own) = all.get_mut(&self.client) {

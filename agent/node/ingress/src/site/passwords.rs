@@ -19,11 +19,11 @@ use tokio::time::timeout;
 use crate::mutex::lock;
 
 /// How long an attempt waits for the earlier ones of its visitor, and then for those of others.
-const PATIENCE: Duration = Duration::from_secs(5);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// When so many logins are remembered, all are forgotten.
 const MOST_LOGINS: usize = 10_000;
 
-type Turn = tokio::sync::Mutex<()>;
+type CheckQueue = tokio::sync::Mutex<()>;
 
 #[derive(Debug)]
 pub(crate) struct Passwords {
@@ -31,10 +31,10 @@ pub(crate) struct Passwords {
     pub(crate) users: BTreeMap<String, String>,
     accepted: Arc<Mutex<HashSet<Login>>>,
     /// The queue of each visitor that has attempts under way.
-    queues: Mutex<HashMap<Client, Weak<Turn>>>,
+    queues: Mutex<HashMap<Client, Weak<CheckQueue>>>,
     /// The turn to check a password. One is checked at a time, so guessing takes at most one
     /// processor.
-    turn: Arc<Turn>,
+    queue: Arc<CheckQueue>,
 }
 
 /// A visitor, and a salted digest of the name and the password that it has sent.
@@ -55,7 +55,7 @@ impl Passwords {
             users,
             accepted: Arc::default(),
             queues: Mutex::default(),
-            turn: Arc::default(),
+            queue: Arc::default(),
         }
     }
 
@@ -73,17 +73,17 @@ impl Passwords {
         let salted = digest(&SHA256, format!("{hash}{user}:{password}").as_bytes());
         let login = (Client::from(visitor), salted.as_ref().to_vec());
 
-        let own_turn = timeout(PATIENCE, self.queue_of(login.0).lock_owned());
+        let own_turn = timeout(QUEUE_TIMEOUT, self.queue_of(login.0).lock_owned());
         let own_turn = own_turn.await.map_err(|_| Refusal::Busy)?;
         if lock(&self.accepted).contains(&login) {
             return Ok(user);
         }
-        let turn = self.turn.clone();
+        let queue = self.queue.clone();
         let accepted = self.accepted.clone();
         // In a task of its own, so that a visitor who hangs up still pays for the attempt.
         let checking = tokio::spawn(async move {
             let _own_turn = own_turn;
-            let _turn = timeout(PATIENCE, turn.lock())
+            let _guard = timeout(QUEUE_TIMEOUT, queue.lock())
                 .await
                 .map_err(|_| Refusal::Busy)?;
             let verdict = tokio::task::spawn_blocking(move || bcrypt::verify(password, &hash));
@@ -100,7 +100,7 @@ impl Passwords {
         checking.await.unwrap_or(Err(Refusal::Busy))
     }
 
-    fn queue_of(&self, client: Client) -> Arc<Turn> {
+    fn queue_of(&self, client: Client) -> Arc<CheckQueue> {
         let mut queues = lock(&self.queues);
         let known = queues.entry(client).or_default();
         known.upgrade().unwrap_or_else(|| {

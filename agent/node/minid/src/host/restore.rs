@@ -4,8 +4,8 @@ use api::v1::restore_request::OldNodes as Requested;
 use api::v1::{InitReply, InitRequest, ListClusterBackupsReply, RestoreReply, RestoreRequest};
 use identity::{DataKey, Identity};
 use model::ClusterBackups;
-use server::backup::{self, DataWithoutBackups, Founder, OldNodes, Repositories};
-use spec::backup::{Action, Backup, Failure, Wanted};
+use server::backup::{self, BootstrapManager, DataWithoutBackups, OldNodes, Repositories};
+use spec::backup::{Action, Backup, BackupSelector, Failure};
 use store::State;
 use tonic::Status;
 
@@ -41,7 +41,7 @@ impl Host {
         )?;
         let (mut state, backup) = match &request.repository {
             Some(backups) => {
-                let wanted = Wanted::new(
+                let wanted = BackupSelector::new(
                     &request.backup_id,
                     spec::Timestamp::from_millis(request.at_ms),
                 );
@@ -115,7 +115,7 @@ impl Host {
             .ok_or_else(|| Status::invalid_argument("the backup contains no cluster"))?;
         let (node, credential) = self.first_node(&cluster, request.availability)?;
         let raft_id = new_raft_id();
-        let founder = Founder {
+        let founder = BootstrapManager {
             node_id: node.id.clone(),
             raft_id,
             advertise: advertise.clone(),

@@ -18,7 +18,7 @@ use super::state::{Distribution, store_failed};
 /// The pause after the leader has not answered.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the leader may take to say which images are needed.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often the build cache is measured while there is enough space. It may have many files.
 const CACHE_INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -122,7 +122,11 @@ impl Distribution {
             .flat_map(|image| image.names.clone())
             .collect();
         let mut leader = self.link()?.leader;
-        let reply = timeout(PATIENCE, leader.find_image_uses(ImageNames { names })).await;
+        let reply = timeout(
+            RESPONSE_TIMEOUT,
+            leader.find_image_uses(ImageNames { names }),
+        )
+        .await;
         let uses = reply
             .map_err(|_| Status::deadline_exceeded("the leader does not answer"))??
             .into_inner();

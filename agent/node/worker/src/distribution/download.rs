@@ -12,7 +12,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
-use super::state::{Distribution, Link, Offer};
+use super::state::{Distribution, Link, SharedBlobs};
 use crate::failure::Failure;
 
 /// How long a source may be silent.
@@ -44,13 +44,13 @@ impl From<Status> for DownloadError {
 
 /// This node's place in the leader's queue for a blob. Dropping it lets the next node try.
 #[derive(Debug)]
-pub(super) struct Turn {
+pub(super) struct DownloadSlot {
     reports: mpsc::Sender<DownloadRequest>,
     sources: Streaming<DownloadSource>,
 }
 
-impl Turn {
-    async fn request(link: &Link, blob: BlobName, size: u64) -> Result<Turn, Status> {
+impl DownloadSlot {
+    async fn request(link: &Link, blob: BlobName, size: u64) -> Result<DownloadSlot, Status> {
         let (reports, requests) = mpsc::channel(1);
         let first = DownloadRequest {
             blob: Some(blob),
@@ -61,7 +61,7 @@ impl Turn {
         let _ = reports.send(first).await;
         let mut leader = link.leader.clone();
         let sources = leader.download(ReceiverStream::new(requests)).await?;
-        Ok(Turn {
+        Ok(DownloadSlot {
             reports,
             sources: sources.into_inner(),
         })
@@ -94,10 +94,10 @@ impl Distribution {
     /// node is to get it from the registry.
     pub(super) async fn download(
         &self,
-        offer: &Offer,
+        offer: &SharedBlobs,
         digest: &Digest,
         size: u64,
-    ) -> Result<Option<Turn>, DownloadError> {
+    ) -> Result<Option<DownloadSlot>, DownloadError> {
         offer.add(digest);
         let wanted = digest.clone();
         let stored =
@@ -107,26 +107,26 @@ impl Distribution {
         }
         offer.expect(digest, size);
         let link = self.link()?;
-        let mut turn = Turn::request(&link, offer.name_of(digest), size).await?;
+        let mut slot = DownloadSlot::request(&link, offer.name_of(digest), size).await?;
         let mut last_failure = String::new();
         loop {
-            let source = turn.next_source().await.map_err(|status| {
+            let source = slot.next_source().await.map_err(|status| {
                 DownloadError::Remote(format!("{}{last_failure}", DownloadError::from(status)))
             })?;
             if source.node_id.is_empty() {
-                return Ok(Some(turn));
+                return Ok(Some(slot));
             }
             let channel = (link.dial)(&source)?;
             match self.receive(channel, offer, digest, size).await {
                 Ok(()) => {
-                    turn.finish().await;
+                    slot.finish().await;
                     return Ok(None);
                 }
                 Err(DownloadError::Remote(reason)) => {
                     let node = source.hostname;
                     tracing::warn!(node, blob = %digest, reason, "can't download a layer from another node");
                     last_failure = format!(" ({node}: {reason})");
-                    turn.report(false).await;
+                    slot.report(false).await;
                 }
                 Err(local) => return Err(local),
             }
@@ -137,7 +137,7 @@ impl Distribution {
     async fn receive(
         &self,
         source: Channel,
-        offer: &Offer,
+        offer: &SharedBlobs,
         digest: &Digest,
         size: u64,
     ) -> Result<(), DownloadError> {

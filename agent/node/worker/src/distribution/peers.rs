@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use engine::{Digest, Peers};
 use futures_util::future::BoxFuture;
 
-use super::download::Turn;
-use super::state::{Distribution, Offer, lock};
+use super::download::DownloadSlot;
+use super::state::{Distribution, SharedBlobs, lock};
 
 impl Distribution {
     /// Returns the other nodes as sources for one pull of a task's image. Drop them when the pull
@@ -16,7 +16,7 @@ impl Distribution {
         Arc::new(SharedPull {
             distribution: self.clone(),
             offer: self.offer(image),
-            turns: Mutex::default(),
+            slots: Mutex::default(),
         })
     }
 }
@@ -24,16 +24,16 @@ impl Distribution {
 #[derive(Debug)]
 struct SharedPull {
     distribution: Arc<Distribution>,
-    offer: Arc<Offer>,
+    offer: Arc<SharedBlobs>,
     /// The layers that this node downloads from the registry while others wait.
-    turns: Mutex<BTreeMap<Digest, Turn>>,
+    slots: Mutex<BTreeMap<Digest, DownloadSlot>>,
 }
 
 impl Peers for SharedPull {
     fn fetch<'a>(&'a self, digest: &'a Digest, size: u64) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             match self.distribution.download(&self.offer, digest, size).await {
-                Ok(Some(turn)) => drop(lock(&self.turns).insert(digest.clone(), turn)),
+                Ok(Some(slot)) => drop(lock(&self.slots).insert(digest.clone(), slot)),
                 Ok(None) => {}
                 // For example, the leader is lost.
                 Err(error) => tracing::debug!(%digest, %error, "this layer is not shared"),
@@ -42,10 +42,10 @@ impl Peers for SharedPull {
     }
 
     fn announce<'a>(&'a self, digest: &'a Digest) -> BoxFuture<'a, ()> {
-        let turn = lock(&self.turns).remove(digest);
+        let slot = lock(&self.slots).remove(digest);
         Box::pin(async move {
-            if let Some(turn) = turn {
-                turn.finish().await;
+            if let Some(slot) = slot {
+                slot.finish().await;
             }
         })
     }

@@ -23,7 +23,7 @@ pub struct Distribution {
     engine: Arc<Engine>,
     /// The link of the latest session.
     pub(super) link: watch::Sender<Option<Link>>,
-    offers: Mutex<Vec<Weak<Offer>>>,
+    offers: Mutex<Vec<Weak<SharedBlobs>>>,
     /// Held while an image of the cluster is fetched, so that tasks and rollouts that need the same
     /// image don't unpack it twice.
     pub(super) fetching: tokio::sync::Mutex<()>,
@@ -44,7 +44,7 @@ pub(super) struct Link {
 /// The blobs of an image that is not complete on this node yet. Other nodes may download them for
 /// as long as this exists.
 #[derive(Debug)]
-pub(super) struct Offer {
+pub(super) struct SharedBlobs {
     pub(super) image: String,
     digests: Mutex<BTreeSet<Digest>>,
     progress: Mutex<Progress>,
@@ -61,7 +61,7 @@ struct Progress {
     received: u64,
 }
 
-impl Offer {
+impl SharedBlobs {
     pub(super) fn add(&self, digest: &Digest) {
         lock(&self.digests).insert(digest.clone());
     }
@@ -129,8 +129,8 @@ impl Distribution {
     }
 
     /// Begins an offer without blobs.
-    pub(super) fn offer(&self, image: &str) -> Arc<Offer> {
-        let offer = Arc::new(Offer {
+    pub(super) fn offer(&self, image: &str) -> Arc<SharedBlobs> {
+        let offer = Arc::new(SharedBlobs {
             image: image.to_owned(),
             digests: Mutex::default(),
             progress: Mutex::default(),

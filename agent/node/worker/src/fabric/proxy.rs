@@ -72,7 +72,7 @@ impl AssignedState {
                 id: endpoint.task_id.clone(),
                 address: address.address.parse().ok()?,
                 ready: endpoint.state() == EndpointState::Ready && !is_avoided,
-                duty: endpoint.duty(),
+                role: endpoint.role(),
                 tier: tiers.of(&endpoint.node_id),
                 names: TaskNames {
                     name: Some(endpoint.name.clone()),

@@ -52,7 +52,7 @@ fn endpoint(task: &str, node: &str, address: &str, state: EndpointState) -> Endp
         state: state.into(),
         addresses: vec![on("front0network0id"), on("elsewhere")],
         version: None,
-        duty: model::Duty::Active.into(),
+        role: model::EndpointRole::Active.into(),
     }
 }
 

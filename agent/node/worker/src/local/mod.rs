@@ -48,7 +48,7 @@ use tokio::sync::{Semaphore, mpsc};
 use crate::assigned_task::AssignedTask;
 use crate::distribution::Distribution;
 use crate::executor::{
-    Container, Executor, LogOptions, Logs, MayGoOn, NetworkReport, Pulled, Reading,
+    Container, Executor, GraceExtension, LogOptions, Logs, NetworkReport, Pulled, Reading,
 };
 use crate::fabric::DesiredNetworkState;
 use crate::failure::{Failure, absent};
@@ -92,7 +92,7 @@ struct Inner {
     pulls: Arc<Pulls>,
     volumes: Arc<Volumes>,
     replacements: Replacements,
-    turns: Semaphore,
+    permits: Semaphore,
     programmer: Arc<NetworkProgrammer>,
     tunnel: Tunnel,
     proxy: Proxy,
@@ -156,7 +156,7 @@ impl EngineExecutor {
             streams: WaitingStreams::default(),
             networks: Networks::default(),
             replacements: Replacements::default(),
-            turns: Semaphore::new(AT_ONCE),
+            permits: Semaphore::new(AT_ONCE),
         })))
     }
 
@@ -168,9 +168,9 @@ impl EngineExecutor {
     ) -> Result<T, Failure> {
         let inner = self.0.clone();
         let interrupted = |_| Failure::Interrupted(what);
-        let _turn = self
+        let _guard = self
             .0
-            .turns
+            .permits
             .acquire()
             .await
             .map_err(|_| Failure::Interrupted(what))?;
@@ -233,7 +233,7 @@ impl EngineExecutor {
         let inner = Arc::downgrade(&self.0);
         let container = container.to_owned();
         tokio::spawn(async move {
-            tokio::time::sleep(streams::PATIENCE).await;
+            tokio::time::sleep(streams::ATTACH_TIMEOUT).await;
             if let Some(inner) = inner.upgrade() {
                 drop(inner.streams.take(&container));
             }
@@ -329,7 +329,7 @@ impl Executor for EngineExecutor {
             inner.stopping().remove(&id);
             // They are gone after a reboot.
             inner.files.write(&assigned)?;
-            let _turn = inner.writable_files.update(&inner.engine, &assigned)?;
+            let _guard = inner.writable_files.update(&inner.engine, &assigned)?;
             let started = inner
                 .engine
                 .containers()
@@ -384,7 +384,7 @@ impl Executor for EngineExecutor {
         &self,
         container: &str,
         grace: Option<Duration>,
-        may_go_on: MayGoOn<'_>,
+        may_go_on: GraceExtension<'_>,
     ) -> Result<Container, Failure> {
         self.0.stopping().insert(container.to_owned());
         if let Some((process, _)) = self.process(container).await? {

@@ -317,7 +317,7 @@ mod tests {
     fn config(tasks: &[&str]) -> Config {
         let backends = tasks.iter().map(|task| Backend {
             names: Default::default(),
-            duty: Default::default(),
+            role: Default::default(),
             tier: 0,
             id: (*task).to_owned(),
             address: ([10, 9, 0, 2], 80).into(),

@@ -24,7 +24,7 @@ const AT_ONCE: usize = 3;
 pub(crate) struct Pulls {
     engine: Arc<Engine>,
     distribution: Arc<Distribution>,
-    turns: Semaphore,
+    permits: Semaphore,
     images: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
     counted: std::sync::Mutex<Pulled>,
 }
@@ -34,7 +34,7 @@ impl Pulls {
         Pulls {
             distribution: Arc::new(Distribution::new(engine.clone())),
             engine,
-            turns: Semaphore::new(AT_ONCE),
+            permits: Semaphore::new(AT_ONCE),
             images: Mutex::default(),
             counted: std::sync::Mutex::default(),
         }
@@ -67,7 +67,7 @@ impl Pulls {
     ) -> Result<(), Failure> {
         let one = {
             let mut images = self.images.lock().await;
-            images.retain(|_, turn| Arc::strong_count(turn) > 1);
+            images.retain(|_, permit| Arc::strong_count(permit) > 1);
             images.entry(container.image.clone()).or_default().clone()
         };
         let _alone = one.lock().await;
@@ -116,7 +116,7 @@ impl Pulls {
             .as_ref()
             .map(credentials)
             .transpose()?;
-        let _turn = self.turns.acquire().await.map_err(|_| interrupted())?;
+        let _guard = self.permits.acquire().await.map_err(|_| interrupted())?;
         let image = container.image.clone();
         let peers = self.distribution.peers(&image);
         let (wanted, _while_awaited) = oneshot::channel();
@@ -128,7 +128,7 @@ impl Pulls {
             }
             engine
                 .images()
-                .pull_for_task(&image, &options, &Wanted(wanted))
+                .pull_for_task(&image, &options, &PullGuard(wanted))
         };
         let begun = Instant::now();
         let pulled = tokio::task::spawn_blocking(pull)
@@ -146,9 +146,9 @@ impl Pulls {
 }
 
 /// Cancels a pull when the receiver is dropped.
-struct Wanted(oneshot::Sender<()>);
+struct PullGuard(oneshot::Sender<()>);
 
-impl Progress for Wanted {
+impl Progress for PullGuard {
     fn event(&self, _: &PullEvent) {}
 
     fn is_cancelled(&self) -> bool {

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::watch::Process;
 use super::{EngineExecutor, Inner};
-use crate::executor::{Container, Executor, MayGoOn};
+use crate::executor::{Container, Executor, GraceExtension};
 use crate::failure::{Failure, absent, ended_is_fine};
 
 /// How often it is decided again whether a container in overtime may go on.
@@ -49,7 +49,7 @@ impl EngineExecutor {
         container: &str,
         process: &Process,
         grace: Option<Duration>,
-        may_go_on: MayGoOn<'_>,
+        may_go_on: GraceExtension<'_>,
     ) -> Result<(), Failure> {
         let id = container.to_owned();
         let signal = move |inner: &Inner| {

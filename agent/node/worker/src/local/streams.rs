@@ -20,7 +20,7 @@ use super::watch::registered;
 use crate::failure::Failure;
 
 /// How long streams wait for their caller.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const ATTACH_TIMEOUT: Duration = Duration::from_secs(60);
 /// Ctrl-D, which ends the input of a terminal.
 const END_OF_INPUT: u8 = 4;
 

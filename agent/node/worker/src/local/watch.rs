@@ -160,8 +160,8 @@ async fn pass_on(kept: Weak<Watching>, first: Arc<Watching>) {
             return;
         };
         // Time out, because no event marks the end of the last watch.
-        let patience = std::time::Duration::from_secs(60);
-        let Ok(ready) = tokio::time::timeout(patience, watching.inotify.readable()).await else {
+        let max_wait = std::time::Duration::from_secs(60);
+        let Ok(ready) = tokio::time::timeout(max_wait, watching.inotify.readable()).await else {
             continue;
         };
         let Ok(mut ready) = ready else {

@@ -72,7 +72,7 @@ impl WritableFiles {
                 && let Some(volume) = absent(engine.volumes().get(name))?
                 && !has_entry(&volume.path, part)?
             {
-                let _turn = self.turn();
+                let _guard = self.turn();
                 update(engine, name, version)?;
             }
             let volume = ensure(engine, name, &spec, subpath, version)?;
@@ -108,7 +108,7 @@ impl WritableFiles {
             return Ok(());
         };
         for (name, version) in labelled_versions(&ended)? {
-            let _turn = self.turn();
+            let _guard = self.turn();
             let mut running = engine.containers().list(false)?;
             running.retain(|other| other.record.spec.of_cluster && other.id() != ended.id());
             running.sort_by_key(|other| other.state.started_at);

@@ -2,7 +2,8 @@
 
 use engine::Engine;
 use engine::copies::{
-    Author, CancelOnDrop, Cancellation, Capture, Download, NestedVolume, Place, Protected, Restore,
+    Author, BackupTarget, CancelOnDrop, Cancellation, Capture, Download, NestedVolume, Place,
+    Restore,
 };
 use model::volume::{BackupAccess, BackupResult, StepOrder};
 use model::{OperationKind, StepReport};
@@ -51,10 +52,12 @@ fn carry_out(
     let first = &volumes[0];
     let outcome = match request.kind() {
         OperationKind::Backup => {
-            let done =
-                engine
-                    .backups()
-                    .back_up(&volumes, request.consent().into(), lent, cancellation);
+            let done = engine.backups().back_up(
+                &volumes,
+                request.safety_override().into(),
+                lent,
+                cancellation,
+            );
             for one in &volumes {
                 // A volume can also be backed up from a disk that is full or read-only.
                 if let Err(error) = engine.copies().mark(&one.volume) {
@@ -102,7 +105,7 @@ fn carry_out(
 }
 
 /// Returns the volumes whose backups a step needs; at least one.
-fn protected(order: &StepOrder) -> engine::Result<Vec<Protected>> {
+fn protected(order: &StepOrder) -> engine::Result<Vec<BackupTarget>> {
     let convert = |(access, volume): (&BackupAccess, &model::Volume)| {
         let nested = access.nested.iter().map(|nested| NestedVolume {
             path: (&nested.path).into(),
@@ -112,7 +115,7 @@ fn protected(order: &StepOrder) -> engine::Result<Vec<Protected>> {
         let is_named = !access.volume.name.is_empty();
         let volume = local(if is_named { &access.volume } else { volume });
         let owner_id = Some(access.owner_id.clone()).filter(|id| !id.is_empty());
-        Protected {
+        BackupTarget {
             owner_id: owner_id.unwrap_or_else(|| volume.id()),
             volume,
             nested: nested.collect(),
@@ -140,7 +143,7 @@ fn protected(order: &StepOrder) -> engine::Result<Vec<Protected>> {
 }
 
 /// The managers may not have heard of an anonymous volume yet.
-fn add_local_nested(engine: &Engine, of: &mut Protected) -> engine::Result<()> {
+fn add_local_nested(engine: &Engine, of: &mut BackupTarget) -> engine::Result<()> {
     for own in engine
         .backups()
         .nested_volumes(&of.volume, &of.plan.without)?
@@ -154,10 +157,10 @@ fn add_local_nested(engine: &Engine, of: &mut Protected) -> engine::Result<()> {
 fn restore(
     engine: &Engine,
     order: &StepOrder,
-    sources: Vec<Protected>,
+    sources: Vec<BackupTarget>,
 ) -> engine::Result<StepReport> {
     let request = &order.request;
-    let download = |(source, target): (&Protected, _)| Download {
+    let download = |(source, target): (&BackupTarget, _)| Download {
         target: local(target),
         ..Download::in_place(source.clone())
     };
@@ -192,11 +195,11 @@ fn restore(
     }
 }
 
-fn report(volumes: &[Protected], outcomes: Vec<Outcome>) -> StepReport {
+fn report(volumes: &[BackupTarget], outcomes: Vec<Outcome>) -> StepReport {
     let failures = outcomes.iter().filter_map(|outcome| outcome.as_ref().err());
     let mut errors: Vec<String> = failures.map(ToString::to_string).collect();
     errors.dedup();
-    let result = |(one, outcome): (&Protected, _)| {
+    let result = |(one, outcome): (&BackupTarget, _)| {
         BackupResult::new(one.volume.id(), one.destination.to.clone(), outcome)
     };
     StepReport {

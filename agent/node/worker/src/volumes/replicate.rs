@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::copies::{Capture, Sender, Taken};
+use engine::copies::{Capture, CaptureTiming, Sender};
 use engine::{Engine, ErrorKind};
 use futures_util::future::join_all;
 use model::volume::ReplicationOrder;
@@ -24,7 +24,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 const REST_FACTOR: u32 = 4;
 
 /// How long replication without failover waits for a backup that uses its capture.
-const BACKUP_PATIENCE: Duration = Duration::from_secs(60);
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What one round leaves to the next, so that only changes are copied.
 #[derive(Default)]
@@ -140,12 +140,12 @@ impl Volumes {
         order: &ReplicationOrder,
         memory: &mut Memory,
     ) -> OwnedMutexGuard<Option<Capture>> {
-        let patience = match order.policy.failover_age_ms {
-            0 => BACKUP_PATIENCE,
+        let max_wait = match order.policy.failover_age_ms {
+            0 => BACKUP_TIMEOUT,
             age_ms => Duration::from_millis(age_ms.saturating_sub(order.policy.every_ms) / 2),
         };
         if let Some(shared) = memory.shared.clone()
-            && let Ok(place) = timeout(patience, shared.lock_owned()).await
+            && let Ok(place) = timeout(max_wait, shared.lock_owned()).await
         {
             return place;
         }
@@ -192,7 +192,7 @@ impl Volumes {
         order: &ReplicationOrder,
         memory: &mut Memory,
         is_flush: bool,
-    ) -> Result<Taken, Failure> {
+    ) -> Result<CaptureTiming, Failure> {
         self.require_current(&order.volumes).await?;
 
         let known = memory.capture.take();
@@ -221,7 +221,7 @@ impl Volumes {
     async fn send_to_peers(
         self: &Arc<Self>,
         order: &ReplicationOrder,
-        taken: Taken,
+        taken: CaptureTiming,
         memory: &mut Memory,
     ) -> Vec<Failure> {
         let Some(capture) = memory.capture.take().map(Arc::new) else {

@@ -7,11 +7,11 @@ use api::v1::VolumeReport;
 use engine::Engine;
 use engine::copies::{Origin, Place, StoredCopy};
 use model::VolumeOrders;
-use model::volume::{Holding, Replica, VolumeSnapshot};
+use model::volume::{LocalCopies, Replica, VolumeSnapshot};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
-use super::state::{News, Volumes};
+use super::state::{VolumeActivity, Volumes};
 use crate::distribution::lock;
 
 /// How often the disk is looked at, for what people have done on this host.
@@ -52,7 +52,9 @@ impl Volumes {
         };
         let news = lock(&self.news).clone();
         let sizes = news.sizes.clone();
-        let seen = self.blocking(|engine| Seen::on(engine, sizes)).await;
+        let seen = self
+            .blocking(|engine| LocalVolumes::on(engine, sizes))
+            .await;
         let seen = seen.map_err(|failure| Status::internal(failure.to_string()))?;
         let report = describe(seen, news, &orders);
         sent.take_if(|(known, at)| *known != report || at.elapsed() > REPEAT_INTERVAL);
@@ -89,7 +91,7 @@ fn is_named(copy: &StoredCopy) -> bool {
 }
 
 /// What the host has.
-struct Seen {
+struct LocalVolumes {
     copies: Vec<StoredCopy>,
     /// The result of [`Volumes::fenced`].
     fenced: BTreeSet<String>,
@@ -99,14 +101,14 @@ struct Seen {
     too_large: BTreeSet<String>,
 }
 
-impl Seen {
-    fn on(engine: &Engine, mut sizes: BTreeMap<String, u64>) -> engine::Result<Seen> {
+impl LocalVolumes {
+    fn on(engine: &Engine, mut sizes: BTreeMap<String, u64>) -> engine::Result<LocalVolumes> {
         if !sizes.is_empty() {
             let room = engine.copies().room_for_snapshots()?;
             sizes.retain(|_, bytes| *bytes >= room);
         }
 
-        Ok(Seen {
+        Ok(LocalVolumes {
             too_large: sizes.into_keys().collect(),
             copies: engine.copies().list()?,
             fenced: engine.volumes().fenced()?,
@@ -115,7 +117,7 @@ impl Seen {
     }
 }
 
-fn describe(seen: Seen, mut news: News, orders: &VolumeOrders) -> VolumeReport {
+fn describe(seen: LocalVolumes, mut news: VolumeActivity, orders: &VolumeOrders) -> VolumeReport {
     let mut volumes = BTreeMap::new();
     for StoredCopy {
         volume,
@@ -131,12 +133,12 @@ fn describe(seen: Seen, mut news: News, orders: &VolumeOrders) -> VolumeReport {
                 created_ns: volume.created.as_nanosecond() as i64,
                 labels: volume.labels,
                 has_options: !volume.options.is_empty(),
-                holdings: vec![Holding {
+                holdings: vec![LocalCopies {
                     error: news.errors.remove(id).unwrap_or_default(),
                     image_error: (news.image_errors.iter())
                         .find(|((volume_id, _), _)| volume_id == id)
                         .map(|(_, error)| error.clone()),
-                    ..Holding::default()
+                    ..LocalCopies::default()
                 }],
                 ..model::Volume::default()
             });

@@ -26,7 +26,7 @@ pub struct Volumes {
     pub(super) link: watch::Sender<Option<Link>>,
     /// `None` until the first ones have arrived.
     pub(super) orders: watch::Sender<Option<Arc<VolumeOrders>>>,
-    pub(super) news: Mutex<News>,
+    pub(super) news: Mutex<VolumeActivity>,
     /// Notified when there is something to report at once.
     pub(super) changed: Notify,
     /// The senders, which know what the target of a move has, by the ID of the move.
@@ -53,7 +53,7 @@ pub(super) struct Link {
 
 /// What a report has besides the content of the disk.
 #[derive(Clone, Default)]
-pub(super) struct News {
+pub(super) struct VolumeActivity {
     /// The reports of steps, by the ID of the operation.
     pub(super) steps: BTreeMap<String, StepReport>,
     /// The errors, by the ID of the volume.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::Engine;
-use engine::copies::{Activation, Place, Sender, Taken};
+use engine::copies::{Activation, CaptureTiming, Place, Sender};
 use model::OperationKind::{
     Backup, Drill, Failover, ListBackups, Move, Remove, RemoveSnapshot, Restore, Snapshot, Verify,
 };
@@ -162,7 +162,7 @@ fn at(taken_at: Timestamp) -> StepReport {
     }
 }
 
-fn frozen(taken: Taken) -> StepReport {
+fn frozen(taken: CaptureTiming) -> StepReport {
     StepReport {
         paused_ms: taken.paused.as_millis() as u64,
         ..at(taken.at)

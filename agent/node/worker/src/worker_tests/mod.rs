@@ -1,6 +1,6 @@
 //! A worker with a fake executor and a fake manager, over a real connection.
 
-mod errands;
+mod node_requests;
 mod reach;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use api::v1::assignment::Object;
 use api::v1::assignment_key::Kind;
 use api::v1::dispatcher_client::DispatcherClient;
 use api::v1::dispatcher_server::{Dispatcher, DispatcherServer};
-use api::v1::errand::What;
+use api::v1::node_request::What;
 use api::v1::*;
 use model::{FileReference, Health, Revision, Task, TaskState, TaskStatus};
 use spec::Timestamp;
@@ -104,7 +104,7 @@ impl Dispatcher for Service {
         let mut sent = request.into_inner();
         while let Some(message) = sent.message().await? {
             let mut logs = self.0.logs.lock().unwrap();
-            *logs += &message.errand;
+            *logs += &message.node_request;
             for line in message.lines {
                 *logs += &format!(" {}", String::from_utf8_lossy(&line.data).trim_end());
             }
@@ -130,7 +130,7 @@ impl Dispatcher for Service {
         tokio::spawn(async move {
             while let Ok(Some(message)) = sent.message().await {
                 let mut exec = manager.exec.lock().unwrap();
-                *exec += &message.errand;
+                *exec += &message.node_request;
                 let output = message.output.unwrap_or_default();
                 *exec += &String::from_utf8_lossy(&output.stdout);
                 if let Some(code) = output.exit_code {
@@ -199,8 +199,8 @@ impl Bench {
         self.connect_with(Vec::new()).await;
     }
 
-    /// Begins a session, and sends the whole set in one message with these errands.
-    async fn connect_with(&mut self, errands: Vec<Errand>) {
+    /// Begins a session, and sends the whole set in one message with these requests.
+    async fn connect_with(&mut self, node_requests: Vec<NodeRequest>) {
         self.disconnect();
         let worker = self.worker.clone();
         let client = self.client.clone();
@@ -213,7 +213,7 @@ impl Bench {
         .await;
         let mut put = vec![Object::Revision(self.revision.clone())];
         put.extend(self.tasks.values().cloned().map(Object::Task));
-        self.send(true, put, Vec::new(), errands).await;
+        self.send(true, put, Vec::new(), node_requests).await;
     }
 
     async fn send(
@@ -221,7 +221,7 @@ impl Bench {
         complete: bool,
         put: Vec<Object>,
         remove: Vec<AssignmentKey>,
-        errands: Vec<Errand>,
+        node_requests: Vec<NodeRequest>,
     ) {
         let put = put.into_iter().map(|object| Assignment {
             object: Some(object),
@@ -230,7 +230,7 @@ impl Bench {
             complete,
             put: put.collect(),
             remove,
-            errands,
+            node_requests,
             version: 0,
         };
         self.message(message).await;
@@ -273,12 +273,12 @@ impl Bench {
         self.send(false, vec![], vec![key], vec![]).await;
     }
 
-    async fn errand(&self, id: &str, what: What) {
-        let errand = Errand {
+    async fn node_request(&self, id: &str, what: What) {
+        let node_request = NodeRequest {
             id: id.to_owned(),
             what: Some(what),
         };
-        self.send(false, vec![], vec![], vec![errand]).await;
+        self.send(false, vec![], vec![], vec![node_request]).await;
     }
 
     fn told(&self, id: &str) -> Vec<TaskStatus> {

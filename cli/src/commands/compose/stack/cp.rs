@@ -8,7 +8,7 @@ use std::path::Path;
 use api::v1::task_access::What;
 use api::v1::{CopyFromTask, CopyToTask};
 use remote::Place;
-use spec::copy::Ending;
+use spec::copy::PathSuffix;
 
 use super::access::TaskOutput;
 use super::deployed::{Replica, Stack};
@@ -109,14 +109,17 @@ impl Transfer<'_> {
     /// Returns an archive of the caller's file or directory, and its name in there.
     fn pack(&self, source: &Path) -> Result<(File, String), Failure> {
         let caller = &self.invocation.caller;
-        let ending = Ending::of(source);
-        let listing = caller.list(source, self.options.follow_link || ending != Ending::Name)?;
+        let ending = PathSuffix::of(source);
+        let listing = caller.list(
+            source,
+            self.options.follow_link || ending != PathSuffix::Name,
+        )?;
         if listing.is_empty() {
             let source = source.display();
             return Err(Failure::new(format!("{source}: no such file or directory")));
         }
         // `dir/.` means the content.
-        let name = source.file_name().filter(|_| ending != Ending::Dot);
+        let name = source.file_name().filter(|_| ending != PathSuffix::Dot);
         let top = Path::new(name.unwrap_or_default());
         let file = archive_file::pack(source, &listing, top, self.invocation)?;
         let entry = name.map_or(".".into(), |name| name.to_string_lossy());

@@ -36,7 +36,7 @@ pub(super) fn of(service: &Service, view: &ServiceView, names: &Names) -> Value 
         "StackID": service.stack_id,
         "Revision": service.revision,
         "Removing": service.removing,
-        "Trouble": service.trouble,
+        "Error": service.error,
         "Latches": service.latches.iter().map(latch).collect::<Vec<_>>(),
         "NextRun": moment_of(service.next_run),
     });

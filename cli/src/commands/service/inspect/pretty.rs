@@ -36,7 +36,7 @@ pub(super) fn text(service: &Service, view: &ServiceView, networks: &[Network]) 
             page.under("Because", reason);
         }
     }
-    page.line("Trouble", &service.trouble);
+    page.line("Error", &service.error);
     update_status(&mut page, service);
     waiting(&mut page, service);
     scaling(&mut page, service);

@@ -20,7 +20,7 @@ use model::image::CLUSTER_PREFIX;
 use model::{
     FilesContent, MountKind, MountSpec, ProjectFiles, ServiceSpec, StackSpec, VolumePolicy,
 };
-use remote::tree::{self, Compared, Content, Listing};
+use remote::tree::{self, CompareBy, Content, Listing};
 use remote::{archive, binds};
 use spec::merge::{Entry, Files};
 use sys::error::at;
@@ -152,9 +152,9 @@ impl Sender<'_> {
         };
         // A checkout with another umask must not restart a database.
         let compared = if tree.is_data {
-            Compared::Content
+            CompareBy::Content
         } else {
-            Compared::Identity
+            CompareBy::Identity
         };
         let find = |checksum: &str| reusable.iter().find(|known| known.checksum == checksum);
         if let Some(link) = self.invocation.caller.link()

@@ -11,7 +11,7 @@ use engine::{Config, Engine, ImageUses};
 use jiff::Timestamp;
 use model::ClusterSpec;
 use model::periodic::{PeriodicJob, PeriodicWork};
-use spec::backup::{Attempt, BackupOf};
+use spec::backup::{Attempt, BackupSubject};
 use sys::error::at;
 use sys::files::{self, Durable, if_there};
 use sys::lock::{self, Lock};
@@ -97,7 +97,7 @@ pub(super) fn list(invocation: &Invocation) -> Result<Vec<PeriodicJob>, Failure>
         if let Some(known) = engine.backups().scheduled(&volume)?
             && !known.is_paused
         {
-            let of = BackupOf::Volume(volume.name);
+            let of = BackupSubject::Volume(volume.name);
             let plan = &known.schedule.plan;
             jobs.extend(PeriodicJob::of_backups(&of, &known.history, plan, now));
         }
@@ -134,7 +134,7 @@ fn has_alerts(config: &Config) -> bool {
 fn back_up(engine: &Engine) -> Outcome {
     // Two runs at once would both find a backup due, and make it twice.
     let path = engine.config().run_root.join("job-backups.lock");
-    let _turn = lock::open(&path).and_then(Lock::wait).map_err(at(&path))?;
+    let _guard = lock::open(&path).and_then(Lock::wait).map_err(at(&path))?;
     let mut code = 0;
     let mut note = |result: Outcome| code = code.max(result.unwrap_or_else(Failure::report));
     note(
@@ -147,9 +147,9 @@ fn back_up(engine: &Engine) -> Outcome {
     for volume in engine.volumes().list()? {
         let done = engine
             .backups()
-            .carry_out_due(&volume, &mut |volume, duty, outcome| {
-                let of = BackupOf::Volume(volume.name.clone());
-                note(outcome::show(&of, duty, outcome));
+            .carry_out_due(&volume, &mut |volume, job, outcome| {
+                let of = BackupSubject::Volume(volume.name.clone());
+                note(outcome::show(&of, job, outcome));
             });
         note(done.map(|()| 0).map_err(Failure::from));
     }

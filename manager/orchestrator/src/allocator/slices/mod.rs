@@ -65,10 +65,10 @@ pub(super) fn allocate(
         let mut vips = taken.remove(network.id.as_str()).unwrap_or_default();
         vips.extend(requested.remove(&network.id).unwrap_or_default());
         let missing = give(view, network, range, &uses, vips);
-        network.trouble = trouble(view, range, &missing);
+        network.error = shortage_message(view, range, &missing);
         for node in missing {
             for service in uses.get(node).iter().flat_map(|used| &used.services) {
-                let line = format!("network `{}`: {}", network.spec.name, network.trouble);
+                let line = format!("network `{}`: {}", network.spec.name, network.error);
                 shortages.entry((*service).to_owned()).or_insert(line);
             }
         }
@@ -199,7 +199,7 @@ fn slice(node: &str, part: Ipv4Net) -> Slice {
 }
 
 /// Why a network has no room; empty if it has.
-fn trouble(view: &View, range: Ipv4Net, missing: &[&str]) -> String {
+fn shortage_message(view: &View, range: Ipv4Net, missing: &[&str]) -> String {
     if missing.is_empty() {
         return String::new();
     }

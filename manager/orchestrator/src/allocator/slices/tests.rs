@@ -100,8 +100,8 @@ impl World {
         let mut told: Vec<_> = slices
             .map(|slice| format!("{} {}", slice.node_id, slice.subnet))
             .collect();
-        if !network.trouble.is_empty() {
-            told.push(network.trouble.clone());
+        if !network.error.is_empty() {
+            told.push(network.error.clone());
         }
         told.join(", ")
     }
@@ -237,7 +237,7 @@ fn a_full_network_says_so() {
         format!("n1 10.0.0.48/28, n2 10.0.0.32/28, n3 10.0.0.16/28, {line}")
     );
     let service = world.state.services().get("id-web").expect("a service");
-    assert_eq!(service.trouble, format!("network `a`: {line}"));
+    assert_eq!(service.error, format!("network `a`: {line}"));
     assert_eq!(service.allocation.vips[0].address, "10.0.0.2");
     world.now += Duration::from_millis(1);
     world.tasks("web", "n1", 1, TaskState::Shutdown);
@@ -250,7 +250,7 @@ fn a_full_network_says_so() {
         world.told()
     );
     let service = world.state.services().get("id-web").expect("a service");
-    assert_eq!(service.trouble, "");
+    assert_eq!(service.error, "");
 }
 
 #[test]
@@ -273,10 +273,10 @@ fn services_and_nodes_never_get_the_same_address() {
     );
     let web = world.state.services().get("id-web").expect("a service");
     assert!(
-        web.trouble
+        web.error
             .starts_with("network `a` (10.0.0.0/28) has no address left"),
         "{}",
-        web.trouble
+        web.error
     );
 }
 
@@ -290,7 +290,7 @@ fn every_node_has_a_part_of_a_network_that_others_may_join() {
     assert_eq!(
         world.told(),
         "n5 10.0.0.48/28, n2 10.0.0.32/28, n3 10.0.0.16/28",
-        "tasks come first, and what is missing for others is no trouble"
+        "tasks come first, and what is missing for others is no error"
     );
 }
 

@@ -319,7 +319,7 @@ fn digest_node(node: &Node) -> u64 {
 fn digest_network(network: &Network) -> u64 {
     let mut hasher = DefaultHasher::new();
     network.spec.hash(&mut hasher);
-    (&network.subnet, &network.trouble, &network.stack_id).hash(&mut hasher);
+    (&network.subnet, &network.error, &network.stack_id).hash(&mut hasher);
     hasher.finish()
 }
 

@@ -237,7 +237,7 @@ fn who_has_parts_of_a_network_follows_its_tasks() {
         "",
         "parts were given"
     );
-    inner.trouble = "it is full".to_owned();
+    inner.error = "it is full".to_owned();
     assert_eq!(world.after(Change::update(inner)), "blog, allocation");
     let mut revision = Revision {
         id: Revision::id_of("blog", 1),

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::http::Site;
-use model::{Dependency, FailureAction, ServiceSpec, SiteBaseline, TaskAnswers};
+use model::{Dependency, FailureAction, ResponseCounts, ServiceSpec, SiteBaseline};
 
 use super::{DEFAULT_MONITOR, monitor_period};
 use site::SiteTrial;
@@ -82,7 +82,7 @@ pub struct Reading {
     /// What the task is to the update.
     pub role: Role,
     /// The counters.
-    pub answers: TaskAnswers,
+    pub answers: ResponseCounts,
 }
 
 /// What a task is to an update.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{SiteBaseline, TaskAnswers};
+use model::{ResponseCounts, SiteBaseline};
 
 use super::{Limits, Reading, Role, SLOW_START_ADVICE, Verdict};
 use crate::rollout::errors::{Comparison, Requests};
@@ -30,15 +30,15 @@ pub(super) struct SiteTrial {
     has_visitors: bool,
     had_outage: bool,
     /// The last counters, by source.
-    last: BTreeMap<String, TaskAnswers>,
+    last: BTreeMap<String, ResponseCounts>,
     /// The last counters that show how the site did without the release, by source.
-    reference: BTreeMap<String, TaskAnswers>,
+    reference: BTreeMap<String, ResponseCounts>,
     /// What those have gained since the first readings.
-    without_release: TaskAnswers,
+    without_release: ResponseCounts,
     /// What the site has answered with the release.
-    with_release: TaskAnswers,
+    with_release: ResponseCounts,
     /// The part of that which has not been judged yet.
-    unjudged: TaskAnswers,
+    unjudged: ResponseCounts,
     /// Whether a probe was answered since the last one failed.
     has_answered: bool,
     /// The age of the trial since which that is not so.
@@ -130,13 +130,13 @@ impl SiteTrial {
     }
 
     pub(super) fn forget_visitors(&mut self) {
-        self.with_release = TaskAnswers::default();
+        self.with_release = ResponseCounts::default();
         self.unjudged.failed = 0;
     }
 
     pub(super) fn forget_answers(&mut self) {
-        self.with_release = TaskAnswers::default();
-        self.unjudged = TaskAnswers::default();
+        self.with_release = ResponseCounts::default();
+        self.unjudged = ResponseCounts::default();
         self.silent_since = None;
         self.has_answered = false;
         self.failing_since = None;
@@ -188,7 +188,12 @@ impl SiteTrial {
     }
 
     /// Returns why the requests of visitors fail the release, if they do.
-    fn judge_visitors(&mut self, name: &str, news: TaskAnswers, age: Duration) -> Option<String> {
+    fn judge_visitors(
+        &mut self,
+        name: &str,
+        news: ResponseCounts,
+        age: Duration,
+    ) -> Option<String> {
         let mut comparison = Comparison {
             new: Requests::all_of(self.with_release),
             ..Comparison::default()
@@ -222,7 +227,7 @@ impl SiteTrial {
         &mut self,
         name: &str,
         before: &SiteBaseline,
-        news: TaskAnswers,
+        news: ResponseCounts,
         limits: Limits,
         age: Duration,
     ) -> Option<String> {
@@ -240,13 +245,13 @@ impl SiteTrial {
         // If the old tasks have begun to fail too, the release is not the cause.
         let old = self.without_release;
         let is_excused = self.is_own && before.works && old.good_probes < old.probes();
-        let patience = if self.had_outage {
+        let max_wait = if self.had_outage {
             RECOVERY
         } else {
             PERSISTENT
         };
 
-        if has_failed && !is_excused && self.note_failure(age) >= patience {
+        if has_failed && !is_excused && self.note_failure(age) >= max_wait {
             let fault = if has_errors {
                 "answers with errors"
             } else {
@@ -288,7 +293,7 @@ impl SiteTrial {
     }
 }
 
-fn has_ever_answered(answers: Option<TaskAnswers>) -> bool {
+fn has_ever_answered(answers: Option<ResponseCounts>) -> bool {
     answers.is_some_and(|answers| {
         answers.total > answers.failed || answers.probes() > answers.unanswered_probes
     })

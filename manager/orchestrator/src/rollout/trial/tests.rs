@@ -4,7 +4,7 @@ use super::*;
 ///
 /// Probes: `g` is good, `e` gets 500, `u` gets no answer. Visitors, each beside a good probe: `V`
 /// has 20 good requests, `F` has 20 that fail, `f` has one that fails, and `w` keeps one waiting.
-fn act(answers: &mut TaskAnswers, letter: char) {
+fn act(answers: &mut ResponseCounts, letter: char) {
     match letter {
         'e' => answers.failed_probes += 1,
         'u' => answers.unanswered_probes += 1,
@@ -38,7 +38,7 @@ fn outcome(updated: &str, before: char, after: &str, has_outage: bool) -> String
         } else {
             Role::Other
         },
-        answers: TaskAnswers::default(),
+        answers: ResponseCounts::default(),
     };
     trial.record(std::slice::from_ref(&task));
     assert_eq!(trial.baseline(Duration::ZERO), None);
@@ -52,7 +52,7 @@ fn outcome(updated: &str, before: char, after: &str, has_outage: bool) -> String
     if task.role == Role::Old {
         task.source = "new".to_owned();
         task.role = Role::New;
-        task.answers = TaskAnswers::default();
+        task.answers = ResponseCounts::default();
     }
     let last = after.chars().last().unwrap();
     for (second, letter) in (0..200).zip(after.chars().chain(std::iter::repeat(last))) {

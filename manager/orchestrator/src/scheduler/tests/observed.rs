@@ -146,7 +146,7 @@ fn tasks_of_a_service_without_its_ports_wait() {
         target: 80,
         ..PortSpec::default()
     }];
-    service.trouble = "port 80/tcp is published by service `t`".to_owned();
+    service.error = "port 80/tcp is published by service `t`".to_owned();
     let mut state = view(vec![node("a", &[])], vec![revision("s", |_| {})], vec![]);
     commit(&mut state, vec![Change::create(service)]);
     check(&state, 1, &["port 80/tcp is published by service `t`"]);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::{
-    Cause, Listening, PortSpec, PublishMode, RolloutState, ServiceSpec, TaskAnswers, TaskState,
+    Cause, Listening, PortSpec, PublishMode, ResponseCounts, RolloutState, ServiceSpec, TaskState,
 };
 use store::Change;
 
@@ -124,7 +124,7 @@ fn the_old_task_of_a_site_stays_until_the_new_one_has_answered_under_any_leader(
             }
             for task in world.tasks(&id) {
                 let by_node = answers.entry(task.id).or_default();
-                let counted: &mut TaskAnswers = by_node.entry(task.node_id).or_default();
+                let counted: &mut ResponseCounts = by_node.entry(task.node_id).or_default();
                 if task.revision == 1 || second >= answers_at {
                     counted.good_probes += 1;
                 } else {
@@ -152,9 +152,9 @@ fn the_last_task_serves_until_its_transfers_have_ended_but_not_for_ever() {
         };
         let (mut world, id) = running(stopping_first("v1"), &[80]);
         let old = world.tasks(&id).remove(0);
-        let answers = TaskAnswers {
+        let answers = ResponseCounts {
             has_transfers: true,
-            ..TaskAnswers::default()
+            ..ResponseCounts::default()
         };
         world.answers = [(old.id.clone(), [(old.node_id.clone(), answers)].into())].into();
 

@@ -107,7 +107,7 @@ pub(super) fn next(
         complete,
         put,
         remove,
-        errands: Vec::new(),
+        node_requests: Vec::new(),
         version: if programs { topology.version() } else { 0 },
     })
 }

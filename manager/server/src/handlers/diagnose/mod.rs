@@ -28,7 +28,7 @@ use crate::clock::now;
 use crate::manager::{HostAddress, Manager};
 
 /// How long the list waits for the findings. These wait two seconds for a node that is lost.
-const FINDINGS_PATIENCE: Duration = Duration::from_secs(3);
+const FINDINGS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Answers `ListProblems`.
 pub(super) async fn list(manager: &Manager, probe_nodes: bool) -> Result<Vec<Problem>, Status> {
@@ -42,7 +42,7 @@ pub(super) async fn list(manager: &Manager, probe_nodes: bool) -> Result<Vec<Pro
     };
     let (mut silent, ()) = tokio::join!(
         probe,
-        manager.dispatcher().findings().refresh(FINDINGS_PATIENCE)
+        manager.dispatcher().findings().refresh(FINDINGS_TIMEOUT)
     );
     if manager
         .host_address()

@@ -110,7 +110,7 @@ fn failure(
     let is_wrong = status.failed
         || status.failing
         || status.run_failed
-        || !service.trouble.is_empty()
+        || !service.error.is_empty()
         || !service.holdup.is_empty()
         || (!status.converged && !is_on_its_way(view, service, lacks_tasks, now));
     let reasons =

@@ -81,7 +81,7 @@ pub(super) fn next(
 pub(super) fn needs_handover(view: &View, node: &Node, request: &RemoveNodeRequest) -> bool {
     request.force
         && !request.without_volumes
-        && volumes::departure(view, node, now()) != volumes::Departure::default()
+        && volumes::departure(view, node, now()) != volumes::EvacuationPlan::default()
 }
 
 /// Decides the next step for a node that asks to leave, and what it is told.
@@ -91,7 +91,7 @@ pub(crate) fn depart(
     request: DepartRequest,
 ) -> (Vec<Change>, DepartReply) {
     let departure = if request.without_volumes {
-        volumes::Departure::default()
+        volumes::EvacuationPlan::default()
     } else {
         volumes::departure(view, node, now())
     };

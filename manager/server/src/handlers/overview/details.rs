@@ -13,11 +13,11 @@ use tonic::Status;
 use super::summaries::ports;
 use super::tasks::{slot_of, summary};
 use crate::clock::now;
-use crate::errands::exec::health_results;
 use crate::handlers::paths;
 use crate::handlers::problems::Problems;
 use crate::handlers::problems::status_of;
 use crate::manager::Manager;
+use crate::node_requests::exec::health_results;
 
 /// The maximum number of tasks, and of ended ones, in the details of a service. Those that don't
 /// run yet come first.

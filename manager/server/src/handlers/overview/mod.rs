@@ -32,7 +32,7 @@ const MIN_PAUSE: Duration = Duration::from_millis(50);
 /// doesn't keep its leader busy.
 const PAUSE_FACTOR: u32 = 4;
 /// How long the first message waits for the findings. Otherwise they come with a later one.
-const FINDINGS_PATIENCE: Duration = Duration::from_millis(80);
+const FINDINGS_TIMEOUT: Duration = Duration::from_millis(80);
 
 /// Streams the overview.
 pub(super) async fn watch(
@@ -42,7 +42,7 @@ pub(super) async fn watch(
     manager
         .dispatcher()
         .findings()
-        .refresh(FINDINGS_PATIENCE)
+        .refresh(FINDINGS_TIMEOUT)
         .await;
     let manager = manager.clone();
     let (sender, receiver) = mpsc::channel(1);

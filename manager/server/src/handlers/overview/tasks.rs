@@ -19,7 +19,7 @@ const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The tasks of a service, as the dashboard shows them.
 #[derive(Default)]
-pub(crate) struct Shown {
+pub(crate) struct ShownTasks {
     /// The tasks that have not ended, and the last ended one of each slot while it matters.
     pub(super) tasks: Vec<TaskSummary>,
     /// Why a slot needs a person. Unlike the status of the service, this stays while the next
@@ -27,12 +27,12 @@ pub(crate) struct Shown {
     pub(crate) problem: Option<String>,
 }
 
-pub(crate) fn shown(view: &View, service: &Service, now: Timestamp) -> Shown {
+pub(crate) fn shown(view: &View, service: &Service, now: Timestamp) -> ShownTasks {
     let mut slots: BTreeMap<(u64, &str), Vec<&Task>> = BTreeMap::new();
     for task in view.tasks_of(&service.id) {
         slots.entry(slot_of(task)).or_default().push(task);
     }
-    let mut shown = Shown::default();
+    let mut shown = ShownTasks::default();
     for mut slot in slots.into_values() {
         slot.sort_by_key(|task| task.meta.created_at);
         slot.retain(|task| {
@@ -262,7 +262,7 @@ mod tests {
                 ..Transaction::default()
             });
         }
-        let Shown { tasks, problem } = shown(&view, &service, Timestamp::from_secs(now_s));
+        let ShownTasks { tasks, problem } = shown(&view, &service, Timestamp::from_secs(now_s));
         let shown = tasks.into_iter();
         let shown = shown.map(|task| {
             format!("{} {}", task.phase().name(), task.detail)

@@ -87,7 +87,7 @@ fn next(view: &View, status: &consensus::Status) -> Option<Step> {
         let able = |member: &&consensus::MemberStatus| {
             let alive = member
                 .silent_for
-                .is_some_and(|silent| silent < status.patience / 2);
+                .is_some_and(|silent| silent < status.max_wait / 2);
             member.voter
                 && member.id != status.id
                 && alive

@@ -77,7 +77,7 @@ fn group(others: &[(u64, u64, u64)]) -> consensus::Status {
         applied: Some(100),
         snapshot: None,
         members,
-        patience: Duration::from_secs(2),
+        max_wait: Duration::from_secs(2),
         quorum_acknowledged: Some(Duration::ZERO),
         failure: None,
     }

@@ -19,7 +19,7 @@ use crate::plan::{Plan, Report};
 use crate::power::{Disks, lock};
 use crate::registers::Published;
 use crate::rng::{Digest, Rng};
-use crate::wire::{Address, Body, Errand, Message, Outbox, leading_term};
+use crate::wire::{Address, AdminOperation, Body, Message, Outbox, leading_term};
 
 /// Runs the world of a seed.
 pub fn run(seed: u64, plan: &Plan) -> Report {
@@ -379,9 +379,9 @@ impl World {
         }
     }
 
-    fn acknowledged(&mut self, errand: Errand) {
-        self.say(|| format!("done: {errand:?}"));
-        if let Errand::Remove(id) = errand {
+    fn acknowledged(&mut self, operation: AdminOperation) {
+        self.say(|| format!("done: {operation:?}"));
+        if let AdminOperation::Remove(id) = operation {
             self.removed.insert(id);
             let later = self.now + self.rng.between(0, 2000);
             if let Some(host) = self.hosts.get_mut(&id) {
@@ -530,8 +530,8 @@ impl World {
 
     fn add(&mut self) {
         let id = self.new_host();
-        self.admin.queue(Errand::Learner(id));
-        self.admin.queue(Errand::Promote(id));
+        self.admin.queue(AdminOperation::Learner(id));
+        self.admin.queue(AdminOperation::Promote(id));
     }
 
     fn living(&self) -> impl Iterator<Item = (u64, &Life)> {

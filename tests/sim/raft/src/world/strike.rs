@@ -3,7 +3,7 @@
 use super::World;
 use crate::faults::Fault;
 use crate::network::{Burst, Cut, partition};
-use crate::wire::Errand;
+use crate::wire::AdminOperation;
 
 impl World {
     /// Causes a failure.
@@ -86,11 +86,11 @@ impl World {
                     self.add();
                 } else {
                     let leaves = self.rng.pick(&all);
-                    self.admin.queue(Errand::Remove(leaves));
+                    self.admin.queue(AdminOperation::Remove(leaves));
                 }
             }
-            Fault::HandOver if self.admin.is_idle() => self.admin.queue(Errand::HandOver),
-            Fault::Snapshot if self.admin.is_idle() => self.admin.queue(Errand::Snapshot),
+            Fault::HandOver if self.admin.is_idle() => self.admin.queue(AdminOperation::HandOver),
+            Fault::Snapshot if self.admin.is_idle() => self.admin.queue(AdminOperation::Snapshot),
             Fault::Membership | Fault::HandOver | Fault::Snapshot => {}
         }
     }

@@ -7,7 +7,9 @@ use model::volume::{BackupAccess, BackupResult, StepOrder};
 use model::{OperationKind, StepReport};
 use scenario::Role;
 use spec::Timestamp;
-use spec::backup::{Backup, Cause, Failure, History, Outcome, Report, Wanted, choose, permit};
+use spec::backup::{
+    Backup, BackupSelector, Cause, Failure, History, Outcome, Report, choose, permit,
+};
 
 use super::disk::{Content, Directory, Disk};
 
@@ -64,11 +66,12 @@ impl Repository {
         let history = History::from(&access.history);
         let writer = self.writer.as_deref();
         let owner_id = &access.owner_id;
-        let permitted = |consent| permit(&self.backups, writer, owner_id, &history, consent);
+        let permitted =
+            |safety_override| permit(&self.backups, writer, owner_id, &history, safety_override);
         let find = |wanted| choose(&self.backups, &wanted, writer, owner_id, &history);
         match order.request.kind() {
             OperationKind::Backup => {
-                permitted(order.request.consent().into())?;
+                permitted(order.request.safety_override().into())?;
                 disk.require_writable().map_err(failed)?;
                 let content = disk
                     .get(volume, &Role::Live)
@@ -103,7 +106,7 @@ impl Repository {
                 Ok(Report::of(backup.clone()))
             }
             OperationKind::Verify | OperationKind::Drill => {
-                find(Wanted::Latest).cloned().map(Report::of)
+                find(BackupSelector::Latest).cloned().map(Report::of)
             }
             _ => permitted(None).map(|()| Report::default()),
         }

@@ -14,7 +14,7 @@ use orchestrator::volumes::{self, Fences, Policies};
 use orchestrator::{check, service};
 use scenario::{Action, File, FileSettings, Link, Node, Outcome, Owner, Reply, Role, VolumeAction};
 use spec::Timestamp;
-use spec::backup::Consent;
+use spec::backup::SafetyOverride;
 use store::Change;
 
 use super::Simulation;
@@ -250,7 +250,7 @@ impl Simulation {
         match deployment.outcome() {
             DeploymentOutcome::Pending => None,
             DeploymentOutcome::Succeeded => Some(Ok(())),
-            _ => Some(Err(deployment.trouble.as_str().into())),
+            _ => Some(Err(deployment.error.as_str().into())),
         }
     }
 
@@ -300,7 +300,7 @@ impl Simulation {
             }
             VolumeAction::Backup { takes_over, number } => {
                 self.backup_ids.insert(*number, id.clone());
-                request.set_consent(takes_over.then_some(Consent::TakeOver).into());
+                request.set_safety_override(takes_over.then_some(SafetyOverride::TakeOver).into());
                 OperationKind::Backup
             }
             VolumeAction::Verify => OperationKind::Verify,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::node_error::NodeError;
 use model::volume::{
-    FormerNode, Holding, Replica, StepOrder, StoredMark, StoredProvenance, VolumeSnapshot,
+    FormerNode, LocalCopies, Replica, StepOrder, StoredMark, StoredProvenance, VolumeSnapshot,
 };
 use model::{NodeStorage, Volume, VolumeOrders};
 use scenario::{Node, Role, Row};
@@ -320,7 +320,7 @@ impl Disk {
     pub(super) fn report(
         &self,
         orders: &VolumeOrders,
-        news: impl Fn(&Volume) -> Holding,
+        news: impl Fn(&Volume) -> LocalCopies,
     ) -> Vec<Volume> {
         let mut volumes = BTreeMap::new();
         for copy in &self.copies {

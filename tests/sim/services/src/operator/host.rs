@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::node_error::NodeError;
-use model::volume::{Holding, LEASE};
+use model::volume::{LEASE, LocalCopies};
 use model::{Cause, ContainerSpec, Revision, Task, TaskSpec, TaskState, TaskStatus, Volume};
 use orchestrator::volumes::{may_lease, may_lease_volume};
 use scenario::{Container, Link, MIGRATION, Node, Overlap, Row};
@@ -203,7 +203,7 @@ impl Host {
             let has_unleased_task = self.tasks.values().any(|task| {
                 task.runs() && task.lease_end.is_none() && task.who.volume() == Some(&volume.name)
             });
-            Holding {
+            LocalCopies {
                 error: self
                     .jobs
                     .errors
@@ -213,7 +213,7 @@ impl Host {
                 image_error: self.jobs.image_errors.get(&volume.id).cloned(),
                 unleased_writer: unleased.map(|guest| guest.who.service.clone()),
                 requires_leases: is_live.then_some(is_leased && !has_unleased_task),
-                ..Holding::default()
+                ..LocalCopies::default()
             }
         })
     }

@@ -31,7 +31,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use model::{Cluster, ClusterSpec, NodeRole, NodeState, Platform, Resources};
-use orchestrator::stack::{Judge, Observations};
+use orchestrator::stack::{Observations, OutcomeTracker};
 use orchestrator::volumes::{self, Fences};
 use orchestrator::{Acks, data, status};
 use scenario::{Action, Driver, Link, Node, Observation, Reply, Stage};
@@ -362,7 +362,7 @@ impl Simulation {
             counts_are_fresh: true,
             now,
         };
-        let decisions = Judge::new(Timestamp::EPOCH).look(view, &observed);
+        let decisions = OutcomeTracker::new(Timestamp::EPOCH).look(view, &observed);
         self.commit(decisions.changes);
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{Deployment, Service};
-use orchestrator::stack::{self, Judge, Observations};
+use orchestrator::stack::{self, Observations, OutcomeTracker};
 use orchestrator::status;
 use spec::Timestamp;
 
@@ -27,7 +27,7 @@ impl World {
             counts_are_fresh: true,
             now,
         };
-        let decisions = Judge::new(Timestamp::EPOCH).look(view, &observed);
+        let decisions = OutcomeTracker::new(Timestamp::EPOCH).look(view, &observed);
         self.commit(decisions.changes);
     }
 

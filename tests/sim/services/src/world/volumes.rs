@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use model::{OperationKind, StepReport, VolumeOperation, VolumeOrders, VolumeRequest};
-use orchestrator::volumes::{self, Fences, Refused};
+use orchestrator::volumes::{self, Fences, VolumeRequestError};
 use spec::Timestamp;
 
 use super::World;
@@ -54,7 +54,12 @@ impl VolumeWorld {
     }
 
     /// Begins an operation; `to` may be empty.
-    pub fn begin(&mut self, kind: OperationKind, volume: &str, to: &str) -> Result<(), Refused> {
+    pub fn begin(
+        &mut self,
+        kind: OperationKind,
+        volume: &str,
+        to: &str,
+    ) -> Result<(), VolumeRequestError> {
         let world = &mut self.world;
         let request = VolumeRequest {
             kind: kind.into(),

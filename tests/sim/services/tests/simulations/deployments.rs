@@ -69,7 +69,7 @@ fn a_deployment_does_not_get_the_result_of_a_later_one() {
     begin(&mut world, &shop("web:bad"));
     up(&mut world, &shop("web:2"));
     let record = world.deployment("shop", 2).expect("it is kept");
-    assert_eq!(record.trouble, "incomplete: replaced by deployment 3");
+    assert_eq!(record.error, "incomplete: replaced by deployment 3");
     assert_eq!(
         [outcome(&world, 2), outcome(&world, 3)],
         [Replaced, Succeeded]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::docker::{self, Container, Network, StoredFileSpec, SwarmService};
 use crate::files::Files;
 use crate::object::{Kind, Object};
-use crate::plan::{MountedPath, Ties};
+use crate::plan::{MountedPath, SharedResources};
 use crate::swarm::node::{Inventory, Observed};
 
 /// Holds what was read from the Swarm and from mini's cluster.
@@ -75,8 +75,8 @@ impl Survey {
     }
 
     /// Returns what a service may share with others.
-    pub(super) fn ties(&self, service: &SwarmService) -> Ties {
-        let mut ties = Ties::default();
+    pub(super) fn ties(&self, service: &SwarmService) -> SharedResources {
+        let mut ties = SharedResources::default();
         ties.objects.insert(Kind::Stack.named(service.stack()));
         for attachment in service.spec.networks() {
             let id = attachment.network_id();

@@ -11,7 +11,7 @@ use crate::error::{Error, Lines};
 use crate::expand::Scope;
 use crate::ignore::Ignore;
 use crate::instruction::{Command, CopyLine, RunLine};
-use crate::mistake::Mistake;
+use crate::mistake::InstructionError;
 use crate::mount::{self, MountKind};
 use crate::path;
 use crate::step::{Action, Copy, Input, Network, Run, Script, Source, Step};
@@ -75,22 +75,22 @@ pub(super) fn run(
     Ok((history.join(" "), Some(Action::Run(run))))
 }
 
-fn network(flag: Option<&str>) -> Result<Network, Mistake> {
+fn network(flag: Option<&str>) -> Result<Network, InstructionError> {
     match flag {
         None | Some("default") => Ok(Network::Default),
         Some("none") => Ok(Network::None),
         Some("host") => Ok(Network::Host),
-        Some(other) => Err(Mistake::Network {
+        Some(other) => Err(InstructionError::Network {
             value: other.to_owned(),
         }),
     }
 }
 
-fn is_privileged(flag: Option<&str>) -> Result<bool, Mistake> {
+fn is_privileged(flag: Option<&str>) -> Result<bool, InstructionError> {
     match flag {
         None | Some("sandbox") => Ok(false),
         Some("insecure") => Ok(true),
-        Some(other) => Err(Mistake::Security {
+        Some(other) => Err(InstructionError::Security {
             value: other.to_owned(),
         }),
     }
@@ -125,9 +125,13 @@ pub(super) fn copy(
     Ok((history, Some(Action::Copy(copy))))
 }
 
-fn expand_copy(line: &CopyLine, from: Input, state: &State) -> Result<(String, Copy), Mistake> {
+fn expand_copy(
+    line: &CopyLine,
+    from: Input,
+    state: &State,
+) -> Result<(String, Copy), InstructionError> {
     let scope = state.scope();
-    let flag = |value: &Option<String>| -> Result<Option<String>, Mistake> {
+    let flag = |value: &Option<String>| -> Result<Option<String>, InstructionError> {
         let value = scope.optional(value.as_deref())?;
         Ok(value.filter(|value| !value.is_empty()))
     };
@@ -172,18 +176,22 @@ fn expand_copy(line: &CopyLine, from: Input, state: &State) -> Result<(String, C
     Ok((history.join(" "), copy))
 }
 
-fn exclude(patterns: &[String], scope: Scope<'_>) -> Result<Vec<String>, Mistake> {
+fn exclude(patterns: &[String], scope: Scope<'_>) -> Result<Vec<String>, InstructionError> {
     let expanded = patterns.iter().map(|pattern| scope.word(pattern));
     let patterns = expanded.collect::<Result<Vec<_>, _>>()?;
     Ignore::new(patterns.iter().map(String::as_str))?;
     Ok(patterns)
 }
 
-fn source(word: String, line: &CopyLine, checksum: Option<String>) -> Result<Source, Mistake> {
+fn source(
+    word: String,
+    line: &CopyLine,
+    checksum: Option<String>,
+) -> Result<Source, InstructionError> {
     let is_url = word.starts_with("http://") || word.starts_with("https://");
     if !is_url && !is_git_url(&word) {
         return match checksum {
-            Some(_) => Err(Mistake::ChecksumOfPath { path: word }),
+            Some(_) => Err(InstructionError::ChecksumOfPath { path: word }),
             None => Ok(Source::Path {
                 pattern: word,
                 unpack: line.unpack.unwrap_or(line.is_add),
@@ -191,7 +199,7 @@ fn source(word: String, line: &CopyLine, checksum: Option<String>) -> Result<Sou
         };
     }
     if !line.is_add {
-        return Err(Mistake::CopyOfUrl);
+        return Err(InstructionError::CopyOfUrl);
     }
     if is_git_url(&word) {
         let mut source = GitSource::parse(&word, checksum)?;
@@ -203,7 +211,7 @@ fn source(word: String, line: &CopyLine, checksum: Option<String>) -> Result<Sou
         hex.len() == 64 && hex.bytes().all(|digit| digit.is_ascii_hexdigit())
     };
     match checksum {
-        Some(text) if !is_sha256(&text) => Err(Mistake::Checksum { text }),
+        Some(text) if !is_sha256(&text) => Err(InstructionError::Checksum { text }),
         _ => Ok(Source::Url {
             url: word,
             checksum: checksum.map(|text| text.to_lowercase()),

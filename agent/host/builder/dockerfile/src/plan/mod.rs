@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::error::{Error, Lines};
 use crate::expand::Scope;
 use crate::instruction::{Instruction, Kind};
-use crate::mistake::Mistake;
+use crate::mistake::InstructionError;
 use crate::parse::{self, Dockerfile};
 use crate::step::{ImageName, Input, Plan, Stage, Step};
 use crate::url::without_password;
@@ -245,7 +245,7 @@ impl Planner<'_> {
         };
         let name = scope.word(&text.from.image).map_err(&fail)?;
         if name.is_empty() {
-            return Err(fail(Mistake::EmptyBase {
+            return Err(fail(InstructionError::EmptyBase {
                 image: text.from.image.clone(),
             }));
         }
@@ -361,7 +361,7 @@ impl Planner<'_> {
                 state.author = Some(name.clone());
                 (format!("MAINTAINER {name}"), None)
             }
-            Kind::From(_) => return Err(fail(Mistake::FromAsTrigger)),
+            Kind::From(_) => return Err(fail(InstructionError::FromAsTrigger)),
         };
         let warning = action.as_ref().and_then(actions::warning);
         self.warnings.extend(warning.map(Error::at(lines)));

@@ -7,7 +7,7 @@ use spec::environment;
 use crate::config::{Config, entries};
 use crate::expand::Scope;
 use crate::instruction::Setting;
-use crate::mistake::Mistake;
+use crate::mistake::InstructionError;
 use crate::step::Action;
 
 /// The `PATH` for images that have none.
@@ -62,7 +62,10 @@ impl State {
 
     /// Applies an instruction to the configuration. Returns its line for the history, and what it
     /// does to files.
-    pub(super) fn set(&mut self, setting: &Setting) -> Result<(String, Option<Action>), Mistake> {
+    pub(super) fn set(
+        &mut self,
+        setting: &Setting,
+    ) -> Result<(String, Option<Action>), InstructionError> {
         let setting = setting.expanded(self.scope())?;
         let history = self.config.apply(&setting, &mut self.has_own_cmd)?;
         let mut action = None;
@@ -90,7 +93,7 @@ impl State {
         arguments: &[(String, Option<String>)],
         given: &BTreeMap<String, String>,
         globals: &[String],
-    ) -> Result<String, Mistake> {
+    ) -> Result<String, InstructionError> {
         let mut history = "ARG".to_owned();
         for (name, default) in arguments {
             let value = match (given.get(name), default) {

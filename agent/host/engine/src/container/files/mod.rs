@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use images::layer::{Extractor, IdShift, Owner, write_tar_of};
 use nix::fcntl::OFlag;
 use nix::sys::statvfs::{FsFlags, fstatvfs};
-use spec::copy::{self, Ending, Existing, Placement};
+use spec::copy::{self, Existing, PathSuffix, Placement};
 use sys::files::{beneath, if_there};
 
 use crate::container::Containers;
@@ -342,9 +342,9 @@ impl<'a> Side<'a> {
 
     fn source(&self, given: &Path, follow_link: bool) -> Result<Source> {
         let find = || -> io::Result<Source> {
-            let ending = Ending::of(given);
+            let ending = PathSuffix::of(given);
             let path = self.absolute(given)?;
-            let resolved = if follow_link || ending != Ending::Name {
+            let resolved = if follow_link || ending != PathSuffix::Name {
                 in_root::resolve(self.root, &path)?
             } else {
                 in_root::resolve_parent(self.root, &path)?
@@ -355,11 +355,11 @@ impl<'a> Side<'a> {
             let directory = in_root::open(self.root, parent, OFlag::O_PATH | OFlag::O_DIRECTORY)?;
             let is_directory = fs::symlink_metadata(beneath(&directory, name))?.is_dir();
             let copy_name = match ending {
-                Ending::Slash | Ending::Dot if !is_directory => {
+                PathSuffix::Slash | PathSuffix::Dot if !is_directory => {
                     return Err(io::Error::from_raw_os_error(libc::ENOTDIR));
                 }
-                Ending::Dot => here,
-                Ending::Slash | Ending::Name => path.file_name().unwrap_or(name),
+                PathSuffix::Dot => here,
+                PathSuffix::Slash | PathSuffix::Name => path.file_name().unwrap_or(name),
             };
             Ok(Source {
                 directory,
@@ -385,7 +385,7 @@ impl<'a> Side<'a> {
             Ok((resolved, existing))
         };
         let (resolved, existing) = find().map_err(self.failed("copy to", given))?;
-        let placement = copy::place(source.is_directory, existing, Ending::of(given))
+        let placement = copy::place(source.is_directory, existing, PathSuffix::of(given))
             .map_err(|why| Error::Invalid(format!("can't copy to {}: {why}", self.show(given))))?;
         Ok(match (placement, resolved.parent(), resolved.file_name()) {
             (Placement::AsTarget, Some(parent), Some(name)) => (parent.into(), name.into()),

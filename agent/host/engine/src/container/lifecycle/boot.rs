@@ -18,7 +18,7 @@ use crate::container::Containers;
 use crate::container::lifecycle::process::Process;
 use crate::container::lifecycle::{start, stop};
 use crate::error::Result;
-use crate::record::lifecycle::{StoppedBy, Wanted, stored};
+use crate::record::lifecycle::{DesiredState, StoppedBy, stored};
 use crate::record::{Container, MountKind, Record, records};
 use crate::state::json;
 use crate::{
@@ -122,7 +122,7 @@ impl Containers<'_> {
             // If it exited with 0 on a signal, half a step would get into the build cache.
             "SIGKILL".clone_into(&mut record.process.stop_signal);
         }
-        let goal = Wanted::Stopped(StoppedBy::Host);
+        let goal = DesiredState::Stopped(StoppedBy::Host);
         let timeout = record.spec.container.stop_timeout.map(limit_grace_period);
         stop::stop_now(self.base, &record, timeout, goal, false).map(drop)
     }

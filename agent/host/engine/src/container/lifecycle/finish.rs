@@ -4,7 +4,7 @@ use crate::container::Containers;
 use crate::container::lifecycle::operation::{Downtime, Operation};
 use crate::container::lifecycle::{start, stop};
 use crate::error::{Error, Result};
-use crate::record::lifecycle::{StartedBy, Wanted, stored};
+use crate::record::lifecycle::{DesiredState, StartedBy, stored};
 use crate::record::records;
 
 impl<'a> Containers<'a> {
@@ -46,7 +46,7 @@ impl<'a> Containers<'a> {
             return Ok(());
         };
         stop::finish(self.base, &record)?;
-        if stored::read(layout, id)?.wanted == Wanted::Restarted {
+        if stored::read(layout, id)?.wanted == DesiredState::Restarted {
             start::after_restart(self.base, &record, StartedBy::Host)?;
         }
         Ok(self.base.networks.sweep()?)

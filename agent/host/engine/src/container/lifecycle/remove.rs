@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::events::{self, Event};
 use crate::networking::services;
 use crate::record::lifecycle::stored::{self, StoredState};
-use crate::record::lifecycle::{Input, Phase, Step, Wanted};
+use crate::record::lifecycle::{DesiredState, Input, Phase, Step};
 use crate::record::{
     ExitStatus, MountKind, Record, Status, id, observe, orphan, records, running, short,
 };
@@ -241,7 +241,8 @@ pub(crate) fn remove_incomplete(base: &Base, id: &str) -> Result<()> {
     let layout = &base.layout;
     if let Some(record) = json::read::<Record>(&layout.removed_record(id)).unwrap_or(None) {
         let mut state = open_state(base, &record)?;
-        let volumes = record.spec.remove || state.get().wanted == Wanted::Removed { volumes: true };
+        let volumes =
+            record.spec.remove || state.get().wanted == DesiredState::Removed { volumes: true };
         return locked(base, &mut state, volumes);
     }
     // If it has only lost its record, its volumes may have data.

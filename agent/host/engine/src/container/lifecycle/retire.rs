@@ -5,7 +5,7 @@
 use std::process::{Command, Stdio};
 
 use spec::restart::RestartPolicy;
-use sys::background::Starting;
+use sys::background::StartingProcess;
 use sys::files::{Durable, if_there};
 use sys::lock::Lock;
 
@@ -82,8 +82,8 @@ pub(crate) fn attend(base: &Base, id: &str) -> Result<()> {
     }
     let words = [base.launcher(), base.internal_command("retire")].concat();
     let mut command = Command::new(&words[0]);
-    Starting::spawn(command.args(&words[1..]).arg(id).stdin(Stdio::null()))
-        .and_then(Starting::ready)
+    StartingProcess::spawn(command.args(&words[1..]).arg(id).stdin(Stdio::null()))
+        .and_then(StartingProcess::ready)
         .map_err(Error::io(
             "start",
             "the process that stops an old container",

@@ -26,7 +26,7 @@ use crate::networking::etc_files::Resolver;
 use crate::networking::{self, etc_files, links};
 use crate::oci::{self, Namespaces, RootSource};
 use crate::record::lifecycle::stored::{self, StoredState};
-use crate::record::lifecycle::{Input, Lifecycle, StartedBy, Wanted};
+use crate::record::lifecycle::{DesiredState, Input, Lifecycle, StartedBy};
 use crate::record::request::{RunSpec, Stdio};
 use crate::record::{Container, MountKind, Record, exit_file, health, orphan, records, restart};
 use crate::rootfs::{self, mount_points};
@@ -92,7 +92,7 @@ fn turn_stop_into_restart<'a>(base: &'a Base, record: &Record) -> Result<Option<
     if let Some(_lock) = Lock::wait(&layout.container(&record.id))? {
         StoredState::open(layout, record)?.apply(Input::KeepRunning)?;
     }
-    let is_restart = stored::read(layout, &record.id)?.wanted == Wanted::Restarted;
+    let is_restart = stored::read(layout, &record.id)?.wanted == DesiredState::Restarted;
     stop::finish(base, record)?;
     if is_restart {
         refuse_if_overruled(&stored::read(layout, &record.id)?, record)?;
@@ -117,12 +117,12 @@ pub(crate) fn after_restart(base: &Base, record: &Record, by: StartedBy) -> Resu
 
 fn refuse_if_overruled(state: &Lifecycle, record: &Record) -> Result<()> {
     match state.wanted {
-        Wanted::Stopped(_) | Wanted::Removed { .. } => Err(Error::State {
+        DesiredState::Stopped(_) | DesiredState::Removed { .. } => Err(Error::State {
             operation: "start",
             object: format!("container {}", record.name),
             why: "a later command has stopped it".to_owned(),
         }),
-        Wanted::Nothing | Wanted::Running | Wanted::Restarted => Ok(()),
+        DesiredState::Nothing | DesiredState::Running | DesiredState::Restarted => Ok(()),
     }
 }
 
@@ -274,7 +274,7 @@ fn run_once(
     lock.lock().map_err(Error::io("lock", &path))?;
     exit_file::remove(layout, id)?;
     // Other writers of its volumes see it from here on.
-    drop(admission.turn);
+    drop(admission.guard);
     state.apply(Input::Launching(by))?;
     // A shutdown sets its mark before it reads the states, so it misses no task.
     if record.spec.of_cluster && json::exists(&layout.shutdown_mark())? {

@@ -24,7 +24,7 @@ use crate::error::{Error, Result};
 use crate::events::{self, Event};
 use crate::host;
 use crate::record::lifecycle::stored::{self, StoredState};
-use crate::record::lifecycle::{Input, Step, StoppedBy, Termination, Wanted};
+use crate::record::lifecycle::{DesiredState, Input, Step, StoppedBy, Termination};
 use crate::record::{ExitStatus, Record, orphan, records, restart, running};
 use crate::run;
 use crate::state::lock;
@@ -33,7 +33,7 @@ use crate::state::lock::Lock;
 /// How long a start that is under way is waited for.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// The goal of a stop by a person.
-pub(crate) const BY_PERSON: Wanted = Wanted::Stopped(StoppedBy::Person);
+pub(crate) const BY_PERSON: DesiredState = DesiredState::Stopped(StoppedBy::Person);
 
 /// The result of a stop signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,7 +73,7 @@ pub(crate) fn stop(
     base: &Base,
     record: &Record,
     timeout: Option<i64>,
-    goal: Wanted,
+    goal: DesiredState,
 ) -> Result<Vec<Loss>> {
     let (_withdrawal, of_drain) = Containers::new(base).drain(record, timeout).unzip();
     let mut losses: Vec<Loss> = of_drain.into_iter().flatten().collect();
@@ -88,7 +88,7 @@ pub(crate) fn stop_now(
     base: &Base,
     record: &Record,
     timeout: Option<i64>,
-    goal: Wanted,
+    goal: DesiredState,
     allows_overtime: bool,
 ) -> Result<Stopped> {
     let Some(lock) = Lock::wait(&base.layout.container(&record.id))? else {
@@ -102,7 +102,7 @@ pub(crate) fn stop_now(
 
     // A restart has begun its own operation, which lasts longer.
     let mut _operation = None;
-    if was_running && goal != Wanted::Restarted {
+    if was_running && goal != DesiredState::Restarted {
         _operation = if_possible(Operation::begin(base, &record.id, None));
     }
     state.apply(Input::End(goal, Some(termination)))?;
@@ -251,7 +251,7 @@ pub(crate) fn kill_for_removal(base: &Base, record: &Record, volumes: bool) -> R
         allows_overtime: false,
     };
     let process = process(base, record)?;
-    let removal = Input::End(Wanted::Removed { volumes }, Some(at_once));
+    let removal = Input::End(DesiredState::Removed { volumes }, Some(at_once));
     StoredState::open(&base.layout, record)?.apply(removal)?;
     if let Some(process) = process {
         send(base, record, libc::SIGKILL)?;

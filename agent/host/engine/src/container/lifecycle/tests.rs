@@ -13,7 +13,7 @@ use spec::volume::VolumeSpec;
 
 use crate::container::lifecycle::{remove, stop};
 use crate::record::lifecycle::stored::StoredState;
-use crate::record::lifecycle::{Input, StartedBy, Wanted};
+use crate::record::lifecycle::{DesiredState, Input, StartedBy};
 use crate::{Config, Engine, ErrorKind, MountKind, RunSpec, Status};
 
 struct Fixture {
@@ -322,7 +322,7 @@ fn a_late_exit_command_leaves_a_container_that_restart_has_kept() {
     fs::write(engine.base.layout.monitor_lock(id), "").unwrap();
     fs::write(engine.base.layout.started_mark(id), "").unwrap();
 
-    stop::stop(&engine.base, &record, Some(0), Wanted::Restarted).unwrap();
+    stop::stop(&engine.base, &record, Some(0), DesiredState::Restarted).unwrap();
     remove::cleanup(&engine.base, id).unwrap();
     assert_eq!(
         engine.containers().get(id).unwrap().state.status,

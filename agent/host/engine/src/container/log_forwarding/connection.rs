@@ -14,7 +14,7 @@ use rustls::ClientConnection;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use spec::log::{Syslog, SyslogAddress};
-use trust::Trusted;
+use trust::TrustStore;
 
 /// A receiver that takes nothing for this long is reported.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const REFUSAL_MS: u16 = 250;
 
 /// Called after each [`TIMEOUT`] without progress. Returns whether to wait on.
-pub(super) type Stalled<'a> = &'a mut dyn FnMut() -> bool;
+pub(super) type StallCallback<'a> = &'a mut dyn FnMut() -> bool;
 
 pub(super) struct Connection {
     /// A connected socket of any type. Only calls that all types share are made on it.
@@ -71,7 +71,11 @@ impl Connection {
     }
 
     /// Sends one message.
-    pub(super) fn send(&mut self, mut message: &[u8], stalled: Stalled<'_>) -> io::Result<()> {
+    pub(super) fn send(
+        &mut self,
+        mut message: &[u8],
+        stalled: StallCallback<'_>,
+    ) -> io::Result<()> {
         self.check(0)?;
         while !message.is_empty() {
             let written = match &mut self.tls {
@@ -84,7 +88,7 @@ impl Connection {
         Ok(())
     }
 
-    fn flush(&mut self, stalled: Stalled<'_>) -> io::Result<()> {
+    fn flush(&mut self, stalled: StallCallback<'_>) -> io::Result<()> {
         while let Some(tls) = self.tls.as_mut().filter(|tls| tls.wants_write()) {
             retry(stalled, || tls.write_tls(&mut self.socket))?;
         }
@@ -93,7 +97,7 @@ impl Connection {
 
     /// Waits until the receiver has read everything and closed its side. The kernel may discard
     /// the unsent data of a socket that is only dropped.
-    pub(super) fn close(mut self, stalled: Stalled<'_>) -> io::Result<()> {
+    pub(super) fn close(mut self, stalled: StallCallback<'_>) -> io::Result<()> {
         if !self.is_stream {
             return self.check(0);
         }
@@ -107,7 +111,10 @@ impl Connection {
     }
 }
 
-fn retry(stalled: Stalled<'_>, mut call: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
+fn retry(
+    stalled: StallCallback<'_>,
+    mut call: impl FnMut() -> io::Result<usize>,
+) -> io::Result<usize> {
     loop {
         match call() {
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -171,10 +178,10 @@ pub(super) fn tls_client(receiver: &Syslog) -> io::Result<Option<ClientConnectio
         all.map_err(|why| unreadable(path, why))
     };
     let trusted = match &receiver.ca {
-        Some(path) => Trusted::Only(certificates(path)?),
-        None => Trusted::System,
+        Some(path) => TrustStore::Only(certificates(path)?),
+        None => TrustStore::System,
     };
-    if matches!(&trusted, Trusted::Only(certificates) if certificates.is_empty()) {
+    if matches!(&trusted, TrustStore::Only(certificates) if certificates.is_empty()) {
         return Err(io::Error::other(
             "no certificate authority was found; name a PEM file in syslog-tls-ca-cert",
         ));

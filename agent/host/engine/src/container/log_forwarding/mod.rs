@@ -14,7 +14,7 @@ mod message;
 use std::process::{Command, Stdio};
 
 use diagnosis::{Kind, Problem, Subject};
-use sys::background::Starting;
+use sys::background::StartingProcess;
 use sys::files::Durable;
 
 use crate::base::Base;
@@ -73,8 +73,8 @@ fn revive(base: &Base, id: &str) -> Result<()> {
         .arg(id)
         .stdin(Stdio::null())
         .current_dir("/");
-    Starting::spawn(&mut command)
-        .and_then(Starting::ready)
+    StartingProcess::spawn(&mut command)
+        .and_then(StartingProcess::ready)
         .map_err(Error::io("forward the log in", &files.directory))
 }
 

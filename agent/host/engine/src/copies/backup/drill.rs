@@ -10,7 +10,7 @@ use std::process::Stdio as Stream;
 use std::time::{Duration, Instant};
 
 use spec::ContainerConfig;
-use spec::backup::{Action, Cause, Duty, Failure, Outcome, Restore, Wanted};
+use spec::backup::{Action, BackupJob, BackupSelector, Cause, Failure, Outcome, Restore};
 use spec::health::HealthCheck;
 use spec::mode::PullPolicy;
 use spec::mount::{MountSource, MountSpec, is_system_path};
@@ -18,7 +18,7 @@ use spec::network::NetworkAttach;
 use spec::volume::VolumeSpec;
 use sys::files::Durable;
 
-use super::job::{Cancellation, POLL_INTERVAL, Protected, Turn, directory};
+use super::job::{BackupTarget, Cancellation, JobGuard, POLL_INTERVAL, directory};
 use crate::base::Base;
 use crate::container::{Containers, Logs};
 use crate::copies::handle::{Backups, Copies};
@@ -41,20 +41,20 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// How long a container without a health check must run to pass a drill that has no check.
 const SETTLE_TIME: Duration = Duration::from_secs(5);
-const UNCHECKED_PATIENCE: Duration = Duration::from_secs(60);
+const MIN_UNCHECKED_UPTIME: Duration = Duration::from_secs(60);
 
 const LEASE_TIME: Duration = Duration::from_secs(30);
 
 impl Backups<'_> {
     /// Tries out the last backup of the first volume. The others are those with backups that its
     /// service also writes to. The volumes themselves are not touched.
-    pub fn drill(&self, volumes: &[Protected], cancellation: &Cancellation) -> Outcome {
-        let turn = Turn::wait(self.base, &volumes[..1], cancellation)?;
+    pub fn drill(&self, volumes: &[BackupTarget], cancellation: &Cancellation) -> Outcome {
+        let guard = JobGuard::wait(self.base, &volumes[..1], cancellation)?;
         let path = self.base.layout.drill_lock();
         let locked = sys::lock::open(&path).and_then(sys::lock::Lock::wait);
         let _lock = locked.map_err(Error::io("lock", &path))?;
-        let outcome = self.try_owners(volumes, &turn);
-        self.record(&volumes[0], Duty::Drill, outcome)
+        let outcome = self.try_owners(volumes, &guard);
+        self.record(&volumes[0], BackupJob::Drill, outcome)
     }
 
     /// Removes the container and the files of a drill whose process was killed.
@@ -80,13 +80,13 @@ impl Backups<'_> {
     }
 
     /// Every owner has to start on the backup. The `check` is written for one of them, the first.
-    fn try_owners(&self, volumes: &[Protected], turn: &Turn) -> Outcome {
+    fn try_owners(&self, volumes: &[BackupTarget], guard: &JobGuard) -> Outcome {
         self.remove_drill()?;
 
         let mut check = volumes[0].plan.drill.check.as_deref();
         let mut report = None;
         for owner in self.owners(&volumes[0])? {
-            let outcome = self.try_out(volumes, &owner, check.take(), turn);
+            let outcome = self.try_out(volumes, &owner, check.take(), guard);
             let removed = self.remove_drill();
             report = Some(outcome?);
             removed?;
@@ -98,10 +98,10 @@ impl Backups<'_> {
 
     fn try_out(
         &self,
-        volumes: &[Protected],
+        volumes: &[BackupTarget],
         original: &Container,
         check: Option<&str>,
-        turn: &Turn,
+        guard: &JobGuard,
     ) -> Outcome {
         let first = &volumes[0];
         let timeout = first.plan.drill.timeout.unwrap_or(DEFAULT_TIMEOUT);
@@ -109,16 +109,16 @@ impl Backups<'_> {
         spec.container.labels = BTreeMap::from([(LABEL.to_owned(), first.volume.name.clone())]);
         let copy = Containers::new(self.base).create(&spec)?;
 
-        let report = self.fill_copy(first, &original.record, &copy.record, turn)?;
+        let report = self.fill_copy(first, &original.record, &copy.record, guard)?;
         for other in &volumes[1..] {
             if scratch_for(&other.volume, &original.record, &copy.record).is_some() {
-                self.fill_copy(other, &original.record, &copy.record, turn)?;
+                self.fill_copy(other, &original.record, &copy.record, guard)?;
             }
         }
         let trial = Trial {
             base: self.base,
             id: copy.id(),
-            turn,
+            guard,
             began: Instant::now(),
             timeout,
         };
@@ -129,7 +129,7 @@ impl Backups<'_> {
     }
 
     /// Returns the request for a container that runs the same program, but can't reach anything.
-    fn isolated_copy(&self, original: &Record, restored: &[Protected]) -> Result<RunSpec> {
+    fn isolated_copy(&self, original: &Record, restored: &[BackupTarget]) -> Result<RunSpec> {
         let directory = self.base.layout.drill();
         private_directory(&directory).map_err(Error::io("make", &directory))?;
         // The configuration of a container is written beside its secret variables.
@@ -141,7 +141,7 @@ impl Backups<'_> {
             json::write_bytes(&path, variables.as_bytes(), Durable::No).map(|()| path)
         });
         let restored_part = |mount: &Mount| {
-            let mut parts = restored.iter().flat_map(Protected::parts);
+            let mut parts = restored.iter().flat_map(BackupTarget::parts);
             parts.find_map(|(_, volume)| volume.part_in(mount))
         };
         let mounts = original.mounts.iter();
@@ -185,7 +185,13 @@ impl Backups<'_> {
     }
 
     /// Restores the last backup of a volume into the scratch volumes that stand for its parts.
-    fn fill_copy(&self, of: &Protected, original: &Record, copy: &Record, turn: &Turn) -> Outcome {
+    fn fill_copy(
+        &self,
+        of: &BackupTarget,
+        original: &Record,
+        copy: &Record,
+        guard: &JobGuard,
+    ) -> Outcome {
         let mut targets = Vec::new();
         for (path, volume) in of.parts() {
             if let Some(name) = scratch_for(volume, original, copy) {
@@ -196,11 +202,11 @@ impl Backups<'_> {
             }
         }
         let request = Restore {
-            wanted: Wanted::Latest,
+            wanted: BackupSelector::Latest,
             targets,
             ignores_mounts: false,
         };
-        self.run_job(of, Action::Restore(request), turn)
+        self.run_job(of, Action::Restore(request), guard)
     }
 }
 
@@ -280,7 +286,7 @@ fn failure(message: impl Into<String>) -> Failure {
 struct Trial<'a> {
     base: &'a Base,
     id: &'a str,
-    turn: &'a Turn,
+    guard: &'a JobGuard,
     began: Instant,
     timeout: Duration,
 }
@@ -308,8 +314,8 @@ impl Trial<'_> {
         };
         while let Some(why) = self.run_check(check)? {
             // Without a health check, nothing says when the program is ready.
-            let patience = UNCHECKED_PATIENCE.min(self.timeout / 2);
-            if has_health_check || self.began.elapsed() > patience {
+            let max_wait = MIN_UNCHECKED_UPTIME.min(self.timeout / 2);
+            if has_health_check || self.began.elapsed() > max_wait {
                 return Err(failure(format!("its check has failed {why}")));
             }
             std::thread::sleep(5 * POLL_INTERVAL);
@@ -347,7 +353,7 @@ impl Trial<'_> {
 
     /// Waits a moment. Fails if the container has ended, or is out of time to reach its `goal`.
     fn tick(&self, goal: &str) -> Result<Container, Failure> {
-        self.turn.check()?;
+        self.guard.check()?;
         self.renew_lease()?;
         std::thread::sleep(POLL_INTERVAL);
         let container = Containers::new(self.base).get(self.id)?;

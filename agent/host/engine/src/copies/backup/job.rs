@@ -9,8 +9,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use spec::backup::{
-    Action, BackupOf, Cause, Destination, Directory, Failure, History, Job, Outcome, Plan,
-    Repository,
+    Action, BackupSubject, Cause, Destination, Directory, Failure, History, Outcome, Plan,
+    Repository, RepositoryRequest,
 };
 use sys::debug_log::Logged;
 use sys::error::chain;
@@ -37,7 +37,7 @@ const MAX_OUTPUT_BYTES: u64 = 64 << 20;
 
 /// A volume with all that is needed to work on its backups.
 #[derive(Clone)]
-pub struct Protected {
+pub struct BackupTarget {
     /// The volume.
     pub volume: Volume,
     /// The ID under which its backups are written: see [`spec::backup::Backup::owner_id`].
@@ -86,7 +86,7 @@ pub struct NestedVolume {
     pub volume: Volume,
 }
 
-impl Protected {
+impl BackupTarget {
     /// Returns the volume with an empty path, and then its nested ones.
     pub(in crate::copies) fn parts(&self) -> impl Iterator<Item = (&Path, &Volume)> {
         let nested = self.nested.iter();
@@ -126,24 +126,24 @@ impl Drop for CancelOnDrop {
 /// The right to work on the backups of some volumes. Each has a locked file meanwhile, which
 /// another process removes to cancel the work.
 #[derive(Default)]
-pub(in crate::copies) struct Turn {
+pub(in crate::copies) struct JobGuard {
     marks: Vec<(PathBuf, Lock)>,
     cancellation: Cancellation,
 }
 
-impl Turn {
+impl JobGuard {
     pub(super) fn wait(
         base: &Base,
-        volumes: &[Protected],
+        volumes: &[BackupTarget],
         cancellation: &Cancellation,
-    ) -> Result<Turn> {
+    ) -> Result<JobGuard> {
         let marks = volumes
             .iter()
             .map(|one| base.layout.backup_mark(&one.volume.id()));
         let mut paths: Vec<PathBuf> = marks.collect();
         // Everybody locks them in the same order.
         paths.sort();
-        let mut turn = Turn {
+        let mut guard = JobGuard {
             marks: Vec::new(),
             cancellation: cancellation.clone(),
         };
@@ -154,9 +154,9 @@ impl Turn {
                     break lock;
                 }
             };
-            turn.marks.push((path, lock));
+            guard.marks.push((path, lock));
         }
-        Ok(turn)
+        Ok(guard)
     }
 
     /// Fails if the work was cancelled.
@@ -170,7 +170,7 @@ impl Turn {
     }
 }
 
-impl Drop for Turn {
+impl Drop for JobGuard {
     fn drop(&mut self) {
         for (path, _) in self.marks.iter().filter(|(_, lock)| lock.is_linked()) {
             // A mark that is not locked means nothing.
@@ -207,28 +207,32 @@ impl Backups<'_> {
 
     pub(in crate::copies) fn run_job(
         &self,
-        of: &Protected,
+        of: &BackupTarget,
         action: Action,
-        turn: &Turn,
+        guard: &JobGuard,
     ) -> Outcome {
         // It becomes part of a path, and may have come from another host.
         let name = spec::mount::volume_name(&of.volume.name);
         let name = name.map_err(|why| Failure::new(Cause::Other, why.to_string()))?;
         let repository = Repository {
             destination: of.destination.clone(),
-            of: BackupOf::Volume(name),
+            of: BackupSubject::Volume(name),
             owner_id: of.owner_id.clone(),
             history: of.history.clone(),
         };
-        self.outcome_of(&Job { repository, action }, turn)
+        self.outcome_of(&RepositoryRequest { repository, action }, guard)
     }
 
     /// Carries out a job on a repository that is not that of a volume.
-    pub fn run_job_without_volume(&self, job: &Job, cancellation: &Cancellation) -> Outcome {
-        self.outcome_of(job, &Turn::wait(self.base, &[], cancellation)?)
+    pub fn run_job_without_volume(
+        &self,
+        job: &RepositoryRequest,
+        cancellation: &Cancellation,
+    ) -> Outcome {
+        self.outcome_of(job, &JobGuard::wait(self.base, &[], cancellation)?)
     }
 
-    fn outcome_of(&self, job: &Job, turn: &Turn) -> Outcome {
+    fn outcome_of(&self, job: &RepositoryRequest, guard: &JobGuard) -> Outcome {
         let in_repository = |failure: Failure| {
             let repository = job
                 .repository
@@ -238,13 +242,13 @@ impl Backups<'_> {
             Failure { message, ..failure }
         };
         let failed = |why: String| in_repository(Failure::new(Cause::Other, why));
-        turn.check()?;
-        let output = self.output_of(job, turn);
+        guard.check()?;
+        let output = self.output_of(job, guard);
         let output = output.map_err(|error| failed(chain(&error)))?;
         match serde_json::from_slice::<Outcome>(&output.stdout) {
             Ok(outcome) => outcome.map_err(in_repository),
             Err(_) => {
-                turn.check()?;
+                guard.check()?;
                 let said = String::from_utf8_lossy(&output.stderr).replace('\n', " ");
                 let why = format!("its process has ended ({}) {said:.500}", output.status);
                 Err(failed(why.trim_end().to_owned()))
@@ -252,7 +256,7 @@ impl Backups<'_> {
         }
     }
 
-    fn output_of(&self, job: &Job, turn: &Turn) -> io::Result<Output> {
+    fn output_of(&self, job: &RepositoryRequest, guard: &JobGuard) -> io::Result<Output> {
         let words = self.base.internal_command("backup");
         let mut child = Command::new(&words[0])
             .args(&words[1..])
@@ -278,7 +282,7 @@ impl Backups<'_> {
                     ));
                 }
                 Err(RecvTimeoutError::Timeout) => {
-                    if input.take_if(|_| turn.check().is_err()).is_some() {
+                    if input.take_if(|_| guard.check().is_err()).is_some() {
                         deadline = Instant::now() + CANCEL_TIMEOUT;
                     }
                 }

@@ -9,8 +9,8 @@ mod save;
 mod schedule;
 mod scheduled;
 
-pub use job::{Author, CancelOnDrop, Cancellation, NestedVolume, Protected};
-pub(super) use job::{Turn, directory};
-pub use save::BackedUp;
+pub use job::{Author, BackupTarget, CancelOnDrop, Cancellation, NestedVolume};
+pub(super) use job::{JobGuard, directory};
+pub use save::BackupResults;
 pub(super) use schedule::SCHEDULE;
 pub use schedule::{BackupSchedule, ScheduledBackups};

@@ -1,6 +1,6 @@
 //! Finds out from the containers of this host what belongs into the backups of a volume.
 
-use spec::backup::{Content, LeftOut, WrittenMount, left_out, nested};
+use spec::backup::{Content, UncoveredMounts, WrittenMount, left_out, nested};
 use spec::mount::is_system_path;
 use spec::volume::TARGET_LABEL;
 
@@ -30,7 +30,7 @@ impl Backups<'_> {
     }
 
     /// Returns the mounts of a container that the backups of its volumes leave out.
-    pub fn left_out(&self, record: &Record) -> Result<Option<LeftOut>> {
+    pub fn left_out(&self, record: &Record) -> Result<Option<UncoveredMounts>> {
         let mut plans = Vec::new();
         for volume in Volumes::new(self.base).written_by(record)? {
             if let Some(scheduled) = self.scheduled(&volume)? {

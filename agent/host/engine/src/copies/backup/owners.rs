@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::job::Protected;
+use super::job::BackupTarget;
 use crate::copies::handle::Backups;
 use crate::error::Result;
 use crate::record::Container;
@@ -10,7 +10,7 @@ use crate::{COMPOSE_SERVICE_LABEL, Images, SERVICE_NAME_LABEL};
 
 /// The signs that a container owns a volume, the strongest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Signs {
+struct OwnerEvidence {
     is_replica: bool,
     /// It has not ended by itself, as a job does.
     is_lasting: bool,
@@ -26,7 +26,7 @@ struct Signs {
 impl Backups<'_> {
     /// Returns a container of the service that owns a volume. If nothing tells several services
     /// apart, it returns one of each.
-    pub(super) fn owners(&self, of: &Protected) -> Result<Vec<Container>> {
+    pub(super) fn owners(&self, of: &BackupTarget) -> Result<Vec<Container>> {
         let mut writers = self.writers_of(&of.volume)?;
         writers.retain(|writer| of.author.owns(&writer.record));
 
@@ -49,7 +49,12 @@ impl Backups<'_> {
         Ok(owners)
     }
 
-    fn signs(&self, of: &Protected, writer: &Container, writers: &[Container]) -> Result<Signs> {
+    fn signs(
+        &self,
+        of: &BackupTarget,
+        writer: &Container,
+        writers: &[Container],
+    ) -> Result<OwnerEvidence> {
         let Container { record, state, .. } = writer;
         let declared = Images::new(self.base).declared_volumes(&record.image_id)?;
         let mut mounts = record
@@ -57,7 +62,7 @@ impl Backups<'_> {
             .iter()
             .filter(|mount| of.volume.part_in(mount).is_some());
 
-        Ok(Signs {
+        Ok(OwnerEvidence {
             is_replica: !record.spec.remove && !record.spec.write_access.is_empty(),
             is_lasting: state.exit_code != Some(0) || state.stopped || state.stopped_by_host,
             expects_data: mounts

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use spec::backup::{Action, Consent, Duty, Failure, Outcome, Report, Save};
+use spec::backup::{Action, BackupJob, Failure, Outcome, Report, SafetyOverride, SaveRequest};
 use spec::provenance::Provenance;
 use sys::error::chain;
 
-use super::job::{Cancellation, POLL_INTERVAL, Protected, Turn, directory};
-use crate::copies::capture::{Capture, Taken};
+use super::job::{BackupTarget, Cancellation, JobGuard, POLL_INTERVAL, directory};
+use crate::copies::capture::{Capture, CaptureTiming};
 use crate::copies::handle::{Backups, Copies};
 use crate::copies::store::{Place, now, refusal};
 use crate::error::{Error, ErrorKind, Result};
@@ -17,7 +17,7 @@ use crate::state::lock::Lock;
 use crate::volume::{Volume, Volumes};
 
 /// The result of backing up some volumes.
-pub struct BackedUp {
+pub struct BackupResults {
     /// The outcomes, one for each volume.
     pub outcomes: Vec<Outcome>,
     /// How long containers were frozen.
@@ -25,8 +25,8 @@ pub struct BackedUp {
 }
 
 /// The files of some volumes, which show one instant and don't change.
-struct Still {
-    taken: Taken,
+struct FrozenCopy {
+    taken: CaptureTiming,
     /// The ID of each volume, and the directory that has its `_data`.
     directories: Vec<(String, PathBuf)>,
     provenances: BTreeMap<String, Provenance>,
@@ -35,43 +35,43 @@ struct Still {
 }
 
 impl Backups<'_> {
-    /// Backs up volumes as they are at one instant. Each has an outcome of its own. A `consent` is
-    /// about the first one.
+    /// Backs up volumes as they are at one instant. Each has an outcome of its own. A
+    /// `safety_override` is about the first one.
     ///
     /// A `lent` capture that has all the volumes is used in place of a new one, which saves its
     /// room on the disk. It is dropped if the disk fails.
     pub fn back_up(
         &self,
-        volumes: &[Protected],
-        consent: Option<Consent>,
+        volumes: &[BackupTarget],
+        safety_override: Option<SafetyOverride>,
         lent: &mut Option<Capture>,
         cancellation: &Cancellation,
-    ) -> BackedUp {
+    ) -> BackupResults {
         let mut paused = Duration::ZERO;
         let mut upload = || -> Result<Vec<Outcome>, Failure> {
-            let turn = Turn::wait(self.base, volumes, cancellation)?;
-            let consent_of = |index| consent.filter(|_| index == 0);
+            let guard = JobGuard::wait(self.base, volumes, cancellation)?;
+            let override_of = |index| safety_override.filter(|_| index == 0);
             // Containers are not frozen again and again for a destination that is still unusable.
-            let probe = |(index, one): (usize, &Protected)| match one.history.error.as_str() {
+            let probe = |(index, one): (usize, &BackupTarget)| match one.history.error.as_str() {
                 "" => Ok(Report::default()),
-                _ => self.run_job(one, Action::Probe(consent_of(index)), &turn),
+                _ => self.run_job(one, Action::Probe(override_of(index)), &guard),
             };
             let probed: Vec<Outcome> = volumes.iter().enumerate().map(probe).collect();
             if probed.iter().all(Result::is_err) {
                 return Ok(probed);
             }
-            let _copies = self.wait_for_others(&turn)?;
-            turn.check()?;
-            let still = self.hold_still(volumes, lent)?;
-            paused = still.taken.paused;
+            let _copies = self.wait_for_others(&guard)?;
+            guard.check()?;
+            let frozen = self.hold_still(volumes, lent)?;
+            paused = frozen.taken.paused;
             let save = |(index, probed): (usize, Outcome)| {
-                probed.and_then(|_| self.save(&volumes[index], &still, consent_of(index), &turn))
+                probed.and_then(|_| self.save(&volumes[index], &frozen, override_of(index), &guard))
             };
             Ok(probed.into_iter().enumerate().map(save).collect())
         };
         let outcomes = upload().unwrap_or_else(|failure| vec![Err(failure); volumes.len()]);
-        let record = |(one, outcome)| self.record(one, Duty::BackUp, outcome);
-        BackedUp {
+        let record = |(one, outcome)| self.record(one, BackupJob::BackUp, outcome);
+        BackupResults {
             outcomes: volumes.iter().zip(outcomes).map(record).collect(),
             paused,
         }
@@ -79,29 +79,33 @@ impl Backups<'_> {
 
     /// Backups run one at a time, so that the disk holds one set of copies. But a slow store must
     /// not keep all others from getting theirs, so the wait is limited.
-    fn wait_for_others(&self, turn: &Turn) -> Result<Option<sys::lock::Lock>> {
-        const PATIENCE: Duration = Duration::from_secs(15 * 60);
+    fn wait_for_others(&self, guard: &JobGuard) -> Result<Option<sys::lock::Lock>> {
+        const QUEUE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
         let path = self.base.layout.backup_lock();
         let began = Instant::now();
         loop {
             let lock = sys::lock::open(&path).and_then(sys::lock::Lock::attempt);
             let lock = lock.map_err(Error::io("lock", &path))?;
-            if lock.is_some() || began.elapsed() > PATIENCE || turn.check().is_err() {
+            if lock.is_some() || began.elapsed() > QUEUE_TIMEOUT || guard.check().is_err() {
                 return Ok(lock);
             }
             std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    fn hold_still(&self, protected: &[Protected], lent: &mut Option<Capture>) -> Result<Still> {
-        let parts = protected.iter().flat_map(Protected::parts);
+    fn hold_still(
+        &self,
+        protected: &[BackupTarget],
+        lent: &mut Option<Capture>,
+    ) -> Result<FrozenCopy> {
+        let parts = protected.iter().flat_map(BackupTarget::parts);
         let volumes: Vec<Volume> = parts.map(|(_, volume)| volume.clone()).collect();
         for volume in &volumes {
             Volumes::new(self.base).refuse_held("back up", &volume.name)?;
         }
 
-        let take = |capture: &mut Capture| -> Result<Still> {
-            Ok(Still {
+        let take = |capture: &mut Capture| -> Result<FrozenCopy> {
+            Ok(FrozenCopy {
                 taken: capture.take(Copies::new(self.base), None)?,
                 directories: capture.directories(),
                 provenances: capture.provenances.clone(),
@@ -113,9 +117,9 @@ impl Backups<'_> {
             Some(capture) => take(capture),
             None => {
                 Capture::new(Copies::new(self.base), volumes.clone()).and_then(|mut capture| {
-                    let mut still = take(&mut capture)?;
-                    still._capture = Some(capture);
-                    Ok(still)
+                    let mut frozen = take(&mut capture)?;
+                    frozen._capture = Some(capture);
+                    Ok(frozen)
                 })
             }
         };
@@ -135,7 +139,7 @@ impl Backups<'_> {
 
     /// Keeps the containers of volumes stopped, and fails if one runs. Without a copy, the files
     /// only show one instant if nothing writes to them.
-    fn keep_stopped(&self, volumes: &[Volume], cause: &Error) -> Result<Still> {
+    fn keep_stopped(&self, volumes: &[Volume], cause: &Error) -> Result<FrozenCopy> {
         let (locks, running) = Copies::new(self.base).block_starts(volumes)?;
         let names: Vec<String> = running.into_iter().map(|record| record.name).collect();
         if !names.is_empty() {
@@ -152,10 +156,10 @@ impl Backups<'_> {
                 Copies::new(self.base).directory_of(volume, &Place::Live)?,
             ))
         };
-        Ok(Still {
-            taken: Taken {
+        Ok(FrozenCopy {
+            taken: CaptureTiming {
                 at: now(),
-                ..Taken::default()
+                ..CaptureTiming::default()
             },
             directories: volumes.iter().map(live).collect::<Result<_>>()?,
             provenances: Copies::new(self.base).provenances(volumes)?,
@@ -166,45 +170,45 @@ impl Backups<'_> {
 
     fn save(
         &self,
-        of: &Protected,
-        still: &Still,
-        consent: Option<Consent>,
-        turn: &Turn,
+        of: &BackupTarget,
+        frozen: &FrozenCopy,
+        safety_override: Option<SafetyOverride>,
+        guard: &JobGuard,
     ) -> Outcome {
         let source = |(path, volume): (_, &Volume)| {
-            let found = still.directories.iter().find(|(id, _)| *id == volume.id());
+            let found = frozen.directories.iter().find(|(id, _)| *id == volume.id());
             directory(path, found.expect("every part is held still").1.clone())
         };
-        let request = Save {
+        let request = SaveRequest {
             sources: of.parts().map(source).collect(),
-            taken_at: still.taken.at,
-            provenance: still.provenances.get(&of.volume.id()).cloned(),
-            consent,
+            taken_at: frozen.taken.at,
+            provenance: frozen.provenances.get(&of.volume.id()).cloned(),
+            safety_override,
         };
-        self.run_job(of, Action::Save(request), turn)
+        self.run_job(of, Action::Save(request), guard)
     }
 
     /// Lists the backups of all volumes that have had the name of this one.
-    pub fn list(&self, of: &Protected) -> Outcome {
-        self.run_job(of, Action::List, &Turn::default())
+    pub fn list(&self, of: &BackupTarget) -> Outcome {
+        self.run_job(of, Action::List, &JobGuard::default())
     }
 
     /// Finds out whether a backup could be made, without making one.
-    pub fn probe(&self, of: &Protected) -> Outcome {
-        let outcome = self.run_job(of, Action::Probe(None), &Turn::default());
-        self.record(of, Duty::Probe, outcome)
+    pub fn probe(&self, of: &BackupTarget) -> Outcome {
+        let outcome = self.run_job(of, Action::Probe(None), &JobGuard::default());
+        self.record(of, BackupJob::Probe, outcome)
     }
 
     /// Checks that all backups of a volume are complete, and reads some
     /// [parts](spec::backup::PARTS) of their data.
     pub fn read_back(
         &self,
-        of: &Protected,
+        of: &BackupTarget,
         parts: Vec<u32>,
         cancellation: &Cancellation,
     ) -> Outcome {
-        let turn = Turn::wait(self.base, std::slice::from_ref(of), cancellation)?;
-        let outcome = self.run_job(of, Action::ReadBack(parts), &turn);
-        self.record(of, Duty::ReadBack, outcome)
+        let guard = JobGuard::wait(self.base, std::slice::from_ref(of), cancellation)?;
+        let outcome = self.run_job(of, Action::ReadBack(parts), &guard);
+        self.record(of, BackupJob::ReadBack, outcome)
     }
 }

@@ -1,10 +1,10 @@
 //! The schedule and the history of a volume's backups on a host without a cluster.
 
 use serde::{Deserialize, Serialize};
-use spec::backup::{Destination, Duty, History, Outcome, Plan};
+use spec::backup::{BackupJob, Destination, History, Outcome, Plan};
 use sys::files::Durable;
 
-use super::job::{Author, Protected};
+use super::job::{Author, BackupTarget};
 use crate::COMPOSE_PROJECT_LABEL;
 use crate::copies::handle::{Backups, Copies};
 use crate::copies::store::{Place, now};
@@ -56,7 +56,7 @@ impl Backups<'_> {
         let path = Copies::new(self.base)
             .directory_of(volume, &Place::Live)?
             .join(SCHEDULE);
-        let _turn = Lock::wait(&self.base.layout.volumes())?;
+        let _guard = Lock::wait(&self.base.layout.volumes())?;
         let Some(schedule) = schedule else {
             return json::remove(&path);
         };
@@ -87,7 +87,7 @@ impl Backups<'_> {
     /// Pauses the schedule that a project has given a volume, until it is [set](Self::schedule)
     /// again. Returns whether there is one.
     pub fn pause(&self, volume: &Volume, project: &str) -> Result<bool> {
-        let _turn = Lock::wait(&self.base.layout.volumes())?;
+        let _guard = Lock::wait(&self.base.layout.volumes())?;
         let known = self.scheduled(volume)?;
         let Some(mut known) =
             known.filter(|known| known.schedule.project.as_deref() == Some(project))
@@ -107,7 +107,7 @@ impl Backups<'_> {
         &self,
         volume: Volume,
         given: Option<Destination>,
-    ) -> Result<Option<Protected>> {
+    ) -> Result<Option<BackupTarget>> {
         let scheduled = match self.scheduled(&volume) {
             Err(Error::Damaged { .. }) if given.is_some() => None,
             read => read?,
@@ -123,7 +123,7 @@ impl Backups<'_> {
             known.schedule.project.as_ref().or(creator).cloned()
         });
         let same = scheduled.filter(|known| known.schedule.destination.has_place_of(&destination));
-        Ok(Some(Protected {
+        Ok(Some(BackupTarget {
             nested: self.nested_volumes(&volume, &plan.without)?,
             history: same.map(|known| known.history).unwrap_or_default(),
             owner_id: volume.id(),
@@ -135,8 +135,8 @@ impl Backups<'_> {
     }
 
     /// Notes an outcome in the history of a volume, and returns it.
-    pub(super) fn record(&self, of: &Protected, duty: Duty, outcome: Outcome) -> Outcome {
-        match self.update_history(of, |history| history.record(duty, &outcome, now())) {
+    pub(super) fn record(&self, of: &BackupTarget, job: BackupJob, outcome: Outcome) -> Outcome {
+        match self.update_history(of, |history| history.record(job, &outcome, now())) {
             // That its data has left a full or read-only disk matters more than the note.
             Err(error) if outcome.is_ok() && Copies::new(self.base).has_room_for_copies() => {
                 Err(error.into())
@@ -148,10 +148,10 @@ impl Backups<'_> {
     /// Changes the history of a volume, if this host keeps one for that destination.
     pub(in crate::copies) fn update_history(
         &self,
-        of: &Protected,
+        of: &BackupTarget,
         change: impl FnOnce(&mut History),
     ) -> Result<()> {
-        let _turn = Lock::wait(&self.base.layout.volumes())?;
+        let _guard = Lock::wait(&self.base.layout.volumes())?;
         let known = self.scheduled(&of.volume)?;
         // The schedule of a cluster is not in this file, and a wrong password is not its fault.
         let is_same = |known: &ScheduledBackups| {

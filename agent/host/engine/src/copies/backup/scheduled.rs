@@ -1,10 +1,10 @@
 //! Does what the schedules of this host's volumes say, and reports what needs a person.
 
 use diagnosis::{Advice, Kind, Problem, Subject};
-use spec::backup::{BackupOf, Duty, Outcome};
+use spec::backup::{BackupJob, BackupSubject, Outcome};
 use sys::error::chain;
 
-use super::job::{Cancellation, Protected};
+use super::job::{BackupTarget, Cancellation};
 use crate::copies::handle::{Backups, Copies};
 use crate::copies::store::now;
 use crate::error::Result;
@@ -16,30 +16,30 @@ impl Backups<'_> {
     pub fn carry_out_due(
         &self,
         volume: &Volume,
-        report: &mut dyn FnMut(&Volume, Duty, Outcome),
+        report: &mut dyn FnMut(&Volume, BackupJob, Outcome),
     ) -> Result<()> {
         let cancellation = Cancellation::default();
-        for duty in Duty::ALL {
-            let Some(due) = self.if_due(volume, duty)? else {
+        for job in BackupJob::ALL {
+            let Some(due) = self.if_due(volume, job)? else {
                 continue;
             };
-            match duty {
-                Duty::Probe => report(volume, duty, self.probe(&due)),
-                Duty::BackUp => {
+            match job {
+                BackupJob::Probe => report(volume, job, self.probe(&due)),
+                BackupJob::BackUp => {
                     let mut group = vec![due];
                     for other in &Copies::new(self.base).volume_group(&volume.name)?[1..] {
-                        group.extend(self.if_due(other, duty)?);
+                        group.extend(self.if_due(other, job)?);
                     }
                     let done = self.back_up(&group, None, &mut None, &cancellation);
                     for (one, outcome) in group.iter().zip(done.outcomes) {
-                        report(&one.volume, duty, outcome);
+                        report(&one.volume, job, outcome);
                     }
                 }
-                Duty::ReadBack => {
+                BackupJob::ReadBack => {
                     let parts = due.history.parts_due(now());
-                    report(volume, duty, self.read_back(&due, parts, &cancellation));
+                    report(volume, job, self.read_back(&due, parts, &cancellation));
                 }
-                Duty::Drill => {
+                BackupJob::Drill => {
                     let mut group = vec![due];
                     for other in Copies::new(self.base)
                         .volume_group(&volume.name)?
@@ -48,21 +48,21 @@ impl Backups<'_> {
                     {
                         group.extend(self.protected(other, None)?);
                     }
-                    report(volume, duty, self.drill(&group, &cancellation));
+                    report(volume, job, self.drill(&group, &cancellation));
                 }
             }
         }
         Ok(())
     }
 
-    fn if_due(&self, volume: &Volume, duty: Duty) -> Result<Option<Protected>> {
+    fn if_due(&self, volume: &Volume, job: BackupJob) -> Result<Option<BackupTarget>> {
         let now = now();
         let due_at = self
             .scheduled(volume)?
             .filter(|known| !known.is_paused)
             .and_then(|known| {
                 let plan = &known.schedule.plan;
-                known.history.due_at(duty, plan, now)
+                known.history.due_at(job, plan, now)
             });
         if due_at.is_none_or(|due_at| due_at > now) {
             return Ok(None);
@@ -82,15 +82,15 @@ impl Backups<'_> {
             };
             let mut problems = Vec::new();
             let plan = &known.schedule.plan;
-            let of = BackupOf::Volume(volume.name.clone());
-            for trouble in known.history.troubles(&of, plan, now()) {
-                let sentence = if trouble.is_late {
+            let of = BackupSubject::Volume(volume.name.clone());
+            for found in known.history.problems(&of, plan, now()) {
+                let sentence = if found.is_late {
                     "check that mini-jobs.timer is active, and back it up now with {}"
                 } else {
-                    trouble.advice
+                    found.advice
                 };
-                let advice = Advice::run(sentence, trouble.command);
-                problems.push(problem(&trouble.cause).with_advice(advice));
+                let advice = Advice::run(sentence, found.command);
+                problems.push(problem(&found.cause).with_advice(advice));
             }
             let mut writers = self.writers_of(volume)?;
             writers.retain(|container| container.is_active() && !container.record.spec.remove);

@@ -95,14 +95,14 @@ struct CdiHook {
 #[serde(rename_all = "camelCase")]
 struct File {
     kind: String,
-    devices: Vec<Described>,
+    devices: Vec<CdiEntry>,
     #[serde(default)]
     container_edits: Edits,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Described {
+struct CdiEntry {
     #[serde(deserialize_with = "text")]
     name: String,
     #[serde(default)]

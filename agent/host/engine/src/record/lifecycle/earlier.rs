@@ -7,7 +7,7 @@ use std::io;
 
 use sys::files;
 
-use super::{Lifecycle, Phase, ProcessIdentity, Run, StoppedBy, Wanted};
+use super::{DesiredState, Lifecycle, Phase, ProcessIdentity, Run, StoppedBy};
 use crate::error::{Error, Result};
 use crate::record::{exit_file, restart};
 use crate::state::json;
@@ -36,9 +36,9 @@ pub(super) fn read(
         Err(error) => return Err(error),
     }
     if is_stopped {
-        state.wanted = Wanted::Stopped(StoppedBy::Person);
+        state.wanted = DesiredState::Stopped(StoppedBy::Person);
     } else if run.is_some() || restart::is_pending(layout, id) {
-        state.wanted = Wanted::Running;
+        state.wanted = DesiredState::Running;
     }
     if let Some(run) = run {
         state.phase = Phase::Running(run);

@@ -30,7 +30,7 @@ const OVERTIME_MARGIN: Duration = Duration::from_secs(5);
 /// The stored state of a container.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lifecycle {
-    pub(crate) wanted: Wanted,
+    pub(crate) wanted: DesiredState,
     pub(crate) phase: Phase,
     /// How the last run has ended, or why the last start has failed.
     pub(crate) last_exit: Option<ExitStatus>,
@@ -39,7 +39,7 @@ pub(crate) struct Lifecycle {
 
 /// The goal of the latest operation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Wanted {
+pub(crate) enum DesiredState {
     /// The container was never started, or has ended and is not to be restarted.
     #[default]
     Nothing,
@@ -79,7 +79,7 @@ pub(crate) struct Run {
     pub(crate) started_at: Timestamp,
     /// The goal of the restart that this run belongs to, until its process is known. If the starter
     /// dies before that, the restart is repeated.
-    pub(crate) restart: Option<Wanted>,
+    pub(crate) restart: Option<DesiredState>,
     pub(crate) process: Option<ProcessIdentity>,
     pub(crate) stop: Option<Stop>,
 }
@@ -130,7 +130,7 @@ pub(crate) enum Input {
     /// A person starts a container that still has a process.
     KeepRunning,
     /// The current run is to end. Without a termination, the caller sends a signal itself.
-    End(Wanted, Option<Termination>),
+    End(DesiredState, Option<Termination>),
     /// The stop signal was sent at this time since the boot.
     Signalled(Duration),
     OvertimeGranted,
@@ -169,8 +169,8 @@ impl Lifecycle {
     pub(crate) fn after(mut self, input: Input, policy: RestartPolicy, now: Timestamp) -> Self {
         let is_running = self.run().is_some();
         match input {
-            Input::KeepRunning if self.stop().is_some() => self.want(Wanted::Restarted),
-            Input::KeepRunning if is_running => self.want(Wanted::Running),
+            Input::KeepRunning if self.stop().is_some() => self.want(DesiredState::Restarted),
+            Input::KeepRunning if is_running => self.want(DesiredState::Running),
             Input::End(goal, termination) => self.begin_stop(goal, termination),
             Input::Signalled(uptime) => {
                 if let Some(stop) = self.stop_mut() {
@@ -208,7 +208,7 @@ impl Lifecycle {
             }
             Input::Exited(exit) if is_running => self.end_run(exit, policy, now),
             Input::MonitorKilled => match self.run().and_then(|run| run.restart) {
-                Some(goal) if self.wanted == Wanted::Running => {
+                Some(goal) if self.wanted == DesiredState::Running => {
                     self.phase = Phase::Idle;
                     self.wanted = goal;
                 }
@@ -218,12 +218,12 @@ impl Lifecycle {
                 }
             },
             Input::HostWentDown => {
-                self.want(Wanted::Stopped(StoppedBy::Host));
+                self.want(DesiredState::Stopped(StoppedBy::Host));
                 let why = "the host went down while the container was running";
                 self.lose_run(UNKNOWN_EXIT_CODE, why, policy, now);
             }
             Input::TornDown if !is_running => self.phase = Phase::Idle,
-            Input::PolicyRemoved if self.awaits_backoff() => self.want(Wanted::Nothing),
+            Input::PolicyRemoved if self.awaits_backoff() => self.want(DesiredState::Nothing),
             Input::KeepRunning
             | Input::Launching(_)
             | Input::Exited(_)
@@ -241,12 +241,14 @@ impl Lifecycle {
 
         let is_used_up = auto_remove && self.last_exit.is_some();
         match self.wanted {
-            wanted if is_used_up && wanted != Wanted::Restarted => Step::Remove { volumes: true },
-            Wanted::Removed { volumes } => Step::Remove { volumes },
+            wanted if is_used_up && wanted != DesiredState::Restarted => {
+                Step::Remove { volumes: true }
+            }
+            DesiredState::Removed { volumes } => Step::Remove { volumes },
             _ if self.phase == Phase::Ended => Step::TearDown,
-            Wanted::Restarted => Step::Start,
-            Wanted::Running => Step::StartAfterBackoff,
-            Wanted::Nothing | Wanted::Stopped(_) => Step::Rest,
+            DesiredState::Restarted => Step::Start,
+            DesiredState::Running => Step::StartAfterBackoff,
+            DesiredState::Nothing | DesiredState::Stopped(_) => Step::Rest,
         }
     }
 
@@ -256,10 +258,10 @@ impl Lifecycle {
             return false;
         };
         match self.wanted {
-            Wanted::Stopped(StoppedBy::Host) => policy != RestartPolicy::No,
-            Wanted::Running | Wanted::Restarted | Wanted::Removed { .. } => false,
-            Wanted::Nothing | Wanted::Stopped(StoppedBy::Person) => {
-                let is_stopped = self.wanted != Wanted::Nothing;
+            DesiredState::Stopped(StoppedBy::Host) => policy != RestartPolicy::No,
+            DesiredState::Running | DesiredState::Restarted | DesiredState::Removed { .. } => false,
+            DesiredState::Nothing | DesiredState::Stopped(StoppedBy::Person) => {
+                let is_stopped = self.wanted != DesiredState::Nothing;
                 exit.started_at.is_some()
                     && policy.starts_at_boot(exit.exit_code, self.restarts(), is_stopped)
             }
@@ -273,7 +275,7 @@ impl Lifecycle {
         state.backoff.clone_from(&self.backoff);
         state.stopped = matches!(
             self.wanted,
-            Wanted::Stopped(StoppedBy::Person) | Wanted::Removed { .. }
+            DesiredState::Stopped(StoppedBy::Person) | DesiredState::Removed { .. }
         );
         if let Some((run, status)) = self.run().zip(alive) {
             state.status = status;
@@ -281,7 +283,7 @@ impl Lifecycle {
             return state;
         }
 
-        state.stopped_by_host = self.wanted == Wanted::Stopped(StoppedBy::Host);
+        state.stopped_by_host = self.wanted == DesiredState::Stopped(StoppedBy::Host);
         if let Some(exit) = &self.last_exit {
             state.exit_code = Some(exit.exit_code);
             state.signal = exit.signal;
@@ -315,21 +317,22 @@ impl Lifecycle {
 
     /// Whether the restart policy is going to start the container.
     pub(crate) fn awaits_backoff(&self) -> bool {
-        self.run().is_none() && self.wanted == Wanted::Running
+        self.run().is_none() && self.wanted == DesiredState::Running
     }
 
     /// Whether the container is between two runs.
     pub(crate) fn is_restarting(&self) -> bool {
-        self.run().is_none() && matches!(self.wanted, Wanted::Running | Wanted::Restarted)
+        self.run().is_none()
+            && matches!(self.wanted, DesiredState::Running | DesiredState::Restarted)
     }
 
     pub(crate) fn is_being_removed(&self) -> bool {
-        matches!(self.wanted, Wanted::Removed { .. })
+        matches!(self.wanted, DesiredState::Removed { .. })
     }
 
     /// Whether a stop, a restart or a removal has begun and is not finished.
     pub(crate) fn has_open_operation(&self) -> bool {
-        self.stop().is_some() || self.wanted == Wanted::Restarted || self.is_being_removed()
+        self.stop().is_some() || self.wanted == DesiredState::Restarted || self.is_being_removed()
     }
 
     fn stop_mut(&mut self) -> Option<&mut Stop> {
@@ -345,16 +348,19 @@ impl Lifecycle {
 
     /// The latest goal wins, except that a removal is final, and that the host only stops a
     /// container that would otherwise run.
-    fn want(&mut self, goal: Wanted) {
+    fn want(&mut self, goal: DesiredState) {
         match (self.wanted, goal) {
-            (Wanted::Removed { .. }, _)
-            | (Wanted::Nothing | Wanted::Stopped(_), Wanted::Stopped(StoppedBy::Host)) => {}
+            (DesiredState::Removed { .. }, _)
+            | (
+                DesiredState::Nothing | DesiredState::Stopped(_),
+                DesiredState::Stopped(StoppedBy::Host),
+            ) => {}
             _ => self.wanted = goal,
         }
     }
 
     /// A second stop sends its own signal, but never postpones the SIGKILL of the first.
-    fn begin_stop(&mut self, goal: Wanted, termination: Option<Termination>) {
+    fn begin_stop(&mut self, goal: DesiredState, termination: Option<Termination>) {
         self.want(goal);
         let (Phase::Running(run), Some(termination)) = (&mut self.phase, termination) else {
             return;
@@ -365,7 +371,7 @@ impl Lifecycle {
             signalled_at: None,
             kill_at: None,
             is_in_overtime: false,
-            is_by_host: goal == Wanted::Stopped(StoppedBy::Host),
+            is_by_host: goal == DesiredState::Stopped(StoppedBy::Host),
         };
         if let Some(first) = run.stop {
             stop.kill_at = first.kill_at;
@@ -385,7 +391,7 @@ impl Lifecycle {
             process: None,
             stop: None,
         });
-        self.want(Wanted::Running);
+        self.want(DesiredState::Running);
         if by != StartedBy::Policy {
             self.backoff = None;
         }
@@ -405,7 +411,7 @@ impl Lifecycle {
 
         self.last_exit = Some(exit);
         self.phase = Phase::Idle;
-        self.want(Wanted::Nothing);
+        self.want(DesiredState::Nothing);
         if by != StartedBy::Policy {
             self.backoff = None;
         }
@@ -434,7 +440,7 @@ impl Lifecycle {
 
         self.last_exit = Some(exit);
         self.phase = Phase::Ended;
-        if self.wanted == Wanted::Running {
+        if self.wanted == DesiredState::Running {
             self.follow_policy(policy, exit_code, run_time, now);
         }
     }
@@ -449,9 +455,9 @@ impl Lifecycle {
         match &self.last_exit {
             Some(exit) if policy.restarts_after_exit(exit_code, self.restarts()) => {
                 self.backoff = Some(Backoff::next(self.backoff.as_ref(), exit, ran, now));
-                self.want(Wanted::Running);
+                self.want(DesiredState::Running);
             }
-            _ => self.want(Wanted::Nothing),
+            _ => self.want(DesiredState::Nothing),
         }
     }
 }

@@ -11,7 +11,7 @@ use std::time::SystemTime;
 use jiff::Timestamp;
 use sys::files::{self, Durable};
 
-use super::{Input, Lifecycle, Step, Wanted, earlier, file};
+use super::{DesiredState, Input, Lifecycle, Step, earlier, file};
 use crate::error::{Error, Result};
 use crate::host;
 use crate::record::{Record, exit_file, restart, short};
@@ -110,7 +110,7 @@ impl<'a> StoredState<'a> {
         tracing::debug!(container = short(id), wanted = ?after.wanted, runs = after.run().is_some(), "state");
 
         // A removal is made durable by the removal of the record.
-        let is_removal = matches!(after.wanted, Wanted::Removed { .. });
+        let is_removal = matches!(after.wanted, DesiredState::Removed { .. });
         self.loaded.state = after;
         self.save(
             if is_progress || is_removal || self.record.spec.is_temporary() {

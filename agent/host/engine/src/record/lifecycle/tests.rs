@@ -189,12 +189,13 @@ impl World {
             Operation::Start if self.has_process => self.apply(Input::KeepRunning),
             Operation::Start if self.state.is_being_removed() => {}
             Operation::Start => self.launch(StartedBy::Person),
-            Operation::Stop => self.apply(end(Wanted::Stopped(StoppedBy::Person), GRACE)),
-            Operation::Restart => self.apply(end(Wanted::Restarted, GRACE)),
-            Operation::Remove => {
-                self.apply(end(Wanted::Removed { volumes: false }, Duration::ZERO))
-            }
-            Operation::Shutdown => self.apply(end(Wanted::Stopped(StoppedBy::Host), GRACE)),
+            Operation::Stop => self.apply(end(DesiredState::Stopped(StoppedBy::Person), GRACE)),
+            Operation::Restart => self.apply(end(DesiredState::Restarted, GRACE)),
+            Operation::Remove => self.apply(end(
+                DesiredState::Removed { volumes: false },
+                Duration::ZERO,
+            )),
+            Operation::Shutdown => self.apply(end(DesiredState::Stopped(StoppedBy::Host), GRACE)),
             Operation::Fail => self.exit(1),
         }
         true
@@ -296,7 +297,7 @@ impl World {
     }
 }
 
-fn end(goal: Wanted, grace: Duration) -> Input {
+fn end(goal: DesiredState, grace: Duration) -> Input {
     let termination = Termination {
         signal: libc::SIGTERM,
         grace: Some(grace),
@@ -310,7 +311,7 @@ fn a_second_stop_never_postpones_the_kill() {
     for (second_grace, expected) in [(GRACE * 9, GRACE), (GRACE / 2, GRACE / 2)] {
         let mut world = World::running(RestartPolicy::No);
         for grace in [GRACE, second_grace] {
-            world.apply(end(Wanted::Stopped(StoppedBy::Person), grace));
+            world.apply(end(DesiredState::Stopped(StoppedBy::Person), grace));
             world.take_step(false);
         }
         assert_eq!(
@@ -323,7 +324,7 @@ fn a_second_stop_never_postpones_the_kill() {
 #[test]
 fn a_start_that_fails_at_boot_is_retried_although_the_last_exit_code_was_zero() {
     let mut world = World::running(ON_FAILURE);
-    world.apply(end(Wanted::Stopped(StoppedBy::Host), GRACE));
+    world.apply(end(DesiredState::Stopped(StoppedBy::Host), GRACE));
     world.exit(0);
     world.catch_up();
     assert!(world.shown().error.unwrap().contains("the host shut down"));

@@ -10,7 +10,7 @@ mod command;
 
 use std::collections::BTreeSet;
 
-use super::needs::{Hook, Needs};
+use super::needs::{FirewallRequirements, Hook};
 use super::policy::{self, NamedPorts, Statement, Verdict};
 use super::rule::TCP;
 use super::{Rule, opening};
@@ -133,7 +133,7 @@ impl Zones {
 
     /// Returns the changes that are needed. Our links stay in their zone without containers, so
     /// that only the very first container waits for `firewall-cmd`.
-    pub(super) fn update(&self, needs: &Needs) -> Update {
+    pub(super) fn update(&self, needs: &FirewallRequirements) -> Update {
         let has_zone = self.added.contains(&Setting::own_zone());
         let mut wanted = Settings::new();
 
@@ -179,7 +179,11 @@ impl Zones {
 
     /// Returns the problem if a zone of sources takes packets of our links, because ours has not
     /// been loaded yet. Unless this host is a node, only the addresses of endpoints matter.
-    pub(super) fn reload_problem(&self, needs: &Needs, endpoints: &[u32]) -> Option<String> {
+    pub(super) fn reload_problem(
+        &self,
+        needs: &FirewallRequirements,
+        endpoints: &[u32],
+    ) -> Option<String> {
         if self.is_own_zone_loaded() {
             return None;
         }

@@ -95,7 +95,7 @@ async fn start(servers: &mut Servers) -> [Proxy; 3] {
     let (task, received) = start_task().await;
     let backend = ingress::Backend {
         names: Default::default(),
-        duty: Default::default(),
+        role: Default::default(),
         id: "a".to_owned(),
         address: task,
         ready: true,

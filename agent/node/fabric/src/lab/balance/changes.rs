@@ -86,7 +86,7 @@ fn what_drains_keeps_what_it_has() {
     let udp = |from: &OwnedFd, to: &str| {
         inside(from, || {
             let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
-            socket.set_read_timeout(Some(IMPATIENCE)).unwrap();
+            socket.set_read_timeout(Some(SILENCE_TIMEOUT)).unwrap();
             socket.connect(to).unwrap();
             socket.send(b"?").unwrap();
             socket.recv(&mut [0; 9]).unwrap_err().kind()
@@ -155,10 +155,10 @@ impl Load {
 }
 
 fn ask_until(to: &str, kept: bool, stop: &AtomicBool) -> Answers {
-    let patience = Duration::from_secs(5);
+    let max_wait = Duration::from_secs(5);
     let open = || {
-        let stream = TcpStream::connect_timeout(&to.parse().unwrap(), patience)?;
-        stream.set_read_timeout(Some(patience))?;
+        let stream = TcpStream::connect_timeout(&to.parse().unwrap(), max_wait)?;
+        stream.set_read_timeout(Some(max_wait))?;
         io::Result::Ok(stream)
     };
     let mut all = Answers::default();
@@ -276,7 +276,7 @@ fn a_death_refuses_nobody() {
     // Later, a port without a listener is refused as usual.
     let mut wait = testkit::Wait::start();
     loop {
-        match dial(&three, &format!("{a2}:81"), IMPATIENCE) {
+        match dial(&three, &format!("{a2}:81"), SILENCE_TIMEOUT) {
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => break,
             other => assert!(wait.pause(), "{other:?}"),
         }
@@ -335,7 +335,7 @@ fn who_is_connected_to_a_host_that_was_taken_for_dead_stays() {
     assert!(sh(cluster.host(1), "ip link set eth0 down"));
     others_look(&mut cluster);
     for stream in &mut kept {
-        stream.set_read_timeout(Some(IMPATIENCE)).unwrap();
+        stream.set_read_timeout(Some(SILENCE_TIMEOUT)).unwrap();
         assert!(say(stream).is_err());
     }
     cluster.end(&["one", "two"]);
@@ -430,7 +430,7 @@ fn what_is_flushed_is_repaired() {
     let (one, a1) = cluster.endpoint(1, "one", "front");
     let _server = Server::tcp(&one, "one", 80);
     cluster.web(&[("one", 1, &a1, true)]);
-    let answer = |cluster: &Cluster| ask_tcp(&cluster.client, "192.0.2.2:8080", IMPATIENCE);
+    let answer = |cluster: &Cluster| ask_tcp(&cluster.client, "192.0.2.2:8080", SILENCE_TIMEOUT);
     assert_eq!(answer(&cluster), Some(format!("one {CLIENT}")));
     assert_eq!(
         cluster.on(2, |plane, _| plane.resync().unwrap()),
@@ -514,7 +514,7 @@ fn udp_clients_follow() {
     let socket = inside(&cluster.client, || {
         let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
         socket.connect("192.0.2.3:8053").unwrap();
-        socket.set_read_timeout(Some(IMPATIENCE)).unwrap();
+        socket.set_read_timeout(Some(SILENCE_TIMEOUT)).unwrap();
         socket
     });
     let ask = || {
@@ -565,7 +565,7 @@ fn a_client_that_asked_an_address_too_early_is_not_refused_later() {
     });
     // The host does not have this address yet, and passes the packet on.
     let floating = "198.51.100.7:8080";
-    let early = dial(&cluster.client, floating, IMPATIENCE).unwrap_err();
+    let early = dial(&cluster.client, floating, SILENCE_TIMEOUT).unwrap_err();
     assert_eq!(early.kind(), ErrorKind::TimedOut);
     cluster.on(3, |plane, _| {
         let mut route = Route::open().unwrap();

@@ -125,7 +125,7 @@ fn ipv6_is_reached_as_ipv4_is() {
         "2001:db8::3".parse::<IpAddr>().unwrap()
     );
     let apart = |from: &OwnedFd, to: &str| {
-        assert!(dial(from, to, IMPATIENCE).is_err(), "{to}");
+        assert!(dial(from, to, SILENCE_TIMEOUT).is_err(), "{to}");
     };
     apart(&vault, &format!("[{OUTSIDE}]:80"));
     // Networks are isolated, even from outsiders with a route.

@@ -8,7 +8,7 @@ mod reach;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 
-use network::{OverlaySpec, Plug, Switch, overlay_bridge};
+use network::{OverlaySpec, Switch, SwitchPort, overlay_bridge};
 use testkit::wait;
 
 use super::*;
@@ -42,7 +42,7 @@ impl Cluster {
         let mut switch = Switch::create(Netns::create().unwrap()).unwrap();
         let mut plug = |port: &str, address: &str| {
             let netns = Netns::create().unwrap();
-            let plug = Plug {
+            let plug = SwitchPort {
                 port,
                 netns: &netns,
                 link: "eth0",
@@ -295,11 +295,11 @@ fn say(stream: &mut TcpStream) -> io::Result<String> {
     Ok(String::from_utf8(answer).unwrap())
 }
 
-fn dial(netns: &OwnedFd, to: &str, patience: Duration) -> io::Result<TcpStream> {
+fn dial(netns: &OwnedFd, to: &str, max_wait: Duration) -> io::Result<TcpStream> {
     let stream = inside(netns, || {
-        TcpStream::connect_timeout(&to.parse().unwrap(), patience)
+        TcpStream::connect_timeout(&to.parse().unwrap(), max_wait)
     })?;
-    stream.set_read_timeout(Some(patience))?;
+    stream.set_read_timeout(Some(max_wait))?;
     Ok(stream)
 }
 

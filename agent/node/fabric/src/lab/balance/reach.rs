@@ -124,7 +124,7 @@ fn every_host_answers_and_keeps_the_client() {
         .unwrap();
     let names: Vec<String> = ask_names_of(&ask_often(&local, "192.0.2.1:8080"));
     assert_eq!(names, ["one", "two"]);
-    assert_eq!(ask_tcp(&local, "10.20.0.9:80", IMPATIENCE), None);
+    assert_eq!(ask_tcp(&local, "10.20.0.9:80", SILENCE_TIMEOUT), None);
     let (own, _) = cluster.endpoint_with(1, "own", "front", &[port("", 9090, 80, Protocol::Tcp)]);
     let _own = Server::tcp(&own, "own", 80);
     for (from, to, peer) in [
@@ -235,7 +235,11 @@ fn networks_are_apart() {
         );
     };
     let apart = |from: &OwnedFd, address: &str| {
-        assert_eq!(ask_tcp(from, &to(address), IMPATIENCE), None, "{address}")
+        assert_eq!(
+            ask_tcp(from, &to(address), SILENCE_TIMEOUT),
+            None,
+            "{address}"
+        )
     };
     // Within a network, on one host and across hosts; outbound, with the host's address; and on
     // internal networks.
@@ -260,8 +264,8 @@ fn networks_are_apart() {
         apart(&back, address);
         apart(&inner, address);
     }
-    assert_eq!(ask_tcp(&inner, "192.0.2.1:8080", IMPATIENCE), None);
-    assert_eq!(ask_tcp(&inner, "10.22.1.1:8080", IMPATIENCE), None);
+    assert_eq!(ask_tcp(&inner, "192.0.2.1:8080", SILENCE_TIMEOUT), None);
+    assert_eq!(ask_tcp(&inner, "10.22.1.1:8080", SILENCE_TIMEOUT), None);
     // Nor from outside, even with a route; published ports answer.
     for (range, host) in [
         ("10.20.0.0/16", 1),
@@ -375,7 +379,7 @@ fn nobody_but_hosts_speaks_as_one() {
         network::nft::Nft::open().unwrap().replace(&table).unwrap()
     });
     send(cluster.host(2), "192.0.2.1", "beside the tunnel");
-    socket.set_read_timeout(Some(IMPATIENCE)).unwrap();
+    socket.set_read_timeout(Some(SILENCE_TIMEOUT)).unwrap();
     assert!(socket.recv(&mut [0; 64]).is_err());
     cluster.end(&["one", "near", "far"]);
 }

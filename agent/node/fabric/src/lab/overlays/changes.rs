@@ -13,7 +13,7 @@ fn programming_is_repeated_and_what_was_deleted_comes_back() {
     let (two, _) = hosts.endpoint(2, "two");
     let _server = Server::tcp(&two, "two", 80);
     let reached = |hosts: &Hosts| {
-        let answer = ask_tcp(&one, "10.20.2.2:80", IMPATIENCE);
+        let answer = ask_tcp(&one, "10.20.2.2:80", SILENCE_TIMEOUT);
         assert_eq!(hosts.all.len(), 3);
         answer.is_some()
     };

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 
 use ipnet::Ipv4Net;
 use network::transport::VXLAN_LINK;
-use network::{Driver, ErrorKind, Network, NetworkSpec, OverlaySpec, Plug, Switch, overlay_bridge};
+use network::{
+    Driver, ErrorKind, Network, NetworkSpec, OverlaySpec, Switch, SwitchPort, overlay_bridge,
+};
 use rustix::net::sockopt::{Ipv4PathMtuDiscovery, set_ip_mtu_discover};
 use testkit::wait;
 
@@ -46,7 +48,7 @@ impl Hosts {
         for number in 1..=count {
             let netns = Netns::create().unwrap();
             switch
-                .plug(&Plug {
+                .plug(&SwitchPort {
                     port: &format!("port{number}"),
                     netns: &netns,
                     link: "eth0",

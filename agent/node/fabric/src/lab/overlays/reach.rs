@@ -154,7 +154,7 @@ fn further_networks_and_internal_ones() {
         ask(&both, "10.20.2.2:80"),
         Some("other 10.20.1.2".to_owned())
     );
-    assert_eq!(ask_tcp(&shut, "10.20.2.2:80", IMPATIENCE), None);
+    assert_eq!(ask_tcp(&shut, "10.20.2.2:80", SILENCE_TIMEOUT), None);
     let prefixes = [first, second, third].map(|a| a.endpoint.prefix_len);
     assert_eq!(
         prefixes,
@@ -179,7 +179,7 @@ fn marked_packets_go_back_by_the_host_that_is_meant() {
     let ask = |hosts: &Hosts| {
         inside(&hosts.all[2].netns, || {
             let socket = UdpSocket::bind("198.51.100.1:0").unwrap();
-            socket.set_read_timeout(Some(IMPATIENCE)).unwrap();
+            socket.set_read_timeout(Some(SILENCE_TIMEOUT)).unwrap();
             socket.send_to(b"?", "10.20.2.2:53").unwrap();
             let mut buffer = [0; 100];
             let length = socket.recv(&mut buffer).ok()?;

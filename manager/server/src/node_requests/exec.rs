@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::v1::{
-    DockerErrand, ExecErrand, ExecInput, ExecOutput, ExecSpec, HealthResult, HealthResults,
-    TaskAccess, errand, task_access,
+    ExecInput, ExecOutput, ExecSpec, HealthResult, HealthResults, NodeDockerRequest,
+    NodeExecRequest, TaskAccess, node_request, task_access,
 };
 use model::{Node, NodeState, Task};
 use prost::Message;
@@ -16,7 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
-use super::{CallerChannels, ErrandHandle};
+use super::{CallerChannels, NodeRequestHandle};
 use crate::handlers::find;
 use crate::manager::Manager;
 
@@ -41,7 +41,7 @@ pub(crate) async fn exec(
     }
     let view = manager.read().await?;
     let task = running_task(&view, &spec.task)?;
-    let what = errand::What::Exec(ExecErrand {
+    let what = node_request::What::Exec(NodeExecRequest {
         task_id: task.id.clone(),
         spec: Some(ExecSpec {
             task: task.id.clone(),
@@ -73,7 +73,7 @@ pub(crate) fn access(
     what: task_access::What,
     sent: impl Stream<Item = Result<ExecInput, Status>> + Send + Unpin + 'static,
 ) -> Result<ReceiverStream<Result<ExecOutput, Status>>, Status> {
-    let what = errand::What::Access(TaskAccess {
+    let what = node_request::What::Access(TaskAccess {
         task: task.id.clone(),
         what: Some(what),
     });
@@ -91,8 +91,13 @@ pub(crate) async fn dial_docker(
     let first = sent.next().await.transpose()?.unwrap_or_default();
     let view = manager.read().await?;
     let node = find::find_node(&view, &first.node)?;
-    connect(manager, node, errand::What::Docker(DockerErrand {}), sent)
-        .ok_or_else(|| Status::unavailable(format!("node {} is down", node.description.hostname)))
+    connect(
+        manager,
+        node,
+        node_request::What::Docker(NodeDockerRequest {}),
+        sent,
+    )
+    .ok_or_else(|| Status::unavailable(format!("node {} is down", node.description.hostname)))
 }
 
 /// Asks a task's node for the last results of its health check; `None` if the node doesn't answer.
@@ -101,18 +106,18 @@ pub(crate) async fn health_results(
     node: &Node,
     task: &Task,
 ) -> Option<Vec<HealthResult>> {
-    let what = errand::What::Health(task.id.clone());
+    let what = node_request::What::Health(task.id.clone());
     let mut output = connect(manager, node, what, tokio_stream::pending())?;
     let answer = tokio::time::timeout(HEALTH_TIMEOUT, output.next()).await;
     let decoded = HealthResults::decode(answer.ok()??.ok()?.stdout);
     Some(decoded.ok()?.results)
 }
 
-/// Gives a node the errand, and returns its output; `None` if the node is down.
+/// Gives a node the request, and returns its output; `None` if the node is down.
 pub(super) fn connect(
     manager: &Manager,
     node: &Node,
-    what: errand::What,
+    what: node_request::What,
     typed: impl Stream<Item = Result<ExecInput, Status>> + Send + Unpin + 'static,
 ) -> Option<ReceiverStream<Result<ExecOutput, Status>>> {
     if node.status.state() != NodeState::Ready {
@@ -127,10 +132,10 @@ pub(super) fn connect(
         output: output.clone(),
         ends_with,
     };
-    let errand_handle = manager.errands().give(&node.id, streams, what, ends);
+    let request_handle = manager.node_requests().give(&node.id, streams, what, ends);
     let hostname = node.description.hostname.clone();
     tokio::spawn(watch_over(
-        errand_handle,
+        request_handle,
         hostname,
         typed,
         typing,
@@ -143,7 +148,7 @@ pub(super) fn connect(
 /// Forwards the caller's input, and reports if the node is lost. Returns when the caller has
 /// disconnected or the process has ended.
 async fn watch_over(
-    errand_handle: ErrandHandle,
+    request_handle: NodeRequestHandle,
     node: String,
     mut typed: impl Stream<Item = Result<ExecInput, Status>> + Send + Unpin,
     typing: mpsc::Sender<ExecInput>,
@@ -167,18 +172,18 @@ async fn watch_over(
     };
     let call_back = async {
         tokio::time::sleep(CALL_BACK_TIMEOUT).await;
-        if errand_handle.is_taken() {
+        if request_handle.is_taken() {
             std::future::pending::<()>().await;
         }
     };
-    let trouble = tokio::select! {
+    let error = tokio::select! {
         () = pass_on => return,
         _ = ended => return,
         () = output.closed() => return,
-        () = errand_handle.node_lost() => format!("the connection to node {node} was lost; the command may still be running"),
+        () = request_handle.node_lost() => format!("the connection to node {node} was lost; the command may still be running"),
         () = call_back => format!("node {node} does not answer"),
     };
-    let _ = output.send(Err(Status::unavailable(trouble))).await;
+    let _ = output.send(Err(Status::unavailable(error))).await;
 }
 
 /// A running task: by its ID or the beginning of it, by its name, or any task of a service.

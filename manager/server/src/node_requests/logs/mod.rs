@@ -43,13 +43,13 @@ pub(crate) async fn logs(
     let view = manager.read().await?;
     let target = target(&view, &request)?;
     let (tx, rx) = mpsc::channel(16);
-    let patience = request.follow.then_some(MERGE_DELAY);
+    let max_wait = request.follow.then_some(MERGE_DELAY);
     let collector = Collector {
         manager: manager.clone(),
         target,
         request,
         tx,
-        merge: Merge::new(patience),
+        merge: Merge::new(max_wait),
         reading: FuturesUnordered::new(),
         paused: BTreeMap::new(),
         labels: BTreeMap::new(),

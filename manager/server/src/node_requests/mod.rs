@@ -1,9 +1,9 @@
-//! Errands: single jobs for nodes, such as reading a task's log or running a process in its
+//! Node requests: single jobs for nodes, such as reading a task's log or running a process in its
 //! container.
 //!
-//! A caller opens an errand. The node receives it with its assignments, and calls back with the
-//! result. Both streams are connected here by bounded channels, so a slow reader slows down the
-//! writer. If the caller disconnects, the errand is cancelled. If the node's session ends, the
+//! A caller opens a node request. The node receives it with its assignments, and calls back with
+//! the result. Both streams are connected here by bounded channels, so a slow reader slows down the
+//! writer. If the caller disconnects, the request is cancelled. If the node's session ends, the
 //! caller gets an error.
 
 pub(crate) mod exec;
@@ -15,26 +15,26 @@ mod merge;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use api::v1::{Errand, ExecInput, ExecOutput, NodeLogLine, errand};
+use api::v1::{ExecInput, ExecOutput, NodeLogLine, NodeRequest, node_request};
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
 use crate::dispatcher::SessionStreams;
 
-/// Errands that are under way; clones share them.
+/// Node requests that are under way; clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Errands {
+pub(crate) struct NodeRequests {
     open: Arc<Mutex<BTreeMap<String, Open>>>,
 }
 
-/// An errand, and the caller's ends.
+/// A node request, and the caller's ends.
 struct Open {
     node_id: String,
     /// The caller's ends of the channels; `None` when the node has called back.
     ends: Option<CallerChannels>,
 }
 
-/// The caller's ends of an errand.
+/// The caller's ends of a node request.
 pub(crate) enum CallerChannels {
     /// Where what was printed goes.
     Logs(mpsc::Sender<LogMessage>),
@@ -60,47 +60,47 @@ pub(crate) enum LogMessage {
     End,
 }
 
-/// An errand that was given to a node. Dropping it cancels the errand.
-pub(crate) struct ErrandHandle {
+/// A node request that was given to a node. Dropping it cancels the request.
+pub(crate) struct NodeRequestHandle {
     id: String,
     streams: Arc<SessionStreams>,
-    errands: Errands,
+    node_requests: NodeRequests,
 }
 
-impl Errands {
-    /// Gives a node an errand.
+impl NodeRequests {
+    /// Gives a node a node request.
     pub(crate) fn give(
         &self,
         node_id: &str,
         streams: Arc<SessionStreams>,
-        what: errand::What,
+        what: node_request::What,
         ends: CallerChannels,
-    ) -> ErrandHandle {
+    ) -> NodeRequestHandle {
         let id = identity::new_id();
         let open = Open {
             node_id: node_id.to_owned(),
             ends: Some(ends),
         };
         self.open().insert(id.clone(), open);
-        streams.send(Errand {
+        streams.send(NodeRequest {
             id: id.clone(),
             what: Some(what),
         });
-        ErrandHandle {
+        NodeRequestHandle {
             id,
             streams,
-            errands: self.clone(),
+            node_requests: self.clone(),
         }
     }
 
     /// Connects a node that calls back. This works once, and only for the node that was given the
-    /// errand.
+    /// request.
     pub(crate) fn take(&self, id: &str, node_id: &str) -> Result<CallerChannels, Status> {
         let mut open = self.open();
         let known = open.get_mut(id).filter(|open| open.node_id == node_id);
         known
             .and_then(|open| open.ends.take())
-            .ok_or_else(|| Status::not_found("this node has no such errand: its client is gone"))
+            .ok_or_else(|| Status::not_found("this node has no such request: its client is gone"))
     }
 
     /// The node has finished, so there is nothing to cancel.
@@ -113,10 +113,10 @@ impl Errands {
     }
 }
 
-impl ErrandHandle {
+impl NodeRequestHandle {
     /// Whether the node has called back.
     pub(crate) fn is_taken(&self) -> bool {
-        let open = self.errands.open();
+        let open = self.node_requests.open();
         open.get(&self.id).is_none_or(|open| open.ends.is_none())
     }
 
@@ -126,9 +126,9 @@ impl ErrandHandle {
     }
 }
 
-impl Drop for ErrandHandle {
+impl Drop for NodeRequestHandle {
     fn drop(&mut self) {
-        let open = self.errands.open().remove(&self.id);
+        let open = self.node_requests.open().remove(&self.id);
         if open.is_some() {
             self.streams.take_back(&self.id);
         }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use api::v1::{CompareFilesReply, CompareFilesRequest, ExecInput, FilesErrand, errand};
+use api::v1::{CompareFilesReply, CompareFilesRequest, ExecInput, NodeFilesRequest, node_request};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use model::Node;
@@ -63,7 +63,7 @@ async fn ask(manager: &Manager, node: &Node, request: &Bytes) -> Result<CompareF
         ..ExecInput::default()
     });
     let input = tokio_stream::iter(pieces.collect::<Vec<_>>()).map(Ok);
-    let what = errand::What::Files(FilesErrand {});
+    let what = node_request::What::Files(NodeFilesRequest {});
     let mut output = connect(manager, node, what, input).ok_or_else(silence)?;
 
     let Ok(Some(answer)) = tokio::time::timeout(TIMEOUT, output.next()).await else {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::v1::dispatcher_client::DispatcherClient;
-use api::v1::errand::What;
+use api::v1::node_request::What;
 use api::v1::{
-    CompareFilesRequest, Errand, ExecInput, ExecOutput, HealthResult, HealthResults, LogsErrand,
-    NodeExec, NodeLogLine, NodeLogs,
+    CompareFilesRequest, ExecInput, ExecOutput, HealthResult, HealthResults, NodeExec, NodeLogLine,
+    NodeLogs, NodeLogsRequest, NodeRequest,
 };
 use prost::Message;
 use spec::Timestamp;
@@ -30,19 +30,19 @@ const BYTES: usize = 256 << 10;
 /// Messages that wait to be sent.
 const AHEAD: usize = 4;
 /// How long a manager may take to receive an exit status.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The errands of one session; they end with it.
-pub(crate) struct Errands {
+/// The requests of one session; they end with it.
+pub(crate) struct NodeRequests {
     worker: Worker,
     dispatcher: DispatcherClient<Channel>,
     running: BTreeMap<String, AbortHandle>,
     jobs: JoinSet<String>,
 }
 
-impl Errands {
+impl NodeRequests {
     pub(crate) fn new(worker: Worker, dispatcher: DispatcherClient<Channel>) -> Self {
-        Errands {
+        NodeRequests {
             worker,
             dispatcher,
             running: BTreeMap::new(),
@@ -50,13 +50,13 @@ impl Errands {
         }
     }
 
-    /// Begins an errand, or cancels one.
-    pub(crate) fn begin(&mut self, errand: Errand) {
-        let id = errand.id;
+    /// Begins a node request, or cancels one.
+    pub(crate) fn begin(&mut self, node_request: NodeRequest) {
+        let id = node_request.id;
         let dispatcher = self.dispatcher.clone();
         let executor = self.worker.executor().clone();
         let worker = self.worker.clone();
-        let running = match errand.what {
+        let running = match node_request.what {
             None => return,
             Some(What::Cancel(cancelled)) => {
                 if let Some(running) = self.running.remove(&cancelled) {
@@ -65,82 +65,82 @@ impl Errands {
                 return;
             }
             Some(What::Logs(request)) => {
-                let errand = id.clone();
+                let node_request = id.clone();
                 self.jobs.spawn(async move {
                     let container = worker.container_of(&request.task_id).await;
-                    logs(dispatcher, executor, &errand, container, &request).await;
-                    errand
+                    logs(dispatcher, executor, &node_request, container, &request).await;
+                    node_request
                 })
             }
             Some(What::Exec(request)) => {
-                let errand = id.clone();
+                let node_request = id.clone();
                 self.jobs.spawn(async move {
                     let container = worker.container_of(&request.task_id).await;
                     let spec = request.spec.unwrap_or_default();
                     let run = |input, output| async move {
                         executor.exec(&container?, &spec, input, output).await
                     };
-                    call_back(dispatcher, &errand, run).await;
-                    errand
+                    call_back(dispatcher, &node_request, run).await;
+                    node_request
                 })
             }
             Some(What::Access(request)) => {
                 let Some(what) = request.what else { return };
-                let errand = id.clone();
+                let node_request = id.clone();
                 self.jobs.spawn(async move {
                     let container = worker.container_of(&request.task).await;
                     let run = |input, output| async move {
                         executor.access(&container?, what, input, output).await
                     };
-                    call_back(dispatcher, &errand, run).await;
-                    errand
+                    call_back(dispatcher, &node_request, run).await;
+                    node_request
                 })
             }
             Some(What::Health(task)) => {
-                let errand = id.clone();
+                let node_request = id.clone();
                 self.jobs.spawn(async move {
                     let container = worker.container_of(&task).await;
                     let run =
                         |_, output| async move { health(&*executor, &container?, output).await };
-                    call_back(dispatcher, &errand, run).await;
-                    errand
+                    call_back(dispatcher, &node_request, run).await;
+                    node_request
                 })
             }
             Some(What::History(query)) => {
-                let errand = id.clone();
+                let node_request = id.clone();
                 self.jobs.spawn(async move {
                     let run = |_, output| async move {
                         send_history(&*executor, &query.encoded, output).await
                     };
-                    call_back(dispatcher, &errand, run).await;
-                    errand
+                    call_back(dispatcher, &node_request, run).await;
+                    node_request
                 })
             }
             Some(What::Files(_)) => {
-                let errand = id.clone();
+                let node_request = id.clone();
                 self.jobs.spawn(async move {
                     let run = |input, output| compare_files(&*executor, input, output);
-                    call_back(dispatcher, &errand, run).await;
-                    errand
+                    call_back(dispatcher, &node_request, run).await;
+                    node_request
                 })
             }
             Some(What::Docker(_)) => {
-                let errand = id.clone();
+                let node_request = id.clone();
                 self.jobs.spawn(async move {
                     let socket = executor.docker_socket();
                     let run = |input, output| docker_socket::relay(socket, input, output);
-                    call_back(dispatcher, &errand, run).await;
-                    errand
+                    call_back(dispatcher, &node_request, run).await;
+                    node_request
                 })
             }
         };
         self.running.insert(id, running);
     }
 
-    /// Waits for an errand to end and removes it. Never returns if there is none.
+    /// Waits for a node request to end and removes it. Never returns if there is none.
     pub(crate) async fn tidy(&mut self) {
         match self.jobs.join_next().await {
-            Some(Ok(errand)) => drop(self.running.remove(&errand)),
+            Some(Ok(node_request)) => drop(self.running.remove(&node_request)),
             Some(Err(_)) => {}
             None => std::future::pending().await,
         }
@@ -202,7 +202,7 @@ async fn send_history(
     let query = telemetry::decode(query).map_err(|error| Failure::Invalid(error.to_string()))?;
     let answer = telemetry::encode(&match executor.history() {
         Some(reader) => reader.answer(query).await?,
-        None => telemetry::Answer::default(),
+        None => telemetry::QueryResponse::default(),
     });
     let mut chunks = answer.chunks(BYTES).peekable();
     while let Some(chunk) = chunks.next() {
@@ -221,9 +221,9 @@ async fn send_history(
 async fn logs(
     mut dispatcher: DispatcherClient<Channel>,
     executor: Arc<dyn Executor>,
-    errand: &str,
+    node_request: &str,
     container: Result<String, Failure>,
-    request: &LogsErrand,
+    request: &NodeLogsRequest,
 ) {
     let options = LogOptions {
         follow: request.follow,
@@ -238,7 +238,7 @@ async fn logs(
     };
     let (tx, rx) = mpsc::channel(AHEAD);
     let first = NodeLogs {
-        errand: errand.to_owned(),
+        node_request: node_request.to_owned(),
         ..NodeLogs::default()
     };
     let call = dispatcher.send_logs(ReceiverStream::new(rx));
@@ -249,7 +249,11 @@ async fn logs(
         () = send_lines(tx, first, opened) => call.as_mut().await,
     };
     if let Err(status) = answer {
-        tracing::debug!(errand, reason = status.message(), "a log was not taken");
+        tracing::debug!(
+            node_request,
+            reason = status.message(),
+            "a log was not taken"
+        );
     }
 }
 
@@ -308,15 +312,15 @@ fn wire(line: LogLine) -> NodeLogLine {
     }
 }
 
-/// Connects the input and output of `run` to the caller of an errand.
+/// Connects the input and output of `run` to the caller of a node request.
 async fn call_back<F: Future<Output = Result<(), Failure>>>(
     mut dispatcher: DispatcherClient<Channel>,
-    errand: &str,
+    node_request: &str,
     run: impl FnOnce(mpsc::Receiver<ExecInput>, mpsc::Sender<ExecOutput>) -> F,
 ) {
     let (tx, rx) = mpsc::channel(AHEAD);
     let first = NodeExec {
-        errand: errand.to_owned(),
+        node_request: node_request.to_owned(),
         ..NodeExec::default()
     };
     // We hold the receiver.
@@ -325,7 +329,7 @@ async fn call_back<F: Future<Output = Result<(), Failure>>>(
         Ok(answer) => answer.into_inner(),
         Err(status) => {
             tracing::debug!(
-                errand,
+                node_request,
                 reason = status.message(),
                 "the client of an exec is gone"
             );
@@ -336,19 +340,23 @@ async fn call_back<F: Future<Output = Result<(), Failure>>>(
     let (output, mut outputs) = mpsc::channel::<ExecOutput>(AHEAD);
     // EOF on the input doesn't end the process; a broken connection does.
     let receiving = async {
-        while let Some(message) = input_stream.message().await.map_err(|_| Gone)? {
+        while let Some(message) = input_stream
+            .message()
+            .await
+            .map_err(|_| CallerDisconnected)?
+        {
             if input.send(message).await.is_err() {
                 break;
             }
         }
         drop(input);
-        std::future::pending::<Result<(), Gone>>().await
+        std::future::pending::<Result<(), CallerDisconnected>>().await
     };
     let sending = async {
         loop {
             let output = tokio::select! {
                 output = outputs.recv() => output,
-                () = tx.closed() => return Err(Gone),
+                () = tx.closed() => return Err(CallerDisconnected),
             };
             let Some(output) = output else {
                 return Ok(());
@@ -357,12 +365,12 @@ async fn call_back<F: Future<Output = Result<(), Failure>>>(
                 output: Some(output),
                 ..NodeExec::default()
             };
-            tx.send(message).await.map_err(|_| Gone)?;
+            tx.send(message).await.map_err(|_| CallerDisconnected)?;
         }
     };
     let running = async { Ok(run(inputs, output).await) };
     let done = tokio::select! {
-        Err(Gone) = receiving => return,
+        Err(CallerDisconnected) = receiving => return,
         done = async { tokio::try_join!(running, sending) } => done,
     };
     if let Ok((Err(failure), ())) = done {
@@ -376,8 +384,8 @@ async fn call_back<F: Future<Output = Result<(), Failure>>>(
     // Dropping the call now would cancel messages in flight.
     drop(tx);
     let over = async { while let Ok(Some(_)) = input_stream.message().await {} };
-    let _ = timeout(PATIENCE, over).await;
+    let _ = timeout(REPORT_TIMEOUT, over).await;
 }
 
 /// The caller does not listen any more.
-struct Gone;
+struct CallerDisconnected;

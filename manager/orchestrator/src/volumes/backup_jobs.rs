@@ -2,7 +2,7 @@
 
 use model::{OperationKind, Volume, VolumeOperation, VolumeRequest};
 use spec::Timestamp;
-use spec::backup::{Duty, History};
+use spec::backup::{BackupJob, History};
 use store::View;
 
 use super::group::{is_up, operations_on};
@@ -18,17 +18,17 @@ pub(super) fn next(
     now: Timestamp,
     timers: &mut Plan,
 ) -> Option<VolumeOperation> {
-    let due_at = |volume: &Volume, duty| {
+    let due_at = |volume: &Volume, job| {
         let policy = policies.backup(volume)?;
-        History::from(&volume.backups).due_at(duty, &policy.plan(), now)
+        History::from(&volume.backups).due_at(job, &policy.plan(), now)
     };
     for (volume, _) in policies.backups.values() {
-        for duty in Duty::ALL {
-            match due_at(volume, duty) {
+        for job in BackupJob::ALL {
+            match due_at(volume, job) {
                 Some(due_at) if due_at > now => timers.recheck_at(due_at),
-                Some(_) if may_begin(view, volume, duty) => {
+                Some(_) if may_begin(view, volume, job) => {
                     let request = VolumeRequest {
-                        kind: kind_of(duty).into(),
+                        kind: kind_of(job).into(),
                         volume: volume.name.clone(),
                         ..VolumeRequest::default()
                     };
@@ -39,11 +39,11 @@ pub(super) fn next(
                     // time.
                     let is_due = |id: &String| {
                         view.volumes().get(id).is_some_and(|other| {
-                            due_at(other, duty).is_some_and(|due_at| due_at <= now)
-                                && may_begin(view, other, duty)
+                            due_at(other, job).is_some_and(|due_at| due_at <= now)
+                                && may_begin(view, other, job)
                         })
                     };
-                    if duty == Duty::BackUp {
+                    if job == BackupJob::BackUp {
                         operation.volume_ids.retain(is_due);
                     }
                     return Some(operation);
@@ -55,19 +55,19 @@ pub(super) fn next(
     None
 }
 
-/// Checks whether a duty may begin now. Only a backup begins while less urgent work on the backups
+/// Checks whether a job may begin now. Only a backup begins while less urgent work on the backups
 /// of its volume is under way.
-fn may_begin(view: &View, volume: &Volume, duty: Duty) -> bool {
+fn may_begin(view: &View, volume: &Volume, job: BackupJob) -> bool {
     let unfinished = operations_on(view, volume).filter(|operation| !operation.has_ended());
-    let mut running = unfinished.filter_map(VolumeOperation::duty);
-    is_up(view, &volume.node_id) && running.all(|other| duty == Duty::BackUp && other > duty)
+    let mut running = unfinished.filter_map(VolumeOperation::backup_job);
+    is_up(view, &volume.node_id) && running.all(|other| job == BackupJob::BackUp && other > job)
 }
 
-fn kind_of(duty: Duty) -> OperationKind {
-    match duty {
-        Duty::Probe => OperationKind::ListBackups,
-        Duty::BackUp => OperationKind::Backup,
-        Duty::ReadBack => OperationKind::Verify,
-        Duty::Drill => OperationKind::Drill,
+fn kind_of(job: BackupJob) -> OperationKind {
+    match job {
+        BackupJob::Probe => OperationKind::ListBackups,
+        BackupJob::BackUp => OperationKind::Backup,
+        BackupJob::ReadBack => OperationKind::Verify,
+        BackupJob::Drill => OperationKind::Drill,
     }
 }

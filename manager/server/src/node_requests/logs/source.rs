@@ -3,13 +3,13 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use api::v1::{ArchivedLogs, LogsErrand, LogsRequest, errand};
+use api::v1::{ArchivedLogs, LogsRequest, NodeLogsRequest, node_request};
 use model::{Node, NodeState, Task};
 use spec::Timestamp;
 use store::View;
 use tokio::sync::mpsc;
 
-use super::super::{CallerChannels, ErrandHandle, LogMessage};
+use super::super::{CallerChannels, LogMessage, NodeRequestHandle};
 use crate::manager::Manager;
 
 /// How long a node may take to call back.
@@ -23,7 +23,7 @@ pub(super) struct Source {
     /// Lines up to this time were already read.
     pub(super) after_ns: i64,
     arrivals: mpsc::Receiver<LogMessage>,
-    errand_handle: ErrandHandle,
+    request_handle: NodeRequestHandle,
     node_name: String,
 }
 
@@ -55,7 +55,7 @@ pub(super) fn start(
     };
     // For tasks that are newer than the request, everything is read.
     let is_whole = after_ns != 0 || task.meta.created_at > begun_at;
-    let errand = LogsErrand {
+    let node_request = NodeLogsRequest {
         task_id: task.id.clone(),
         follow: request.follow,
         tail: if is_whole { None } else { request.tail },
@@ -63,7 +63,7 @@ pub(super) fn start(
         until_ms: request.until_ms,
         archived: None,
     };
-    ask(manager, node, errand, after_ns)
+    ask(manager, node, node_request, after_ns)
 }
 
 /// Requests the logs of removed tasks from a node, or says why that is not possible.
@@ -73,20 +73,20 @@ pub(super) fn start_archived(
     archived: ArchivedLogs,
     request: &LogsRequest,
 ) -> Result<Source, String> {
-    let errand = LogsErrand {
+    let node_request = NodeLogsRequest {
         tail: request.tail,
         since_ms: request.since_ms,
         until_ms: request.until_ms,
         archived: Some(archived),
-        ..LogsErrand::default()
+        ..NodeLogsRequest::default()
     };
-    ask(manager, node, errand, 0)
+    ask(manager, node, node_request, 0)
 }
 
 fn ask(
     manager: &Manager,
     node: &Node,
-    errand: LogsErrand,
+    node_request: NodeLogsRequest,
     after_ns: i64,
 ) -> Result<Source, String> {
     let node_name = node.description.hostname.clone();
@@ -100,15 +100,16 @@ fn ask(
         ));
     };
     let (tx, arrivals) = mpsc::channel(CHANNEL_SIZE);
-    let what = errand::What::Logs(errand);
-    let errand_handle = manager
-        .errands()
-        .give(&node.id, streams, what, CallerChannels::Logs(tx));
+    let what = node_request::What::Logs(node_request);
+    let request_handle =
+        manager
+            .node_requests()
+            .give(&node.id, streams, what, CallerChannels::Logs(tx));
     Ok(Source {
         number: 0,
         after_ns,
         arrivals,
-        errand_handle,
+        request_handle,
         node_name,
     })
 }
@@ -125,7 +126,7 @@ impl Source {
     async fn next(&mut self) -> SourceEvent {
         let call_back = async {
             tokio::time::sleep(CALL_BACK_TIMEOUT).await;
-            if self.errand_handle.is_taken() {
+            if self.request_handle.is_taken() {
                 std::future::pending::<()>().await;
             }
         };
@@ -135,7 +136,7 @@ impl Source {
                 Some(message) => SourceEvent::Message(message),
                 None => SourceEvent::Lost(format!("the connection to node {} was lost", self.node_name)),
             },
-            () = self.errand_handle.node_lost() => SourceEvent::Lost(format!("node {} was lost", self.node_name)),
+            () = self.request_handle.node_lost() => SourceEvent::Lost(format!("node {} was lost", self.node_name)),
             () = call_back => SourceEvent::Lost(format!("node {} does not answer", self.node_name)),
         }
     }

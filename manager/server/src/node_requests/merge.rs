@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 /// Lines of several sources that are being merged.
 pub(super) struct Merge<T> {
     /// How long a line waits for silent sources; `None` for as long as they are open.
-    patience: Option<Duration>,
+    max_wait: Option<Duration>,
     sources: BTreeMap<usize, Source<T>>,
     /// The first line of each source, by time.
     heads: BTreeSet<(i64, usize)>,
@@ -27,9 +27,9 @@ struct Line<T> {
 
 impl<T> Merge<T> {
     /// Lines wait for silent sources that long at most; for good without.
-    pub(super) fn new(patience: Option<Duration>) -> Self {
+    pub(super) fn new(max_wait: Option<Duration>) -> Self {
         Merge {
-            patience,
+            max_wait,
             sources: BTreeMap::new(),
             heads: BTreeSet::new(),
             silent: 0,
@@ -110,7 +110,7 @@ impl<T> Merge<T> {
         if self.silent == 0 {
             return Some(head.arrived);
         }
-        self.patience.map(|patience| head.arrived + patience)
+        self.max_wait.map(|max_wait| head.arrived + max_wait)
     }
 
     /// Whether nothing is left, and nothing will come.
@@ -126,8 +126,8 @@ mod tests {
 
     /// Plays `open a`, `a 5` (a line of that time), `close a`, `wait` (a second passes); returns
     /// the lines that come out of it.
-    fn play(patience: Option<Duration>, script: &str) -> String {
-        let mut merge = Merge::new(patience);
+    fn play(max_wait: Option<Duration>, script: &str) -> String {
+        let mut merge = Merge::new(max_wait);
         let mut now = Instant::now();
         let mut seen = Vec::new();
         let number = |name: &str| usize::from(name.as_bytes()[0] - b'a');
@@ -170,13 +170,13 @@ mod tests {
             (second, "open a, a 7, a 3", "a7 a3"),
             (None, "open a, b 1, a 2", "a2"),
         ];
-        for (patience, script, expected) in table {
-            assert_eq!(play(patience, script), expected, "{script}");
+        for (max_wait, script, expected) in table {
+            assert_eq!(play(max_wait, script), expected, "{script}");
         }
     }
 
     #[test]
-    fn the_next_line_is_due_when_patience_ends() {
+    fn the_next_line_is_due_when_the_wait_ends() {
         let start = Instant::now();
         let second = Duration::from_secs(1);
         let mut merge = Merge::new(Some(second));

@@ -3,14 +3,14 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use api::v1::{HistoryQuery, HistoryReply, errand};
+use api::v1::{HistoryQuery, HistoryReply, node_request};
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use model::http::Site;
 use model::{Node, PublishMode};
 use store::View;
 use telemetry::requests::{GroupBy, HIDDEN_PATH};
-use telemetry::{Absence, Answer, NodeAnswer, Query, Reply, SiteInfo};
+use telemetry::{NodeResponse, Query, QueryResponse, Reply, SiteInfo, UnreachableNode};
 use tokio_stream::StreamExt;
 use tonic::Status;
 
@@ -114,12 +114,12 @@ pub(crate) async fn ask_nodes(
     for (node, answer) in nodes.into_iter().zip(answers) {
         let name = node.description.hostname.clone();
         match answer.unwrap_or_else(|_| Err(silence())) {
-            Ok(answer) => reply.nodes.push(NodeAnswer {
+            Ok(answer) => reply.nodes.push(NodeResponse {
                 id: node.id.clone(),
                 name,
                 answer,
             }),
-            Err(status) => reply.absent.push(Absence {
+            Err(status) => reply.absent.push(UnreachableNode {
                 node: name,
                 reason: status.message().to_owned(),
             }),
@@ -134,11 +134,11 @@ async fn ask(
     node: &Node,
     request: HistoryQuery,
     received: &AtomicUsize,
-) -> Result<Answer, Status> {
+) -> Result<QueryResponse, Status> {
     if node.status.unreachable {
         return Err(silence());
     }
-    let what = errand::What::History(request);
+    let what = node_request::What::History(request);
     let mut output = connect(manager, node, what, tokio_stream::pending())
         .ok_or_else(|| Status::unavailable("it is not connected"))?;
     let mut bytes = Vec::new();

@@ -1,4 +1,4 @@
-use api::v1::errand::What;
+use api::v1::node_request::What;
 use api::v1::*;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -25,10 +25,10 @@ fn line(at_ns: i64, text: &str) -> NodeLogLine {
     }
 }
 
-/// A node answers an errand for logs with these lines.
-async fn answer(node: &Hollow, errand: &Errand, lines: Vec<NodeLogLine>) {
+/// A node answers a node request for logs with these lines.
+async fn answer(node: &Hollow, node_request: &NodeRequest, lines: Vec<NodeLogLine>) {
     let first = NodeLogs {
-        errand: errand.id.clone(),
+        node_request: node_request.id.clone(),
         ..NodeLogs::default()
     };
     let then = NodeLogs {
@@ -72,9 +72,9 @@ async fn logs_of_several_tasks_are_merged() {
         .into_inner();
     let reading = tokio::spawn(read(replies));
     for _ in 0..2 {
-        let errand = node.errand().await;
-        let Some(What::Logs(logs)) = &errand.what else {
-            panic!("{errand:?}");
+        let node_request = node.node_request().await;
+        let Some(What::Logs(logs)) = &node_request.what else {
+            panic!("{node_request:?}");
         };
         let slot = node.told().tasks[&logs.task_id].slot;
         let lines = if slot == 1 {
@@ -82,7 +82,7 @@ async fn logs_of_several_tasks_are_merged() {
         } else {
             vec![line(20, "b"), line(30, "c")]
         };
-        answer(&node, &errand, lines).await;
+        answer(&node, &node_request, lines).await;
     }
     let lines = reading.await.expect("read");
     assert_eq!(lines, ["web.1 a", "web.2 b", "web.2 c", "web.1 d"]);
@@ -105,7 +105,7 @@ async fn logs_of_several_tasks_are_merged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_follows_sees_lines_as_they_come_and_takes_the_errand_back() {
+async fn who_follows_sees_lines_as_they_come_and_takes_the_node_request_back() {
     let (mut place, mut node) = place().await;
     let tasks = place.running("web", 2).await;
     let asked = LogsRequest {
@@ -114,14 +114,14 @@ async fn who_follows_sees_lines_as_they_come_and_takes_the_errand_back() {
         ..LogsRequest::default()
     };
     let mut replies = place.control.logs(asked).await.expect("logs").into_inner();
-    let errand = node.errand().await;
+    let node_request = node.node_request().await;
     let (prints, printed) = mpsc::channel(4);
     let mut dispatcher = node.dispatcher.clone();
     let sending = tokio::spawn(async move {
         drop(dispatcher.send_logs(ReceiverStream::new(printed)).await);
     });
     let first = NodeLogs {
-        errand: errand.id.clone(),
+        node_request: node_request.id.clone(),
         lines: vec![line(1, "one")],
         ..NodeLogs::default()
     };
@@ -136,8 +136,8 @@ async fn who_follows_sees_lines_as_they_come_and_takes_the_errand_back() {
     let reply = replies.message().await.expect("a reply").expect("one");
     assert_eq!(reply.lines[0].data, "two");
     drop(replies);
-    let cancel = node.errand().await;
-    assert_eq!(cancel.what, Some(What::Cancel(errand.id)));
+    let cancel = node.node_request().await;
+    assert_eq!(cancel.what, Some(What::Cancel(node_request.id)));
     sending.await.expect("ended");
 }
 
@@ -152,7 +152,7 @@ async fn a_log_that_breaks_off_is_reported_and_requested_again() {
     };
     let mut replies = place.control.logs(asked).await.expect("logs").into_inner();
     let first = NodeLogs {
-        errand: node.errand().await.id,
+        node_request: node.node_request().await.id,
         more: true,
         ..NodeLogs::default()
     };
@@ -160,7 +160,10 @@ async fn a_log_that_breaks_off_is_reported_and_requested_again() {
     sent.expect("taken");
     let reply = replies.message().await.expect("a reply").expect("one");
     assert!(reply.warning.ends_with("was lost"), "{reply:?}");
-    assert!(matches!(node.errand().await.what, Some(What::Logs(_))));
+    assert!(matches!(
+        node.node_request().await.what,
+        Some(What::Logs(_))
+    ));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -179,14 +182,14 @@ async fn a_process_in_a_task_is_joined_with_its_caller() {
     types.send(first).await.expect("typed");
     let asked = place.control.exec(ReceiverStream::new(typed)).await;
     let mut seen = asked.expect("a process").into_inner();
-    let errand = node.errand().await;
-    let Some(What::Exec(exec)) = &errand.what else {
-        panic!("{errand:?}");
+    let node_request = node.node_request().await;
+    let Some(What::Exec(exec)) = &node_request.what else {
+        panic!("{node_request:?}");
     };
     assert_eq!(node.told().tasks[&exec.task_id].slot, 2);
     let (prints, printed) = mpsc::channel(4);
     let first = NodeExec {
-        errand: errand.id.clone(),
+        node_request: node_request.id.clone(),
         ..NodeExec::default()
     };
     prints.send(first).await.expect("sent");
@@ -248,10 +251,10 @@ async fn a_caller_is_told_when_the_node_is_lost() {
         .await
         .expect("a process")
         .into_inner();
-    let errand = node.errand().await;
+    let node_request = node.node_request().await;
     let (prints, printed) = mpsc::channel(4);
     let begun = NodeExec {
-        errand: errand.id,
+        node_request: node_request.id,
         ..NodeExec::default()
     };
     prints.send(begun).await.expect("sent");
