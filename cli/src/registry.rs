@@ -64,6 +64,7 @@ impl RegistryArgs {
             if self.with_registry_auth {
                 spec.task.container.registry_auth = credentials(&reference, invocation)?;
             }
+
             let now = running.iter().find(|known| known.name == spec.name);
             let known = now.filter(|known| runs(known, &spec.task.container.image));
             match (resolve, known) {
@@ -90,6 +91,7 @@ impl RegistryArgs {
                 }
             }
         }
+
         let answers = match (invocation.this_host, lookups.keys().next()) {
             (_, None) => BTreeMap::new(),
             (Some(host), _) => host.look_up(&lookups, invocation)?,
@@ -100,6 +102,7 @@ impl RegistryArgs {
                 )));
             }
         };
+
         let mut warned = BTreeSet::new();
         for spec in specs {
             let image = spec.task.container.image.clone();
@@ -130,6 +133,7 @@ impl RegistryArgs {
                 }
             }
         }
+
         Ok(())
     }
 }
@@ -149,11 +153,13 @@ pub(crate) fn keep_version(spec: &mut ServiceSpec, running: &[ServiceSpec]) -> R
         if !known.task.container.image.contains('@') {
             continue;
         }
+
         let name: Reference = names(known).parse().map_err(|error| Failure::of(&error))?;
         if name.canonical() == wanted.canonical() {
             keep_image(spec, known);
             break;
         }
+
         // `compose adopt` has pushed it, because no registry had this version.
         if known.name == spec.name && name.canonical() == wanted.in_cluster().canonical() {
             names(known).clone_into(&mut spec.task.container.image);

@@ -82,6 +82,7 @@ impl Sources {
             if let Some(path) = plan.inner_source(planned) {
                 return Ok(Some(Source::InRoot(path)));
             }
+
             let source = match mounts::open_source(planned) {
                 Err(error) if denied(&error) => Some(ask_parent(&planned.source)?),
                 other => other?,
@@ -94,6 +95,7 @@ impl Sources {
                 other => Ok(other.map(Source::Path)),
             }
         };
+
         let sources = plan.mounts.iter().zip(mapped.mounts).map(source);
         Ok(Sources {
             mounts: sources.collect::<Result<_>>()?,
@@ -136,6 +138,7 @@ pub(crate) fn while_attached<T>(plan: &RootPlan, work: impl FnOnce() -> Result<T
     const OWN: &str = "/proc/self/ns/mnt";
     let own = std::fs::File::open(OWN).map_err(Error::sys("open", OWN))?;
     clone::unshare(libc::CLONE_NEWNS).map_err(Error::sys("make the namespace", "mnt"))?;
+
     // For shared volumes, the other runtime needs mounts that are still peers of the host's.
     let separated = if plan.propagates(MsFlags::MS_SHARED) {
         make_parent_private(&plan.path)
@@ -146,6 +149,7 @@ pub(crate) fn while_attached<T>(plan: &RootPlan, work: impl FnOnce() -> Result<T
         .and_then(|()| mounts::open_path(&plan.path))
         .and_then(|directory| attach_root(plan, &directory, None))
         .and_then(|_| work());
+
     clone::enter(own.as_fd(), libc::CLONE_NEWNS)
         .map_err(Error::sys("return to the namespace", "mnt"))?;
     done
@@ -210,6 +214,7 @@ pub(crate) fn restrict(plan: &RootPlan, built: WritableRoot) -> Result<Root> {
     {
         root.find_or_create(&plan.working_directory, Create::Directory)?;
     }
+
     let change = sys::Change {
         set: sys::attr::RDONLY,
         ..sys::Change::default()
@@ -217,6 +222,7 @@ pub(crate) fn restrict(plan: &RootPlan, built: WritableRoot) -> Result<Root> {
     for mount in read_only {
         sys::change(mount.as_fd(), change).map_err(Error::sys("make read-only", "a tmpfs"))?;
     }
+
     restrict::read_only(&root, &plan.read_only_paths)?;
     restrict::mask(&root, &plan.masked)?;
     if plan.read_only {
@@ -242,6 +248,7 @@ pub(crate) fn enter(plan: &RootPlan, root: &Root, use_pivot: bool) -> Result<()>
         let mountinfo = "/proc/self/mountinfo";
         let mountinfo =
             std::fs::read_to_string(mountinfo).map_err(Error::sys("read", mountinfo))?;
+
         // Otherwise, this root file system would also appear on the host.
         propagate(Path::new("/"), MsFlags::MS_PRIVATE).map_err(Error::sys("make private", "/"))?;
         mount(
@@ -255,6 +262,7 @@ pub(crate) fn enter(plan: &RootPlan, root: &Root, use_pivot: bool) -> Result<()>
         hide_kernel_files(&mountinfo)?;
         chroot(".").map_err(Error::sys("change root to", "the root file system"))?;
     }
+
     chdir("/").map_err(Error::sys("enter", "/"))?;
     // Only now, because pivot_root(2) refuses a shared root, and an unbindable one can't be the
     // source of read-only paths.

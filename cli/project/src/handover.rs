@@ -30,19 +30,25 @@ impl Runner<'_> {
         if options.no_start || writes_nothing {
             return Ok(outdated);
         }
+
         let active = self.engine.volumes().active_writers()?;
         let containers = self.containers()?;
+
         for service in services {
             let own = writers(project, service);
             for other in &active {
                 let Some(writer) = own.get(&other.volume) else {
                     continue;
                 };
-                let container = containers.iter().find(|one| one.id() == other.record.id);
-                let replica = container.filter(|one| !labels::is_one_off(one));
+
+                let container = containers
+                    .iter()
+                    .find(|container| container.id() == other.record.id);
+                let replica = container.filter(|container| !labels::is_one_off(container));
                 let name = &other.writer.service;
                 let is_in_file = project.disabled.contains(name)
-                    || project.services.iter().any(|one| one.name == *name);
+                    || project.services.iter().any(|listed| listed.name == *name);
+
                 let conflict = match judge(writer, &other.writer) {
                     _ if replica.is_some() && !is_in_file && options.remove_orphans => continue,
                     Verdict::Refused(conflict) => conflict,
@@ -50,9 +56,10 @@ impl Runner<'_> {
                     _ if replica.is_some() && !is_in_file => Conflict::OtherVersion,
                     Verdict::Allowed => continue,
                 };
-                let is_updated = services.iter().any(|one| one.name == *name);
+
+                let is_updated = services.iter().any(|selected| selected.name == *name);
                 let Some(replica) = replica.filter(|_| is_updated) else {
-                    let why = match container.filter(|one| labels::is_one_off(one)) {
+                    let why = match container.filter(|container| labels::is_one_off(container)) {
                         Some(one_off) => format!(
                             "{} writes to it in a container of `compose run`; first run `minictl stop {}`",
                             other.writer,
@@ -63,11 +70,13 @@ impl Runner<'_> {
                     let why = format!("volume {}: {why}", other.volume);
                     return Err(Error::Invalid(why).of_service(&service.name));
                 };
-                if outdated.iter().all(|one| one.id() != replica.id()) {
+
+                if outdated.iter().all(|known| known.id() != replica.id()) {
                     outdated.push(replica.clone());
                 }
             }
         }
+
         Ok(outdated)
     }
 }

@@ -151,15 +151,19 @@ impl Runner<'_> {
             }
         }
         self.keep_site_secrets(&mut project, &history[0].project);
+
         // What had containers then stays, even if it was not in the files.
         project.disabled = target.versions.keys().cloned().collect();
-        let is_deployed = |name: &String| project.services.iter().any(|one| one.name == *name);
+        let is_deployed =
+            |name: &String| project.services.iter().any(|service| service.name == *name);
         let scale = target.versions.iter().filter(|(name, _)| is_deployed(name));
+
         let restores = if with_data {
             self.plan_restores(target, &history)?
         } else {
             Vec::new()
         };
+
         let options = UpOptions {
             reason: Some(release::rollback_reason(target.number, with_data)),
             rollback: Some(RollbackTarget {
@@ -247,7 +251,10 @@ impl Runner<'_> {
                 ));
             }
         }
-        add_missing(&mut restored.secrets, &current.secrets, |one| &one.name);
+
+        add_missing(&mut restored.secrets, &current.secrets, |secret| {
+            &secret.name
+        });
         drop_unused_secrets(restored);
     }
 
@@ -264,6 +271,7 @@ impl Runner<'_> {
         let mut history = self.history()?;
         history.retain(|known| Some(known.number) != entry.replaces);
         let previous = history.iter().find(|known| known.error.is_none());
+
         let mut deployment = Deployment {
             number: next_number(&history),
             time: Timestamp::now(),
@@ -276,6 +284,7 @@ impl Runner<'_> {
             project: completed(project, services, previous.map(|known| &known.project)),
             versions: self.versions()?,
         };
+
         if let Some(newest) = history.first()
             && !entry.touches_data
             && newest.error.is_none()
@@ -289,8 +298,10 @@ impl Runner<'_> {
             }
             return Ok(None);
         }
+
         deployment.changes = deployment.changes_since(history.first());
         self.store(&deployment)?;
+
         let last_good = previous.map(|known| known.number);
         for old in history.iter().skip(KEPT - 1) {
             if ![last_good, entry.rollback_to].contains(&Some(old.number)) {
@@ -382,6 +393,7 @@ fn versions(replicas: &[Container]) -> Versions {
             replicas: 0,
             anonymous_volumes: BTreeMap::new(),
         });
+
         let volumes = anonymous_volumes(container);
         if !volumes.is_empty() {
             let number = labels::number(container);
@@ -420,25 +432,33 @@ fn completed(project: &Project, services: &[&Service], previous: Option<&Project
         services: services.iter().copied().cloned().collect(),
         ..project.clone()
     };
+
     if let Some(previous) = previous {
         let is_in_files = |old: &&Service| {
             project.disabled.contains(&old.name)
-                || project.services.iter().any(|one| one.name == old.name)
+                || project
+                    .services
+                    .iter()
+                    .any(|service| service.name == old.name)
         };
         let others = previous.services.iter().filter(is_in_files);
         let others: Vec<Service> = others.cloned().collect();
-        add_missing(&mut whole.services, &others, |one| &one.name);
+        add_missing(&mut whole.services, &others, |service| &service.name);
+
         if whole.services.len() > services.len() {
-            add_missing(&mut whole.networks, &previous.networks, |one| &one.name);
-            add_missing(&mut whole.volumes, &previous.volumes, |one| &one.name);
-            add_missing(&mut whole.secrets, &previous.secrets, |one| &one.name);
-            add_missing(&mut whole.configs, &previous.configs, |one| &one.name);
+            add_missing(&mut whole.networks, &previous.networks, |network| {
+                &network.name
+            });
+            add_missing(&mut whole.volumes, &previous.volumes, |volume| &volume.name);
+            add_missing(&mut whole.secrets, &previous.secrets, |secret| &secret.name);
+            add_missing(&mut whole.configs, &previous.configs, |config| &config.name);
             drop_unused_secrets(&mut whole);
         }
     }
+
     whole
         .services
-        .sort_by(|one, other| one.name.cmp(&other.name));
+        .sort_by(|left, right| left.name.cmp(&right.name));
     whole
 }
 

@@ -12,6 +12,7 @@
 //! the pace of an update (`rollout`), and what a new container has to prove (`proof`).
 
 mod changes;
+mod converge;
 mod desired;
 mod downtime;
 mod dry_run;

@@ -86,6 +86,7 @@ impl<'a> ReplacementCheck<'a> {
         let is_server = old.iter().all(|old| old.takes_connections(&published));
         // In a shared namespace, the ports may be those of a container that is replaced later.
         let is_judged = is_server && !desired::shares_namespace(project, service);
+
         let expected = match old {
             Some(old) if is_judged => ExpectedPorts::new(&old, &published),
             _ => ExpectedPorts::default(),
@@ -108,6 +109,7 @@ impl<'a> ReplacementCheck<'a> {
             begun: Instant::now(),
             outage: None,
         };
+
         proof.take_baseline()?;
         if let Some(baseline) = proof.replacement.passed.get() {
             proof.baseline.clone_from(baseline);
@@ -237,6 +239,7 @@ impl<'a> ReplacementCheck<'a> {
         if self.sites.is_empty() {
             return Ok(());
         }
+
         let mut readings = Vec::new();
         for stats in sites::probe(self.runner.engine, &self.sites)? {
             for backend in stats.backends.into_iter().filter(|backend| backend.ready) {
@@ -257,6 +260,7 @@ impl<'a> ReplacementCheck<'a> {
                 });
             }
         }
+
         self.trial.record(&readings);
 
         if self.runner.outages.load(Ordering::Relaxed) > usize::from(self.outage.is_some()) {

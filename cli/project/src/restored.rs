@@ -59,6 +59,7 @@ impl Runner<'_> {
             deployed_at: deployment.time.into(),
             jobs: Vec::new(),
         };
+
         let note = || -> Result<()> {
             let copies = self.engine.copies();
             let containers = self.replicas(&[])?;

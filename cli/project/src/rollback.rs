@@ -48,8 +48,11 @@ impl RollbackTarget {
 
 /// Whether a rollback leaves a service out. One whose container others share can't be spared.
 pub(crate) fn is_skipped(project: &Project, service: &Service) -> bool {
-    let application: Vec<_> = project.services.iter().map(|one| &one.spec).collect();
-    let mut owners = project.services.iter().flat_map(|one| one.host.owners());
+    let application: Vec<_> = project.services.iter().map(|other| &other.spec).collect();
+    let mut owners = project
+        .services
+        .iter()
+        .flat_map(|other| other.host.owners());
     release::is_awaited(&service.spec, &application)
         && !owners
             .any(|owner| matches!(owner, compose::Owner::Service(name) if *name == service.name))
@@ -73,7 +76,7 @@ impl Runner<'_> {
             .project
             .services
             .iter()
-            .map(|one| &one.spec)
+            .map(|service| &service.spec)
             .collect();
         let exists = |id: &str| volumes.iter().any(|volume| volume.id() == id);
 
@@ -151,7 +154,7 @@ impl Runner<'_> {
         {
             let own = self.containers()?;
             for other in self.engine.containers().list(false)? {
-                if own.iter().all(|one| one.id() != other.id())
+                if own.iter().all(|container| container.id() != other.id())
                     && copies.is_used_by(volume, other.id())?
                 {
                     return Err(Error::Invalid(format!(
@@ -229,8 +232,12 @@ impl Runner<'_> {
         let Some(target) = &options.rollback else {
             return Ok(());
         };
+
         let timeout = options.wait_timeout;
-        let skips_job = project.services.iter().any(|one| is_skipped(project, one));
+        let skips_job = project
+            .services
+            .iter()
+            .any(|other| is_skipped(project, other));
         if (target.snapshots.is_empty() && !skips_job) || !containers.iter().any(is_active) {
             return Ok(());
         }
@@ -246,6 +253,7 @@ impl Runner<'_> {
                 lasts,
             )?;
         }
+
         if trial::margin_of(&service.spec).is_none() {
             return Ok(());
         }
@@ -256,7 +264,10 @@ impl Runner<'_> {
             let mut answers = ResponseCounts::default();
             for stats in sites::probe(self.engine, &site)? {
                 for backend in stats.backends {
-                    if containers.iter().any(|one| one.short_id() == backend.id) {
+                    if containers
+                        .iter()
+                        .any(|container| container.short_id() == backend.id)
+                    {
                         answers.include(backend.answers);
                     }
                 }

@@ -52,6 +52,7 @@ impl Snapshots {
         if options.rollback.is_some() || options.no_start {
             return Ok(snapshots);
         }
+
         let existing = runner.replicas(&[])?;
         let volumes = written_volumes(runner.engine, project, &existing)?;
         let folders = folders_without_snapshots(project, &existing, &volumes);
@@ -59,12 +60,18 @@ impl Snapshots {
             return Ok(snapshots);
         }
 
-        let application: Vec<&ServiceSpec> = project.services.iter().map(|one| &one.spec).collect();
+        let application: Vec<&ServiceSpec> = project
+            .services
+            .iter()
+            .map(|service| &service.spec)
+            .collect();
         let has_volumes = |spec: &ServiceSpec| volumes.contains_key(&*spec.name);
+
         // If the history can't be read, a snapshot too many is the smaller harm.
         let is_in_doubt = runner.is_half_rolled_back().unwrap_or(true);
         let starts = is_in_doubt || is_release(runner, project, services, &existing, options)?;
         let has_data = |spec: &ServiceSpec| has_volumes(spec) || folders.contains_key(&*spec.name);
+
         let mut unprotected = BTreeSet::<&Path>::new();
         for service in services {
             let effect = Effect {
@@ -184,6 +191,7 @@ impl Snapshots {
         let Some(group) = self.group_of(service) else {
             return Ok(());
         };
+
         let mut ahead = group
             .copied_ahead
             .lock()
@@ -294,6 +302,7 @@ fn folders_without_snapshots<'a>(
         let own = existing
             .iter()
             .filter(|container| labels::service(container) == service.name);
+
         for mount in own.flat_map(|container| &container.record.mounts) {
             let mut protected = volumes
                 .get(name)
@@ -321,7 +330,10 @@ fn is_release(
     existing: &[Container],
     options: &UpOptions,
 ) -> Result<bool> {
-    for service in services.iter().filter(|one| options.replicas(one) > 0) {
+    for service in services
+        .iter()
+        .filter(|service| options.replicas(service) > 0)
+    {
         let own = of_service(existing, &service.name);
         let is_unfinished = |container: &Container| {
             container.state.started_at.is_none()

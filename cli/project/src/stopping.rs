@@ -115,6 +115,7 @@ impl Runner<'_> {
         if self.stop_replaced(old, timeout)? {
             return Ok(true);
         }
+
         let Some(name) = self
             .engine
             .containers()
@@ -122,6 +123,7 @@ impl Runner<'_> {
         else {
             return Ok(true);
         };
+
         let text = format!(
             "Finishing its work in the background, for at most {}",
             rough(OVERTIME)
@@ -142,11 +144,13 @@ impl Runner<'_> {
             ));
             return Ok(false);
         }
+
         let until = Timestamp::now() + time;
         let name = self
             .engine
             .containers()
             .retire(old, Retirement::Reserve { until })?;
+
         if let Some(name) = &name {
             self.tell(
                 "Container",
@@ -286,20 +290,24 @@ impl Runner<'_> {
     pub(crate) fn await_job(&self, container: &Container) -> Result<()> {
         let containers = self.engine.containers();
         let id = container.id();
+
         self.wait_to_the_end("Container", container.name(), None, |_| {
             let Some(after) = containers.overtime(id)? else {
                 return Ok(Verdict::Ready);
             };
+
             if after < OVERTIME && self.check_cancelled().is_ok() {
                 let limit = rough(OVERTIME);
                 return Ok(Verdict::Waiting(format!(
                     "it is finishing its work, for at most {limit}"
                 )));
             }
+
             if container.is_retired() {
                 containers.keep_retired(id)?;
             }
             containers.stop_drained(id, Some(0), false)?;
+
             let handles_signal = true;
             self.warn_of_loss(
                 container,
@@ -310,6 +318,7 @@ impl Runner<'_> {
             );
             Ok(Verdict::Ready)
         })?;
+
         Ok(containers.wait_for_cleanup(&container.record)?)
     }
 
@@ -339,6 +348,7 @@ impl Runner<'_> {
                 drain.successor_serves =
                     self.check_cancelled().is_ok() && self.has_successor(container)?;
             }
+
             let traffic = container.traffic(waited);
             step = drain.next(waited, traffic);
             Ok(match step {

@@ -48,10 +48,12 @@ fn resolve_switch(error: &clap::Error, words: &mut Vec<OsString>) -> Option<()> 
         ErrorKind::UnknownArgument => option == "-=" && name.len() == 2 && name.starts_with('-'),
         _ => false,
     };
+
     let (index, name, value) = words.iter().enumerate().find_map(|(index, word)| {
         let (name, value) = word.to_str()?.split_once('=')?;
         is_meant(name).then(|| (index, name.to_owned(), value.to_lowercase()))
     })?;
+
     match value.as_str() {
         "true" | "1" => words[index] = name.into(),
         "false" | "0" => drop(words.remove(index)),
@@ -75,6 +77,7 @@ pub(crate) fn refuse<'a>(error: &clap::Error, tree: impl FnOnce() -> &'a clap::C
         }
         _ => {}
     }
+
     let typed: Vec<String> = std::env::args_os()
         .skip(1)
         .map(|word| word.to_string_lossy().into_owned())
@@ -94,6 +97,7 @@ fn without_global_options(help: &str) -> String {
             _ => sections.push(line.to_owned()),
         }
     }
+
     let is_global = |section: &String| section.starts_with("Global options:\n");
     let lists_options = |section: &String| {
         let first = section.lines().nth(1);
@@ -105,6 +109,7 @@ fn without_global_options(help: &str) -> String {
     ) else {
         return help.to_owned();
     };
+
     sections.remove(global);
     let before = sections[..last].concat();
     let after = sections[last..].concat();
@@ -145,6 +150,7 @@ fn message(error: &clap::Error, command: &clap::Command, path: &str) -> String {
             if let Some(instead) = alternatives::flag(command, verbs, typed) {
                 return format!("{what}: {instead}");
             }
+
             let flags = command.get_arguments().filter_map(clap::Arg::get_long);
             let flags = flags.map(|flag| format!("--{flag}"));
             format!("{what}{}", did_you_mean(typed, flags))
@@ -156,6 +162,7 @@ fn message(error: &clap::Error, command: &clap::Command, path: &str) -> String {
             if let Some(instead) = alternatives::verb(command, verbs, &typed) {
                 return format!("{what}: {instead}");
             }
+
             let known = command.get_subcommands().filter(|verb| !verb.is_hide_set());
             let known = known.flat_map(clap::Command::get_name_and_visible_aliases);
             format!("{what}{}", did_you_mean(&typed, known.map(str::to_owned)))
@@ -178,6 +185,7 @@ fn message(error: &clap::Error, command: &clap::Command, path: &str) -> String {
                 .replace("\n ", "")
         }
     };
+
     format!("{what}; see `{path} --help`")
 }
 
@@ -189,6 +197,7 @@ fn invalid_value(error: &clap::Error) -> Option<String> {
         .split(' ')
         .next()
         .filter(|name| name.starts_with('-'))?;
+
     if let Some(not_a_number) = error.source()?.downcast_ref::<ParseIntError>() {
         let why = match not_a_number.kind() {
             IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => "the number is too large",
@@ -197,6 +206,7 @@ fn invalid_value(error: &clap::Error) -> Option<String> {
         let value = context(error, ContextKind::InvalidValue);
         return Some(format!("invalid {option} {value:?}: {why}"));
     }
+
     let told = error.source()?.to_string();
     let (_, rest) = told.strip_prefix("invalid ")?.split_once(" \"")?;
     Some(format!("invalid {option} \"{rest}"))

@@ -59,6 +59,7 @@ impl<S: Store> Attempt<'_, S> {
                     return Err(rejection(order.state().error.as_ref()));
                 }
             }
+
             let asked_for = self
                 .retry_after
                 .get()
@@ -67,6 +68,7 @@ impl<S: Store> Attempt<'_, S> {
             sleep(asked_for.clamp(shortest, Duration::from_secs(30))).await;
             order.refresh().await?;
         }
+
         Err(Error::Temporary(
             "the ACME server has not finished the order yet".to_owned(),
         ))
@@ -86,12 +88,14 @@ impl<S: Store> Attempt<'_, S> {
             }
             return Ok((order, stored.key_pem));
         }
+
         self.prepare(&known).await?;
         if !self.state.may_order(now()) {
             return Err(Error::Temporary(
                 "it waits its turn: Let's Encrypt allows 300 orders in 3 hours".to_owned(),
             ));
         }
+
         let order = self.place(&known).await?;
         let stored = AcmeOrder {
             url: order.url().to_owned(),
@@ -141,6 +145,7 @@ impl<S: Store> Attempt<'_, S> {
                 "the ACME server has no profile {profile:?}; it offers {offered:?}"
             )));
         }
+
         let names = [self
             .name
             .parse()
@@ -149,6 +154,7 @@ impl<S: Store> Attempt<'_, S> {
             "" => NewOrder::new(&names),
             _ => NewOrder::new(&names).profile(profile),
         };
+
         if let Some(old) =
             identifier(known).filter(|_| known.directory == settings::directory(settings))
         {
@@ -164,6 +170,7 @@ impl<S: Store> Attempt<'_, S> {
                 },
             }
         }
+
         Ok(self.account.new_order(&request()).await?)
     }
 
@@ -176,12 +183,14 @@ impl<S: Store> Attempt<'_, S> {
             if authorization.status != AuthorizationStatus::Pending {
                 continue;
             }
+
             let mut challenge = authorization
                 .challenge(kind.clone())
                 .ok_or_else(|| Error::Rejected(format!("it offers no challenge {kind:?}")))?;
             if challenge.status != ChallengeStatus::Pending {
                 continue;
             }
+
             if let Some(zone) = zone {
                 self.present(DnsRecord {
                     name: format!("_acme-challenge.{zone}."),
@@ -207,6 +216,7 @@ impl<S: Store> Attempt<'_, S> {
         {
             tracing::warn!(old.name, %error, "an old TXT record is left behind");
         }
+
         self.store
             .edit(self.name, |known| known.record = Some(record.clone()))
             .await?;

@@ -173,12 +173,14 @@ pub(crate) fn failed(
         pause = (MINUTE * 4_u32.pow(known.rejections.min(5))).min(6 * HOUR);
         (known.order, known.rejections) = (None, known.rejections.saturating_add(1));
     }
+
     if known.pair.is_some() {
         pause = pause.min(lifetime(known) / 25).max(SECOND);
     }
     if matches!(error, Error::RateLimited(_)) && asked_for.is_none() {
         pause = pause.max(HOUR);
     }
+
     known.retry_at = Some(
         asked_for
             .unwrap_or(now)

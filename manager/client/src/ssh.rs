@@ -57,6 +57,7 @@ pub fn command(host: &str, words: &[&str]) -> Command {
         "-oConnectTimeout=30",
         "-oServerAliveInterval=15",
     ]);
+
     match control_socket(host) {
         Some(socket) => ssh
             .args(["-oControlMaster=auto", "-oControlPersist=60", "-S"])
@@ -130,9 +131,11 @@ fn control_socket(host: &str) -> Option<PathBuf> {
 fn route(host: &str, configuration: impl Fn(&str) -> Option<String>) -> Option<String> {
     let mut route = String::new();
     let mut hops = vec![host.to_owned()];
+
     for _ in 0..=MAX_HOPS {
         let hop = hops.pop()?;
         let settings = configuration(&hop)?;
+
         for (key, value) in settings.lines().filter_map(|line| line.split_once(' ')) {
             match key {
                 "proxycommand" => return None,
@@ -146,6 +149,7 @@ fn route(host: &str, configuration: impl Fn(&str) -> Option<String>) -> Option<S
                 _ => {}
             }
         }
+
         route.push_str(&format!("{hop}\n{settings}\n"));
         if hops.is_empty() {
             return Some(route);

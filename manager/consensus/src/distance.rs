@@ -173,6 +173,7 @@ impl Distances {
                 .call(&member, Rpc::Ping, message.into(), PING_TIMEOUT)
                 .await;
             let reply = answer.ok().and_then(|bytes| PingReply::decode(bytes).ok());
+
             let pause = self.change(|known| {
                 let path = known.paths.entry(id).or_default();
                 path.answers = reply.is_some();
@@ -188,6 +189,7 @@ impl Distances {
                     FIRST_PING_INTERVAL
                 }
             });
+
             tokio::time::sleep(pause).await;
         }
     }

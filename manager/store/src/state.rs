@@ -234,6 +234,7 @@ impl State {
                 events: Vec::new(),
             };
         }
+
         let Transaction {
             request_id,
             term,
@@ -260,6 +261,7 @@ impl State {
                 }
             }
         };
+
         let reply = TransactionReply {
             version: self.version,
             refusal,

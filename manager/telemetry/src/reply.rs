@@ -163,6 +163,7 @@ impl Reply {
         if let further @ 1.. = self.gaps().skip(MAX_GAPS).count() {
             warnings.push(format!("further gaps in the history: {further}"));
         }
+
         let began = self.began();
         for node in &self.nodes {
             warnings.extend(node.lateness(began));
@@ -173,6 +174,7 @@ impl Reply {
             let of_requests = node.answer.requests.warning.iter();
             warnings.extend(of_requests.map(|warning| format!("{}: {warning}", node.name)));
         }
+
         warnings
     }
 

@@ -52,6 +52,7 @@ fn memory(memory: &LinuxMemory, limits: &mut LimitWrites) {
             "memory limit",
         ));
     }
+
     match swap(limit, given(memory.swap())) {
         Ok(None) => {}
         Ok(Some(value)) => {
@@ -76,6 +77,7 @@ fn memory(memory: &LinuxMemory, limits: &mut LimitWrites) {
             limits.refuse(Controller::Memory, name, reason);
         }
     }
+
     if let Some(reservation) = given(memory.reservation()) {
         // "Unlimited" means no protection. On v1, it is a soft limit that is never reached.
         let value = reservation.max(0);
@@ -86,6 +88,7 @@ fn memory(memory: &LinuxMemory, limits: &mut LimitWrites) {
             "memory reservation",
         ));
     }
+
     if let Some(swappiness) = memory.swappiness() {
         let limit = format!("memory swappiness {swappiness}");
         limits.refuse(
@@ -127,6 +130,7 @@ fn cpu(cpu: &LinuxCpu, limits: &mut LimitWrites) {
         write.limit = format!("cpu shares {shares}");
         limits.writes.push(write);
     }
+
     let period = cpu.period().filter(|period| *period != 0);
     let quota = given(cpu.quota());
     if period.is_some() || quota.is_some() {
@@ -143,6 +147,7 @@ fn cpu(cpu: &LinuxCpu, limits: &mut LimitWrites) {
                 .hint("a burst needs a quota that is at least as large"),
         );
     }
+
     if let Some(idle) = cpu.idle() {
         limits.writes.push(
             Write::new(Controller::Cpu, "cpu.idle", idle, "cpu idle").hint("it must be 0 or 1"),
@@ -157,6 +162,7 @@ fn cpu(cpu: &LinuxCpu, limits: &mut LimitWrites) {
             "cgroup v2 does not support realtime limits: remove it",
         );
     }
+
     for (list, file, limit) in [
         (cpu.cpus(), "cpuset.cpus", "cpus"),
         (cpu.mems(), "cpuset.mems", "memory nodes"),
@@ -189,6 +195,7 @@ fn io(io: &LinuxBlockIo, limits: &mut LimitWrites) {
     let scheduler =
         "no I/O scheduler of this host supports weights: use bfq or iocost, or remove the weight";
     let range = "a weight must be from 10 to 1000";
+
     if let Some(weight) = io.weight().filter(|weight| *weight != 0) {
         limits.writes.push(
             Write::new(Controller::Io, "io.bfq.weight", weight, "block I/O weight")
@@ -211,6 +218,7 @@ fn io(io: &LinuxBlockIo, limits: &mut LimitWrites) {
         );
         merge_weights(&mut limits.writes);
     }
+
     for device in io.weight_device().iter().flatten() {
         if let Some(weight) = device.weight() {
             let value = format!("{}:{} {weight}", device.major(), device.minor());
@@ -221,6 +229,7 @@ fn io(io: &LinuxBlockIo, limits: &mut LimitWrites) {
             );
         }
     }
+
     for (device, rates) in throttles(io) {
         let value = format!("{}:{} {rates}", device.0, device.1);
         limits.writes.push(

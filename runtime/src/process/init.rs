@@ -78,24 +78,29 @@ fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Inf
         // write its own settings then.
         process::undumpable().map_err(Error::sys("protect", "the first process"))?;
     }
+
     if let Some(streams) = &setup.streams {
         program::place_streams(streams)?;
     }
+
     enter_namespaces(&setup)?;
     let shared_mounts = leave_shared_mounts(&setup)?;
     let sources = Sources::open(&plan.root, mapped, |path| setup.channel.ask_to_open(path))?;
     set_up_namespaces(&setup)?;
+
     umask(Mode::empty());
     let (root, terminal) = set_up_root(&setup, sources)?;
     match shared_mounts {
         Some(namespace) => rootfs::enter_shared(&root, &namespace, &setup.mount_point)?,
         None => rootfs::enter(&plan.root, &root, setup.use_pivot)?,
     }
+
     program::write_settings(&plan.process, &setup.proc)?;
     program::set_attributes(&plan.process)?;
     if let Some(terminal) = terminal {
         console::take(terminal)?;
     }
+
     // The container's user may have access where root does not.
     let directory_pending = match program::enter_directory(&plan.process.cwd) {
         Err(error) if error.kind() == ErrorKind::Permission => true,
@@ -103,6 +108,7 @@ fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Inf
     };
     let path = program::find(&plan.process)?;
     let prepared = PreparedExec::new(&plan.process, &path)?;
+
     // No descriptors of the host may stay open while it waits.
     let Setup {
         mut plan,
@@ -119,6 +125,7 @@ fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Inf
     } = setup;
     drop((entry, proc, streams, console, root));
     plan.joined.clear();
+
     if !die_with_parent {
         process::die_with_parent(false)
             .map_err(Error::sys("withdraw", "a signal at the parent's end"))?;
@@ -126,6 +133,7 @@ fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Inf
     if barrier.is_some() {
         process::exit_on_signals();
     }
+
     channel.report(&Report::Created)?;
     // The barrier is closed here, so the container does not count as created any more when `start`
     // returns.
@@ -137,6 +145,7 @@ fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Inf
             None => exit_unstarted(),
         },
     };
+
     let channel = starter.as_ref().unwrap_or(&channel);
     let context = ExecContext {
         channel,
@@ -152,6 +161,7 @@ fn carry_out(mut setup: Setup, mapped: MappedMounts) -> Result<std::convert::Inf
             &state,
         )
     };
+
     let error = program::exec_program(&plan.process, &prepared, &context, run_hooks);
     let _ = channel.report(&Report::Failed(error));
     process::exit_now(1)
@@ -215,16 +225,19 @@ fn set_up_namespaces(setup: &Setup) -> Result<()> {
     if plan.namespaces.is_new(Kind::Network) {
         network::set_loopback_up()?;
     }
+
     if plan.namespaces.has(Kind::User) {
         process::set_user(0, 0, &[]).map_err(Error::sys("become", "root of the user namespace"))?;
         process::die_with_parent(true)
             .map_err(Error::sys("ask for", "a signal at the parent's end"))?;
     }
+
     // After joining the cgroups, because the current one becomes the root of the namespace.
     if plan.namespaces.is_new(Kind::Cgroup) {
         clone::unshare(libc::CLONE_NEWCGROUP)
             .map_err(Error::sys("make the namespace", "cgroup"))?;
     }
+
     setsid().map_err(Error::sys("begin", "a session"))?;
     if let Some(name) = &plan.hostname {
         process::set_host_name(name.as_bytes()).map_err(Error::sys("set hostname", name))?;

@@ -169,6 +169,7 @@ impl LogConfig {
                 .parse::<ByteSize>()
                 .map_err(|error| ParseError { what, ..error })
         };
+
         match (name, self.driver) {
             ("max-size" | "cache-max-size", _) => {
                 settings.max_size = Some(size("log option max-size")?)
@@ -206,6 +207,7 @@ impl LogConfig {
             let why = "the placeholders are .ID, .FullID, .Name, .ImageID, .ImageFullID, .ImageName and .DaemonName";
             ParseError::new("log option tag", template, why, "{{.Name}}")
         };
+
         let mut tag = String::new();
         let mut rest = template;
         while let Some((text, after)) = rest.split_once("{{") {

@@ -113,6 +113,7 @@ impl MergeInputs<'_> {
                 None => plan.conflicts.push(path.to_owned()),
             }
         }
+
         plan.written = written.into_iter().map(Path::to_owned).collect();
         plan.conflicts.sort();
         plan

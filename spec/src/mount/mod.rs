@@ -146,6 +146,7 @@ impl MountSpec {
             [source, target, options] => (Some(*source), *target, *options),
             _ => return Err(fail("it is not SOURCE:TARGET:OPTIONS".to_owned())),
         };
+
         let target = absolute(target).map_err(|why| fail(why.into()))?;
         let mut spec = MountSpec {
             source: match source {
@@ -171,6 +172,7 @@ impl MountSpec {
             propagation: None,
             subpath: None,
         };
+
         for option in options.split(',').filter(|option| !option.is_empty()) {
             match (option, &mut spec.source) {
                 ("rw", _) => spec.read_only = false,
@@ -216,6 +218,7 @@ impl MountSpec {
     pub fn parse_tmpfs(text: &str) -> Result<MountSpec, ParseError> {
         let fail = |why: MountError| ParseError::new("tmpfs", text, why, TMPFS_EXAMPLE);
         let (target, given) = text.split_once(':').unwrap_or((text, ""));
+
         let mut size = None;
         let mut mode = None;
         let mut options = Vec::new();
@@ -229,6 +232,7 @@ impl MountSpec {
                 _ => options.push(tmpfs_option(option).map_err(fail)?),
             }
         }
+
         Ok(MountSpec {
             source: MountSource::Tmpfs {
                 size,
@@ -302,6 +306,7 @@ impl MountKeys {
                 PROPAGATIONS.join(", "),
             ));
         }
+
         let kind = self.kind;
         let of_bind = self.propagation.is_some() || self.not_recursive || self.create;
         let of_volume = self.nocopy || !self.labels.is_empty() || !self.options.is_empty();
@@ -316,6 +321,7 @@ impl MountKeys {
         if let Some((_, keys)) = alien.iter().find(|(alien, _)| *alien) {
             return Err(MountError::OtherType(keys));
         }
+
         let source = match (kind, self.source) {
             (MountKind::Bind, None) => return Err(MountError::NoSource),
             (MountKind::Bind, Some(path)) if path.starts_with('/') => MountSource::Bind {
@@ -349,6 +355,7 @@ impl MountKeys {
                     .collect::<Result<_, _>>()?,
             },
         };
+
         let mount = MountSpec {
             source,
             target,
@@ -416,6 +423,7 @@ fn read(text: &str, current_dir: Option<&Path>) -> Result<MountKeys, MountError>
             _ => return Err(MountError::UnknownKey(key)),
         }
     }
+
     if keys.target.is_empty() {
         return Err(MountError::NoTarget);
     }

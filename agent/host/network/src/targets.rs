@@ -21,6 +21,7 @@ pub(crate) fn targets<K: Ord>(
 ) -> BTreeMap<K, Vec<Target<'_>>> {
     let mut by_age: Vec<&Endpoint> = endpoints.iter().collect();
     by_age.sort_by_key(|endpoint| endpoint.connected);
+
     let mut all: BTreeMap<K, Vec<Target<'_>>> = BTreeMap::new();
     for endpoint in by_age {
         let group = &endpoint.port_group;
@@ -32,6 +33,7 @@ pub(crate) fn targets<K: Ord>(
             targets.push(Target { endpoint, address });
         }
     }
+
     for targets in all.values_mut() {
         if targets.iter().any(|target| !target.endpoint.is_withdrawn) {
             targets.retain(|target| !target.endpoint.is_withdrawn);

@@ -59,13 +59,14 @@ impl FrameStore {
         let Some(began) = self.began()? else {
             return Ok(QueryResponse::default());
         };
+
         let mut steps = BTreeMap::new();
         let mut gaps = Gaps::default();
         for window in &query.windows {
             let Range { mut start, end } = window.time();
             // The newest part of a window is only in the finer resolutions.
             let resolutions = Resolution::ALL.into_iter().rev();
-            for resolution in resolutions.filter(|one| *one <= window.resolution()) {
+            for resolution in resolutions.filter(|candidate| *candidate <= window.resolution()) {
                 self.for_each(resolution, start..end.min(now), |mut frame| {
                     let frame_end = frame.start + resolution.step();
                     gaps.note(start.max(began)..frame.start, 0);
@@ -77,6 +78,7 @@ impl FrameStore {
             }
             gaps.note(start.max(began)..end.min(Resolution::Fine.floor(now)), 0);
         }
+
         let mut frames: Vec<Frame> = steps.into_values().collect();
         query.keep_under_pressure(&mut frames);
         Ok(QueryResponse {
@@ -106,6 +108,7 @@ impl FrameStore {
             Some(known) if known <= until => known,
             _ => self.end_of_newest(coarser, until)?,
         };
+
         if from < until {
             let mut sums = BTreeMap::new();
             self.for_each(finer, from..until, |frame| {
@@ -114,11 +117,13 @@ impl FrameStore {
             for sum in sums.values() {
                 self.write(coarser, sum)?;
             }
+
             self.expire(finer, now)?;
             if coarser == Resolution::Coarse {
                 self.expire(coarser, now)?;
             }
         }
+
         self.summed_until.insert(coarser, until);
         Ok(())
     }

@@ -169,12 +169,14 @@ impl Core {
                 } => Some((member_id.clone(), *incarnation)),
                 _ => None,
             };
+
             let _ = self.foca.handle_timer(timer, &mut self.runtime);
             if let Some((node, incarnation)) = suspected {
                 self.clear_suspicion(node, incarnation);
             }
             self.schedule(now);
         }
+
         let current = |address| {
             let mut alive = self.foca.iter_members().map(Member::id);
             alive.find(|node| node.address == address).cloned()
@@ -214,6 +216,7 @@ impl Core {
         let members = self.foca.iter_membership_state();
         // Earlier lives of this node are down, which does not matter for the current one.
         let known = members.filter(|member| !member.id().id.is_empty() && member.id().id != *own);
+
         let mut standings = BTreeMap::new();
         for member in known {
             let standing = match member.state() {

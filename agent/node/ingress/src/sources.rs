@@ -108,6 +108,7 @@ fn share(shared: &mut Listener, of_projects: &Listener) -> Vec<Problem> {
             if !wants_same_requests(route, rival) {
                 continue;
             }
+
             rival.is_standby |= is_ready;
             route.is_standby = !is_ready;
             let reason = format!(
@@ -117,6 +118,7 @@ fn share(shared: &mut Listener, of_projects: &Listener) -> Vec<Problem> {
             conflicts.push(Problem::of_route(port, route, &reason));
         }
     }
+
     shared.routes.extend(routes);
     let certificates = of_projects.certificates.iter().cloned();
     shared.certificates.extend(certificates);

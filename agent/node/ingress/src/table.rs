@@ -42,6 +42,7 @@ impl<T: Clone> Table<T> {
                 vec!["every host".to_owned()]
             };
         }
+
         let mut taken = Vec::new();
         for host in hosts {
             let paths = match host.strip_prefix("*.") {
@@ -145,9 +146,11 @@ pub(crate) fn host_name(authority: &str) -> Option<Cow<'_, str>> {
             None => (authority, None),
         },
     };
+
     if port.is_some_and(|port| port.len() > 5 || !port.bytes().all(|byte| byte.is_ascii_digit())) {
         return None;
     }
+
     let name = name.strip_suffix('.').unwrap_or(name);
     let fine = |byte: u8| {
         byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'[' | b']' | b':')
@@ -155,6 +158,7 @@ pub(crate) fn host_name(authority: &str) -> Option<Cow<'_, str>> {
     if name.is_empty() || !name.bytes().all(fine) {
         return None;
     }
+
     Some(if name.bytes().any(|byte| byte.is_ascii_uppercase()) {
         Cow::Owned(name.to_ascii_lowercase())
     } else {

@@ -111,10 +111,12 @@ fn save(
             return Err(Failure::new(Cause::Other, why));
         }
     }
+
     for digest in &digests {
         let name = blobs.path().join(DATA).join(digest.hex());
         store.link_blob(digest, &name).map_err(failed)?;
     }
+
     let path = memory.path.join(DATA).join(STATE);
     let written = File::create(&path)
         .and_then(|mut file| backup::write(state).try_for_each(|chunk| file.write_all(&chunk)));

@@ -70,11 +70,13 @@ pub(crate) async fn renew(member: &Member, address: &str) -> Result<(), Status> 
         request_pem: key.request_pem().map_err(invalid)?,
         ..IssueRequest::default()
     };
+
     let reply = AuthorityClient::new(member.channel(address))
         .issue(request)
         .await
         .map_err(with_cause)?
         .into_inner();
+
     let bundle = TrustBundle::from_pem(&reply.roots_pem).map_err(invalid)?;
     let credential = Credential {
         key_pem: key.pem(),
@@ -84,6 +86,7 @@ pub(crate) async fn renew(member: &Member, address: &str) -> Result<(), Status> 
     member
         .replace_credential(credential)
         .map_err(Status::internal)?;
+
     tracing::info!(role = %member.peer().role, until = %member.peer().not_after, "another certificate");
     Ok(())
 }

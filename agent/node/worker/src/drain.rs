@@ -85,6 +85,7 @@ impl Stop {
                     break;
                 }
             };
+
             let plan = self.plan();
             let drain = Drain {
                 timeout: plan.drain_timeout,
@@ -108,9 +109,11 @@ impl Stop {
                 reported = Some((traffic.open, Instant::now()));
                 self.report(StopProgress::Draining(traffic.open));
             }
+
             let counting = begun.elapsed() - waited;
             sleep((counting * PART).clamp(LOOK, REPORT)).await;
         }
+
         if reported.is_some() {
             self.report(StopProgress::Draining(0));
         }

@@ -75,6 +75,7 @@ pub(crate) fn project(name: &str, root: &Node, notes: &Notes) -> Result<Project>
         configs: tables.configs.configs(),
         ..Project::default()
     };
+
     // Tools would take objects with this label for those of a cluster.
     let services = project.services.iter_mut();
     let labels = services.map(|service| &mut service.spec.task.container.labels);
@@ -108,6 +109,7 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
     let configs = fields.get("configs");
     fields.unsupported(&[("models", "models are not supported")]);
     fields.finish()?;
+
     let mut secrets = Files::read(Kind::Secret, secrets, stack)?;
     let mut tables = Tables {
         stack,
@@ -116,6 +118,7 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
         secrets,
         configs: Files::read(Kind::Config, configs, stack)?,
     };
+
     let entries = match &services {
         Some(services) => services.entries()?,
         None => Vec::new(),
@@ -129,12 +132,14 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
             crate::canonical::NO_SERVICES,
         ));
     }
+
     let mut made = Vec::new();
     let mut published = BTreeMap::new();
     for (key, view) in entries {
         let service = service::service(key, &view, &mut tables)?;
         let short = &key.text;
         claim_ports(short, &service.spec.endpoint, &view, &mut published)?;
+
         let sites = Site::served(&service.spec);
         if let Some(why) = Site::obstacle(&sites) {
             return Err(view.fault(why));
@@ -146,8 +151,10 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
         if let Some(warning) = made.iter().find_map(conflict) {
             view.warn(warning);
         }
+
         made.push(service);
     }
+
     links::connect(&mut made)?;
     if !notes.on_host {
         protection::require_leases(made.iter_mut().map(|service| &mut service.spec).collect());
@@ -174,6 +181,7 @@ fn claim_ports(
         if port.published == 0 || port.mode() == PublishMode::Host {
             continue;
         }
+
         let claim = (name.to_owned(), view.at(), port.mode());
         let before = published.insert((port.published, port.protocol), claim);
         if let Some((other, _, mode)) = before {

@@ -102,6 +102,7 @@ pub(super) fn refuse_data_of_stack(
     {
         return Ok(());
     }
+
     let refusal = |data: String, advice: &str| {
         Err(Failure::new(format!(
             "stack {name} has left {data}, and a project would not see it; {advice}, or save what you need and remove it with `minictl volume rm`"
@@ -121,10 +122,12 @@ pub(super) fn refuse_data_of_stack(
             return in_volume(path, &volume.name);
         }
     }
+
     for volume in volumes_of_stack(name, invocation)? {
         if writes_to_files && let Some(path) = &volume.project_path {
             return in_volume(path, &volume.name);
         }
+
         let is_wanted = project.volumes.iter().any(|own| own.name == volume.name);
         if is_wanted && local.iter().all(|here| here.name != volume.name) {
             let data = format!("volume {} on {}", volume.name, volume.node);

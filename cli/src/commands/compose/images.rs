@@ -44,80 +44,117 @@ impl ImageArgs {
         caller: &Caller,
     ) -> Result<(), Failure> {
         let hooks = hook_images(services);
-        let services = &services.iter().copied().chain(&hooks).collect::<Vec<_>>();
-        let given = match self.pull.as_str() {
-            "always" => Some(PullPolicy::Always),
-            "never" => Some(PullPolicy::Never),
-            "missing" | "if_not_present" | "build" => Some(PullPolicy::Missing),
-            _ => None,
-        };
-        let find = |service: &Service| {
-            let platform = service.host.platform.as_deref();
-            engine.images().get_for(image_of(service), platform)
-        };
-        let is_missing = |service: &Service| find(service).is_err();
-        let build_of = |service: &Service| service.host.build.clone().filter(|_| !self.no_build);
-        let must_build = |service: &Service| {
-            build_of(service)
-                .is_some_and(|build| self.build || self.pull == "build" || build.always)
-        };
-        let builders = |name: &str| {
-            let all = services.iter().copied();
-            all.filter(|one| image_of(one) == name && build_of(one).is_some())
-                .collect::<Vec<_>>()
-        };
-        let mut to_pull = services.clone();
-        to_pull.retain(|service| {
-            let policy = given.or(service.spec.task.container.pull_policy().ok());
-            let is_built = builders(image_of(service)).into_iter().any(must_build);
-            let has_name = !service
-                .host
-                .build
-                .as_ref()
-                .is_some_and(|build| build.is_only_source);
-            let is_wanted = match policy.unwrap_or_default() {
-                PullPolicy::Always => true,
-                PullPolicy::Missing => is_missing(service),
-                PullPolicy::Never => false,
-            };
-            is_wanted && has_name && !is_built
-        });
-        let to_build = || {
-            let mut all = services.clone();
-            all.retain(|one| must_build(one) || (build_of(one).is_some() && is_missing(one)));
-            all
-        };
+        let services: Vec<&Service> = services.iter().copied().chain(&hooks).collect();
+        let to_pull = self.to_pull(engine, &services);
+
         if dry_run {
             report_each(&to_pull, "Would be pulled");
-            report_each(&to_build(), "Would be built");
+            report_each(&self.to_build(engine, &services), "Would be built");
             return Ok(());
         }
-        for (name, failure) in pull_all(engine, project, &to_pull, self.quiet_pull) {
-            if builders(name).is_empty() {
+
+        for (image, failure) in pull_all(engine, project, &to_pull, self.quiet_pull) {
+            if !users_of(image, &services).any(|user| self.can_build(user)) {
                 return Err(failure);
             }
         }
-        build_all(
-            engine,
-            project,
-            &to_build(),
-            &BuildOptions::quiet(self.quiet_build),
-            caller,
-        )?;
+
+        let to_build = self.to_build(engine, &services);
+        let options = BuildOptions::quiet(self.quiet_build);
+        build_all(engine, project, &to_build, &options, caller)?;
+
         // Two services may want one name for different platforms. No container is touched then.
         for service in services {
-            let named = find(service)?.id.to_string();
-            if Runner::new(engine, &project.name, &report).image_of(service)? != named {
-                report(Event::Progress {
-                    kind: "Service",
-                    name: &service.name,
-                    text: "Keeps its version of the image; update it with `minictl compose pull`",
-                });
-            }
-            engine.images().find_for_task(image_of(service))?;
+            require_image(engine, project, service)?;
         }
         Ok(())
     }
+
+    fn to_pull<'a>(&self, engine: &Engine, services: &[&'a Service]) -> Vec<&'a Service> {
+        let mut to_pull = Vec::new();
+        for &service in services {
+            let is_wanted = match self.pull_policy(service) {
+                PullPolicy::Always => true,
+                PullPolicy::Missing => local_image_id(engine, service).is_err(),
+                PullPolicy::Never => false,
+            };
+            let build = service.host.build.as_ref();
+            let has_name = build.is_none_or(|build| !build.is_only_source);
+            let is_built = users_of(image_of(service), services).any(|user| self.must_build(user));
+
+            if is_wanted && has_name && !is_built {
+                to_pull.push(service);
+            }
+        }
+        to_pull
+    }
+
+    fn to_build<'a>(&self, engine: &Engine, services: &[&'a Service]) -> Vec<&'a Service> {
+        let mut to_build = services.to_vec();
+        to_build.retain(|service| {
+            self.must_build(service)
+                || (self.can_build(service) && local_image_id(engine, service).is_err())
+        });
+        to_build
+    }
+
+    /// Returns the policy of the command line, or else that of the service.
+    fn pull_policy(&self, service: &Service) -> PullPolicy {
+        match self.pull.as_str() {
+            "always" => PullPolicy::Always,
+            "never" => PullPolicy::Never,
+            "missing" | "if_not_present" | "build" => PullPolicy::Missing,
+            _ => service
+                .spec
+                .task
+                .container
+                .pull_policy()
+                .unwrap_or_default(),
+        }
+    }
+
+    fn can_build(&self, service: &Service) -> bool {
+        service.host.build.is_some() && !self.no_build
+    }
+
+    /// Whether the image of a service is built even if this host has it.
+    fn must_build(&self, service: &Service) -> bool {
+        let is_always_built = service
+            .host
+            .build
+            .as_ref()
+            .is_some_and(|build| build.always);
+        self.can_build(service) && (self.build || self.pull == "build" || is_always_built)
+    }
+}
+
+fn users_of<'a>(image: &str, services: &[&'a Service]) -> impl Iterator<Item = &'a Service> {
+    services
+        .iter()
+        .copied()
+        .filter(move |service| image_of(service) == image)
+}
+
+/// Returns the ID of the image that has the name and the platform which a service asks for.
+fn local_image_id(engine: &Engine, service: &Service) -> Result<String, engine::Error> {
+    let platform = service.host.platform.as_deref();
+    let image = engine.images().get_for(image_of(service), platform)?;
+    Ok(image.id.to_string())
+}
+
+/// Fails unless this host has the image of a service, and reports if it keeps an older version.
+fn require_image(engine: &Engine, project: &Project, service: &Service) -> Result<(), Failure> {
+    let named = local_image_id(engine, service)?;
+    if Runner::new(engine, &project.name, &report).image_of(service)? != named {
+        report(Event::Progress {
+            kind: "Service",
+            name: &service.name,
+            text: "Keeps its version of the image; update it with `minictl compose pull`",
+        });
+    }
+
+    engine.images().find_for_task(image_of(service))?;
+    Ok(())
 }
 
 /// Loads a project whose containers are to be created.
@@ -138,7 +175,8 @@ pub(super) fn hook_images(services: &[&Service]) -> Vec<Service> {
     for &service in services {
         for image in service.host.pre_start.iter().flat_map(|hook| &hook.image) {
             let mut other = service.clone();
-            (other.spec.task.container.image, other.host.build) = (image.clone(), None);
+            other.spec.task.container.image = image.clone();
+            other.host.build = None;
             found.push(other);
         }
     }
@@ -147,13 +185,19 @@ pub(super) fn hook_images(services: &[&Service]) -> Vec<Service> {
 
 /// Reports the same for the image of each service.
 pub(super) fn report_each(services: &[&Service], text: &str) {
-    for name in services
-        .iter()
-        .map(|one| image_of(one))
-        .collect::<BTreeSet<_>>()
-    {
-        let kind = "Image";
-        report(Event::Progress { kind, name, text });
+    let names: BTreeSet<&str> = services.iter().copied().map(image_of).collect();
+    for name in names {
+        report_image(name, text, false);
+    }
+}
+
+fn report_image(name: &str, text: &str, quiet: bool) {
+    if !quiet {
+        report(Event::Progress {
+            kind: "Image",
+            name,
+            text,
+        });
     }
 }
 
@@ -192,27 +236,21 @@ pub(crate) fn build_all(
     } else {
         Settings::current().steps()
     };
+
     for service in project::build_order(project, services)? {
         let Some(build) = &service.host.build else {
             continue;
         };
-        let tell = |text| {
-            if !options.quiet {
-                report(Event::Progress {
-                    kind: "Image",
-                    name: image_of(service),
-                    text,
-                });
-            }
-        };
-        tell("Building");
+        report_image(image_of(service), "Building", options.quiet);
         let request = request(project, service, build, options, caller)?;
         build_image(engine, &request, progress)?;
+
         engine
             .images()
             .note_built(&project.name, &service.name, &request.tags)?;
-        tell("Built");
+        report_image(image_of(service), "Built", options.quiet);
     }
+
     Ok(())
 }
 
@@ -248,6 +286,7 @@ fn request(
         always: _,
         is_only_source: _,
     } = build.clone();
+
     let source = |text: &str| {
         let name = text.strip_prefix("service:");
         match project
@@ -259,6 +298,7 @@ fn request(
             None => Source::parse(text, &project.directory),
         }
     };
+
     let request = builder::Request {
         context: source(&context),
         dockerfile: match (dockerfile, dockerfile_inline) {
@@ -292,6 +332,7 @@ fn request(
         cache_to: caches("cache_to", &cache_to, &project.directory)?,
         ..builder::Request::default()
     };
+
     Ok(remote::build::adapt(request, caller)?)
 }
 
@@ -305,40 +346,33 @@ pub(super) fn pull_all<'a>(
 ) -> Vec<(&'a str, Failure)> {
     let images: BTreeSet<(&str, Option<&str>)> = services
         .iter()
-        .map(|one| {
-            (
-                &*one.spec.task.container.image,
-                one.host.platform.as_deref(),
-            )
-        })
+        .map(|service| (image_of(service), service.host.platform.as_deref()))
         .collect();
+
     let count = images.len();
     let may_draw = [ProgressMode::Auto, ProgressMode::Tty].contains(&Settings::current().steps());
+
     let pull_one = |(name, platform): (&'a str, Option<&str>)| {
-        let tell = |text| {
-            if !quiet {
-                report(Event::Progress {
-                    kind: "Image",
-                    name,
-                    text,
-                });
-            }
-        };
         // The progress of several pulls would overwrite each other.
         let progress = if count == 1 && !quiet && may_draw {
             Reporter::on(Target::Stderr)
         } else {
             Reporter::silent()
         };
-        tell("Pulling");
+
+        report_image(name, "Pulling", quiet);
         let options = engine.images().pull_options(platform);
         let pulled =
             options.and_then(|options| engine.images().pull_for_task(name, &options, &progress));
         progress.finish();
-        let pulled = pulled.and_then(|()| request_updates(engine, project, services, name));
-        let error = pulled.inspect(|_| tell("Pulled")).err()?;
-        Some((name, Failure::from(error)))
+
+        if let Err(error) = pulled.and_then(|()| request_updates(engine, project, services, name)) {
+            return Some((name, Failure::from(error)));
+        }
+        report_image(name, "Pulled", quiet);
+        None
     };
+
     let failures = sys::parallel::at_most(Settings::current().parallel_pulls(), images, pull_one);
     failures.into_iter().flatten().collect()
 }

@@ -222,6 +222,7 @@ impl HttpRules {
             || options.forward_auth.is_some()
             || !options.allow.is_empty();
         let is_outside = |prefix: &String| !path::is_below(prefix, &path::key(&self.path_prefix));
+
         Some(if self.tls.is_some() && !self.automatic.is_empty() {
             ("tls", "can't be combined with a certificate from secrets")
         } else if !options.redirect_from.is_empty()
@@ -294,6 +295,7 @@ pub fn check_host(host: &str) -> Result<(), RouteError> {
     if name.len() <= 253 && name.split('.').all(part_is_fine) {
         return Ok(());
     }
+
     let hint = match host {
         "*" => "remove it to match every name",
         _ if host.contains(':') => "remove the scheme and port",

@@ -59,6 +59,7 @@ pub(crate) fn check_owner(view: &View, spec: &ServiceSpec) -> Result<(), DataErr
     if own.is_empty() {
         return Ok(());
     }
+
     let refusal = |volume: &str, other: &Writer| {
         let writer = unversioned(view, &service, *own.get(volume)?);
         match judge(&writer, other) {
@@ -66,6 +67,7 @@ pub(crate) fn check_owner(view: &View, spec: &ServiceSpec) -> Result<(), DataErr
             Verdict::Allowed => None,
         }
     };
+
     for other in view
         .services()
         .iter()
@@ -80,6 +82,7 @@ pub(crate) fn check_owner(view: &View, spec: &ServiceSpec) -> Result<(), DataErr
             }
         }
     }
+
     // Nodes are only asked for their projects when a service mounts something new.
     let new = new_sources(view, spec);
     for node in view
@@ -102,6 +105,7 @@ pub(crate) fn check_owner(view: &View, spec: &ServiceSpec) -> Result<(), DataErr
             }
         }
     }
+
     Ok(())
 }
 
@@ -140,6 +144,7 @@ pub fn is_going(view: &View, service: &Service) -> bool {
 fn version_of(view: &View, service: &Service, volume: &str) -> BTreeSet<String> {
     let name = &service.spec.name;
     let writes = |spec: &&ServiceSpec| written(&with_spec(view, spec)).contains_key(volume);
+
     let mut deployments: Vec<_> = view.deployments_of(&service.stack_id).collect();
     deployments.sort_by_key(|deployment| Reverse(deployment.number));
     let file = deployments
@@ -150,6 +155,7 @@ fn version_of(view: &View, service: &Service, volume: &str) -> BTreeSet<String> 
                 .filter(|spec| spec.name == *name)
                 .any(|spec| writes(&spec))
         });
+
     let members: Vec<&ServiceSpec> = match file {
         Some(file) => file.iter().collect(),
         None => {
@@ -159,6 +165,7 @@ fn version_of(view: &View, service: &Service, volume: &str) -> BTreeSet<String> 
             staying.map(|other| &other.spec).collect()
         }
     };
+
     let writers = members.into_iter().filter(writes).map(|spec| &spec.name);
     writers.chain([name]).cloned().collect()
 }

@@ -57,6 +57,7 @@ pub fn check_changes(view: &View, changes: &[Change]) -> Result<(), ExposureErro
             _ => {}
         }
     }
+
     let has_objects = !files.is_empty() || !services.is_empty();
     let Some(cluster) = view.cluster().filter(|_| has_objects) else {
         return Ok(());
@@ -84,6 +85,7 @@ pub fn check_changes(view: &View, changes: &[Change]) -> Result<(), ExposureErro
             key.is_in_service(&service.spec)
                 || holders.iter().any(|file| file.is_used_by(&service.spec))
         };
+
         for service in &services {
             let name = &service.spec.name;
             let one_off = service.spec.task.one_off.as_ref();
@@ -97,6 +99,7 @@ pub fn check_changes(view: &View, changes: &[Change]) -> Result<(), ExposureErro
             }
         }
     }
+
     Ok(())
 }
 

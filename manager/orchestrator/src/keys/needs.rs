@@ -39,6 +39,7 @@ pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
         prune: _,
         allow_dip: _,
     } = spec;
+
     let mut needs = RequiredAllowances {
         stack: Owner::new(view, name),
         object: String::new(),
@@ -126,6 +127,7 @@ impl RequiredAllowances<'_> {
             ipv6: _,
             encrypted: _,
         } = spec;
+
         self.object("network", name, self.stack.has_network(name), labels);
         // Nodes route a subnet to its containers, even if it is that of another machine.
         for subnet in subnets {
@@ -165,6 +167,7 @@ impl RequiredAllowances<'_> {
             // It is refused for every caller.
             one_off: _,
         } = task;
+
         self.object("service", name, self.stack.has_service(name), labels);
         for volume in self.stack.foreign_volumes_of(name) {
             self.add("volume", volume);
@@ -173,6 +176,7 @@ impl RequiredAllowances<'_> {
         self.credentials(name, container);
         // It changes what Docker's clients read, and then write back with their own rights.
         self.add_unless(spelling.is_empty(), "option", "spelling");
+
         for NetworkAttachment {
             network,
             aliases: _,
@@ -185,6 +189,7 @@ impl RequiredAllowances<'_> {
                 network,
             );
         }
+
         for Dependency {
             service,
             condition: _,
@@ -194,6 +199,7 @@ impl RequiredAllowances<'_> {
         {
             self.add_unless(self.stack.has_service(service), "service", service);
         }
+
         for VolumePolicy {
             source,
             backup,
@@ -214,6 +220,7 @@ impl RequiredAllowances<'_> {
                 self.add_unless(self.stack.has_secret(secret), "secret", secret);
             }
         }
+
         // A service with invalid labels is refused for every caller, with a better message.
         for rules in http::rules(labels).unwrap_or_default() {
             self.site(&rules);
@@ -290,6 +297,7 @@ impl RequiredAllowances<'_> {
             hides_addresses: _,
             hides_paths: _,
         } = options;
+
         for host in hosts.iter().chain(redirect_from) {
             self.add("host", host);
         }
@@ -310,6 +318,7 @@ impl RequiredAllowances<'_> {
             drain_ms: _,
             addresses: _,
         } = endpoint;
+
         for port in ports {
             let PortSpec {
                 published,
@@ -319,6 +328,7 @@ impl RequiredAllowances<'_> {
                 mode: _,
                 host_ip: _,
             } = port;
+
             let is_http = port.mode() == PublishMode::Http;
             let suffix = match port.protocol() {
                 PortProtocol::Tcp if is_http => "/http",
@@ -326,6 +336,7 @@ impl RequiredAllowances<'_> {
                 PortProtocol::Udp => "/udp",
                 PortProtocol::Sctp => "/sctp",
             };
+
             // Plain HTTP on port 443 would keep all other sites from using TLS there.
             let is_shared = *published == u32::from(PLAIN_PORT)
                 || *published == u32::from(TLS_PORT) && rules.has_tls();
@@ -384,12 +395,14 @@ impl RequiredAllowances<'_> {
             // Nodes accept only those of the container's own namespaces.
             sysctls: _,
         } = spec;
+
         let image = repository(image);
         if let Some(registry) = registry_on_node(&image) {
             self.add("registry", registry);
         }
         self.add_unless(self.stack.may_run(&image), "image", &image);
         self.labels(labels, Some("mini.snapshot."));
+
         for mount in mounts {
             self.mount(mount);
         }
@@ -402,10 +415,12 @@ impl RequiredAllowances<'_> {
         for name in configs.iter().map(source) {
             self.add_unless(self.stack.has_config(name), "config", name);
         }
+
         for name in cap_add.iter().map(|capability| capability.to_uppercase()) {
             let name = name.trim_start_matches("CAP_");
             self.add_unless(is_in(CAPABILITIES, name), "cap", name);
         }
+
         for (option, is_harmless) in [
             ("privileged", !privileged),
             ("pid", pid.is_empty()),
@@ -453,6 +468,7 @@ impl RequiredAllowances<'_> {
             directory_volume,
             files,
         } = mount;
+
         if let Some(image) = files.as_ref().and_then(ProjectFiles::image) {
             let image = repository(image);
             self.add_unless(self.stack.may_run(&image), "image", &image);
@@ -462,6 +478,7 @@ impl RequiredAllowances<'_> {
             // A restore writes to the path.
             self.add("bind", source);
         }
+
         match mount.kind() {
             MountKind::Bind if *read_only => self.add("bind-ro", source),
             MountKind::Bind => self.add("bind", source),
@@ -472,6 +489,7 @@ impl RequiredAllowances<'_> {
             }
             MountKind::Tmpfs | MountKind::Files => {}
         }
+
         self.labels(labels, Some("mini.snapshot."));
         self.add_unless(driver_options.is_empty(), "option", "driver_opts");
         self.add_unless(
@@ -491,6 +509,7 @@ fn registry_on_node(image: &str) -> Option<&str> {
         Some(rest) => rest.split(']').next()?,
         None => registry.split(':').next()?.trim_end_matches('.'),
     };
+
     let is_local = match host.parse().map(|address: IpAddr| address.to_canonical()) {
         Ok(IpAddr::V4(address)) => address.is_loopback() || address.is_link_local(),
         Ok(IpAddr::V6(address)) => address.is_loopback() || address.is_unicast_link_local(),

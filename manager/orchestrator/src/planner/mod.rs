@@ -139,9 +139,11 @@ impl Planner {
         for key in self.timers.take(now) {
             self.mark_dirty(key);
         }
+
         let of_volumes = self.plan_volumes(leader, view, acks, now);
         let shared = self.shared(view, now);
         let mut work = speculate(view, &shared.changes, now).unwrap_or_else(|| view.clone());
+
         let mut of_services = BTreeMap::<String, Vec<Change>>::new();
         let waiting = self.place_waiting(leader, &work, now);
         if let Some(placed) = speculate(&work, &waiting, now) {
@@ -152,6 +154,7 @@ impl Planner {
                 }
             }
         }
+
         self.scale(leader, &work, &mut of_services, now);
         let mut count = 0;
         let mut later = Vec::new();
@@ -169,6 +172,7 @@ impl Planner {
             }
         }
         self.dirty.services.extend(later);
+
         let mut packs = gather(view, shared, of_services);
         packs.extend(of_volumes);
         Round {
@@ -185,6 +189,7 @@ impl Planner {
             self.timers = Timers::default();
             return;
         };
+
         // This is needed even without events, to forget discarded plans.
         self.scheduler.observe(view, &[]);
         for batch in batches {
@@ -241,6 +246,7 @@ impl Planner {
                 shared.changes.extend(plan.changes);
             }
         }
+
         for id in std::mem::take(&mut self.dirty.stacks) {
             let plan = stack::reconcile(view, &id, now);
             let key = Key::Stack(id);
@@ -250,6 +256,7 @@ impl Planner {
                 shared.changes.extend(plan.changes);
             }
         }
+
         if speculate(view, &shared.changes, now).is_none() {
             // Both change the same object, so the stack is planned after the allocation is
             // committed.
@@ -298,10 +305,12 @@ impl Planner {
             Some(version) => self.unacknowledged.insert(id.to_owned(), version),
             None => self.unacknowledged.remove(id),
         };
+
         let altered = altered_tasks(view, &plan.changes).map(|(task, _)| task.to_owned());
         if !leader.hold_reports(view, id, altered.collect()) {
             return None;
         }
+
         if plan.changes.iter().any(is_created_task) {
             leader.measure_placement(|| {
                 self.scheduler.place(work, &mut plan, now);
@@ -313,6 +322,7 @@ impl Planner {
         } else if !plan.is_empty() {
             self.scheduler.place(work, &mut plan, now);
         }
+
         self.timers
             .set(Key::Service(id.to_owned()), again(&plan, now));
         Some(plan.changes)
@@ -382,6 +392,7 @@ fn gather(
             shared.keys.push(Key::Service(id));
         }
     }
+
     let mut plans = vec![(shared.keys, squash(view, shared.changes))];
     for (id, changes) in of_services {
         plans.push((vec![Key::Service(id)], squash(view, changes)));

@@ -251,7 +251,9 @@ pub fn expired<'a>(
 /// Returns the advice for an old version that may not run on today's data; `None` if the `record`
 /// of its deployment shows no change of the data. `command` is the rollback to that deployment.
 pub fn advice(record: &[ReleaseSnapshot], command: &str) -> Option<String> {
-    let volumes: Vec<&str> = outstanding(record).map(|one| &*one.volume).collect();
+    let volumes: Vec<&str> = outstanding(record)
+        .map(|snapshot| &*snapshot.volume)
+        .collect();
     (!volumes.is_empty()).then(|| {
         format!(
             "the data in {} has not gone back; if the old version can't run on it, use `{command} --with-data`",

@@ -126,6 +126,7 @@ pub fn advance(context: &RolloutContext<'_>) -> RolloutStep {
     {
         return RolloutStep::RollBack(regression.clone());
     }
+
     if let Some(reason) = failure(context) {
         match context.config.failure_action() {
             FailureAction::Continue => {}
@@ -135,10 +136,12 @@ pub fn advance(context: &RolloutContext<'_>) -> RolloutStep {
             FailureAction::Pause | FailureAction::Rollback => return RolloutStep::Pause(reason),
         }
     }
+
     let tally = Tally::of(context);
     if tally.old.is_empty() && tally.under_way == 0 && tally.watched_until.is_none() {
         return RolloutStep::Done;
     }
+
     let wait = |reason: String| RolloutStep::Wait {
         kind: RolloutWait::Other,
         reason,
@@ -156,6 +159,7 @@ pub fn advance(context: &RolloutContext<'_>) -> RolloutStep {
             free => start(context, &tally, free).unwrap_or_else(|| wait(slow.to_owned())),
         };
     }
+
     start(context, &tally, tally.free(context)).unwrap_or_else(|| match context.gate {
         Gate::Closed(what) | Gate::Expired(what) if !tally.old.is_empty() => {
             wait(format!("{}; waits for {what}", progress(context)))
@@ -176,6 +180,7 @@ fn try_canaries(context: &RolloutContext<'_>, tally: &Tally<'_>, canary: Canary)
     if let Some(step) = start(context, tally, free) {
         return step;
     }
+
     let mut kind = RolloutWait::Other;
     let mut until = tally.until;
     let is_watched = started >= most && tally.unready == 0;
@@ -207,6 +212,7 @@ fn try_canaries(context: &RolloutContext<'_>, tally: &Tally<'_>, canary: Canary)
             )
         }
     };
+
     RolloutStep::Wait {
         kind,
         reason,
@@ -280,6 +286,7 @@ impl<'a> Tally<'a> {
         let delay = Duration::from_millis(context.config.delay_ms);
         let monitor = monitor_period(&context.config);
         let mut tally = Tally::default();
+
         for (place, slot) in context.slots.iter().enumerate() {
             match slot.stage {
                 Stage::Settled => {}
@@ -304,6 +311,7 @@ impl<'a> Tally<'a> {
                     tally.running_since = tally.running_since.max(since);
                     let rested_at = since + delay;
                     let watched_until = since + monitor;
+
                     if rested_at > context.now {
                         tally.under_way += 1;
                         tally.recheck_at(rested_at);
@@ -318,11 +326,13 @@ impl<'a> Tally<'a> {
                 }
             }
         }
+
         let rank = |place: &usize| match context.slots[*place].stage {
             Stage::Old { live, tried } => (live, !tried),
             _ => (true, true),
         };
         tally.old.sort_by_key(rank);
+
         if tally.old.is_empty() {
             // There is no delay after the last slot.
             tally.under_way = tally.unready;

@@ -95,6 +95,7 @@ impl Scheduler {
             self.refresh(view, &id);
             self.settled &= !self.waiting.contains(&id);
         }
+
         for event in events {
             match &event.object {
                 EventObject::Task(task) => self.refresh(view, &task.id),
@@ -138,6 +139,7 @@ impl Scheduler {
                 groups.push((group, Vec::new()));
                 groups.len() - 1
             });
+
             let (group, asking) = &mut groups[group_index];
             if !task.node_id.is_empty() && task.ports.is_empty() {
                 task.ports.clone_from(&group.ports);
@@ -148,6 +150,7 @@ impl Scheduler {
                 asking.push(at);
             }
         }
+
         for (group, asking) in groups {
             let pending_tasks: Vec<_> = asking
                 .iter()
@@ -170,6 +173,7 @@ impl Scheduler {
         if self.settled {
             return plan;
         }
+
         let mut groups = BTreeMap::<(&str, u64), Vec<&Arc<Task>>>::new();
         for id in &self.waiting {
             // An earlier plan assigned it, but was not committed.
@@ -179,11 +183,13 @@ impl Scheduler {
                 group.push(task);
             }
         }
+
         let mut groups: Vec<_> = groups.into_values().collect();
         for tasks in &mut groups {
             tasks.sort_by_key(|task| (task.meta.created_at, task.slot));
         }
         groups.sort_by_key(|tasks| tasks.first().map(|task| task.meta.created_at));
+
         let mut placement = DataPlacement::new(view);
         for tasks in groups {
             let Some(first) = tasks.first() else {
@@ -199,6 +205,7 @@ impl Scheduler {
                 .collect();
             let pending_tasks: Vec<_> = others.iter().map(|task| PendingTask::of(task)).collect();
             decisions.extend(self.decide(view, &group, &pending_tasks, now));
+
             for (task, decision) in with_data.into_iter().chain(others).zip(decisions) {
                 if decision.is_recorded(task) {
                     continue;
@@ -207,12 +214,14 @@ impl Scheduler {
                     plan.recheck_at(due_at);
                     continue;
                 }
+
                 let mut task = Task::clone(task);
                 decision.write(view, &mut task, &group, now);
                 self.planned.insert(task.id.clone());
                 plan.changes.push(Change::update(task));
             }
         }
+
         // Claims come first, in case only a part of a large plan is committed.
         plan.changes.splice(0..0, placement.changes());
         self.settled = plan == Plan::default();
@@ -261,12 +270,14 @@ impl Scheduler {
             let reason = Arc::<str>::from(reason);
             return vec![Decision::Wait(reason); pending_tasks.len()];
         }
+
         room::keep(&mut self.node_set, view, group);
         let replaced = self.replaced(view, group, pending_tasks);
         let mut decisions: Vec<Option<Decision>> = pending_tasks
             .iter()
             .map(|pending| (!pending.bound.is_empty()).then(|| self.bound(group, pending)))
             .collect();
+
         if decisions.iter().any(Option::is_none) {
             let mut chooser =
                 NodeSelector::new(&self.node_set, group, &Location::default(), &replaced, now);
@@ -356,9 +367,11 @@ impl Scheduler {
                 });
             *reasons.entry(reason).or_default() += 1;
         }
+
         if reasons.is_empty() {
             return "no suitable node (the cluster has no nodes)".to_owned();
         }
+
         let mut reasons: Vec<_> = reasons.into_iter().collect();
         reasons.sort_by_key(|(_, nodes)| std::cmp::Reverse(*nodes));
         let reasons: Vec<_> = reasons

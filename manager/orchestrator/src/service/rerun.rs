@@ -127,6 +127,7 @@ pub(crate) fn awaited_owner<'a>(
                 && !data::is_displaced(view, owner, task)
                 && stability::time_until_proven(task, monitor, now).is_zero()
         });
+
         // A sidecar that is scaled to 0 is not waited for.
         let is_needed = owner.spec.is_global()
             || job
@@ -136,6 +137,7 @@ pub(crate) fn awaited_owner<'a>(
                 .any(|on| on.service == owner.spec.name);
         working.count() as u64 >= data::slot_count(owner).max(is_needed.into())
     };
+
     // The restore of another volume would interrupt the job.
     let gets_other_files = |other: &Service| {
         view.tasks_of(&other.id)
@@ -170,6 +172,7 @@ fn begin(view: &View, known: &Service, owners: &[&Service]) -> Vec<Change> {
     let mut job = known.clone();
     job.waiting = None;
     job.release.skipped = None;
+
     let Rerun { after } = job.rerun.get_or_insert_default();
     for owner in owners {
         // An owner that waits for a job may be held back by this one, or by one that waits in turn.
@@ -200,6 +203,7 @@ fn begin(view: &View, known: &Service, owners: &[&Service]) -> Vec<Change> {
             }
         }
     }
+
     changes.push(Change::update(job));
     changes
 }

@@ -37,6 +37,7 @@ pub(super) fn continue_rollout<'a>(
     let Some(mut rollout) = moving_rollout(draft, rules, kept) else {
         return;
     };
+
     let config = update_config(&draft.service);
     let canary = holding(&draft.service);
     let monitor = match canary {
@@ -44,11 +45,13 @@ pub(super) fn continue_rollout<'a>(
         Some(_) => Duration::MAX,
         None => rollout::monitor_period(&config),
     };
+
     for task in kept.iter().flat_map(|kept| kept.slot) {
         if has_failed(rules, &rollout, monitor, task) && !rollout.failed.contains(&task.id) {
             rollout.failed.push(task.id.clone());
         }
     }
+
     let mut slots: Vec<SlotProgress> = Vec::with_capacity(kept.len());
     for kept in kept {
         let mut stage = stage(draft, rules, &rollout, kept);
@@ -67,6 +70,7 @@ pub(super) fn continue_rollout<'a>(
         };
         slots.push(SlotProgress { stage, note });
     }
+
     let now = draft.now;
     let missing_image = match rollout.last_batch_at {
         None => images::awaited(draft.view, &draft.service),
@@ -77,6 +81,7 @@ pub(super) fn continue_rollout<'a>(
         (_, Some(what)) if gate == Gate::Open => Gate::Closed(what),
         _ => gate,
     };
+
     let decide = |rollout: &Rollout, canary| {
         let context = RolloutContext {
             rollout,
@@ -96,11 +101,13 @@ pub(super) fn continue_rollout<'a>(
         rollout.approved = true;
         step = decide(&rollout, None).0;
     }
+
     rollout.set_waits_for(match step {
         RolloutStep::Start(_) => RolloutWait::Tasks,
         RolloutStep::Wait { kind, .. } => kind,
         _ => RolloutWait::Other,
     });
+
     match step {
         RolloutStep::Start(batch) => {
             for place in &batch {
@@ -160,6 +167,7 @@ pub(super) fn continue_rollout<'a>(
             };
         }
     }
+
     draft.service.rollout = Some(rollout);
 }
 
@@ -192,6 +200,7 @@ fn moving_rollout<'a>(
         Some(RolloutState::Paused | RolloutState::RollbackPaused) => return None,
         _ => {}
     }
+
     let is_old = |kept: &KeptSlot<'_, 'a>| {
         let newest = SlotTasks::of(kept.slot).newest?;
         (!kept.changed && newest.revision != rules.goal).then_some(newest.revision)
@@ -254,6 +263,7 @@ fn stage<'a>(
     if rules.retries(newest) {
         return Stage::Begun(draft.now);
     }
+
     let is_new = newest.meta.created_at >= rollout.started_at;
     if newest.revision == rules.goal && (!is_new || newest.attempt > 0 || has_ended(newest)) {
         return Stage::Settled;
@@ -267,6 +277,7 @@ fn stage<'a>(
             tried: newest.revision != rollout.from,
         };
     }
+
     // The first new task runs beside the old one until it is proven.
     if serves(draft.view, newest) && (current.older.is_none() || !rules.proven) {
         Stage::Running(newest.meta.updated_at.min(draft.now))
@@ -294,6 +305,7 @@ fn adopt<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, kept: &KeptSlot<'_, '
     let Some(node) = draft.view.nodes().get(&task.node_id) else {
         return false;
     };
+
     let stays =
         !has_ended(task) && differ_only_in_placement(old, goal) && rules.suits(rules.goal, node);
     if stays {
@@ -308,6 +320,7 @@ fn begin<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, slot: &[&'a Task]) {
     if let (Some(_), Some(newest)) = (current.older, current.newest) {
         draft.end(newest, TaskState::Shutdown, &reason);
     }
+
     let Some(task) = current.older.or(current.newest) else {
         return;
     };

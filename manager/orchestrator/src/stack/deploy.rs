@@ -10,6 +10,7 @@ use model::{
 use spec::Timestamp;
 use store::{Change, Transaction, View};
 
+use super::validate::{check_name, check_names, check_no_project, check_ports};
 use super::{
     ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, history,
     objects, outcome, records, selection, waves,
@@ -17,7 +18,7 @@ use super::{
 use crate::plan::Ids;
 use crate::release::{Refusal, is_skipped, no_snapshot_warning};
 use crate::service::releases::{ReleaseContext, unprotected_directories};
-use crate::{allocator, check, data, service, volumes};
+use crate::{check, data, service, volumes};
 
 /// Where a specification comes from.
 pub(super) enum Origin<'a> {
@@ -68,6 +69,7 @@ pub(super) fn run(
     selection::complete(view, &mut spec);
     check_names(&spec)?;
     check_ports(&spec)?;
+
     let known = view.stacks().named(&spec.name);
     if known.is_some_and(|stack| stack.removing) {
         return Err(removing("stack", &spec.name));
@@ -78,6 +80,7 @@ pub(super) fn run(
     if known.is_none() {
         check_no_project(view, &spec.name)?;
     }
+
     let waves = waves::of(&spec.services).map_err(|error| shortened(error, &spec.name))?;
     let mut draft = Draft {
         view,
@@ -92,11 +95,13 @@ pub(super) fn run(
         now,
         ids,
     };
+
     let gone = no_longer_named(view, &draft.stack_id, &spec, origin);
     let stays = |name: &str| !gone.contains(name);
     draft
         .warnings
         .extend(dependencies::check(view, &spec, stays)?);
+
     let is_orphan = |service: &&Service| {
         let name = &service.spec.name;
         !service.removing && stays(name) && spec.services.iter().all(|named| named.name != *name)
@@ -109,6 +114,7 @@ pub(super) fn run(
     data::check_orphans(view, &spec.services, orphans.iter().copied())
         .and_then(|()| data::check_renamed(view, &spec, &orphans))
         .map_err(|why| StackError::Service(why.to_string()))?;
+
     if let Origin::Kept { restores, .. } = origin {
         for (snapshot, loss) in restores {
             draft.change(
@@ -122,10 +128,12 @@ pub(super) fn run(
     if known.is_none() {
         draft.warnings.extend(data::renamed_volumes(view, &spec));
     }
+
     objects::networks(&mut draft, &spec)?;
     let by_name = matches!(origin, Origin::Kept { .. });
     objects::files::<Secret>(&mut draft, &spec.secrets, by_name)?;
     objects::files::<Config>(&mut draft, &spec.configs, by_name)?;
+
     let ahead = draft.ahead(&spec, &gone);
     for (number, wave) in waves.iter().enumerate() {
         let number = u32::try_from(number).unwrap_or(u32::MAX).saturating_add(1);
@@ -136,6 +144,7 @@ pub(super) fn run(
             }
         }
     }
+
     draft.take_away(&gone, &spec);
     draft
         .warnings
@@ -143,6 +152,7 @@ pub(super) fn run(
     draft
         .warnings
         .extend(volumes::ended_protection(view, &draft.changes));
+
     let newest = known.and_then(|stack| {
         view.deployments()
             .get(&Deployment::id_of(&stack.id, stack.deployment))
@@ -160,6 +170,7 @@ pub(super) fn run(
             deployment: known.map_or(0, |stack| stack.deployment),
         });
     }
+
     Ok(draft.recorded(known.map(|stack| &**stack), kept, origin, reason))
 }
 
@@ -226,10 +237,12 @@ impl Draft<'_, '_> {
                 self.summarize(name, &["removed".to_owned()]);
             }
         }
+
         let newest = records::newest(self.view, &self.stack_id);
         if !spec.prune {
             return;
         }
+
         let is_pruned = |network: &&Arc<Network>| {
             let names = |spec: &StackSpec| {
                 let mut networks = spec.networks.iter();
@@ -239,6 +252,7 @@ impl Draft<'_, '_> {
                 newest.is_some_and(|deployment| deployment.spec.prune && !names(&deployment.spec));
             !names(spec) && !is_on_its_way
         };
+
         let networks = self.view.networks_of(&self.stack_id).filter(is_pruned);
         let pruned: Vec<String> = networks.map(|network| network.spec.name.clone()).collect();
         for name in pruned {
@@ -266,6 +280,7 @@ impl Draft<'_, '_> {
                 revision.deployment = Some(number);
             }
         }
+
         let mut deployment = Deployment {
             id: Deployment::id_of(&stack.id, number),
             stack_id: stack.id.clone(),
@@ -282,8 +297,12 @@ impl Draft<'_, '_> {
         } = origin
         {
             deployment.rollback_to = Some(*number);
-            deployment.restores = restores.iter().map(|(one, _)| one.clone()).collect();
+            deployment.restores = restores
+                .iter()
+                .map(|(snapshot, _)| snapshot.clone())
+                .collect();
         }
+
         let previous = records::newest(self.view, &stack.id);
         let closed = previous.map(|previous| outcome::close(self.view, previous, self.now));
         let earlier = self
@@ -296,6 +315,7 @@ impl Draft<'_, '_> {
         let mut specs: Vec<&StackSpec> = older.iter().map(|older| &older.spec).collect();
         specs.push(&deployment.spec);
         objects::forget(&mut self, &specs);
+
         let mut changes = vec![
             match known {
                 Some(_) => Change::update(stack),
@@ -308,6 +328,7 @@ impl Draft<'_, '_> {
         }
         changes.extend(forgotten.into_iter().map(Change::remove));
         changes.append(&mut self.changes);
+
         DeploymentPlan {
             changes,
             planned: self.planned,
@@ -355,6 +376,7 @@ fn deploy_service(
     draft.warnings.extend(
         check::service(ahead, requested).map_err(|why| StackError::Service(why.to_string()))?,
     );
+
     let service_id = known.map_or("", |known| known.id.as_str());
     let obstacle = feasible::obstacle(ahead, service_id, requested);
     let mut spec = requested.clone();
@@ -369,6 +391,7 @@ fn deploy_service(
             requested.name
         ));
     }
+
     let application: Vec<&ServiceSpec> = stack.services.iter().collect();
     let occasion = ReleaseContext {
         application: &application,
@@ -392,6 +415,7 @@ fn deploy_service(
     if specified.changes.is_empty() {
         return Ok(());
     }
+
     let kind = match known {
         None => ChangeKind::Create,
         Some(_) if specified.replaces_tasks => ChangeKind::Update,
@@ -403,6 +427,7 @@ fn deploy_service(
             reason,
         });
     }
+
     match known {
         Some(_) => draft.summarize(&requested.name, &specified.details),
         None => draft.summarize(&requested.name, &["added".to_owned()]),
@@ -412,6 +437,7 @@ fn deploy_service(
             .details
             .push(format!("first: a snapshot of volume {volume}"));
     }
+
     if let Some(known) = known.filter(|_| specified.replaces_tasks && !occasion.is_rollback) {
         for directory in unprotected_directories(ahead, known, requested, &application) {
             let warning = no_snapshot_warning(&directory);
@@ -420,9 +446,11 @@ fn deploy_service(
             }
         }
     }
+
     if is_skipped(&specified.service) && occasion.is_rollback {
         specified.details.push("is not run again".to_owned());
     }
+
     draft.changes.extend(specified.changes);
     if let Origin::Adopted(adoption) = origin {
         let claims = adoption.claims(ahead, &specified.service);
@@ -463,99 +491,17 @@ fn no_longer_named(
         .collect()
 }
 
-/// Refuses a new stack with the name of a project that a node runs by itself.
-fn check_no_project(view: &View, name: &str) -> Result<(), StackError> {
-    for node in view.nodes().iter() {
-        let mut projects = node.storage.iter().flat_map(|storage| &storage.projects);
-        if node.status.gets_traffic() && projects.any(|project| project == name) {
-            return Err(StackError::IsProject {
-                name: name.to_owned(),
-                node: node.description.hostname.clone(),
-            });
-        }
-    }
-    Ok(())
-}
-
-/// Refuses an invalid name for a stack, and one that overlaps with the stack of a deploy key.
-pub(crate) fn check_name(view: &View, name: &str) -> Result<(), StackError> {
-    check_overlap(name, view.deploy_keys().iter().map(|key| &key.stack))?;
-    let is_inner = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
-    let begins = name.starts_with(|first: char| first.is_ascii_alphanumeric());
-    if begins && name.chars().all(is_inner) && name.len() <= 63 {
-        Ok(())
-    } else {
-        Err(StackError::Name(name.to_owned()))
-    }
-}
-
-fn check_names(spec: &StackSpec) -> Result<(), StackError> {
-    let mut seen = BTreeSet::new();
-    let services = spec
-        .services
-        .iter()
-        .map(|service| ("service", &service.name));
-    let networks = spec
-        .networks
-        .iter()
-        .map(|network| ("network", &network.name));
-    let secrets = spec.secrets.iter().map(|secret| ("secret", &secret.name));
-    let configs = spec.configs.iter().map(|config| ("config", &config.name));
-    for (noun, name) in services.chain(networks).chain(secrets).chain(configs) {
-        if !seen.insert((noun, name)) {
-            return Err(StackError::Twice {
-                noun,
-                name: name.clone(),
-            });
-        }
-    }
-    Ok(())
-}
-
-/// Checks that no two services publish the same port on every node, except for HTTP.
-fn check_ports(spec: &StackSpec) -> Result<(), StackError> {
-    let mut taken = BTreeMap::<(i32, u32), (&str, bool)>::new();
-    for service in &spec.services {
-        let ports = service.endpoint.ports.iter();
-        for port in ports.filter(|port| allocator::is_published(port) && port.published != 0) {
-            let shares = allocator::is_shareable(port);
-            let known = taken.insert(
-                (port.protocol, port.published),
-                (service.name.as_str(), shares),
-            );
-            if let Some((other, other_shares)) = known
-                && other != service.name
-                && !(shares && other_shares)
-            {
-                return Err(StackError::Service(format!(
-                    "services `{other}` and `{}` both publish port {}: choose another port for one of them",
-                    service.name, port.published
-                )));
-            }
-        }
-    }
-    Ok(())
-}
-
 /// Adds the stack's label to everything.
 fn labelled(spec: &StackSpec) -> StackSpec {
     let mut spec = spec.clone();
-    let name = spec.name.clone();
-    let label = |labels: &mut BTreeMap<String, String>| {
-        labels.insert(STACK_LABEL.to_owned(), name.clone());
-    };
-    spec.services
-        .iter_mut()
-        .for_each(|service| label(&mut service.labels));
-    spec.networks
-        .iter_mut()
-        .for_each(|network| label(&mut network.labels));
-    spec.secrets
-        .iter_mut()
-        .for_each(|secret| label(&mut secret.labels));
-    spec.configs
-        .iter_mut()
-        .for_each(|config| label(&mut config.labels));
+    let services = spec.services.iter_mut().map(|service| &mut service.labels);
+    let networks = spec.networks.iter_mut().map(|network| &mut network.labels);
+    let secrets = spec.secrets.iter_mut().map(|secret| &mut secret.labels);
+    let configs = spec.configs.iter_mut().map(|config| &mut config.labels);
+
+    for labels in services.chain(networks).chain(secrets).chain(configs) {
+        labels.insert(STACK_LABEL.to_owned(), spec.name.clone());
+    }
     spec
 }
 
@@ -577,17 +523,5 @@ pub(super) fn removing(noun: &'static str, name: &str) -> StackError {
     StackError::Removing {
         noun,
         name: name.to_owned(),
-    }
-}
-
-/// Refuses names such as `shop` and `shop_eu`: both stacks could have a volume `shop_eu_data`.
-pub(crate) fn check_overlap<'a>(
-    name: &str,
-    mut others: impl Iterator<Item = &'a String>,
-) -> Result<(), StackError> {
-    let extends = |long: &str, short: &str| long.starts_with(&format!("{short}_"));
-    match others.find(|other| extends(name, other) || extends(other, name)) {
-        Some(other) => Err(StackError::Overlap(name.to_owned(), other.clone())),
-        None => Ok(()),
     }
 }

@@ -33,7 +33,7 @@ pub fn join(
                 (**stack).clone()
             }
             None => {
-                deploy::check_name(view, name)?;
+                super::validate::check_name(view, name)?;
                 let stack = Stack {
                     id: ids(),
                     name: name.clone(),

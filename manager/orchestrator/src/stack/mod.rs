@@ -29,9 +29,9 @@ mod selection;
 #[cfg(test)]
 mod tests;
 mod traffic;
+mod validate;
 mod waves;
 
-pub(crate) use deploy::{check_name, check_overlap};
 pub use error::StackError;
 pub use history::{changes, running, summary};
 pub use implicit::join;
@@ -43,6 +43,7 @@ pub(crate) use records::{edit_snapshots, returning_data, rollback_command};
 pub use records::{fallback, rollback_target};
 pub use secrets::{Contents, name_secrets};
 pub use traffic::SiteCount;
+pub(crate) use validate::{check_name, check_overlap};
 
 /// The changes that a deployment needs. Empty, and without a new deployment, if the stack already
 /// matches a deployment that has succeeded or still may.

@@ -97,10 +97,12 @@ impl OutcomeTracker {
     pub fn look(&mut self, view: &View, observed: &Observations<'_>) -> Decisions {
         let mut decisions = Decisions::default();
         let mut earlier_watches = std::mem::take(&mut self.watches);
-        for deployment in pending(view).filter(|one| one.restores.is_empty()) {
+
+        for deployment in pending(view).filter(|deployment| deployment.restores.is_empty()) {
             let mut watches = earlier_watches.remove(&deployment.id).unwrap_or_default();
             let mut ending = of_tasks(view, deployment, observed.status_of);
             let tasks_work = ending == Some(Ending::success());
+
             let mut failing = Vec::new();
             for site in sites(view, deployment) {
                 let count = observed.counts.get(&site.id).copied().unwrap_or_default();
@@ -108,6 +110,7 @@ impl OutcomeTracker {
                 let watch = watches
                     .entry(site.id.clone())
                     .or_insert_with(|| SiteWatch::new(count, is_inherited));
+
                 if tasks_work {
                     match watch.judge_front_page(&site.spec.name, count, observed.now) {
                         Verdict::Ready => {}
@@ -115,6 +118,7 @@ impl OutcomeTracker {
                         Verdict::Failed(why) => failing.push(why),
                     }
                 }
+
                 if tasks_work && watch.is_due(observed.now) {
                     if observed.counts_are_fresh {
                         watch.observe(count, observed.now);
@@ -122,6 +126,7 @@ impl OutcomeTracker {
                         decisions.needs_counts = true;
                     }
                 }
+
                 match watch.answers() {
                     Answers::Unknown if tasks_work => ending = None,
                     Answers::Failing if tasks_work => failing.push(format!(
@@ -131,6 +136,7 @@ impl OutcomeTracker {
                     _ => {}
                 }
             }
+
             if !failing.is_empty() {
                 ending = Some(Ending::new(DeploymentOutcome::RequestsFailed, failing));
             }
@@ -140,6 +146,7 @@ impl OutcomeTracker {
             }
             self.watches.insert(deployment.id.clone(), watches);
         }
+
         decisions
     }
 }
@@ -156,6 +163,7 @@ pub(super) fn close(view: &View, deployment: &Deployment, now: Timestamp) -> Dep
             .unwrap_or_else(|| Ending::new(DeploymentOutcome::Replaced, vec![next]))
             .record_in(deployment);
     }
+
     // Running tasks don't show that a site answers, unless its requests were watched.
     let has_sites = sites(view, deployment).next().is_some();
     let may_fail_requests = closed.outcome() == DeploymentOutcome::RequestsFailed
@@ -165,6 +173,7 @@ pub(super) fn close(view: &View, deployment: &Deployment, now: Timestamp) -> Dep
             service::matches_spec(view, known, requested) && works(&status_of(known))
         })
     };
+
     closed.recovered =
         !closed.has_worked() && !may_fail_requests && deployment.spec.services.iter().all(runs);
     closed
@@ -220,16 +229,20 @@ fn of_tasks(
         let reason = "the stack was removed".to_owned();
         return Some(Ending::new(DeploymentOutcome::Replaced, vec![reason]));
     }
+
     let states = states(view, deployment, status_of);
     if let Some(ending) = replacement(&states) {
         return Some(ending);
     }
+
     let is_rolling_back = |state: &ServiceState| matches!(state, ServiceState::RollingBack(_));
     if states.iter().any(is_rolling_back) {
         return None;
     }
+
     let all_work = states.iter().all(|state| *state == ServiceState::Works);
     let ending = failure(&states).or_else(|| all_work.then(Ending::success))?;
+
     let is_stopping = view
         .deployed_services_of(&stack.id)
         .filter(|known| known.removing || deployment.generations.contains_key(&known.spec.name))
@@ -298,10 +311,12 @@ fn state_of(
     let Some(known) = known.filter(|known| !known.removing) else {
         return ServiceState::Replaced(format!("{name} was removed by a later command"));
     };
+
     let generation = deployment.generations.get(name);
     if generation.is_some_and(|generation| *generation != known.generation) {
         return ServiceState::Replaced(format!("{name} was changed by a later command"));
     }
+
     let mut service = known.clone();
     let mut rollback = None;
     if let Some(rollout) = &mut service.rollout
@@ -316,6 +331,7 @@ fn state_of(
             rollback = Some((rollout.state(), format!("{name}: {reason}")));
         }
     }
+
     let status = status_of(&service);
     match rollback {
         Some((RolloutState::RolledBack, reason)) => ServiceState::RolledBack(reason),

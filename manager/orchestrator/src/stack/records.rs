@@ -59,7 +59,7 @@ pub(crate) fn edit_snapshots(
     let mut changes = Vec::new();
     for known in view
         .deployments_of(stack_id)
-        .filter(|one| one.number <= last)
+        .filter(|known| known.number <= last)
     {
         let mut deployment = Deployment::clone(known);
         edit(&mut deployment.snapshots);
@@ -77,17 +77,22 @@ pub(super) fn add_as_it_was(spec: &mut StackSpec, name: &str, earlier: &[&Deploy
     if spec.prune || spec.services.iter().any(|listed| listed.name == name) {
         return;
     }
-    let worked = earlier.iter().rev().filter(|one| one.has_worked());
-    let Some((then, service)) = worked.map(|one| &one.spec).find_map(|then| {
+
+    let worked = earlier
+        .iter()
+        .rev()
+        .filter(|deployment| deployment.has_worked());
+    let Some((then, service)) = worked.map(|deployment| &deployment.spec).find_map(|then| {
         let service = then.services.iter().find(|listed| listed.name == name)?;
         Some((then, service))
     }) else {
         return;
     };
+
     spec.services.push(service.clone());
-    add_missing(&mut spec.networks, &then.networks, |one| &one.name);
-    add_missing(&mut spec.secrets, &then.secrets, |one| &one.name);
-    add_missing(&mut spec.configs, &then.configs, |one| &one.name);
+    add_missing(&mut spec.networks, &then.networks, |network| &network.name);
+    add_missing(&mut spec.secrets, &then.secrets, |secret| &secret.name);
+    add_missing(&mut spec.configs, &then.configs, |config| &config.name);
 }
 
 fn add_missing<T: Clone>(list: &mut Vec<T>, others: &[T], name: fn(&T) -> &String) {
@@ -106,7 +111,10 @@ pub(super) fn retain(
     target: Option<u64>,
 ) -> (Vec<&Deployment>, Vec<&Deployment>) {
     earlier.sort_by_key(|deployment| Reverse(deployment.number));
-    let last_good = earlier.iter().position(|one| one.has_worked());
+    let last_good = earlier
+        .iter()
+        .position(|deployment| deployment.has_worked());
+
     let mut kept = Vec::new();
     let mut forgotten = Vec::new();
     for (index, deployment) in earlier.into_iter().enumerate() {

@@ -63,6 +63,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         }
         _ => tasks.clone(),
     };
+
     let is_job = condition::runs_to_completion(view, service);
     let newest_tasks = newest(view, service, &tasks);
     let serving = serving(view, service, &tasks);
@@ -74,6 +75,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         done.filter(|task| condition::has_done(view, service, task))
             .count() as u64
     };
+
     let monitor = rollout::monitor_period(&service.spec.update.unwrap_or_default());
     let unproven = serving
         .iter()
@@ -92,6 +94,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         failing: is_failing(view, service, &remaining_slots, is_job, monitor, now),
         ..ServiceStatus::default()
     };
+
     let is_left = |task: &&&Task| !moves(service) || task.revision == service.revision;
     let newest = remaining_slots
         .iter()
@@ -107,11 +110,13 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         .filter(is_left)
         .filter_map(|task| condition::has_given_up(view, service, task))
         .collect();
+
     let meant = newest_tasks.iter().filter(|task| task.is_wanted()).count() as u64;
     status.failed = has_stopped(service) || (!is_scheduled(service) && !given_up.is_empty());
     let data_waits = data_waits(view, service, &remaining_slots, &status);
     status.failing |= !data_waits.is_empty();
     let unreachable = unreachable(view, service, &serving);
+
     status.converged = !service.removing
         && unreachable.is_empty()
         && !status.failed
@@ -133,6 +138,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
                 healthy + completed == status.wanted && meant + completed == status.wanted
             }
         };
+
     status.stopping = stopping(view, service, status.converged);
     status.reasons = reasons(view, service, &remaining_slots, &status, now);
     let obstacles = |lines: Vec<String>| lines.into_iter().map(|line| Obstacle.with(line));
@@ -143,6 +149,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
     for reason in given_up.collect::<BTreeSet<_>>() {
         status.reasons.push(ReasonKind::GivenUp.with(reason));
     }
+
     if is_scheduled(service)
         && completed < status.wanted
         && let Some(why) = runs::problem(service, &tasks, now)
@@ -152,6 +159,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         status.reasons.insert(0, ReasonKind::LastRun.with(why));
     }
     release::explain(view, service, &mut status);
+
     if !status.converged {
         let wanted = if service.removing { 0 } else { status.wanted };
         status.progress = progress(&newest_tasks, wanted);
@@ -200,6 +208,7 @@ fn data_waits(
     if service.removing {
         return Vec::new();
     }
+
     let waits = |slot: &[&Task]| {
         let current = SlotTasks::of(slot);
         // A rollout is about to replace a task of another revision that has no node.
@@ -214,6 +223,7 @@ fn data_waits(
             task.name(&service.spec.name)
         ))
     };
+
     let is_due = is_scheduled(service) || status.completed < status.wanted;
     let of_job = is_due
         .then(|| data::global_job_wait(view, service))
@@ -343,6 +353,7 @@ fn is_failing(
         {
             return false;
         }
+
         let is_current = |task: &&&Task| {
             task.revision == service.revision && condition::is_of_run(service, task)
         };
@@ -353,6 +364,7 @@ fn is_failing(
             stability::keeps_failing(&current, monitor, monitor, now)
         }
     };
+
     !is_scheduled(service) && !service.removing && tasks.iter().any(keeps_failing)
 }
 
@@ -413,6 +425,7 @@ fn reasons(
         .filter(|slot| slot.older.is_some_and(Task::is_live))
         .filter_map(|slot| slot.newest);
     newest_tasks.extend(successors.filter(|task| !task.is_live() && !status.converged));
+
     let mut reasons = Vec::new();
     if let Some(owner) = rerun::awaited_owner(view, service, now) {
         reasons.push(ReasonKind::Gate.with(format!("{owner}, whose data has gone back")));
@@ -420,6 +433,7 @@ fn reasons(
     if !service.error.is_empty() {
         reasons.push(Obstacle.with(&service.error));
     }
+
     if let Some(rollout) = &service.rollout
         && rollout.state() != RolloutState::Completed
         && !(rollout.state() == RolloutState::RolledBack && was_asked_for(rollout))
@@ -437,6 +451,7 @@ fn reasons(
             message => kind.with(format!("{what}: {message}")),
         });
     }
+
     if !service.holdup.is_empty()
         && !reasons
             .iter()
@@ -447,6 +462,7 @@ fn reasons(
     if let Some(wait) = &service.waiting {
         reasons.push(gate_reason(wait, now));
     }
+
     let mut messages: BTreeMap<String, u64> = BTreeMap::new();
     for task in &newest_tasks {
         let what = what_is_wrong(task).or_else(|| slow_pull(view, task, now));
@@ -466,6 +482,7 @@ fn reasons(
         tasks,
         ..Obstacle.with(what)
     }));
+
     let current = service
         .latches
         .iter()
@@ -549,6 +566,7 @@ fn progress(newest_tasks: &[&Task], wanted: u64) -> String {
             Some(_) => draining += 1,
         }
     }
+
     let missing = wanted.saturating_sub(newest_tasks.len() as u64);
     let mut words: Vec<String> = states
         .into_iter()

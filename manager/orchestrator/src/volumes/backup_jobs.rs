@@ -22,6 +22,7 @@ pub(super) fn next(
         let policy = policies.backup(volume)?;
         History::from(&volume.backups).due_at(job, &policy.plan(), now)
     };
+
     for (volume, _) in policies.backups.values() {
         for job in BackupJob::ALL {
             match due_at(volume, job) {
@@ -35,6 +36,7 @@ pub(super) fn next(
                     let Ok(mut operation) = plan(view, policies, volume, &request, now) else {
                         continue;
                     };
+
                     // Volumes that are due together show one instant. The others have their own
                     // time.
                     let is_due = |id: &String| {

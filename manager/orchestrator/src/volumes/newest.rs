@@ -203,6 +203,7 @@ fn newer_live<'a>(view: &View, volume: &'a Volume) -> Option<&'a str> {
             holding.node_id != *home && is_eligible(view, volume, &holding.node_id)
         })
     };
+
     // It was relocated, and the managers have forgotten that. They believe it if they know that
     // they were restored, or if the node in the record agrees.
     let has_left_home = is_up(view, home) && !volume.is_live_on(home);
@@ -210,17 +211,20 @@ fn newer_live<'a>(view: &View, volume: &'a Volume) -> Option<&'a str> {
         .filter(|holding| holding.generation > generation(volume))
         .filter(|holding| has_left_home || volume.possible_nodes.contains(&holding.node_id))
         .max_by_key(|holding| holding.generation);
+
     // Its host has joined again, or a person has sent its slots to an older copy.
     let is_claimed_at_home = is_claimed(view, &volume.name, home);
     let has_slots = |holding: &&LocalCopies| {
         !is_claimed_at_home && is_claimed(view, &volume.name, &holding.node_id)
     };
+
     // A node that is down may have newer data, so its slots wait for it.
     let is_missing = has_left_home || (!is_up(view, home) && !is_claimed_at_home);
     let is_current = |holding: &&LocalCopies| {
         let node = view.nodes().get(&holding.node_id);
         is_up(view, &holding.node_id) && node.is_some_and(|node| former(volume, node).is_none())
     };
+
     let found = relocated
         .or_else(|| others().find(has_slots))
         .or_else(|| others().filter(|_| is_missing).find(is_current));

@@ -71,6 +71,7 @@ pub fn recover(view: &View, rest: DataWithoutBackups) -> (Vec<Change>, Vec<Strin
     let (restored, mut warnings) = restored_volumes(view);
     let operations = view.operations().iter();
     let mut changes: Vec<Change> = operations.map(|old| Change::remove(&**old)).collect();
+
     for known in view.volumes().iter() {
         changes.push(if restored.iter().any(|volume| volume.id == known.id) {
             Change::update(Volume {
@@ -96,6 +97,7 @@ pub fn recover(view: &View, rest: DataWithoutBackups) -> (Vec<Change>, Vec<Strin
             }));
             continue;
         }
+
         let service = view.services().named(&claim.service_name);
         let is_dispensable = claim.state() == ClaimState::Tentative
             || service.is_some_and(|service| needs_no_backup(service, claim));
@@ -105,11 +107,13 @@ pub fn recover(view: &View, rest: DataWithoutBackups) -> (Vec<Change>, Vec<Strin
                 emptied.extend(service.map(|service| &**service));
             }
         }
+
         if !is_dispensable && data::is_active(view, claim) {
             let slot = format!("{}.{}", claim.service_name, claim.slot);
             lost.entry(slot).or_default().push(&claim.source);
         }
     }
+
     let lost = lost
         .into_iter()
         .map(|(slot, sources)| (slot, sources.join(" and ")));
@@ -133,6 +137,7 @@ fn restored_volumes(view: &View) -> (Vec<&Volume>, Vec<String>) {
     let policies = Policies::of(view);
     let mut restored: Vec<&Volume> = Vec::new();
     let mut warnings = Vec::new();
+
     for volume in view.volumes().iter() {
         let name = &volume.name;
         let is_wanted = is_claimed(view, name, &volume.node_id);
@@ -221,6 +226,7 @@ fn create_lost(
         .claims_to(&name)
         .chain(own.filter(|claim| claim.slot == slot));
     let node_id = claims.next().map_or(UNKNOWN_NODE, |claim| &claim.node_id);
+
     let directory = mount.volume_for_directory();
     let created_ns = now.as_millis() * 1_000_000;
     let volume = Volume {
@@ -233,6 +239,7 @@ fn create_lost(
         name: name.clone(),
         ..Volume::default()
     };
+
     let claims = volume
         .sources()
         .filter_map(|source| data::claim_on(view, service, slot, source, node_id));
@@ -351,6 +358,7 @@ fn restore(
         })?;
         to.clone_from(&node.id);
     }
+
     let request = VolumeRequest {
         to,
         at: Some(LATEST),

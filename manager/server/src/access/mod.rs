@@ -122,6 +122,7 @@ pub(crate) fn admit(
     if let Some(peer) = peer {
         check_certificate(peer, cluster_id, now).map_err(Refusal::Final)?;
     }
+
     let is_for_people = matches!(
         path.split('/').nth(1),
         Some("mini.v1.Control" | "mini.v1.ImageUpload")
@@ -136,6 +137,7 @@ pub(crate) fn admit(
         address: Some(connection.address.ip().to_canonical().to_string()),
         forwarded: false,
     };
+
     if direct.key.is_some() {
         return if is_for_people {
             Ok(direct)
@@ -143,9 +145,11 @@ pub(crate) fn admit(
             Err(Refusal::Final(not_for_keys(path)))
         };
     }
+
     if !headers.contains_key(metadata::FORWARDED_BY) {
         return check(path, direct, peer, view);
     }
+
     // Only managers may forward requests, and only for callers that have access themselves.
     let passing = check(PASSING_ON, direct, peer, view);
     let caller = carried(headers).map_err(Refusal::Final)?;
@@ -203,6 +207,7 @@ fn carried(headers: &HeaderMap) -> Result<Caller, Status> {
         role.map(|role| (id.to_owned(), role))
             .map_err(|error| Status::permission_denied(format!("{error}")))
     };
+
     let id = header(metadata::CALLER_NODE);
     let is_key = header(metadata::CALLER_ROLE) == Some(DEPLOY_KEY_ROLE);
     Ok(Caller {
@@ -233,6 +238,7 @@ fn check(
             return Err(Refusal::Final(Status::permission_denied(reason)));
         }
     };
+
     let wanted = match known_node(node_id, view) {
         // A newer certificate than any known one is accepted. Otherwise, a manager with an old
         // replica would refuse the new leader, and never be updated.
@@ -248,6 +254,7 @@ fn check(
         KnownNode::Wanted(role) => role,
         KnownNode::NothingKnown => certified,
     };
+
     let denied = || Status::permission_denied(format!("a {certified} may not call {path}"));
     match access {
         Access::Anybody | Access::Nodes => Ok(caller),

@@ -61,6 +61,7 @@ pub async fn plant(
         term: state.term(),
         index: state.version(),
     };
+
     seed_group(
         cluster_id,
         founder.raft_id,
@@ -87,6 +88,7 @@ pub async fn force(
         node_id: founder.node_id.clone(),
         address: founder.advertise.clone(),
     };
+
     let machine = Replica::default().machine();
     let forced = consensus::force_new_group(
         cluster_id,
@@ -144,6 +146,7 @@ pub async fn settle(
                     node.spec.role = NodeRole::Worker.into();
                     node.status.former_manager |= node.member.take().is_some();
                 }
+
                 if node != **known {
                     changes.push(store::Change::update(node));
                 }

@@ -35,6 +35,7 @@ pub(super) async fn list(
         after_version,
         since_ms,
     } = request;
+
     let mut records = with_journal(manager, move |journal| {
         journal.read(after_version, Timestamp::from_millis(since_ms))
     })
@@ -42,6 +43,7 @@ pub(super) async fn list(
     if records.is_empty() {
         records = from_memory(manager, after_version);
     }
+
     Ok(ListEventsReply {
         has_more: records.last().is_some_and(|record| record.version < newest),
         records,
@@ -73,11 +75,13 @@ async fn follow(manager: &Manager) -> Result<(), Status> {
         {
             records = missed;
         }
+
         if let Some(last) = records.last() {
             written = last.version;
             with_journal(manager, move |journal| journal.append(&records, now())).await?;
             continue;
         }
+
         match timeout(PRUNE_INTERVAL, version.changed()).await {
             Ok(Ok(())) => sleep(WRITE_PAUSE).await,
             Ok(Err(_)) => return Ok(()),
@@ -95,6 +99,7 @@ async fn from_leader(
     let Leader::Other(leader) = manager.leader(LEADER_TIMEOUT, false).await? else {
         return Ok(None);
     };
+
     let channel = manager.peers().channel(&leader);
     let mut control =
         api::control(channel.map_err(|error| Status::unavailable(error.to_string()))?);
@@ -102,6 +107,7 @@ async fn from_leader(
         after_version,
         since_ms: 0,
     };
+
     match timeout(LEADER_TIMEOUT, control.list_events(request)).await {
         Ok(Ok(reply)) => Ok(Some(reply.into_inner().records)),
         // It is of an earlier version.
@@ -122,6 +128,7 @@ fn from_memory(manager: &Manager, asked: u64) -> Vec<EventRecord> {
             Err(compacted) => after_version = compacted.oldest,
         }
     };
+
     let changed: HashMap<&String, &String> = events
         .iter()
         .filter_map(|event| match &event.object {
@@ -139,6 +146,7 @@ fn from_memory(manager: &Manager, asked: u64) -> Vec<EventRecord> {
             .cloned()
             .unwrap_or_default()
     };
+
     let with_names = |event: &Event| {
         let mut shown = show(manager, event.clone())?;
         if let Some(Object::Task(task)) = &shown.object {
@@ -149,12 +157,13 @@ fn from_memory(manager: &Manager, asked: u64) -> Vec<EventRecord> {
 
     let mut records = Vec::new();
     let mut bytes = 0;
-    for of_entry in events.chunk_by(|one, next| one.version == next.version) {
+    for of_entry in events.chunk_by(|event, next| event.version == next.version) {
         let record = EventRecord {
             after_version,
             version: of_entry[0].version,
             events: of_entry.iter().filter_map(with_names).collect(),
         };
+
         after_version = record.version;
         bytes += record.encoded_len();
         records.push(record);
@@ -162,6 +171,7 @@ fn from_memory(manager: &Manager, asked: u64) -> Vec<EventRecord> {
             break;
         }
     }
+
     // Entries without events are recorded too. After a snapshot, they would look like a gap.
     if records.is_empty() && newest > asked {
         records.push(EventRecord {

@@ -123,6 +123,7 @@ impl KeyApi {
         } else {
             (RequestClass::Question, MAX_QUESTION_BYTES)
         };
+
         let _guard = self.budget.clone().turn(work).await;
         let service = service_fn(move |message| {
             let mut api = self.clone();
@@ -133,6 +134,7 @@ impl KeyApi {
                 handler(api, message).await.map(Response::new)
             }
         });
+
         let mut grpc = Grpc::new(SmallCodec::default()).max_decoding_message_size(limit);
         grpc.unary(service, request).await
     }
@@ -153,6 +155,7 @@ impl KeyApi {
                 "a deploy key can't make a stack of a project",
             ));
         }
+
         let name = spec.as_ref().map_or("", |spec| &spec.name);
         keys::check_stack(&self.key, name, !plan).map_err(status)?;
         let is_plan = *plan;
@@ -180,6 +183,7 @@ impl KeyApi {
                 "a deploy key can't return data; run the rollback with --with-data on a manager, or over ssh",
             ));
         }
+
         keys::check_stack(&self.key, &stack, !plan).map_err(status)?;
         let stack = self.stack_id(&stack)?;
         let request = RollbackStackRequest {
@@ -334,6 +338,7 @@ impl KeyApi {
                 "a deploy key can't renew certificates or change their settings",
             ));
         }
+
         let mut all = certificates::manage(&self.manager, "", request.into_inner()).await?;
         all.certificates.retain_mut(|certificate| {
             certificate
@@ -363,6 +368,7 @@ impl KeyApi {
             until_ms: _,
             archived: _,
         } = &mut request;
+
         *service = self.service_id(service)?;
         if !stack.is_empty() {
             *stack = self.stack_id(stack)?;
@@ -373,6 +379,7 @@ impl KeyApi {
                 _ => return Err(self.not_found("task", task)),
             };
         }
+
         let manager = self.manager;
         let id = self.key.id;
         let replies = while_leading(&manager, logs::logs(&manager, request).await?);
@@ -391,14 +398,17 @@ impl KeyApi {
                 id => id,
             };
         }
+
         let manager = self.manager;
         let id = self.key.id;
         drop(self.budget.turn(RequestClass::Deployment).await);
+
         let is_valid = {
             let manager = manager.clone();
             let id = id.clone();
             move || valid(&manager.replica().view(), &id).map(drop)
         };
+
         // A key that is revoked can neither type nor read any more.
         let may_type = is_valid.clone();
         let input = input.map(move |message| may_type().and(message));

@@ -34,6 +34,7 @@ pub(super) fn of_node(view: &View, measured: &Measurements, node: &Node) -> Vec<
         if !takes_part(node) || !takes_part(other) {
             return None;
         }
+
         let mut path = path.clone();
         path.hostname.clone_from(&other.description.hostname);
         // Nodes test both ports until they have a network, but would use only one of them.
@@ -43,8 +44,9 @@ pub(super) fn of_node(view: &View, measured: &Measurements, node: &Node) -> Vec<
         });
         Some(path)
     };
+
     let mut paths: Vec<PeerPath> = measured.paths(&node.id).iter().filter_map(shown).collect();
-    paths.sort_by(|one, other| one.hostname.cmp(&other.hostname));
+    paths.sort_by(|left, right| left.hostname.cmp(&right.hostname));
     paths
 }
 
@@ -54,6 +56,7 @@ pub(super) fn untested(view: &View, measured: &Measurements, node: &Node) -> Vec
         let mut paths = measured.paths(&from.id).iter();
         paths.any(|path| path.node_id == to.id && path.tested)
     };
+
     let others = view.nodes().iter();
     let others =
         others.filter(|other| other.id != node.id && takes_part(node) && takes_part(other));
@@ -99,8 +102,10 @@ pub(crate) fn cut_off(view: &View, measured: &Measurements) -> BTreeSet<String> 
             }
         }
     }
+
     // A witness has no tasks that others would have to reach.
     broken.retain(|ends| !ends.iter().any(|node| node.spec.is_witness()));
+
     let mut cut_off = BTreeSet::new();
     loop {
         let touches = |ends: &[&Node; 2], node: &Node| ends.iter().any(|end| end.id == node.id);
@@ -202,6 +207,7 @@ pub(super) fn without_tunnel(view: &View) -> Vec<(&Node, Problem)> {
     let Some(public) = public.filter(|_| view.cluster().is_some_and(is_wanted)) else {
         return Vec::new();
     };
+
     let without_key = nodes
         .iter()
         .filter(|node| node.description.tunnel_key.is_empty());

@@ -23,6 +23,7 @@ pub(super) async fn list(manager: &Manager) -> Result<ListPeriodicJobsReply, Sta
     let view = manager.read().await?;
     let mut jobs = scheduled::periodic_jobs(&view, now());
     jobs.extend(volumes::periodic_jobs(&view, now()));
+
     let last_runs = manager.dispatcher().last_runs();
     if let Some(alerting) = view.alerting().filter(|alerting| alerting.interval_ms != 0) {
         jobs.push(PeriodicJob::every(
@@ -32,6 +33,7 @@ pub(super) async fn list(manager: &Manager) -> Result<ListPeriodicJobsReply, Sta
             last_runs.alerts.clone(),
         ));
     }
+
     jobs.extend(view.nodes().iter().map(|node| {
         PeriodicJob::every(
             CLEAN_UP_INTERVAL,

@@ -33,6 +33,7 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
     let mut planner = Planner::default();
     let mut leader = LeadingManager::new(&manager);
     let mut next_scale = Instant::now() + SCALE_INTERVAL;
+
     loop {
         version.borrow_and_update();
         progress.borrow_and_update();
@@ -40,10 +41,12 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
         if new_events.is_none() {
             leader.claims.clear();
         }
+
         leader.scales = Instant::now() >= next_scale;
         if leader.scales {
             next_scale = Instant::now() + SCALE_INTERVAL;
         }
+
         let started = Instant::now();
         let planning = manager.raft_runtime().beside(move || {
             let mut acks = covered(&leader.manager, &view);
@@ -65,6 +68,7 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
         };
         let took = started.elapsed();
         manager.counters().round(took);
+
         let Round { packs, more } = round;
         let nothing = packs.is_empty() && !more;
         if !packs.is_empty() {
@@ -78,6 +82,7 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
                 }
             }
         }
+
         // Waits for reports that are being written, and then plans again with them.
         join_all(std::mem::take(&mut leader.writes)).await;
         if took > SHORT_ROUND {
@@ -88,6 +93,7 @@ pub(super) async fn orchestrate(manager: Manager, term: u64) {
             };
             tokio::time::sleep(rest).await;
         }
+
         if nothing {
             let scale = next_scale.saturating_duration_since(Instant::now());
             let due = until(planner.next_due()).min(scale);
@@ -141,6 +147,7 @@ impl Leader for LeadingManager {
         if task_ids.is_empty() {
             return true;
         }
+
         let claim = self.manager.dispatcher().reports().claim(task_ids.clone());
         let is_quiet = claim.is_quiet();
         // Reports that were written after the view was taken would make the plan void.
@@ -150,6 +157,7 @@ impl Leader for LeadingManager {
                 let version = |view: &View| view.tasks().get(id).map(|task| task.meta.version);
                 version(&newest) == version(view)
             });
+
         if !is_current {
             self.writes.push(Box::pin(claim.quiet()));
         }
@@ -175,6 +183,7 @@ async fn commit(manager: &Manager, term: u64, pack: Pack) -> (Vec<Key>, Outcome)
                     manager.counters().committed(count, started.elapsed());
                     continue;
                 };
+
                 manager.counters().refused();
                 let outcome = match refusal.kind() {
                     RefusalKind::Overtaken | RefusalKind::Missing => {

@@ -39,6 +39,7 @@ impl Manager {
         let mut attempt = 0;
         loop {
             attempt += 1;
+
             let leadership = *self.0.consensus.leadership().borrow();
             let view = self.0.replica.view();
             let answered = view.answered(request_id).cloned();
@@ -49,6 +50,7 @@ impl Manager {
                 if changes.is_empty() {
                     return Ok(view.version());
                 }
+
                 // This is the last check, so that a wrong guess at a key costs a real change.
                 exposure::check_changes(&view, &changes).map_err(failure::exposure)?;
                 let transaction = Transaction {
@@ -65,6 +67,7 @@ impl Manager {
                     .await
                     .map_err(failure::proposal)?
             };
+
             match reply.refusal {
                 None => return Ok(reply.version),
                 Some(refusal)

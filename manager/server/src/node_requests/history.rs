@@ -101,6 +101,7 @@ pub(crate) async fn ask_nodes(
     let mut nodes: Vec<&Node> = view.nodes().iter().map(AsRef::as_ref).collect();
     nodes.retain(|node| !node.pending && query.node.as_ref().is_none_or(|id| *id == node.id));
     nodes.sort_by_key(|node| &node.description.hostname);
+
     let received = AtomicUsize::new(0);
     let mut asking = Vec::new();
     for node in &nodes {
@@ -110,6 +111,7 @@ pub(crate) async fn ask_nodes(
         ));
     }
     let answers = join_all(asking).await;
+
     let mut reply = Reply::default();
     for (node, answer) in nodes.into_iter().zip(answers) {
         let name = node.description.hostname.clone();
@@ -138,9 +140,11 @@ async fn ask(
     if node.status.unreachable {
         return Err(silence());
     }
+
     let what = node_request::What::History(request);
     let mut output = connect(manager, node, what, tokio_stream::pending())
         .ok_or_else(|| Status::unavailable("it is not connected"))?;
+
     let mut bytes = Vec::new();
     while let Some(message) = output.next().await.transpose()? {
         bytes.extend_from_slice(&message.stdout);

@@ -54,6 +54,7 @@ impl Findings {
             .flat_map(|window| reply.steps(window))
             .collect();
         let releases = reply.releases();
+
         let mut of_services = BTreeMap::<String, Vec<Finding>>::new();
         let mut add = |service: &String, finding: Option<Finding>| {
             if let Some(finding) = finding {
@@ -63,6 +64,7 @@ impl Findings {
                     .push(finding);
             }
         };
+
         let mut slow_services = BTreeSet::new();
         for (key, samples) in traffic::by_site(&steps) {
             let mut slowdown = traffic::slowdown(key, &samples, &releases, now);
@@ -75,6 +77,7 @@ impl Findings {
             add(&key.service, slowdown);
             add(&key.service, traffic::errors(key, &samples, now));
         }
+
         let services: BTreeSet<&String> = reply
             .frames()
             .flat_map(|frame| frame.services.keys())
@@ -85,6 +88,7 @@ impl Findings {
                 add(service, usage::throttling(service, &steps, now));
             }
         }
+
         let of_nodes = reply.nodes.iter().map(|node| {
             let failure = node.answer.failure.iter().map(|why| Finding {
                 kind: Kind::Incident,

@@ -160,11 +160,13 @@ impl Survey {
         for name in self.needs(container).into_keys() {
             ties.objects.insert(Kind::Name.named(name));
         }
+
         for name in container.inspect.networks().keys() {
             if self.networks.contains_key(name) {
                 ties.objects.insert(Kind::Network.named(name));
             }
         }
+
         for mount in container.inspect.lasting_mounts() {
             let volume = mount.name().and_then(|name| self.volumes.get(name));
             if let Some(volume) = volume {
@@ -206,6 +208,7 @@ impl Survey {
             .chain(linked)
             .map(|id| (self.name_of(id), false))
             .collect();
+
         let depends_on = inspect.label("com.docker.compose.depends_on");
         let dependencies = depends_on.into_iter().flat_map(|all| all.split(','));
         for (service, condition) in dependencies.filter_map(|dependency| dependency.split_once(':'))
@@ -236,9 +239,11 @@ impl Survey {
                 objects.insert(Kind::Project.named(project));
             }
         }
+
         for object in objects.intersection(&self.taken) {
             report.refuse_taken(object.kind, &object.name);
         }
+
         for Object { kind, name } in &objects {
             match kind {
                 Kind::Network => {
@@ -252,6 +257,7 @@ impl Survey {
                 _ => {}
             }
         }
+
         let is_idle = containers
             .iter()
             .all(|container| !container.inspect.is_running());
@@ -262,6 +268,7 @@ impl Survey {
         } else if !is_idle {
             report.pause(group.volumes.iter());
         }
+
         let names = containers
             .iter()
             .map(|container| container.selector().to_owned())
@@ -283,6 +290,7 @@ impl Survey {
         } else if !["running", "exited", "created"].contains(&status) {
             report.refuse(format!("{name} is {status}; let it run, or stop it"));
         }
+
         let request = request::of(inspect, |id| self.name_of(id));
         let translated = docker_api::translate_container(&request);
         let (spec, warnings) = translated
@@ -291,12 +299,14 @@ impl Survey {
         for warning in warnings {
             report.lose(Loss::Options, format!("{name}: {warning}"));
         }
+
         // Docker adds these at each start, so `inspect` does not show them.
         for link in &inspect.host_config().links {
             let alias = link.rsplit('/').next().unwrap_or_default();
             let prefix = alias.to_uppercase().replace('-', "_");
             report.lose(Loss::Options, format!("{name} loses the variables {prefix}_* of its link; the name {alias} still resolves"));
         }
+
         let image = container.tag.as_deref().unwrap_or(inspect.image_id());
         let mut facts = vec![format!(
             "{name}: {status}, image {image}, restart {}",
@@ -316,11 +326,13 @@ impl Survey {
                 report.lose(Loss::Addresses, format!("{name} loses its fixed address {address} in {network}, whose subnet stays Docker's"));
             }
         }
+
         report.files(THIS_HOST, inspect, &container.files);
         let files = own_files(&container.files.changes, &inspect.mount_points());
         if !files.is_empty() {
             report.lose(Loss::Files, format!("{name} starts without what it has written outside its volumes: {} (see `docker diff {name}`)", sample(&files)));
         }
+
         let mut listens = container.listens.clone();
         listens.retain(|port| {
             *port < EPHEMERAL_PORTS || published.iter().any(|(_outer, inner)| inner == port)
@@ -335,6 +347,7 @@ impl Survey {
             changes: container.files.paths().cloned().collect(),
             needs: self.needs(container),
         };
+
         if member.is_temporary() {
             report.lose(Loss::Rm, format!("{name} has --rm, so Docker deletes its log and its own files when it stops; its volumes are kept, and it goes on without --rm"));
         }
@@ -368,11 +381,13 @@ fn network(theirs: &docker::Network, report: &mut Report) -> Network {
             theirs.driver()
         ));
     }
+
     let subnets = list(theirs.subnets());
     report.line(
         "network",
         format!("{name}: the same names, but another subnet than {subnets}"),
     );
+
     let mut options = theirs.options();
     let mut labels = theirs.labels();
     options.retain(|key, value| {
@@ -387,6 +402,7 @@ fn network(theirs: &docker::Network, report: &mut Report) -> Network {
         }
         is_kept
     });
+
     // `minictl up` would take Docker Compose's hash for a change.
     labels.remove("com.docker.compose.config-hash");
     Network {

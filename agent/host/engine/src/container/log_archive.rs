@@ -35,6 +35,7 @@ impl Logs<'_> {
             .layout
             .log(&record.id, record.spec.container.log.driver);
         source.pop();
+
         private_directory(&all).map_err(Error::io("make", &all))?;
         let _lock = Lock::share(&all)?;
         for name in json::names(&source)? {
@@ -86,9 +87,11 @@ impl Logs<'_> {
             .iter()
             .map(|directory| list(directory))
             .collect::<Result<_>>()?;
+
         for log in expired(logs, SystemTime::now().checked_sub(max_age), max_bytes) {
             json::remove_tree(&log.directory)?;
         }
+
         for service in services {
             if json::names(&service)?.is_empty() {
                 json::remove_tree(&service)?;
@@ -120,6 +123,7 @@ fn list(service: &Path) -> Result<Vec<ArchivedLog>> {
                 bytes += file.size();
             }
         }
+
         logs.push(ArchivedLog {
             task,
             directory,
@@ -147,6 +151,7 @@ fn expired(
             ranked.push((sum, log));
         }
     }
+
     ranked.sort_by_key(|(sum, _)| *sum);
     let mut total = 0;
     let is_expired = |log: &ArchivedLog| {
@@ -173,6 +178,7 @@ fn merge(
     for (index, log) in logs.iter().enumerate() {
         due.extend(Lines::open(log, options)?.peek()?.map(|time| (time, index)));
     }
+
     let mut open = BTreeMap::new();
     while let Some((_, index)) = due.pop_first() {
         let log = &logs[index];
@@ -192,6 +198,7 @@ fn merge(
         {
             break;
         }
+
         if let Some(time) = lines.peek()? {
             due.insert((time, index));
             open.insert(index, lines);

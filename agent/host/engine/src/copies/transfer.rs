@@ -185,6 +185,7 @@ impl Sender {
             reserved.collect::<Result<Vec<_>>>()?,
             copies.require_stopped("move", volumes)?,
         );
+
         let taken_at = now();
         self.send(
             copies.base,
@@ -193,6 +194,7 @@ impl Sender {
             Pass::Last,
             wire,
         )?;
+
         for volume in volumes {
             // Without this note, the old files are later kept as if they had changed. So a full or
             // read-only disk is no reason to fail.
@@ -206,6 +208,7 @@ impl Sender {
                 *info = sent.continuing(info);
             });
         }
+
         Ok(taken_at)
     }
 
@@ -247,6 +250,7 @@ impl Sender {
                 self.sent.insert(source.volume.id(), index);
             }
         }
+
         let mut sent = BTreeMap::new();
         for Source {
             volume,
@@ -265,9 +269,11 @@ impl Sender {
                     "its snapshot was damaged on this node's disk",
                 ));
             }
+
             wire.send(&index.checksum())?;
             sent.insert(volume.id(), index);
         }
+
         wire.receive::<bool>()?;
         self.sent = sent;
         Ok(())
@@ -278,6 +284,7 @@ impl Sender {
 fn movable<'a>(base: &Base, volumes: &'a [Volume]) -> Result<Vec<Source<'a>>> {
     let mut others = records::all(&base.layout)?;
     others.retain(|record| !record.spec.container.labels.contains_key(crate::TASK_LABEL));
+
     let source = |volume: &'a Volume| match (
         others
             .iter()
@@ -319,6 +326,7 @@ impl Copies<'_> {
         if volumes.iter().map(Volume::id).ne(group.iter().cloned()) {
             return Err(Error::Refused("this node expects other volumes".to_owned()));
         }
+
         volumes
             .iter()
             .try_for_each(|volume| self.expect_volume(volume, place))?;
@@ -332,6 +340,7 @@ impl Copies<'_> {
         for (copy, expected) in copies.iter_mut().zip(expected) {
             describe(self.base, copy, expected, &mut wire)?;
         }
+
         let origin = if *place == Place::Replica {
             Origin::Replicated
         } else {
@@ -343,6 +352,7 @@ impl Copies<'_> {
             group,
             ..CopyInfo::default()
         };
+
         let received = volumes.iter().zip(&copies).try_for_each(|(volume, copy)| {
             let next = CopyInfo {
                 generation: offer.generation(volume),
@@ -356,11 +366,13 @@ impl Copies<'_> {
             };
             receive(volume, copy, &next, &mut wire)
         });
+
         // After a failure, this drops the journals.
         let finished = copies
             .iter()
             .try_for_each(|copy| self.finish_update(&copy.directory));
         received.and(finished)?;
+
         drop(copies);
         wire.send(&true)
     }
@@ -402,6 +414,7 @@ fn receive(volume: &Volume, copy: &OpenCopy, next: &CopyInfo, wire: &mut Wire<'_
             },
         )?;
     }
+
     let mut store = || {
         if has_journal {
             let mut journal =
@@ -414,6 +427,7 @@ fn receive(volume: &Volume, copy: &OpenCopy, next: &CopyInfo, wire: &mut Wire<'_
         writer.sync()
     };
     store().map_err(Error::io("receive volume", &volume.name))?;
+
     let next = CopyInfo {
         checksum: Some(wire.receive()?),
         verified_at: copy.info.verified_at,

@@ -203,11 +203,13 @@ impl Images<'_> {
         let Some(_lock) = Lock::wait(&all)? else {
             return Ok(Vec::new());
         };
+
         let used: BTreeSet<_> = records::all(&self.base.layout)?
             .into_iter()
             .map(|record| record.image_id)
             .collect();
         let images = self.list()?;
+
         let mut unused = Vec::new();
         for file in json::names(&all)? {
             let path = all.join(&file);
@@ -259,6 +261,7 @@ impl Images<'_> {
         let Some(record) = json::read(&path)?.filter(has_all_names) else {
             return Ok(None);
         };
+
         let mut names = Vec::new();
         for name in record.requested {
             if self
@@ -268,6 +271,7 @@ impl Images<'_> {
                 names.push(name);
             }
         }
+
         let last_used = path.metadata().and_then(|metadata| metadata.modified());
         Ok(Some(TaskImage {
             id: image.id.clone(),

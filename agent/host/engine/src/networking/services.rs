@@ -89,6 +89,7 @@ fn update(base: &Base) -> Result<ServiceUpdate> {
     let mut replicas = Vec::new();
     let mut replaced = BTreeSet::new();
     let mut depends_on_command = false;
+
     for endpoint in &endpoints {
         let record = match records::read(&base.layout, &endpoint.id) {
             Ok(Some(record)) => record,
@@ -126,6 +127,7 @@ fn update(base: &Base) -> Result<ServiceUpdate> {
                 || health::read(&base.layout.health(&record.id)).status == HealthStatus::Healthy,
         });
     }
+
     for replica in &mut replicas {
         if replaced.contains(&replica.endpoint.id) {
             replica.role = Role::Leaving;

@@ -56,6 +56,7 @@ pub(crate) fn note_exit(
     {
         return Ok(());
     }
+
     // A program that has never worked gets no more time by failing. A power cut leaves no results.
     let results = base.layout.health(&record.id);
     if json::exists(&results)? && !health::read(&results).was_healthy {
@@ -74,6 +75,7 @@ pub(crate) fn note_exit(
                 continue;
             }
         };
+
         // A sidecar that is stopped must not take the mark of a database that has crashed.
         if !has_recovered && json::read_text(&path)?.is_some_and(|mark| mark.is_empty()) {
             continue;

@@ -104,12 +104,14 @@ impl Volumes<'_> {
         if is_new {
             events::record(self.base, Event::volume("create", name));
         }
+
         let Some(subpath) = subpath else {
             return Ok(volume);
         };
         let root = File::open(&volume.path).map_err(Error::io("open", &volume.path))?;
         let subpath = Path::new("/").join(subpath);
         let failed = || Error::io("create", format!("{} in volume {name}", subpath.display()));
+
         if if_there(in_root::open(&root, &subpath, OFlag::O_PATH))
             .map_err(failed())?
             .is_none()
@@ -135,10 +137,12 @@ impl Volumes<'_> {
             }
             other => drop(other?),
         }
+
         self.wait_for_removed_tasks(name)?;
         if self.delete_if_unused(name)? {
             return Ok(());
         }
+
         let users = self.users_of(name)?.into_iter();
         let names: Vec<String> = users.map(|record| record.name).collect();
         let users = match names.as_slice() {

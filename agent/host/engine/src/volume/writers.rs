@@ -63,11 +63,13 @@ pub(crate) fn admit(base: &Base, record: &Record) -> Result<Admission> {
     if own.is_empty() {
         return Ok(admission);
     }
+
     admission.guard = Lock::wait(&base.layout.run_containers())?;
     for other in Volumes::new(base).active_writers()? {
         let Some((volume, writer)) = own.iter().find(|(volume, _)| *volume == other.volume) else {
             continue;
         };
+
         let verdict = if record.created >= other.record.created {
             judge(writer, &other.writer)
         } else {
@@ -107,6 +109,7 @@ impl Volumes<'_> {
         if leased.is_empty() {
             return Ok(found);
         }
+
         for record in running(self.base)? {
             if record.spec.of_cluster || json::exists(&self.base.layout.leased_mark(&record.id))? {
                 continue;
@@ -215,6 +218,7 @@ fn writer_by_labels(base: &Base, record: &Record, name: &str) -> Result<Option<W
     let Some(service) = labels.get(service_label) else {
         return Ok(None);
     };
+
     let application = labels.get(owner_label);
     let owner = match (application, is_task) {
         (Some(stack), true) => Owner::Stack(stack.clone()),
@@ -222,6 +226,7 @@ fn writer_by_labels(base: &Base, record: &Record, name: &str) -> Result<Option<W
         (None, true) => Owner::Cluster,
         (None, false) => return Ok(None),
     };
+
     let volume = volume::get(&base.layout.volumes(), name)?;
     Ok(Some(Writer {
         owner,
@@ -238,6 +243,7 @@ fn lease_file(base: &Base, record: &Record) -> Result<Option<PathBuf>> {
     if record.spec.of_cluster || written(record).next().is_none() {
         return Ok(record.spec.lease_file.clone());
     }
+
     let leased = Volumes::new(base).leased()?;
     let mut lease = None;
     for name in written(record).filter(|_| !leased.is_empty()) {
@@ -245,6 +251,7 @@ fn lease_file(base: &Base, record: &Record) -> Result<Option<PathBuf>> {
         if !leased.contains(&id) {
             continue;
         }
+
         let file = Volumes::new(base).leases().join(id);
         if sys::lease::remaining(&file).is_none() {
             let why = "it fails over, and this node has no lease for it, so another node may have taken it over; mount it read-only, or wait until minid reaches the managers";

@@ -92,12 +92,14 @@ impl Limits {
                     rules.extend(self.rules(&as_dialled(&closed), Clause::Drop));
                 }
             }
+
             let verdict = match statement.verdict {
                 Verdict::Deny => Clause::Drop,
                 Verdict::Allow | Verdict::DenyByDefault => Clause::Accept,
             };
             rules.extend(self.rules(&as_dialled(connections), verdict));
         }
+
         self.add_for_visitors(name, rules);
     }
 
@@ -127,6 +129,7 @@ impl Limits {
                 rules.extend(self.rules(&closed, Clause::Drop));
             }
         }
+
         self.add_for_visitors("ufw-route", rules);
     }
 
@@ -297,6 +300,7 @@ impl Limits {
                 value: Vec::new(),
             })
             .collect();
+
         self.table.sets.push(Set {
             name,
             key: &[Type::Range],

@@ -82,6 +82,7 @@ impl Walk<'_> {
                 }
                 Outcome::JumpsTo(_) | Outcome::Undecided => continue,
             };
+
             self.statements.push(Statement {
                 connections,
                 verdict,

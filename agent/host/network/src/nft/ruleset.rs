@@ -59,21 +59,28 @@ impl Ruleset {
     }
 
     fn of_family(family: Family, all: &[Network], endpoints: &[Endpoint]) -> Table {
-        let named = all
-            .iter()
-            .filter(|n| family == Family::Ip && !n.default && !n.driver.is_direct());
+        let named = all.iter().filter(|network| {
+            family == Family::Ip && !network.default && !network.driver.is_direct()
+        });
         let named: Vec<Element> = named.flat_map(resolver_ports).collect();
-        let encrypted: Vec<Vec<Clause>> =
-            all.iter().filter(|n| n.encrypted).map(encrypted).collect();
-        let local = all.iter().filter(|n| n.driver == Driver::Bridge);
+        let encrypted: Vec<Vec<Clause>> = all
+            .iter()
+            .filter(|network| network.encrypted)
+            .map(encrypted)
+            .collect();
+
+        let local = all
+            .iter()
+            .filter(|network| network.driver == Driver::Bridge);
         let networks: Vec<&Network> = local.collect();
         let links = |keep: &dyn Fn(&Network) -> bool| {
             networks
                 .iter()
-                .filter(|n| keep(n))
-                .map(|n| element(vec![Datum::Link(n.bridge.clone())], vec![]))
+                .filter(|network| keep(network))
+                .map(|network| element(vec![Datum::Link(network.bridge.clone())], vec![]))
                 .collect()
         };
+
         let mut of_address = PortMaps::default();
         let mut of_any = PortMaps::default();
         for (key, targets) in published(family, endpoints) {
@@ -83,8 +90,12 @@ impl Ruleset {
             };
             maps.add(key, targets);
         }
-        let named = named.into_iter().map(|one| (one.key, one.value));
+
+        let named = named
+            .into_iter()
+            .map(|element| (element.key, element.value));
         of_address.newest.extend(named);
+
         let publish = [
             of_address.rules(|of| Clause::ToOneOfAddressAndPort(of, SHARED)),
             vec![vec![Clause::ToAddressAndPortOf(PORTS)]],
@@ -92,25 +103,36 @@ impl Ruleset {
             vec![vec![Clause::ToPortOf(PORTS_ANY)]],
         ];
 
-        let inside = networks.iter().filter(|n| !n.settings.isolated).map(|n| {
-            element(
-                vec![Datum::Link(n.bridge.clone()), Datum::Link(n.bridge.clone())],
-                vec![],
-            )
-        });
+        let inside = networks
+            .iter()
+            .filter(|network| !network.settings.isolated)
+            .map(|network| {
+                element(
+                    vec![
+                        Datum::Link(network.bridge.clone()),
+                        Datum::Link(network.bridge.clone()),
+                    ],
+                    vec![],
+                )
+            });
+
         let mut guard = vec![
             vec![from_a_wire(), Clause::Destination(LOOPBACK), Clause::Drop],
             vec![from_a_wire(), Clause::Source(LOOPBACK), Clause::Drop],
         ];
         // The cluster's table keeps endpoints from forging its VXLAN packets, but it knows our
         // bridges only by their usual names.
-        for name in networks.iter().flat_map(|n| &n.settings.bridge_name) {
+        for name in networks
+            .iter()
+            .flat_map(|network| &network.settings.bridge_name)
+        {
             guard.push(vec![
                 Clause::InLink(Is::Same, name.clone()),
                 Clause::UdpTo(Transport::Plain.port()),
                 Clause::Drop,
             ]);
         }
+
         let mut table = Table {
             family,
             name: NAME,
@@ -134,7 +156,7 @@ impl Ruleset {
                     key: &[Type::Link],
                     value: &[],
                     timeout: None,
-                    elements: links(&|n| n.internal),
+                    elements: links(&|network| network.internal),
                 },
                 port_map(
                     PORTS,
@@ -192,10 +214,14 @@ impl Ruleset {
                         point: HookPoint::Postrouting,
                         priority: 100,
                     }),
-                    rules: networks.iter().flat_map(|n| outgoing(n, family)).collect(),
+                    rules: networks
+                        .iter()
+                        .flat_map(|network| outgoing(network, family))
+                        .collect(),
                 },
             ],
         };
+
         let shared = [
             port_map(
                 SHARED,
@@ -210,6 +236,7 @@ impl Ruleset {
         ];
         let needed = shared.into_iter().filter(|map| !map.elements.is_empty());
         table.sets.extend(needed);
+
         table.chains.push(strangers::chain(family));
         metadata::add_to(&mut table, all, endpoints);
         if !encrypted.is_empty() {
@@ -467,6 +494,7 @@ fn outgoing(network: &Network, family: Family) -> Vec<Vec<Clause>> {
     if network.internal {
         return rules;
     }
+
     let bridge = |is| Clause::OutLink(is, network.bridge.clone());
     for cidr in network.cidrs_of(family) {
         if !network.settings.no_masquerade {
@@ -481,6 +509,7 @@ fn outgoing(network: &Network, family: Family) -> Vec<Vec<Clause>> {
     if family == Family::Ip {
         rules.push(vec![Clause::Source(LOOPBACK), bridge(Is::Same)]);
     }
+
     for rule in &mut rules {
         rule.push(Clause::Masquerade);
     }

@@ -83,15 +83,24 @@ impl Directory {
     pub(crate) fn places(&self) -> BTreeMap<Ipv4Addr, Option<Endpoint>> {
         let mut by_age: Vec<&Endpoint> = self.endpoints.iter().collect();
         by_age.sort_by_key(|endpoint| endpoint.connected);
-        let by_namespace: BTreeMap<_, _> = by_age.into_iter().rev().map(|e| (e.netns, e)).collect();
-        let inside = by_namespace.into_values().map(|e| (e.ip, Some(e.clone())));
+        let by_namespace: BTreeMap<_, _> = by_age
+            .into_iter()
+            .rev()
+            .map(|endpoint| (endpoint.netns, endpoint))
+            .collect();
+        let inside = by_namespace
+            .into_values()
+            .map(|endpoint| (endpoint.ip, Some(endpoint.clone())));
         let gateways = self.gateways().into_iter().map(|gateway| (gateway, None));
         gateways.chain(inside).collect()
     }
 
     /// The network namespaces of the endpoints.
     pub(crate) fn namespaces(&self) -> BTreeSet<u64> {
-        self.endpoints.iter().map(|e| e.netns).collect()
+        self.endpoints
+            .iter()
+            .map(|endpoint| endpoint.netns)
+            .collect()
     }
 
     /// The zone for a client that queries `gateway`: the names of all its networks; for the host
@@ -104,23 +113,28 @@ impl Directory {
         client: Ipv4Addr,
         is_own: impl FnOnce(Ipv4Addr) -> bool,
     ) -> Zone {
-        let inside = self.endpoints.iter().find(|e| e.ip == gateway);
-        let asking = inside.or_else(|| self.endpoints.iter().find(|e| e.ip == client));
+        let inside = self
+            .endpoints
+            .iter()
+            .find(|endpoint| endpoint.ip == gateway);
+        let asking =
+            inside.or_else(|| self.endpoints.iter().find(|endpoint| endpoint.ip == client));
         let networks: BTreeSet<&str> = match asking {
             Some(asking) => self
                 .endpoints
                 .iter()
-                .filter(|e| e.id == asking.id)
-                .map(|e| e.network_id.as_str())
+                .filter(|endpoint| endpoint.id == asking.id)
+                .map(|endpoint| endpoint.network_id.as_str())
                 .collect(),
             None if client == gateway || is_own(client) => self
                 .endpoints
                 .iter()
-                .filter(|e| e.gateway == gateway)
-                .map(|e| e.network_id.as_str())
+                .filter(|endpoint| endpoint.gateway == gateway)
+                .map(|endpoint| endpoint.network_id.as_str())
                 .collect(),
             None => BTreeSet::new(),
         };
+
         let mut zone = Zone::default();
         if let Some(asking) = asking {
             zone.dns.clone_from(&asking.dns);
@@ -128,14 +142,16 @@ impl Directory {
                 .retain(|server| *server != asking.name_server() && *server != LOCAL_NAME_SERVER);
             zone.netns = asking.netns;
         }
+
         for names in networks.iter().filter_map(|id| self.shared.get(*id)) {
             zone.subnets.push(names.subnet);
             zone.shared.push(names.clone());
         }
+
         for endpoint in self
             .endpoints
             .iter()
-            .filter(|e| networks.contains(e.network_id.as_str()))
+            .filter(|endpoint| networks.contains(endpoint.network_id.as_str()))
         {
             let shared = self.shared.get(&endpoint.network_id);
             zone.add(endpoint, shared.map(Arc::as_ref));
@@ -147,13 +163,19 @@ impl Directory {
         {
             zone.add_service(service);
         }
-        let is_asking = |e: &&Endpoint| asking.is_some_and(|asking| asking.id == e.id);
+
+        let is_asking =
+            |endpoint: &&Endpoint| asking.is_some_and(|asking| asking.id == endpoint.id);
         for own in self.endpoints.iter().filter(is_asking) {
             self.add_own_names(&mut zone, own);
+
             for link in &own.links {
-                let is_meant = |e: &&Endpoint| {
-                    let mut names = [&e.id, &e.hostname].into_iter().chain(&e.aliases);
-                    e.network_id == own.network_id && names.any(|name| *name == link.container)
+                let is_meant = |endpoint: &&Endpoint| {
+                    let mut names = [&endpoint.id, &endpoint.hostname]
+                        .into_iter()
+                        .chain(&endpoint.aliases);
+                    endpoint.network_id == own.network_id
+                        && names.any(|name| *name == link.container)
                 };
                 for other in self.endpoints.iter().filter(is_meant) {
                     let alias = link.alias.to_ascii_lowercase();
@@ -161,6 +183,7 @@ impl Directory {
                 }
             }
         }
+
         zone
     }
 
@@ -199,6 +222,7 @@ impl Directory {
                 _ => return,
             }
         }
+
         zone.own_addresses.insert(own.ip);
     }
 }
@@ -265,6 +289,7 @@ impl Zone {
             if !is_name(&name) {
                 continue;
             }
+
             let long = format!("{name}.{network}");
             own.get_or_insert_with(|| long.clone());
             // A shared name has the addresses on all hosts; the local ones alone would be
@@ -275,11 +300,13 @@ impl Zone {
             self.names.entry(name).or_default().insert(endpoint.ip);
             self.names.entry(long).or_default().insert(endpoint.ip);
         }
+
         let own = own
             .unwrap_or_else(|| format!("{}.{network}", endpoint.ip.to_string().replace('.', "-")));
         self.addresses.insert(endpoint.ip, own);
         self.ipv6
             .extend(endpoint.ipv6.map(|ipv6| (endpoint.ip, ipv6)));
+
         let subnet = Ipv4Net::new(endpoint.ip, endpoint.prefix_len).map(|net| net.trunc());
         if let Ok(subnet) = subnet
             && !self.subnets.contains(&subnet)

@@ -56,6 +56,7 @@ impl Networks {
         if !self.has_services() {
             return Ok(former);
         }
+
         let mut unreserved = former;
         let mut own = Vec::new();
         for service in self.state.services_on(&self.get(network)?.id)? {
@@ -67,6 +68,7 @@ impl Networks {
                 }
             }
         }
+
         let same = former.filter(|ip| own.contains(ip));
         Ok(same.or(own.first().copied()).or(unreserved))
     }
@@ -106,6 +108,7 @@ impl Networks {
         let mut clients = Client::all(&next.services, endpoints, &replicas);
         next.written.retain(|id, _| clients.contains_key(id));
         clients.retain(|id, client| next.written.get(id).copied() != client.digest().map(Some));
+
         next.written
             .extend(clients.keys().map(|id| (id.clone(), None)));
         if next != stored {
@@ -116,6 +119,7 @@ impl Networks {
         let mut failures = Vec::new();
         // Closing a socket waits for the kernel's cleanup, so all are closed together.
         let mut sockets = Vec::new();
+
         for (id, client) in clients {
             match client.write() {
                 Ok(Some(socket)) => {

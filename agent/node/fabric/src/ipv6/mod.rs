@@ -34,6 +34,7 @@ pub(crate) fn part(fabric: &Fabric) -> Option<Fabric> {
     if !fabric.has_ipv6() {
         return None;
     }
+
     let mut part = fabric.clone();
     part.networks.retain(|_, network| network.ipv6.is_some());
     for service in part.services.values_mut() {
@@ -42,6 +43,7 @@ pub(crate) fn part(fabric: &Fabric) -> Option<Fabric> {
         if !networks.contains_key(&service.published_by) {
             service.ports.clear();
         }
+
         for backend in service
             .backends
             .values_mut()
@@ -115,7 +117,11 @@ impl Mirror {
     /// The IPv6 mirror of a table.
     pub(crate) fn table(&self, table: Table) -> Table {
         let sets = table.sets.into_iter().map(|set| Set {
-            elements: set.elements.iter().flat_map(|e| self.element(e)).collect(),
+            elements: set
+                .elements
+                .iter()
+                .flat_map(|element| self.element(element))
+                .collect(),
             ..set
         });
         let chains = table.chains.into_iter().map(|chain| {
@@ -127,6 +133,7 @@ impl Mirror {
                 ..chain
             }
         });
+
         Table {
             family: Family::Ip6,
             name: table.name,
@@ -144,6 +151,7 @@ impl Mirror {
             };
             return ranges.map(alone).collect();
         }
+
         let datum = |datum: &Datum| match datum {
             Datum::Address(address) => Datum::Address(self.address(*address)),
             other => other.clone(),

@@ -117,6 +117,7 @@ pub(crate) fn of(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Table {
             _ => {}
         }
     }
+
     table.chains.push(chains::carry(fabric));
     let hosts = fabric.peers.values().map(|host| host.address);
     table.sets.push(set(
@@ -156,6 +157,7 @@ fn of_one_family(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Table {
         set_with_timeout(REFUSING, UNSHIELDED),
         set_with_timeout(SHIELDED, SHIELD),
     ]);
+
     Table {
         family: Family::Ip,
         name: CLUSTER_TABLE,
@@ -197,6 +199,7 @@ fn links(fabric: &Fabric) -> Vec<Set> {
     fn link(name: &str) -> Datum {
         Datum::Link(name.to_owned())
     }
+
     let bridges: BTreeSet<&str> = local_networks(fabric).map(|(bridge, _)| bridge).collect();
     let to_hosts = transports(fabric).map(|transport| -> &str { transport.link() });
     let inside = local_networks(fabric).flat_map(|(bridge, network)| {
@@ -210,6 +213,7 @@ fn links(fabric: &Fabric) -> Vec<Set> {
         });
         elements.collect()
     };
+
     vec![
         set(
             BRIDGES,
@@ -266,6 +270,7 @@ fn encrypted(fabric: &Fabric) -> [Set; 2] {
     let ranges = Ipv4Net::aggregate(&subnets).into_iter();
     let bridges = networks().filter_map(|network| network.bridge.as_deref());
     let links = bridges.chain([ENCRYPTED_LINK, "lo"]);
+
     [
         set(
             ENCRYPTED,

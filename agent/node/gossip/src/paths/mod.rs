@@ -153,6 +153,7 @@ impl Paths {
             let peer = self.peers.entry(*address);
             peer.or_insert_with(|| Peer::new(id.clone())).end_round(now);
         }
+
         let mut due: Vec<(&SocketAddr, &mut Peer)> = self.peers.iter_mut().collect();
         due.retain(|(_, peer)| peer.next_round().is_some_and(|at| at <= now));
         due.sort_by_key(|(_, peer)| peer.next_round());
@@ -181,6 +182,7 @@ impl Paths {
                 },
             )]
         };
+
         match body {
             Body::Greeting { sent } => reply(Body::Welcome {
                 sent,
@@ -208,6 +210,7 @@ impl Paths {
                     return Vec::new();
                 };
                 peer.welcomed(now.saturating_sub(sent), loses_packets);
+
                 let mut shared = self.plan.links_to(&from).to_vec();
                 shared.retain(|link| links.contains(&link.name));
                 let ports = self.plan.ports_of(&from, shared.is_empty() && hears_ports);

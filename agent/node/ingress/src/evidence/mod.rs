@@ -123,6 +123,7 @@ impl TaskEvidence {
         ending: RequestOutcome,
     ) {
         let now = clock::now();
+
         match ending {
             RequestOutcome::Worked(took) => {
                 service.memory.remember(visit, took >= LONG_WAIT, now);

@@ -47,21 +47,25 @@ pub(super) fn screen(
             &target.thumbprint,
         ));
     }
+
     if let Some(url) = redirect(target, asked, visitor.secure) {
         return Err(Reply::new(StatusCode::PERMANENT_REDIRECT, String::new()).with(LOCATION, &url));
     }
+
     if !site.allows(visitor.ip) && site.protects(asked.decoded) {
         return Err(error(
             StatusCode::FORBIDDEN,
             format!("{} is not allowed here", visitor.ip),
         ));
     }
+
     if let Some(limiter) = &site.limiter
         && let Err(wait) = limiter.admit(visitor.ip, clock::now())
     {
         return Err(error(StatusCode::TOO_MANY_REQUESTS, "too many requests")
             .with(RETRY_AFTER, &wait.as_secs_f64().ceil().to_string()));
     }
+
     match &*site.options.maintenance {
         "" => Ok(()),
         page => Err(error(StatusCode::SERVICE_UNAVAILABLE, page)
@@ -97,6 +101,7 @@ fn redirect(target: &Target, asked: &RequestTarget<'_>, is_secure: bool) -> Opti
     } else {
         asked.name
     };
+
     let path = Some(asked.path.as_str())
         .filter(|path| path.starts_with('/'))
         .unwrap_or("/");
@@ -150,6 +155,7 @@ pub(super) async fn authenticate(
             .headers
             .insert("x-forwarded-user", user.try_into().map_err(|_| refusal())?);
     }
+
     let Some(url) = &site.options.forward_auth else {
         return Ok(Vec::new());
     };
@@ -157,6 +163,7 @@ pub(super) async fn authenticate(
     if !verdict.0.status().is_success() {
         return Err(verdict);
     }
+
     for name in &site.options.forward_auth_headers {
         remove_spellings(&mut parts.headers, name);
     }
@@ -170,6 +177,7 @@ pub(super) async fn authenticate(
             parts.headers.append(name, value.clone());
         }
     }
+
     Ok(verdict
         .0
         .headers()
@@ -209,9 +217,11 @@ async fn ask(
             ),
         )
     })?;
+
     let mut request = Request::new(Upload::Empty);
     let host = text(&url.host)?;
     *request.uri_mut() = uri(target.protocol, &host, path.clone())?;
+
     let headers = request.headers_mut();
     headers.clone_from(&parts.headers);
     headers.remove(CONTENT_LENGTH);
@@ -222,6 +232,7 @@ async fn ask(
     }
     headers.insert("x-forwarded-method", text(parts.method.as_str())?);
     headers.insert("x-forwarded-uri", text(asked.path.as_str())?);
+
     let mut record = Box::new(Record::new(outer.client.clone(), &request));
     (record.host, record.target) = (Some(host), Some(target.clone()));
     let next_target = |_: &mut Record| find().filter(|found| found.continues(&target));
@@ -229,6 +240,7 @@ async fn ask(
         Ok(answer) => Reply(pass_on(answer).into()),
         Err(failure) => failed(&target, &failure),
     };
+
     record.answered(verdict.0.status().as_u16());
     verdict.0.body_mut().record(record);
     Ok(verdict)

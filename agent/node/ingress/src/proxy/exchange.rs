@@ -72,6 +72,7 @@ pub(crate) async fn exchange(
     let mut end = pin!(sleep_until(started + allowed));
     let waits_until = AtomicU64::new(0);
     let mut answer = pin!(attempts(target, next_target, request, record, &waits_until));
+
     loop {
         tokio::select! {
             biased;
@@ -107,6 +108,7 @@ async fn attempts(
     let mut tried = Vec::new();
     let mut deadline = None;
     let mut held = None;
+
     loop {
         let target = current.as_ref().unwrap_or(target);
         let mut may_wait = || {
@@ -124,6 +126,7 @@ async fn attempts(
                         .saturating_sub(1)
                 })
         };
+
         let chosen = choose(target, &request, &tried)
             .filter(|backend| !(backend.evidence.is_on_probation() && may_wait()));
         let mut reason = Failure::NoTask;
@@ -145,6 +148,7 @@ async fn attempts(
             }
             tried.push(backend.clone());
         }
+
         let has_tried_all = target
             .backends
             .iter()
@@ -160,6 +164,7 @@ async fn attempts(
                 .filter(|_| chosen.is_some())
                 .ok_or(reason)?;
         }
+
         held = Some(target.counters.hold());
         if has_tried_all || chosen.is_none() {
             tried.clear();
@@ -215,6 +220,7 @@ pub(super) async fn deliver(
         if target.protocol.is_http2() {
             record.claim = Some(upstream::claim(backend, thread, record.visitor().ip));
         }
+
         let claim = record.claim.as_ref();
         let only_fresh = !is_repeatable || upload.is_some();
         let Ok((mut sender, used)) =
@@ -224,6 +230,7 @@ pub(super) async fn deliver(
             return Err((Failure::Unreachable, Some(request.into())));
         };
         held.take();
+
         let spare = (is_repeatable && may_repeat)
             .then(|| copy(&request))
             .flatten();
@@ -242,6 +249,7 @@ pub(super) async fn deliver(
             (Ok(response), _) => return Ok((response, Some(sender))),
             (Err(failure), _) => failure,
         };
+
         if let Some(error) = upload.as_ref().and_then(|upload| upload.error()) {
             return Err((Failure::BadBody(error), None));
         }

@@ -178,6 +178,7 @@ async fn ask_other_versions(
         PageResource::File => FILE_TIMEOUT.min(target.timeout),
         PageResource::Action => target.timeout,
     };
+
     let mut asked: Vec<u64> = record
         .lease
         .iter()
@@ -213,6 +214,7 @@ async fn ask_other_versions(
                 continue;
             }
         };
+
         record.lease = Some(lease);
         record.is_diverted = true;
         return outcome;
@@ -247,6 +249,7 @@ async fn ask_proxy_again(
         }
         None
     };
+
     timeout(FILE_TIMEOUT.min(target.timeout), search)
         .await
         .ok()?

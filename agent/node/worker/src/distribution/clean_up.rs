@@ -31,6 +31,7 @@ impl Distribution {
         let mut cache_due = Instant::now();
         let mut reported = BTreeSet::new();
         let mut last_clean_up = None;
+
         loop {
             link.mark_unchanged();
             let request = WaitForRetentionRequest {
@@ -41,6 +42,7 @@ impl Distribution {
                 reply = async { self.link()?.leader.wait_for_retention(request).await } => reply,
                 _ = link.changed() => continue,
             };
+
             let mut problems = BTreeSet::new();
             match reply.map(tonic::Response::into_inner) {
                 Ok(limits) => {
@@ -66,6 +68,7 @@ impl Distribution {
                     let _ = timeout(RETRY_INTERVAL, link.changed()).await;
                 }
             }
+
             let forwarders = self.blocking(|engine| {
                 engine
                     .logs()
@@ -78,6 +81,7 @@ impl Distribution {
                     .await
                     .unwrap_or_else(|failure| vec![failure.to_string()]),
             );
+
             for problem in problems.difference(&reported) {
                 tracing::warn!("{problem}");
             }
@@ -103,6 +107,7 @@ impl Distribution {
         let mut failures = local
             .await
             .unwrap_or_else(|failure| vec![failure.to_string()]);
+
         let images = self.remove_images(limits).await;
         failures.extend(images.err().map(|status| status.message().to_owned()));
         failures
@@ -117,6 +122,7 @@ impl Distribution {
         if unused.is_empty() {
             return Ok(());
         }
+
         let names = unused
             .iter()
             .flat_map(|image| image.names.clone())
@@ -134,6 +140,7 @@ impl Distribution {
             needed: uses.needed,
             in_history: uses.in_history,
         };
+
         let remove = move |engine: &Engine| {
             for image in engine
                 .images()

@@ -190,6 +190,7 @@ fn live(wanted: Desired, next: &mut TaskStatus, observed: &Observed) {
         Observed::CheckFailed { output, .. } => output.as_str(),
         _ => "",
     };
+
     match (next.state(), next.health()) {
         // Keep the check that made it unhealthy: later ones see a container that is being stopped.
         (_, Health::Unhealthy) if next.error.is_empty() => {
@@ -233,6 +234,7 @@ fn ended(next: &mut TaskStatus, observed: &Observed) {
     else {
         return;
     };
+
     next.exit_code = Some(*exit_code);
     if next.health() == Health::Unhealthy {
         let why = match next.error.as_str() {

@@ -100,11 +100,13 @@ impl Uploads {
             in_use: OnceCell::new(),
             caller: invocation.caller.clone(),
         };
+
         let caller = &invocation.caller;
         let Some(link) = caller.link() else {
             return Ok(uploads);
         };
         inline_files(project, caller)?;
+
         let sources = Sources {
             directory: &project.directory,
             as_written: &project.bind_sources,
@@ -120,6 +122,7 @@ impl Uploads {
                 )?;
             }
         }
+
         // Where a tree lies must not depend on the profiles that are active.
         let all = Mounts::of(
             &args.with_all_profiles()?,
@@ -144,6 +147,7 @@ impl Uploads {
             };
             mount.source = copy.display().to_string();
         }
+
         uploads.places = all.places;
         for service in &mut project.services {
             uploads.note_files(service)?;
@@ -157,6 +161,7 @@ impl Uploads {
         if let Some(known) = self.trees.iter().find(|tree| tree.source == source) {
             return Ok(self.base.join(known.name()));
         }
+
         let wanted = link.list(&source, Vec::new())?;
         let content: Vec<_> = wanted
             .iter()
@@ -170,6 +175,7 @@ impl Uploads {
             access,
             wanted,
         };
+
         let copy = self.base.join(upload.name());
         self.trees.push(upload);
         Ok(copy)
@@ -185,16 +191,19 @@ impl Uploads {
         let Some(link) = self.caller.link().filter(|_| !self.trees.is_empty()) else {
             return self.check(engine, project, services);
         };
+
         let latest = self.base.join(LATEST);
         files::create_private_directory(&latest).map_err(at(&latest))?;
         let _lock = Lock::wait(lock::open(&self.base.join("lock"))?)?;
         self.check(engine, project, services)?;
+
         let in_use = self.base.join("in-use");
         if Lock::attempt(lock::open(&in_use)?)?.is_some() {
             self.remove_unused(engine, &project.name)?;
         }
         let shared = Lock::share(lock::open(&in_use)?)?;
         self.in_use.get_or_init(|| shared);
+
         let needed = || {
             self.needed(services)
                 .filter(|upload| !upload.wanted.is_empty())
@@ -259,6 +268,7 @@ impl Uploads {
                 .custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW)
                 .open(path)?;
         }
+
         syncfs(&parent)?;
         renameat_with(CWD, &staging, &parent, last, RenameFlags::NOREPLACE)?;
         parent.sync_all()
@@ -271,6 +281,7 @@ impl Uploads {
         let Ok(history) = Runner::new(engine, project, &report).history() else {
             return Ok(());
         };
+
         let mut used: Vec<_> = self
             .trees
             .iter()
@@ -286,10 +297,12 @@ impl Uploads {
                 used.push(source);
             }
         }
+
         let earlier = history.iter().flat_map(|known| &known.project.services);
         let sent = earlier.clone().flat_map(|service| &service.host.sent_files);
         used.extend(sent.map(|files| self.base.join(&files.version)));
         used.extend(binds(earlier).map(|mount| PathBuf::from(&mount.source)));
+
         let staging = self.base.join(STAGING);
         for directory in [VERSIONS, LATEST].map(|name| self.base.join(name)) {
             for path in files::names(&directory)?

@@ -75,6 +75,7 @@ pub(super) fn next(
     known: &mut SentAssignments,
 ) -> Option<AssignmentsMessage> {
     let needed = needed(view, topology, node_id);
+
     // In reverse order of kinds, so that a task comes after everything that it needs.
     let is_sent = |sent_object: &SentObject| {
         let sent = find(&known.sent_objects, sent_object.place());
@@ -89,6 +90,7 @@ pub(super) fn next(
         .inspect(|sent_object| programs |= is_programmed(sent_object.kind))
         .filter_map(|sent_object| show(view, topology, sent_object))
         .collect();
+
     let is_gone = |sent_object: &&SentObject| find(&needed, sent_object.place()).is_none();
     let gone = known.sent_objects.iter().filter(is_gone);
     let gone = gone.inspect(|sent_object| programs |= is_programmed(sent_object.kind));
@@ -98,6 +100,7 @@ pub(super) fn next(
             id: sent_object.key.to_string(),
         })
         .collect();
+
     let complete = !known.started;
     *known = SentAssignments {
         started: true,
@@ -127,6 +130,7 @@ fn needed(view: &View, topology: &Topology, node_id: &str) -> Box<[SentObject]> 
     if node.is_some_and(|node| node.pending) {
         return Box::default();
     }
+
     let mut needed = Vec::new();
     add_topology(&mut needed, view, topology, node_id);
     for task in view.tasks_on(node_id).filter(|task| is_for_node(task)) {
@@ -140,9 +144,10 @@ fn needed(view: &View, topology: &Topology, node_id: &str) -> Box<[SentObject]> 
             add_files(&mut needed, view, revision);
         }
     }
+
     // What several need is needed once.
-    needed.sort_unstable_by(|one, other| one.place().cmp(&other.place()));
-    needed.dedup_by(|one, other| one.place() == other.place());
+    needed.sort_unstable_by(|left, right| left.place().cmp(&right.place()));
+    needed.dedup_by(|left, right| left.place() == right.place());
     needed.into()
 }
 
@@ -158,6 +163,7 @@ fn add_files(needed: &mut Vec<SentObject>, view: &View, revision: &Revision) {
             add(needed, Kind::Config, &**config);
         }
     }
+
     for attachment in &revision.task.networks {
         if NODE_NETWORKS.contains(&attachment.network.as_str()) {
             continue;
@@ -181,6 +187,7 @@ fn add_topology(needed: &mut Vec<SentObject>, view: &View, topology: &Topology, 
     for (id, digest) in to_know.services {
         needed.push(SentObject::new(Kind::Endpoints, id, digest));
     }
+
     for name in to_know.secrets.into_iter().flatten() {
         if let Some(secret) = named(view.secrets(), name) {
             add(needed, Kind::Secret, &**secret);

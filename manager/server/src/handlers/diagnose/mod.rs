@@ -44,6 +44,7 @@ pub(super) async fn list(manager: &Manager, probe_nodes: bool) -> Result<Vec<Pro
         probe,
         manager.dispatcher().findings().refresh(FINDINGS_TIMEOUT)
     );
+
     if manager
         .host_address()
         .is_some_and(HostAddress::is_behind_nat)
@@ -59,6 +60,7 @@ pub(super) async fn list(manager: &Manager, probe_nodes: bool) -> Result<Vec<Pro
 pub(crate) fn all(manager: &Manager, view: &View, silent: &BTreeSet<String>) -> Vec<Problem> {
     let reports = Problems::of(view, manager);
     let now = now();
+
     let mut problems = Vec::new();
     let mut shown = Vec::new();
     for node in view.nodes().iter() {
@@ -68,6 +70,7 @@ pub(crate) fn all(manager: &Manager, view: &View, silent: &BTreeSet<String>) -> 
         shown.push(live);
     }
     problems.extend(of_cluster(view, &shown));
+
     for service in view.services().iter() {
         let status = status_of(view, service, now, &reports);
         let of_slot = tasks::shown(view, service, now).problem;

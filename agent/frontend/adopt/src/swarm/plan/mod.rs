@@ -29,6 +29,7 @@ impl Survey {
                 group: Group::default(),
                 files: BTreeMap::new(),
             };
+
             for node in &self.nodes {
                 planner.add_node(node);
             }
@@ -38,6 +39,7 @@ impl Survey {
             for service in &services {
                 planner.add_unused_volumes(&service.spec);
             }
+
             // A secret can only be read with an image, so the first group with one takes these.
             if !planner.group.images.is_empty() {
                 for UnusedFile { kind, id } in std::mem::take(&mut unused) {
@@ -68,10 +70,12 @@ impl Planner<'_> {
                 "{name} is not a ready node of mini's cluster; see `minictl node add`"
             ));
         };
+
         let theirs = &node.in_swarm.spec;
         let ours = &in_mini.spec;
         self.compare_setting(name, &theirs.role, &ours.role);
         self.compare_setting(name, &theirs.availability, &ours.availability);
+
         for (key, value) in &theirs.labels {
             match ours.labels.get(key) {
                 None => self
@@ -104,8 +108,10 @@ impl Planner<'_> {
         let key = theirs.strip_prefix(&format!("{stack}_")).unwrap_or(theirs);
         let name = format!("{stack}_{key}");
         let tasks = self.survey.tasks(service);
+
         self.require_free(Kind::Stack, stack);
         self.require_free(Kind::Service, &name);
+
         let has_ended = tasks.is_empty() && self.stays_down(service);
         if has_ended {
             self.report.line(
@@ -115,6 +121,7 @@ impl Planner<'_> {
         } else {
             self.report_tasks(service, &name, &tasks);
         }
+
         let mut spec = service.spec_with_actual_ports();
         let has_data = self.add_data(&mut spec, &tasks);
         self.refuse_old_volumes(&name, &spec);
@@ -130,6 +137,7 @@ impl Planner<'_> {
         for attachment in spec.networks() {
             self.add_network(&mut file, stack, key, attachment);
         }
+
         if has_ended {
             file.service(key).profiles.push("jobs");
         } else {
@@ -198,9 +206,11 @@ impl Planner<'_> {
             }
         }
         spec.set_constraints(constraints);
+
         if let Some(Err(why)) = spec.log_driver().map(str::parse::<spec::log::LogDriver>) {
             self.report.lose(Loss::Options, format!("{name}: {why}"));
         }
+
         match common_image(tasks) {
             Some(source) => {
                 let copy = self.add_image(spec.image(), source);
@@ -290,6 +300,7 @@ impl Planner<'_> {
             .iter()
             .flat_map(|service| survey.tasks(service))
             .collect();
+
         if !stop_first {
             group.handed_over = ports::handed_over(&group, &tasks);
         }
@@ -302,6 +313,7 @@ impl Planner<'_> {
         } else {
             report.pause(group.work.values().flat_map(|work| &work.volumes));
         }
+
         group.files = files
             .into_iter()
             .map(|(stack, file)| (stack, file.to_yaml()))

@@ -78,6 +78,7 @@ impl Containers<'_> {
                 self.stop_for_host(record, &before_signal),
             )
         };
+
         let mut results: Vec<(String, Result<()>)> = Vec::new();
         for _ in 0..SHUTDOWN_PASSES {
             let mut active = records::readable(layout)?.0;
@@ -90,6 +91,7 @@ impl Containers<'_> {
                     .is_ok_and(|state| state.run().is_none() && !state.is_restarting());
                 !has_failed && !is_down
             });
+
             for wave in waves(active).iter().rev() {
                 results.extend(parallel::at_most(PARALLEL_STOPS, wave, stop));
             }

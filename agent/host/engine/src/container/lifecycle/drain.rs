@@ -70,6 +70,7 @@ impl Containers<'_> {
         let (Some(first), Ok(signal)) = (container.state.pid, signal) else {
             return false;
         };
+
         let handles = |pid| {
             let mask = status_field(pid, "SigCgt:").unwrap_or_default();
             u64::from_str_radix(&mask, 16).is_ok_and(|mask| (mask >> (signal - 1)) & 1 == 1)
@@ -78,6 +79,7 @@ impl Containers<'_> {
             (pid == first && record.spec.container.init)
                 || status_field(pid, "Name:").is_some_and(|name| INITS.contains(&&*name))
         };
+
         if !is_init(first) {
             return handles(first);
         }

@@ -62,11 +62,13 @@ impl<'a> Operation<'a> {
         let Some(lock) = Lock::wait(&path)? else {
             return Ok(None);
         };
+
         let downtime = match json::read(&path) {
             // The file of most operations is empty.
             Err(Error::Damaged { .. }) => None,
             read => read?,
         };
+
         Ok(Some(Operation {
             base,
             container: container_of(name).to_owned(),

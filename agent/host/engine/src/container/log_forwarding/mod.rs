@@ -33,14 +33,17 @@ pub(crate) fn start(base: &Base, record: &Record) -> Result<()> {
     if !record.spec.container.log.driver.forwards() {
         return Ok(());
     }
+
     // A receiver may come later, but a missing certificate is a mistake.
     let syslog = record.spec.container.log.settings()?.syslog;
     connection::tls_client(&syslog)
         .map_err(Error::io("set up TLS for the log of", &record.name))?;
+
     let files = base.layout.forwarded_log(&record.id);
     for directory in [&base.layout.forwarded_logs(), &files.directory] {
         private_directory(directory).map_err(Error::io("make", directory))?;
     }
+
     let _lock = Lock::wait(&base.layout.forwarded_logs())?;
     // The forwarder opens the first file before the container can rotate it away.
     sys::lock::open(&files.log).map_err(Error::io("create", &files.log))?;

@@ -47,34 +47,61 @@ impl Backups<'_> {
         lent: &mut Option<Capture>,
         cancellation: &Cancellation,
     ) -> BackupResults {
-        let mut paused = Duration::ZERO;
-        let mut upload = || -> Result<Vec<Outcome>, Failure> {
-            let guard = JobGuard::wait(self.base, volumes, cancellation)?;
-            let override_of = |index| safety_override.filter(|_| index == 0);
-            // Containers are not frozen again and again for a destination that is still unusable.
-            let probe = |(index, one): (usize, &BackupTarget)| match one.history.error.as_str() {
-                "" => Ok(Report::default()),
-                _ => self.run_job(one, Action::Probe(override_of(index)), &guard),
-            };
-            let probed: Vec<Outcome> = volumes.iter().enumerate().map(probe).collect();
-            if probed.iter().all(Result::is_err) {
-                return Ok(probed);
-            }
-            let _copies = self.wait_for_others(&guard)?;
-            guard.check()?;
-            let frozen = self.hold_still(volumes, lent)?;
-            paused = frozen.taken.paused;
-            let save = |(index, probed): (usize, Outcome)| {
-                probed.and_then(|_| self.save(&volumes[index], &frozen, override_of(index), &guard))
-            };
-            Ok(probed.into_iter().enumerate().map(save).collect())
-        };
-        let outcomes = upload().unwrap_or_else(|failure| vec![Err(failure); volumes.len()]);
-        let record = |(one, outcome)| self.record(one, BackupJob::BackUp, outcome);
-        BackupResults {
-            outcomes: volumes.iter().zip(outcomes).map(record).collect(),
-            paused,
+        let results = self
+            .upload(volumes, safety_override, lent, cancellation)
+            .unwrap_or_else(|failure| BackupResults {
+                outcomes: vec![Err(failure); volumes.len()],
+                paused: Duration::ZERO,
+            });
+
+        let mut outcomes = Vec::new();
+        for (target, outcome) in volumes.iter().zip(results.outcomes) {
+            outcomes.push(self.record(target, BackupJob::BackUp, outcome));
         }
+        BackupResults {
+            outcomes,
+            paused: results.paused,
+        }
+    }
+
+    /// Copies and uploads the volumes. An error concerns all of them.
+    fn upload(
+        &self,
+        volumes: &[BackupTarget],
+        safety_override: Option<SafetyOverride>,
+        lent: &mut Option<Capture>,
+        cancellation: &Cancellation,
+    ) -> Result<BackupResults, Failure> {
+        let guard = JobGuard::wait(self.base, volumes, cancellation)?;
+        let override_of = |index| safety_override.filter(|_| index == 0);
+
+        // Containers are not frozen again and again for a destination that is still unusable.
+        let mut outcomes = vec![Ok(Report::default()); volumes.len()];
+        for (index, target) in volumes.iter().enumerate() {
+            if !target.history.error.is_empty() {
+                outcomes[index] = self.run_job(target, Action::Probe(override_of(index)), &guard);
+            }
+        }
+        if outcomes.iter().all(Result::is_err) {
+            return Ok(BackupResults {
+                outcomes,
+                paused: Duration::ZERO,
+            });
+        }
+
+        let _copies = self.wait_for_others(&guard)?;
+        guard.check()?;
+        let frozen = self.freeze(volumes, lent)?;
+
+        for (index, target) in volumes.iter().enumerate() {
+            if outcomes[index].is_ok() {
+                outcomes[index] = self.save(target, &frozen, override_of(index), &guard);
+            }
+        }
+        Ok(BackupResults {
+            outcomes,
+            paused: frozen.taken.paused,
+        })
     }
 
     /// Backups run one at a time, so that the disk holds one set of copies. But a slow store must
@@ -93,40 +120,29 @@ impl Backups<'_> {
         }
     }
 
-    fn hold_still(
-        &self,
-        protected: &[BackupTarget],
-        lent: &mut Option<Capture>,
-    ) -> Result<FrozenCopy> {
+    fn freeze(&self, protected: &[BackupTarget], lent: &mut Option<Capture>) -> Result<FrozenCopy> {
         let parts = protected.iter().flat_map(BackupTarget::parts);
         let volumes: Vec<Volume> = parts.map(|(_, volume)| volume.clone()).collect();
         for volume in &volumes {
             Volumes::new(self.base).refuse_held("back up", &volume.name)?;
         }
 
-        let take = |capture: &mut Capture| -> Result<FrozenCopy> {
-            Ok(FrozenCopy {
-                taken: capture.take(Copies::new(self.base), None)?,
-                directories: capture.directories(),
-                provenances: capture.provenances.clone(),
-                _capture: None,
-                _locks: Vec::new(),
-            })
-        };
         let captured = match lent.as_mut().filter(|capture| capture.has_all(&volumes)) {
-            Some(capture) => take(capture),
+            Some(capture) => self.take_capture(capture),
             None => {
                 Capture::new(Copies::new(self.base), volumes.clone()).and_then(|mut capture| {
-                    let mut frozen = take(&mut capture)?;
+                    let mut frozen = self.take_capture(&mut capture)?;
                     frozen._capture = Some(capture);
                     Ok(frozen)
                 })
             }
         };
+
         match captured {
             Err(error) if error.kind() == ErrorKind::Environment => {
                 let has_room = Copies::new(self.base).has_room_for_copies();
                 lent.take();
+
                 // The files of a directory are not where a backup looks for those of a volume.
                 if has_room || volumes.iter().any(|volume| volume.directory().is_some()) {
                     return Err(error);
@@ -135,6 +151,16 @@ impl Backups<'_> {
             }
             captured => captured,
         }
+    }
+
+    fn take_capture(&self, capture: &mut Capture) -> Result<FrozenCopy> {
+        Ok(FrozenCopy {
+            taken: capture.take(Copies::new(self.base), None)?,
+            directories: capture.directories(),
+            provenances: capture.provenances.clone(),
+            _capture: None,
+            _locks: Vec::new(),
+        })
     }
 
     /// Keeps the containers of volumes stopped, and fails if one runs. Without a copy, the files
@@ -150,6 +176,7 @@ impl Backups<'_> {
             );
             return Err(refusal("back up", &volumes[0], why));
         }
+
         let live = |volume: &Volume| {
             Ok((
                 volume.id(),

@@ -230,6 +230,7 @@ impl Lifecycle {
             | Input::TornDown
             | Input::PolicyRemoved => {}
         }
+
         self
     }
 
@@ -277,6 +278,7 @@ impl Lifecycle {
             self.wanted,
             DesiredState::Stopped(StoppedBy::Person) | DesiredState::Removed { .. }
         );
+
         if let Some((run, status)) = self.run().zip(alive) {
             state.status = status;
             state.started_at = Some(run.started_at);
@@ -292,6 +294,7 @@ impl Lifecycle {
             state.error.clone_from(&exit.error);
             state.started_at = exit.started_at;
             state.finished_at = exit.finished_at;
+
             if self
                 .run()
                 .map_or(self.is_restarting(), |run| run.restart.is_some())
@@ -301,6 +304,7 @@ impl Lifecycle {
                 state.status = Status::Exited;
             }
         }
+
         state
     }
 
@@ -373,6 +377,7 @@ impl Lifecycle {
             is_in_overtime: false,
             is_by_host: goal == DesiredState::Stopped(StoppedBy::Host),
         };
+
         if let Some(first) = run.stop {
             stop.kill_at = first.kill_at;
             stop.is_by_host |= first.is_by_host;
@@ -381,6 +386,7 @@ impl Lifecycle {
                 stop.termination.grace = earliest(termination.grace, first.termination.grace);
             }
         }
+
         run.stop = Some(stop);
     }
 
