@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use libc::rlimit;
 use nix::errno::Errno;
 use oci_spec::runtime::{PosixRlimit, PosixRlimitType};
+use rustix::process::{Resource, getrlimit};
 
 use crate::sys::process::{capabilities, set_limit};
 use crate::sys::user_namespace;
@@ -14,8 +14,8 @@ use crate::{Error, ErrorKind, Result};
 /// A limit ready for setrlimit(2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Rlimit {
-    /// The resource that is limited (`RLIMIT_*`).
-    pub(crate) resource: u32,
+    /// The resource that is limited.
+    pub(crate) resource: Resource,
     /// The soft limit, in the resource's unit; `u64::MAX` means no limit.
     pub(crate) soft: u64,
     /// The hard limit, in the resource's unit. The soft limit can be raised to this without
@@ -30,7 +30,7 @@ struct Allowed {
     /// The maximum number of descriptors (/proc/sys/fs/nr_open).
     descriptors: u64,
     /// Returns the current hard limit of a resource.
-    hard: fn(u32) -> u64,
+    hard: fn(Resource) -> u64,
 }
 
 /// Resets this process's limits to those after boot, but with the maximum of open files. If hard
@@ -41,21 +41,21 @@ pub(crate) fn reset() -> Result<(), Errno> {
     let threads = fs::read_to_string("/proc/sys/kernel/threads-max").unwrap_or_default();
     let tasks = threads.trim().parse().map_or(NONE, |most: u64| most / 2);
     let all = [
-        (libc::RLIMIT_CPU, NONE, NONE),
-        (libc::RLIMIT_FSIZE, NONE, NONE),
-        (libc::RLIMIT_DATA, NONE, NONE),
-        (libc::RLIMIT_STACK, 8 << 20, NONE),
-        (libc::RLIMIT_CORE, 0, NONE),
-        (libc::RLIMIT_RSS, NONE, NONE),
-        (libc::RLIMIT_NPROC, tasks, tasks),
-        (libc::RLIMIT_MEMLOCK, 8 << 20, 8 << 20),
-        (libc::RLIMIT_AS, NONE, NONE),
-        (libc::RLIMIT_LOCKS, NONE, NONE),
-        (libc::RLIMIT_SIGPENDING, tasks, tasks),
-        (libc::RLIMIT_MSGQUEUE, 819_200, 819_200),
-        (libc::RLIMIT_NICE, 0, 0),
-        (libc::RLIMIT_RTPRIO, 0, 0),
-        (libc::RLIMIT_RTTIME, NONE, NONE),
+        (Resource::Cpu, NONE, NONE),
+        (Resource::Fsize, NONE, NONE),
+        (Resource::Data, NONE, NONE),
+        (Resource::Stack, 8 << 20, NONE),
+        (Resource::Core, 0, NONE),
+        (Resource::Rss, NONE, NONE),
+        (Resource::Nproc, tasks, tasks),
+        (Resource::Memlock, 8 << 20, 8 << 20),
+        (Resource::As, NONE, NONE),
+        (Resource::Locks, NONE, NONE),
+        (Resource::Sigpending, tasks, tasks),
+        (Resource::Msgqueue, 819_200, 819_200),
+        (Resource::Nice, 0, 0),
+        (Resource::Rtprio, 0, 0),
+        (Resource::Rttime, NONE, NONE),
     ];
     for (resource, soft, most) in all {
         set_at_most(resource, soft, most)?;
@@ -66,10 +66,10 @@ pub(crate) fn reset() -> Result<(), Errno> {
 /// Resets only the limit of open files, in the same way as [`reset`].
 pub(crate) fn reset_open_files() -> Result<(), Errno> {
     let files = most_descriptors().min(1 << 20);
-    set_at_most(libc::RLIMIT_NOFILE, files, files)
+    set_at_most(Resource::Nofile, files, files)
 }
 
-fn set_at_most(resource: u32, soft: u64, most: u64) -> Result<(), Errno> {
+fn set_at_most(resource: Resource, soft: u64, most: u64) -> Result<(), Errno> {
     if set_limit(resource, soft, most) == Err(Errno::EPERM) {
         let most = most.min(hard(resource));
         set_limit(resource, soft.min(most), most)?;
@@ -104,7 +104,7 @@ fn check(limits: &[PosixRlimit], allowed: &Allowed) -> Result<Vec<Rlimit>> {
             soft: limit.soft(),
             hard: limit.hard(),
         };
-        if !seen.insert(resource) {
+        if !seen.insert(name) {
             return Err(Error::new(
                 ErrorKind::InvalidSpec,
                 format!("limit {name} is given twice"),
@@ -127,7 +127,7 @@ fn check(limits: &[PosixRlimit], allowed: &Allowed) -> Result<Vec<Rlimit>> {
             );
             return Err(Error::new(ErrorKind::Limit, message));
         }
-        if resource == libc::RLIMIT_NOFILE && hard > allowed.descriptors && hard > present {
+        if resource == Resource::Nofile && hard > allowed.descriptors && hard > present {
             let message = format!(
                 "limit {name}: {} is above {}, the maximum of the kernel (sysctl fs.nr_open)",
                 display(hard),
@@ -152,39 +152,30 @@ fn display(value: u64) -> String {
     }
 }
 
-/// Number and short name.
-fn resource(kind: PosixRlimitType) -> (u32, &'static str) {
+/// Returns the resource and its short name.
+fn resource(kind: PosixRlimitType) -> (Resource, &'static str) {
     match kind {
-        PosixRlimitType::RlimitCpu => (libc::RLIMIT_CPU, "cpu"),
-        PosixRlimitType::RlimitFsize => (libc::RLIMIT_FSIZE, "fsize"),
-        PosixRlimitType::RlimitData => (libc::RLIMIT_DATA, "data"),
-        PosixRlimitType::RlimitStack => (libc::RLIMIT_STACK, "stack"),
-        PosixRlimitType::RlimitCore => (libc::RLIMIT_CORE, "core"),
-        PosixRlimitType::RlimitRss => (libc::RLIMIT_RSS, "rss"),
-        PosixRlimitType::RlimitNproc => (libc::RLIMIT_NPROC, "nproc"),
-        PosixRlimitType::RlimitNofile => (libc::RLIMIT_NOFILE, "nofile"),
-        PosixRlimitType::RlimitMemlock => (libc::RLIMIT_MEMLOCK, "memlock"),
-        PosixRlimitType::RlimitAs => (libc::RLIMIT_AS, "as"),
-        PosixRlimitType::RlimitLocks => (libc::RLIMIT_LOCKS, "locks"),
-        PosixRlimitType::RlimitSigpending => (libc::RLIMIT_SIGPENDING, "sigpending"),
-        PosixRlimitType::RlimitMsgqueue => (libc::RLIMIT_MSGQUEUE, "msgqueue"),
-        PosixRlimitType::RlimitNice => (libc::RLIMIT_NICE, "nice"),
-        PosixRlimitType::RlimitRtprio => (libc::RLIMIT_RTPRIO, "rtprio"),
-        PosixRlimitType::RlimitRttime => (libc::RLIMIT_RTTIME, "rttime"),
+        PosixRlimitType::RlimitCpu => (Resource::Cpu, "cpu"),
+        PosixRlimitType::RlimitFsize => (Resource::Fsize, "fsize"),
+        PosixRlimitType::RlimitData => (Resource::Data, "data"),
+        PosixRlimitType::RlimitStack => (Resource::Stack, "stack"),
+        PosixRlimitType::RlimitCore => (Resource::Core, "core"),
+        PosixRlimitType::RlimitRss => (Resource::Rss, "rss"),
+        PosixRlimitType::RlimitNproc => (Resource::Nproc, "nproc"),
+        PosixRlimitType::RlimitNofile => (Resource::Nofile, "nofile"),
+        PosixRlimitType::RlimitMemlock => (Resource::Memlock, "memlock"),
+        PosixRlimitType::RlimitAs => (Resource::As, "as"),
+        PosixRlimitType::RlimitLocks => (Resource::Locks, "locks"),
+        PosixRlimitType::RlimitSigpending => (Resource::Sigpending, "sigpending"),
+        PosixRlimitType::RlimitMsgqueue => (Resource::Msgqueue, "msgqueue"),
+        PosixRlimitType::RlimitNice => (Resource::Nice, "nice"),
+        PosixRlimitType::RlimitRtprio => (Resource::Rtprio, "rtprio"),
+        PosixRlimitType::RlimitRttime => (Resource::Rttime, "rttime"),
     }
 }
 
-fn hard(resource: u32) -> u64 {
-    let mut limit = rlimit {
-        rlim_cur: 0,
-        rlim_max: 0,
-    };
-    // SAFETY: getrlimit writes one rlimit, and `limit` is one.
-    match unsafe { libc::getrlimit(resource, &mut limit) } {
-        0 => limit.rlim_max,
-        // The kernel does not have this resource. setrlimit will report that.
-        _ => u64::MAX,
-    }
+fn hard(resource: Resource) -> u64 {
+    getrlimit(resource).maximum.unwrap_or(u64::MAX)
 }
 
 /// Whether this process has CAP_SYS_RESOURCE.
@@ -256,8 +247,8 @@ mod tests {
 
     #[test]
     fn current_limits_are_allowed() {
-        let nofile = serde_json::json!([{"type": "RLIMIT_NOFILE", "soft": 1, "hard": hard(libc::RLIMIT_NOFILE)}]);
+        let nofile = serde_json::json!([{"type": "RLIMIT_NOFILE", "soft": 1, "hard": hard(Resource::Nofile)}]);
         let limits: Vec<PosixRlimit> = serde_json::from_value(nofile).unwrap();
-        assert_eq!(resolve(&limits).unwrap()[0].resource, libc::RLIMIT_NOFILE);
+        assert_eq!(resolve(&limits).unwrap()[0].resource, Resource::Nofile);
     }
 }

@@ -2,12 +2,12 @@
 
 use std::ffi::CStr;
 use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use rustix::fs::{Mode, OFlags, open};
+use rustix::thread::{UnshareFlags, unshare_unsafe};
 
 /// The inode number of the initial user namespace (`USER_NS_INIT_INO` in linux/nsfs.h).
 const INITIAL: u64 = 0xEFFF_FFFD;
@@ -67,9 +67,7 @@ pub fn start_as_ordinary_user(command: &mut Command) {
 fn start_in_new_with(command: &mut Command, files: Vec<(&'static CStr, String)>) {
     let work = move || {
         // SAFETY: unshare(2) with this flag touches no memory and no descriptors.
-        if unsafe { libc::unshare(libc::CLONE_NEWUSER) } != 0 {
-            return Err(io::Error::last_os_error());
-        }
+        unsafe { unshare_unsafe(UnshareFlags::NEWUSER) }?;
         for (path, text) in &files {
             let file = open(*path, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
             rustix::io::write(file, text.as_bytes())?;

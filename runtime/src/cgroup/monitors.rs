@@ -126,9 +126,8 @@ pub(crate) fn remove_after_exit(parent: &str) -> crate::Result<()> {
         }
         let _ = pidfd::wait_end(this.as_fd(), TIMEOUT);
         for _ in 0..20 {
-            // SAFETY: the path is a terminated string. A directory with a process in it is not
-            // removed.
-            if unsafe { libc::rmdir(path.as_ptr()) } == 0 || Errno::last() != Errno::EBUSY {
+            // A directory with a process in it is not removed.
+            if rustix::fs::rmdir(path.as_c_str()) != Err(rustix::io::Errno::BUSY) {
                 break;
             }
             // The kernel removes a process from its cgroup shortly after its end.

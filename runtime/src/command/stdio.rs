@@ -331,11 +331,5 @@ fn is_same_file(one: &impl AsFd, other: &impl AsFd) -> bool {
 
 /// The number of bytes that can be read now.
 fn readable_bytes(fd: BorrowedFd<'_>) -> usize {
-    let mut count: libc::c_int = 0;
-    // SAFETY: FIONREAD writes one integer, and `count` is one.
-    let asked = unsafe { libc::ioctl(fd.as_raw_fd(), libc::FIONREAD, &raw mut count) };
-    match asked {
-        0 => usize::try_from(count).unwrap_or(0),
-        _ => 0,
-    }
+    rustix::io::ioctl_fionread(fd).map_or(0, |count| count as usize)
 }

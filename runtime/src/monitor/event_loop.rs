@@ -3,9 +3,10 @@
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
-use nix::errno::Errno;
 use nix::poll::PollFlags;
 use proxy::Proxy;
+use rustix::io::Errno;
+use rustix::process::WaitOptions;
 
 use super::firewall::HostWatcher;
 use super::health::{Prober, Wait};
@@ -81,16 +82,15 @@ enum Reaped {
 
 /// Reaps all processes that have ended.
 fn reap(init_pid: i32) -> Reaped {
+    let options = WaitOptions::NOHANG | WaitOptions::from_bits_retain(libc::__WALL.cast_unsigned());
     loop {
-        let mut status = 0;
-        // SAFETY: waitpid writes the status into `status`.
-        let pid = unsafe { libc::waitpid(-1, &mut status, libc::WNOHANG | libc::__WALL) };
-        match pid {
-            0 => return Reaped::Others,
-            -1 if Errno::last() == Errno::EINTR => {}
-            -1 => return Reaped::NoChild,
-            pid if pid == init_pid => return Reaped::Init(status),
-            _ => {}
+        match rustix::process::wait(options) {
+            Ok(None) => return Reaped::Others,
+            Ok(Some((pid, status))) if pid.as_raw_pid() == init_pid => {
+                return Reaped::Init(status.as_raw());
+            }
+            Ok(Some(_)) | Err(Errno::INTR) => {}
+            Err(_) => return Reaped::NoChild,
         }
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn finish(mut proxy: Proxy, lock: &OwnedFd, cgroup_parent: &str) {
     // SAFETY: this process never returns to those who own the others.
     unsafe { descriptors::close_all_but(kept.map(|fd| fd.as_raw_fd()).collect()) };
     // SAFETY: it is open, and its owner is never returned to either.
-    unsafe { libc::close(lock.as_raw_fd()) };
+    unsafe { rustix::io::close(lock.as_raw_fd()) };
     super::signals::end_at_shutdown();
     proxy.drain();
     drop(proxy);

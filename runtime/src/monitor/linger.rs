@@ -69,7 +69,7 @@ impl Network {
                 unsafe { descriptors::close_all_but(keep.collect()) };
                 // The published ports are closed now, so the next owner of the lock can use them.
                 // SAFETY: it is open, and its owner is never returned to either.
-                unsafe { libc::close(lock.as_raw_fd()) };
+                unsafe { rustix::io::close(lock.as_raw_fd()) };
                 // Nothing is ever written. The read ends when the monitor has executed another
                 // program or has died.
                 let _ = File::from(reader).read(&mut [0]);

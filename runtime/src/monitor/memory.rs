@@ -1,6 +1,8 @@
 //! Releases memory after the start and after probes, since the monitor runs as long as the
 //! container and mostly sleeps.
 
+use rustix::mm::{Advice, madvise};
+
 /// How deep the stack may have been used below the current frame, in bytes.
 const STACK: usize = 1 << 20;
 /// Bytes to keep for the frames of this function and those that it calls.
@@ -26,11 +28,11 @@ fn release_stack() {
     let bottom = top.saturating_sub(STACK);
     // SAFETY: what lies this far below the frame of the running function is used by nobody: stacks
     // grow downwards, and neither signal handlers nor threads are at work.
-    unsafe {
-        libc::madvise(
+    let _ = unsafe {
+        madvise(
             bottom as *mut libc::c_void,
             top - bottom,
-            libc::MADV_DONTNEED,
+            Advice::LinuxDontNeed,
         )
     };
 }
@@ -64,7 +66,13 @@ unsafe extern "C" fn release_code(
         let end = base + (header.p_vaddr + header.p_memsz) as usize;
         // SAFETY: a private mapping of a file that was never written to reads the same again after
         // it was dropped.
-        unsafe { libc::madvise(start as *mut libc::c_void, end - start, libc::MADV_DONTNEED) };
+        let _ = unsafe {
+            madvise(
+                start as *mut libc::c_void,
+                end - start,
+                Advice::LinuxDontNeed,
+            )
+        };
     }
     0
 }

@@ -127,8 +127,7 @@ fn detach_from_caller() -> Result<()> {
             .map_err(Error::sys("replace", "the standard streams"))?;
     }
     // To reap orphans of a container without its own PID namespace.
-    // SAFETY: touches no memory.
-    unsafe { libc::prctl(libc::PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) };
+    let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
     Ok(())
 }
 

@@ -281,7 +281,7 @@ fn drop_privileges(plan: &ProcessPlan, context: &ExecContext<'_>) -> Result<()> 
         process::set_limit(limit.resource, limit.soft, limit.hard).map_err(|errno| {
             let what = format!(
                 "resource limit {} to {} (hard {})",
-                limit.resource, limit.soft, limit.hard
+                limit.resource as u32, limit.soft, limit.hard
             );
             let kind = if errno == Errno::EPERM {
                 ErrorKind::Limit

@@ -14,6 +14,7 @@ use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, umount2};
 use nix::unistd::{chdir, fchdir, pivot_root};
 use oci_spec::runtime::Capability;
+use rustix::process::Resource;
 
 use crate::capabilities::Sets;
 use crate::error::{Error, Result};
@@ -127,11 +128,11 @@ impl Sandbox {
     pub fn enter(self) -> Result<()> {
         let filter = seccomp::compile(&calls::allowed(&self.role))?;
         let mapped = kibibytes("/proc/self/status", "VmData:")? << 10;
-        limit(libc::RLIMIT_DATA, mapped.saturating_add(self.memory))?;
+        limit(Resource::Data, mapped.saturating_add(self.memory))?;
         // A core dump would contain its keys.
-        limit(libc::RLIMIT_CORE, 0)?;
+        limit(Resource::Core, 0)?;
         if let Some(size) = self.file_size {
-            limit(libc::RLIMIT_FSIZE, size)?;
+            limit(Resource::Fsize, size)?;
         }
         if can_change_root()? {
             self.role.assume()?;
@@ -222,10 +223,10 @@ fn change_root(mut paths: Vec<SharedPath>) -> Result<()> {
 }
 
 /// Lowers a resource limit. One that is lower already stays.
-fn limit(resource: u32, value: u64) -> Result<()> {
+fn limit(resource: Resource, value: u64) -> Result<()> {
     match process::set_limit(resource, value, value) {
         Ok(()) | Err(Errno::EPERM) => Ok(()),
-        Err(errno) => Err(Error::sys("set resource limit", resource)(errno)),
+        Err(errno) => Err(Error::sys("set resource limit", resource as u32)(errno)),
     }
 }
 

@@ -4,8 +4,11 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::unistd::Pid;
+use rustix::thread::{
+    ThreadNameSpaceType, UnshareFlags, move_into_thread_name_spaces, unshare_unsafe,
+};
 
-use super::pidfd;
+use super::{errno, pidfd, process};
 use crate::error::{Error, Result};
 
 /// linux/sched.h; it needs more than 32 bits.
@@ -72,16 +75,16 @@ impl IdleChild {
         // It shares our table of descriptors, so that it keeps no file open that we close.
         match clone(u64::from((flags | libc::CLONE_FILES).cast_unsigned()), None)? {
             Cloned::Parent(pid, pidfd) => Ok(IdleChild(pid, pidfd)),
-            // SAFETY: these calls touch no memory and take no lock. With all signals blocked, no
+            // These calls allocate nothing and take no lock. With all signals blocked, no
             // handler of the parent runs here.
-            Cloned::Child => unsafe {
+            Cloned::Child => {
                 let _ = nix::sys::signal::SigSet::all().thread_block();
-                libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL, 0, 0, 0);
-                while libc::getppid() == parent.as_raw() {
-                    libc::pause();
+                let _ = process::die_with_parent(true);
+                while nix::unistd::getppid() == parent {
+                    nix::unistd::pause();
                 }
-                libc::_exit(0)
-            },
+                process::exit_now(0)
+            }
         }
     }
 
@@ -100,14 +103,15 @@ impl Drop for IdleChild {
 
 /// Enters the namespaces `flags` of what `fd` is: one namespace, or a process (since Linux 5.8).
 pub(crate) fn enter(fd: BorrowedFd<'_>, flags: i32) -> Result<(), Errno> {
-    // SAFETY: no memory is involved.
-    Errno::result(unsafe { libc::setns(fd.as_raw_fd(), flags) }).map(drop)
+    let kinds = ThreadNameSpaceType::from_bits_retain(flags.cast_unsigned());
+    move_into_thread_name_spaces(fd, kinds).map_err(errno)
 }
 
 /// Leaves for new namespaces `flags`.
 pub(crate) fn unshare(flags: i32) -> Result<(), Errno> {
-    // SAFETY: no memory is involved.
-    Errno::result(unsafe { libc::unshare(flags) }).map(drop)
+    let flags = UnshareFlags::from_bits_retain(flags.cast_unsigned());
+    // SAFETY: callers pass only CLONE_NEW*, so all threads keep one table of descriptors.
+    unsafe { unshare_unsafe(flags) }.map_err(errno)
 }
 
 /// Runs `work` in a thread of its own, which may change its namespaces and credentials without

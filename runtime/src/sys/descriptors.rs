@@ -4,6 +4,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
+use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 
 /// Marks all descriptors from `first` on to be closed when a program is executed: it has none of
 /// them that isn't given to it.
@@ -41,14 +42,19 @@ fn mark_each(first: u32) {
     }
 }
 
-/// Makes `fd` the descriptor `number`, which stays open when a program is executed.
+/// Makes `fd` the standard stream `number`, which stays open when a program is executed.
 pub(crate) fn place(fd: BorrowedFd<'_>, number: i32) -> Result<(), Errno> {
     if fd.as_raw_fd() == number {
         return fcntl(fd, FcntlArg::F_SETFD(FdFlag::empty())).map(drop);
     }
-    // SAFETY: dup2 replaces a number of this process' table; callers place 0, 1 and 2, which
-    // nothing in Rust owns.
-    Errno::result(unsafe { libc::dup2(fd.as_raw_fd(), number) }).map(drop)
+
+    let placed = match number {
+        0 => dup2_stdin(fd),
+        1 => dup2_stdout(fd),
+        2 => dup2_stderr(fd),
+        _ => return Err(Errno::EBADF),
+    };
+    placed.map_err(super::errno)
 }
 
 /// The descriptor `number` that was inherited, if it is open. The caller must be the only one to

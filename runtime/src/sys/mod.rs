@@ -1,4 +1,4 @@
-//! System calls that the libraries don't wrap, each as one safe function.
+//! System calls, each as one safe function. They use `rustix` where it has the call.
 
 pub(crate) mod clone;
 pub(crate) mod descriptors;
@@ -19,6 +19,11 @@ use nix::errno::Errno;
 /// Whether this process is not the host's root: an ordinary user, or root of a user namespace.
 pub(crate) fn is_rootless() -> bool {
     !nix::unistd::geteuid().is_root() || user_namespace::is_inside()
+}
+
+/// Converts an error of `rustix` to the type that the rest of the runtime matches on.
+fn errno(error: rustix::io::Errno) -> Errno {
+    Errno::from_raw(error.raw_os_error())
 }
 
 /// The result of a system call that returns a descriptor.

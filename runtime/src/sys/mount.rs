@@ -8,8 +8,12 @@ use std::ptr;
 
 use nix::errno::Errno;
 use nix::mount::MsFlags;
+use rustix::mount::{
+    FsMountFlags, FsOpenFlags, MountAttrFlags, MoveMountFlags, OpenTreeFlags, fsconfig_create,
+    fsconfig_set_flag, fsconfig_set_string, fsmount, fsopen, move_mount, open_tree,
+};
 
-use super::owned;
+use super::errno;
 
 /// The `MOUNT_ATTR_*` flags of mount_setattr(2).
 pub(crate) mod attr {
@@ -26,42 +30,20 @@ pub(crate) mod attr {
     pub(super) const IDMAP: u64 = 0x10_0000;
 }
 
-const OPEN_TREE_CLONE: libc::c_uint = 1;
-const OPEN_TREE_CLOEXEC: libc::c_uint = libc::O_CLOEXEC as libc::c_uint;
-const AT_RECURSIVE: libc::c_uint = 0x8000;
-const MOVE_MOUNT_F_EMPTY_PATH: libc::c_uint = 0x4;
-const MOVE_MOUNT_T_EMPTY_PATH: libc::c_uint = 0x40;
-const FSOPEN_CLOEXEC: libc::c_uint = 1;
-const FSMOUNT_CLOEXEC: libc::c_uint = 1;
-const FSCONFIG_SET_FLAG: libc::c_uint = 0;
-const FSCONFIG_SET_STRING: libc::c_uint = 1;
-const FSCONFIG_CMD_CREATE: libc::c_uint = 6;
-
 /// A detached copy of the mount at `fd` (of what lies below `fd` alone), with those beneath it if
 /// `recursive`.
 pub(crate) fn clone_tree(fd: BorrowedFd<'_>, recursive: bool) -> Result<OwnedFd, Errno> {
-    let recursive = if recursive { AT_RECURSIVE } else { 0 };
-    let flags =
-        OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | libc::AT_EMPTY_PATH as libc::c_uint | recursive;
-    // SAFETY: the path is a static string; the kernel reads no other memory.
-    owned(unsafe { libc::syscall(libc::SYS_open_tree, fd.as_raw_fd(), c"".as_ptr(), flags) })
+    let mut flags = OpenTreeFlags::OPEN_TREE_CLONE
+        | OpenTreeFlags::OPEN_TREE_CLOEXEC
+        | OpenTreeFlags::AT_EMPTY_PATH;
+    flags.set(OpenTreeFlags::AT_RECURSIVE, recursive);
+    open_tree(fd, c"", flags).map_err(errno)
 }
 
 /// Attaches the detached mount `mount` where `target` points.
 pub(crate) fn attach(mount: BorrowedFd<'_>, target: BorrowedFd<'_>) -> Result<(), Errno> {
-    let flags = MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH;
-    // SAFETY: both paths are static strings; the kernel reads no other memory.
-    let result = unsafe {
-        libc::syscall(
-            libc::SYS_move_mount,
-            mount.as_raw_fd(),
-            c"".as_ptr(),
-            target.as_raw_fd(),
-            c"".as_ptr(),
-            flags,
-        )
-    };
-    Errno::result(result).map(drop)
+    let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_EMPTY_PATH;
+    move_mount(mount, c"", target, c"", flags).map_err(errno)
 }
 
 /// A file system that is being configured.
@@ -71,33 +53,28 @@ pub(crate) struct Context(OwnedFd);
 impl Context {
     /// Begins with a file system of type `kind`.
     pub(crate) fn open(kind: &CStr) -> Result<Context, Errno> {
-        // SAFETY: `kind` is a terminated string for the length of the call.
-        owned(unsafe { libc::syscall(libc::SYS_fsopen, kind.as_ptr(), FSOPEN_CLOEXEC) })
+        fsopen(kind, FsOpenFlags::FSOPEN_CLOEXEC)
             .map(Context)
+            .map_err(errno)
     }
 
     /// An option without a value.
     pub(crate) fn flag(&self, key: &CStr) -> Result<(), Errno> {
-        self.configure(FSCONFIG_SET_FLAG, key.as_ptr(), ptr::null())
+        fsconfig_set_flag(&self.0, key).map_err(errno)
     }
 
     /// An option with a value.
     pub(crate) fn string(&self, key: &CStr, value: &CStr) -> Result<(), Errno> {
-        self.configure(FSCONFIG_SET_STRING, key.as_ptr(), value.as_ptr())
+        fsconfig_set_string(&self.0, key, value).map_err(errno)
     }
 
     /// Makes the file system and a detached mount of it.
     pub(crate) fn mount(&self, attributes: u64) -> Result<OwnedFd, Errno> {
-        self.configure(FSCONFIG_CMD_CREATE, ptr::null(), ptr::null())?;
-        // SAFETY: no memory of ours is involved.
-        owned(unsafe {
-            libc::syscall(
-                libc::SYS_fsmount,
-                self.0.as_raw_fd(),
-                FSMOUNT_CLOEXEC,
-                attributes,
-            )
-        })
+        let attributes = u32::try_from(attributes).map_err(|_| Errno::EINVAL)?;
+        let attributes = MountAttrFlags::from_bits_retain(attributes);
+
+        fsconfig_create(&self.0).map_err(errno)?;
+        fsmount(&self.0, FsMountFlags::FSMOUNT_CLOEXEC, attributes).map_err(errno)
     }
 
     /// The kernel's message about the last error, if there is one.
@@ -115,27 +92,6 @@ impl Context {
         }
         said.retain(|message| !message.is_empty());
         (!said.is_empty()).then(|| said.join("; "))
-    }
-
-    fn configure(
-        &self,
-        command: libc::c_uint,
-        key: *const libc::c_char,
-        value: *const libc::c_char,
-    ) -> Result<(), Errno> {
-        // SAFETY: key and value are null or terminated strings that outlive the call, as the
-        // methods above see to.
-        let result = unsafe {
-            libc::syscall(
-                libc::SYS_fsconfig,
-                self.0.as_raw_fd(),
-                command,
-                key,
-                value,
-                0,
-            )
-        };
-        Errno::result(result).map(drop)
     }
 }
 
@@ -249,7 +205,7 @@ fn set_attributes(
     recursive: bool,
     attributes: &MountAttr,
 ) -> Result<(), Errno> {
-    let flags = libc::AT_EMPTY_PATH as libc::c_uint | if recursive { AT_RECURSIVE } else { 0 };
+    let flags = libc::AT_EMPTY_PATH | if recursive { libc::AT_RECURSIVE } else { 0 };
     // SAFETY: path and structure outlive the call, and the size given is the structure's.
     let result = unsafe {
         libc::syscall(

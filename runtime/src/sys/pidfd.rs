@@ -12,7 +12,7 @@ pub(crate) fn open(pid: i32) -> Result<OwnedFd, Errno> {
     ::sys::process::pidfd(pid).map_err(|error| Errno::try_from(error).unwrap_or(Errno::EINVAL))
 }
 
-/// Sends a signal.
+/// Sends a signal. It may be a real-time signal, which `rustix` does not send.
 pub(crate) fn signal(pidfd: BorrowedFd<'_>, signal: i32) -> Result<(), Errno> {
     // SAFETY: a null pointer asks for the plain signal; no memory is involved.
     let result = unsafe {

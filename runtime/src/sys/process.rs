@@ -1,112 +1,62 @@
 //! System calls for credentials, capabilities and other attributes of the current process.
 
-use std::ffi::CStr;
-use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
+use std::ffi::{CStr, CString};
+use std::num::NonZeroU64;
+use std::os::fd::{BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
+use rustix::process::{self, DumpableBehavior, Gid, Pid, Resource, Rlimit, Signal, Uid};
+use rustix::thread::{self, CapabilitiesSecureBits, CapabilitySet, CapabilitySets};
 
-/// Calls prctl(2) with integer arguments.
-fn prctl(
-    option: libc::c_int,
-    two: libc::c_ulong,
-    three: libc::c_ulong,
-) -> Result<libc::c_int, Errno> {
-    let zero: libc::c_ulong = 0;
-    // SAFETY: the options used below take integers, never pointers.
-    Errno::result(unsafe { libc::prctl(option, two, three, zero, zero) })
-}
+use super::errno;
 
 /// Asks for SIGKILL when the parent ends. It is forgotten whenever credentials change.
 pub(crate) fn die_with_parent(wanted: bool) -> Result<(), Errno> {
-    prctl(
-        libc::PR_SET_PDEATHSIG,
-        if wanted {
-            libc::SIGKILL as libc::c_ulong
-        } else {
-            0
-        },
-        0,
-    )
-    .map(drop)
+    process::set_parent_process_death_signal(wanted.then_some(Signal::KILL)).map_err(errno)
 }
 
 /// Keeps this process out of the reach of others of the same user: no ptrace, no `/proc/PID/fd`.
 pub(crate) fn undumpable() -> Result<(), Errno> {
-    prctl(libc::PR_SET_DUMPABLE, 0, 0).map(drop)
+    process::set_dumpable_behavior(DumpableBehavior::NotDumpable).map_err(errno)
 }
 
 /// No program executed from here on gives more privileges than its caller has.
 pub(crate) fn no_new_privileges() -> Result<(), Errno> {
-    prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0).map(drop)
+    thread::set_no_new_privs(true).map_err(errno)
 }
 
 /// Keeps the permitted capabilities when the user id ceases to be 0.
 pub(crate) fn keep_capabilities(wanted: bool) -> Result<(), Errno> {
-    prctl(libc::PR_SET_KEEPCAPS, libc::c_ulong::from(wanted), 0).map(drop)
+    thread::set_keep_capabilities(wanted).map_err(errno)
 }
 
 /// Removes a capability from the bounding set.
 pub(crate) fn drop_bounding(capability: u32) -> Result<(), Errno> {
-    prctl(libc::PR_CAPBSET_DROP, libc::c_ulong::from(capability), 0).map(drop)
+    thread::remove_capability_from_bounding_set(CapabilitySet::from_bits_retain(1 << capability))
+        .map_err(errno)
 }
 
 /// Whether a capability is in the bounding set; EINVAL if the kernel doesn't know it.
 pub(crate) fn in_bounding(capability: u32) -> Result<bool, Errno> {
-    prctl(libc::PR_CAPBSET_READ, libc::c_ulong::from(capability), 0).map(|set| set == 1)
+    thread::capability_is_in_bounding_set(CapabilitySet::from_bits_retain(1 << capability))
+        .map_err(errno)
 }
 
 /// Empties the ambient set.
 pub(crate) fn clear_ambient() -> Result<(), Errno> {
-    prctl(
-        libc::PR_CAP_AMBIENT,
-        libc::PR_CAP_AMBIENT_CLEAR_ALL as libc::c_ulong,
-        0,
-    )
-    .map(drop)
+    thread::clear_ambient_capability_set().map_err(errno)
 }
 
 /// Adds a capability to the ambient set; it must be permitted and inheritable.
 pub(crate) fn raise_ambient(capability: u32) -> Result<(), Errno> {
-    prctl(
-        libc::PR_CAP_AMBIENT,
-        libc::PR_CAP_AMBIENT_RAISE as libc::c_ulong,
-        libc::c_ulong::from(capability),
-    )
-    .map(drop)
+    let capability = CapabilitySet::from_bits_retain(1 << capability);
+    thread::configure_capability_in_ambient_set(capability, true).map_err(errno)
 }
-
-#[repr(C)]
-struct Header {
-    version: u32,
-    pid: i32,
-}
-
-#[repr(C)]
-#[derive(Clone, Copy, Default)]
-struct Data {
-    effective: u32,
-    permitted: u32,
-    inheritable: u32,
-}
-
-/// _LINUX_CAPABILITY_VERSION_3: 64 bits in two halves.
-const VERSION: u32 = 0x2008_0522;
 
 /// The effective, permitted and inheritable capabilities of this process.
 pub(crate) fn capabilities() -> Result<[u64; 3], Errno> {
-    let mut header = Header {
-        version: VERSION,
-        pid: 0,
-    };
-    let mut data = [Data::default(); 2];
-    // SAFETY: version 3 reads one header and fills two structures, and that is what is there.
-    Errno::result(unsafe { libc::syscall(libc::SYS_capget, &raw mut header, data.as_mut_ptr()) })?;
-    let join = |low: u32, high: u32| u64::from(high) << 32 | u64::from(low);
-    Ok([
-        join(data[0].effective, data[1].effective),
-        join(data[0].permitted, data[1].permitted),
-        join(data[0].inheritable, data[1].inheritable),
-    ])
+    let sets = thread::capabilities(None).map_err(errno)?;
+    Ok([sets.effective, sets.permitted, sets.inheritable].map(|set| set.bits()))
 }
 
 /// Sets the effective, permitted and inheritable capabilities of this process.
@@ -115,76 +65,72 @@ pub(crate) fn set_capabilities(
     permitted: u64,
     inheritable: u64,
 ) -> Result<(), Errno> {
-    let mut header = Header {
-        version: VERSION,
-        pid: 0,
+    let sets = CapabilitySets {
+        effective: CapabilitySet::from_bits_retain(effective),
+        permitted: CapabilitySet::from_bits_retain(permitted),
+        inheritable: CapabilitySet::from_bits_retain(inheritable),
     };
-    let half = |shift: u32| Data {
-        effective: (effective >> shift) as u32,
-        permitted: (permitted >> shift) as u32,
-        inheritable: (inheritable >> shift) as u32,
-    };
-    let data = [half(0), half(32)];
-    // SAFETY: version 3 reads one header and two structures, and that is what is there.
-    Errno::result(unsafe { libc::syscall(libc::SYS_capset, &raw mut header, data.as_ptr()) })
-        .map(drop)
+    thread::set_capabilities(None, sets).map_err(errno)
 }
 
 /// Real, effective and saved user and group ids, and the further groups. The system calls, not the
 /// C library's functions, which would ask other threads to follow.
 pub(crate) fn set_user(uid: u32, gid: u32, groups: &[u32]) -> Result<(), Errno> {
-    // SAFETY: pointer and length are those of one slice, read only.
-    let result = unsafe { libc::syscall(libc::SYS_setgroups, groups.len(), groups.as_ptr()) };
-    match Errno::result(result) {
+    let uid = Uid::from_raw_unchecked(uid);
+    let gid = Gid::from_raw_unchecked(gid);
+    let groups: Vec<Gid> = groups
+        .iter()
+        .copied()
+        .map(Gid::from_raw_unchecked)
+        .collect();
+
+    match thread::set_thread_groups(&groups).map_err(errno) {
         // The user namespace of an ordinary user without subordinate IDs does not allow the call.
         Err(Errno::EPERM) if groups.iter().all(|group| *group == gid) => {}
-        other => drop(other?),
+        other => other?,
     }
-    // SAFETY: no memory is involved.
-    Errno::result(unsafe { libc::syscall(libc::SYS_setresgid, gid, gid, gid) })?;
-    // SAFETY: no memory is involved.
-    Errno::result(unsafe { libc::syscall(libc::SYS_setresuid, uid, uid, uid) }).map(drop)
+    thread::set_thread_res_gid(gid, gid, gid).map_err(errno)?;
+    thread::set_thread_res_uid(uid, uid, uid).map_err(errno)
 }
 
-/// Sets one resource limit, RLIMIT_*.
-pub(crate) fn set_limit(resource: u32, soft: u64, hard: u64) -> Result<(), Errno> {
-    let limit = libc::rlimit64 {
-        rlim_cur: soft,
-        rlim_max: hard,
+/// Sets one resource limit.
+pub(crate) fn set_limit(resource: Resource, soft: u64, hard: u64) -> Result<(), Errno> {
+    let limit = Rlimit {
+        current: Some(soft),
+        maximum: Some(hard),
     };
-    // SAFETY: the limit is read, and outlives the call; no old value is asked for.
-    let result = unsafe {
-        libc::syscall(
-            libc::SYS_prlimit64,
-            0,
-            resource,
-            &raw const limit,
-            std::ptr::null::<libc::rlimit64>(),
-        )
-    };
-    Errno::result(result).map(drop)
+    process::setrlimit(resource, limit).map_err(errno)
 }
 
 /// Raises a hard limit of process `pid` (0 for this one) if it is lower than `hard`.
-pub(crate) fn raise_hard_limit(pid: i32, resource: u32, hard: u64) -> Result<(), Errno> {
+pub(crate) fn raise_hard_limit(pid: i32, resource: Resource, hard: u64) -> Result<(), Errno> {
     let mut limit = libc::rlimit64 {
         rlim_cur: 0,
         rlim_max: 0,
     };
     let none = std::ptr::null_mut::<libc::rlimit64>();
+    // `rustix` can't read the limit of another process without setting it.
     // SAFETY: the kernel writes one limit, which outlives the call; no new one is given.
     Errno::result(unsafe {
-        libc::syscall(libc::SYS_prlimit64, pid, resource, none, &raw mut limit)
+        libc::syscall(
+            libc::SYS_prlimit64,
+            pid,
+            resource as u32,
+            none,
+            &raw mut limit,
+        )
     })?;
     if limit.rlim_max >= hard {
         return Ok(());
     }
-    limit.rlim_max = hard;
-    // SAFETY: the limit is read, and outlives the call; no old value is asked for.
-    Errno::result(unsafe {
-        libc::syscall(libc::SYS_prlimit64, pid, resource, &raw const limit, none)
-    })
-    .map(drop)
+
+    let raised = Rlimit {
+        current: Some(limit.rlim_cur),
+        maximum: Some(hard),
+    };
+    process::prlimit(Pid::from_raw(pid), resource, raised)
+        .map(drop)
+        .map_err(errno)
 }
 
 /// Installs a filter program with SECCOMP_FILTER_FLAG_*. Returns the descriptor for notifications,
@@ -229,20 +175,17 @@ fn join_session_keyring(name: *const libc::c_char) -> Result<(), Errno> {
 
 /// The domain name of this UTS namespace.
 pub(crate) fn set_domain_name(name: &[u8]) -> Result<(), Errno> {
-    // SAFETY: pointer and length are those of one slice, read only.
-    Errno::result(unsafe { libc::setdomainname(name.as_ptr().cast(), name.len()) }).map(drop)
+    rustix::system::setdomainname(name).map_err(errno)
 }
 
 /// The host name of this UTS namespace.
 pub(crate) fn set_host_name(name: &[u8]) -> Result<(), Errno> {
-    // SAFETY: pointer and length are those of one slice, read only.
-    Errno::result(unsafe { libc::sethostname(name.as_ptr().cast(), name.len()) }).map(drop)
+    rustix::system::sethostname(name).map_err(errno)
 }
 
 /// Makes a terminal the controlling one of this session.
 pub(crate) fn control_terminal(terminal: BorrowedFd<'_>) -> Result<(), Errno> {
-    // SAFETY: TIOCSCTTY takes an integer.
-    Errno::result(unsafe { libc::ioctl(terminal.as_raw_fd(), libc::TIOCSCTTY, 0) }).map(drop)
+    process::ioctl_tiocsctty(terminal).map_err(errno)
 }
 
 /// Class and priority of block I/O, ioprio_set(2).
@@ -288,7 +231,7 @@ pub(crate) fn allow_all_processors() -> Result<(), Errno> {
     set_affinity(&[u64::MAX; 128])
 }
 
-/// Allows the processors whose bits are set.
+/// Allows the processors whose bits are set. The set of `rustix` has room for only 1,024.
 pub(crate) fn set_affinity(mask: &[u64]) -> Result<(), Errno> {
     let bytes = size_of_val(mask);
     // SAFETY: pointer and length are those of one slice, read only.
@@ -298,8 +241,8 @@ pub(crate) fn set_affinity(mask: &[u64]) -> Result<(), Errno> {
 
 /// Resets the timer slack to the kernel's default.
 pub(crate) fn reset_timer_slack() -> Result<(), Errno> {
-    const NANOSECONDS: libc::c_ulong = 50_000;
-    prctl(libc::PR_SET_TIMERSLACK, NANOSECONDS, 0).map(drop)
+    const NANOSECONDS: u64 = 50_000;
+    thread::set_current_timer_slack(NonZeroU64::new(NANOSECONDS)).map_err(errno)
 }
 
 /// Sets the NUMA policy: MPOL_* with its flags, for the nodes whose bits are set.
@@ -313,12 +256,16 @@ pub(crate) fn set_memory_policy(mode: u32, nodes: &[u64]) -> Result<(), Errno> {
 
 /// Resets huge pages, memory merging and I/O flusher. Older kernels do not have all of these.
 pub(crate) fn reset_memory_settings() -> Result<(), Errno> {
-    const PR_SET_THP_DISABLE: libc::c_int = 41;
-    const PR_SET_IO_FLUSHER: libc::c_int = 57;
     const PR_SET_MEMORY_MERGE: libc::c_int = 67;
-    let all = [PR_SET_THP_DISABLE, PR_SET_IO_FLUSHER, PR_SET_MEMORY_MERGE];
-    let set = all.map(|option| prctl(option, 0, 0).map(drop));
-    set.into_iter().collect()
+
+    let huge_pages = thread::disable_transparent_huge_pages(false).map_err(errno);
+    let flusher = process::configure_io_flusher_behavior(false).map_err(errno);
+    // SAFETY: this option takes only integers.
+    let merging = unsafe { libc::prctl(PR_SET_MEMORY_MERGE, 0_u64, 0_u64, 0_u64, 0_u64) };
+
+    huge_pages
+        .and(flusher)
+        .and(Errno::result(merging).map(drop))
 }
 
 /// Clears the inheritable capabilities.
@@ -329,7 +276,7 @@ pub(crate) fn clear_inheritable() -> Result<(), Errno> {
 
 /// Resets the securebits, unless they are locked.
 pub(crate) fn reset_securebits() -> Result<(), Errno> {
-    prctl(libc::PR_SET_SECUREBITS, 0, 0).map(drop)
+    thread::set_capabilities_secure_bits(CapabilitiesSecureBits::empty()).map_err(errno)
 }
 
 /// Leaves for a new session keyring without a name.
@@ -396,13 +343,9 @@ pub(crate) fn block_signals() -> Result<(), Errno> {
 
 /// The working directory as the kernel names it: `(unreachable)...` when it is outside the root.
 pub(crate) fn working_directory() -> Result<Vec<u8>, Errno> {
-    let mut buffer = vec![0_u8; 4096];
-    // SAFETY: pointer and length are those of one buffer.
-    let length = Errno::result(unsafe {
-        libc::syscall(libc::SYS_getcwd, buffer.as_mut_ptr(), buffer.len())
-    })?;
-    buffer.truncate(usize::try_from(length).unwrap_or(0).saturating_sub(1));
-    Ok(buffer)
+    process::getcwd(Vec::new())
+        .map(CString::into_bytes)
+        .map_err(errno)
 }
 
 /// Ends this process without the C library's clean-up, which is for the process that it was copied
@@ -414,6 +357,5 @@ pub(crate) fn exit_now(code: i32) -> ! {
 
 /// Sets the name of this process.
 pub(crate) fn set_name(name: &CStr) -> Result<(), Errno> {
-    // SAFETY: PR_SET_NAME reads a terminated string of at most 16 bytes.
-    Errno::result(unsafe { libc::prctl(libc::PR_SET_NAME, name.as_ptr()) }).map(drop)
+    thread::set_name(name).map_err(errno)
 }

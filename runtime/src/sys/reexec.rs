@@ -8,16 +8,18 @@
 use std::ffi::{CString, OsStr, OsString};
 use std::fs::File;
 use std::io::copy;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::Path;
 
 use nix::errno::Errno;
-use nix::fcntl::{FcntlArg, SealFlag, fcntl};
+use nix::fcntl::{AtFlags, FcntlArg, SealFlag, fcntl};
 use nix::sys::statvfs::{FsFlags, fstatvfs};
+use nix::unistd::execveat;
+use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::mount::{self, Change, attr};
-use super::{owned, process};
+use super::{errno, process};
 use crate::error::{Error, ErrorKind, Result};
 
 const EXE: &str = "/proc/self/exe";
@@ -91,19 +93,12 @@ fn read_only_clone(program: &OwnedFd) -> Result<OwnedFd, Errno> {
 }
 
 fn sealed_copy() -> Result<OwnedFd, Errno> {
-    /// Linux 6.3 wants to know; older kernels refuse the flag.
-    const MFD_EXEC: libc::c_uint = 0x10;
-    let create = |flags: libc::c_uint| {
-        // SAFETY: the name is a static string.
-        owned(unsafe {
-            libc::syscall(
-                libc::SYS_memfd_create,
-                NAME.as_ptr(),
-                flags | libc::MFD_CLOEXEC | libc::MFD_ALLOW_SEALING,
-            )
-        })
-    };
-    let memory = create(MFD_EXEC).or_else(|_| create(0))?;
+    let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
+    // Kernels before 6.3 refuse the flag `EXEC`.
+    let memory = memfd_create(NAME, flags | MemfdFlags::EXEC)
+        .or_else(|_| memfd_create(NAME, flags))
+        .map_err(errno)?;
+
     let failed = |error: std::io::Error| Errno::from_raw(error.raw_os_error().unwrap_or(libc::EIO));
     let mut memory = File::from(memory);
     copy(&mut File::open(EXE).map_err(failed)?, &mut memory).map_err(failed)?;
@@ -129,26 +124,6 @@ fn execute(program: BorrowedFd<'_>) -> Result<(), Errno> {
         terminated(&variable)
     });
     let env = env.collect::<Result<Vec<_>, _>>()?;
-    let pointers = |strings: &[CString]| {
-        strings
-            .iter()
-            .map(|one| one.as_ptr())
-            .chain([std::ptr::null()])
-            .collect::<Vec<_>>()
-    };
-    let arg_pointers = pointers(&args);
-    let env_pointers = pointers(&env);
-    // SAFETY: both lists end in null and point to terminated strings that live until the call has
-    // replaced this program.
-    let result = unsafe {
-        libc::syscall(
-            libc::SYS_execveat,
-            program.as_raw_fd(),
-            c"".as_ptr(),
-            arg_pointers.as_ptr(),
-            env_pointers.as_ptr(),
-            libc::AT_EMPTY_PATH,
-        )
-    };
-    Errno::result(result).map(drop)
+
+    execveat(program, c"", &args, &env, AtFlags::AT_EMPTY_PATH).map(drop)
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::signal::Signal;
+use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::WaitStatus;
 use nix::unistd::{Pid, getsid, pipe2, read};
 
@@ -340,9 +340,8 @@ impl RunningProbe {
         });
         members
             .inspect(|pid| {
-                // SAFETY: no memory is involved. It was read from the container's own cgroup a
-                // moment ago.
-                unsafe { libc::kill(*pid, libc::SIGKILL) };
+                // This fails only if the process has ended meanwhile.
+                let _ = kill(Pid::from_raw(*pid), Signal::SIGKILL);
             })
             .count()
     }
