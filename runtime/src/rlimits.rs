@@ -7,7 +7,8 @@ use nix::errno::Errno;
 use oci_spec::runtime::{PosixRlimit, PosixRlimitType};
 use rustix::process::{Resource, getrlimit};
 
-use crate::sys::process::{capabilities, set_limit};
+use crate::capabilities::is_effective;
+use crate::sys::process::set_limit;
 use crate::sys::user_namespace;
 use crate::{Error, ErrorKind, Result};
 
@@ -87,7 +88,7 @@ pub(crate) fn resolve(limits: &[PosixRlimit]) -> Result<Vec<Rlimit>> {
         return Ok(Vec::new());
     }
     let allowed = Allowed {
-        raise: may_raise() && !user_namespace::is_inside(),
+        raise: is_effective(caps::Capability::CAP_SYS_RESOURCE)? && !user_namespace::is_inside(),
         descriptors: most_descriptors(),
         hard,
     };
@@ -176,12 +177,6 @@ fn resource(kind: PosixRlimitType) -> (Resource, &'static str) {
 
 fn hard(resource: Resource) -> u64 {
     getrlimit(resource).maximum.unwrap_or(u64::MAX)
-}
-
-/// Whether this process has CAP_SYS_RESOURCE.
-fn may_raise() -> bool {
-    const SYS_RESOURCE: u32 = 24;
-    capabilities().is_ok_and(|[effective, ..]| effective >> SYS_RESOURCE & 1 == 1)
 }
 
 fn most_descriptors() -> u64 {

@@ -33,7 +33,7 @@ pub(super) fn run(_: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
         "mountOptions": crate::mounts::options::known().collect::<Vec<_>>(),
         "linux": {
             "namespaces": ["cgroup", "ipc", "mount", "network", "pid", "time", "user", "uts"],
-            "capabilities": capabilities::names().collect::<Vec<_>>(),
+            "capabilities": capabilities::names(&caps::all()),
             "cgroup": {"v1": true, "v2": true, "systemd": true, "systemdUser": true, "rdma": true},
             "seccomp": {
                 "enabled": true,

@@ -16,7 +16,7 @@ use nix::unistd::{chdir, fchdir, pivot_root};
 use oci_spec::runtime::Capability;
 use rustix::process::Resource;
 
-use crate::capabilities::Sets;
+use crate::capabilities::{self, Sets};
 use crate::error::{Error, Result};
 use crate::mounts::{filesystem, open_path};
 use crate::safefs::{self, Create, Root};
@@ -107,9 +107,7 @@ impl SharedPath {
 /// # Errors
 /// Its capabilities can't be read.
 pub fn can_change_root() -> Result<bool> {
-    let [effective, _, _] =
-        process::capabilities().map_err(Error::sys("read", "the capabilities"))?;
-    Ok(effective & Sets::only(&[Capability::SysAdmin]).effective != 0)
+    capabilities::is_effective(caps::Capability::CAP_SYS_ADMIN)
 }
 
 /// Returns the memory of this host in bytes, to derive a limit from.
@@ -164,9 +162,8 @@ impl Role {
                 // Some calls take no descriptor, and get one by way of this directory.
                 paths.push(SharedPath::open(Path::new("/proc/self/fd"), Access::Read)?);
                 change_root(paths)?;
-                let [_, permitted, _] =
-                    process::capabilities().map_err(Error::sys("read", "the capabilities"))?;
-                let (sets, _) = Sets::only(&ARCHIVER_CAPABILITIES).grantable(permitted);
+                let permitted = capabilities::permitted()?;
+                let (sets, _) = Sets::only(&ARCHIVER_CAPABILITIES).grantable(&permitted);
                 sets.apply_bounding()?;
                 sets.apply()
             }

@@ -233,7 +233,9 @@ fn granted(spec: &Process, linux: &Linux) -> Result<Sets> {
         .unwrap_or_default();
     let mut namespaces = linux.namespaces().iter().flatten();
     let user_namespace = namespaces.any(|namespace| namespace.typ() == LinuxNamespaceType::User);
-    let (sets, warnings) = asked.grantable(capabilities::available(asked, user_namespace)?);
+
+    let available = capabilities::available(&asked, user_namespace)?;
+    let (sets, warnings) = asked.grantable(&available);
     for warning in warnings {
         logging::warn_quietly(&warning);
     }

@@ -36,12 +36,6 @@ pub(crate) fn drop_bounding(capability: u32) -> Result<(), Errno> {
         .map_err(errno)
 }
 
-/// Whether a capability is in the bounding set; EINVAL if the kernel doesn't know it.
-pub(crate) fn in_bounding(capability: u32) -> Result<bool, Errno> {
-    thread::capability_is_in_bounding_set(CapabilitySet::from_bits_retain(1 << capability))
-        .map_err(errno)
-}
-
 /// Empties the ambient set.
 pub(crate) fn clear_ambient() -> Result<(), Errno> {
     thread::clear_ambient_capability_set().map_err(errno)

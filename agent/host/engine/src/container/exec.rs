@@ -192,7 +192,7 @@ mod tests {
     fn host() -> Host {
         Host {
             cpus: 2,
-            capabilities: crate::host::capabilities::of_mask(u64::MAX),
+            capabilities: crate::host::capabilities::of_set(&caps::all()),
             open_files: 1024,
             read_only_trees: true,
             masked: Vec::new(),

@@ -1,59 +1,19 @@
-//! The numbers of capabilities, as in capabilities(7).
+//! Converts capabilities to the type of the OCI specification.
 
+use caps::CapsHashSet;
 use oci_spec::runtime::Capability;
 
-/// The capabilities of a bit mask as in `CapEff` of /proc/self/status, by their numbers in
-/// linux/capability.h.
-pub(crate) fn of_mask(mask: u64) -> Vec<Capability> {
-    NUMBERED
+/// Returns the capabilities of a set, in the order of their numbers.
+pub(crate) fn of_set(set: &CapsHashSet) -> Vec<Capability> {
+    let mut sorted: Vec<_> = set.iter().collect();
+    sorted.sort_by_key(|capability| capability.index());
+    sorted
         .iter()
-        .enumerate()
-        .filter(|(number, _)| mask & (1 << number) != 0)
-        .map(|(_, capability)| *capability)
+        .filter_map(|capability| by_name(&capability.to_string()))
         .collect()
 }
 
-/// All capabilities, in the order of their numbers.
-pub(crate) const NUMBERED: [Capability; 41] = [
-    Capability::Chown,
-    Capability::DacOverride,
-    Capability::DacReadSearch,
-    Capability::Fowner,
-    Capability::Fsetid,
-    Capability::Kill,
-    Capability::Setgid,
-    Capability::Setuid,
-    Capability::Setpcap,
-    Capability::LinuxImmutable,
-    Capability::NetBindService,
-    Capability::NetBroadcast,
-    Capability::NetAdmin,
-    Capability::NetRaw,
-    Capability::IpcLock,
-    Capability::IpcOwner,
-    Capability::SysModule,
-    Capability::SysRawio,
-    Capability::SysChroot,
-    Capability::SysPtrace,
-    Capability::SysPacct,
-    Capability::SysAdmin,
-    Capability::SysBoot,
-    Capability::SysNice,
-    Capability::SysResource,
-    Capability::SysTime,
-    Capability::SysTtyConfig,
-    Capability::Mknod,
-    Capability::Lease,
-    Capability::AuditWrite,
-    Capability::AuditControl,
-    Capability::Setfcap,
-    Capability::MacOverride,
-    Capability::MacAdmin,
-    Capability::Syslog,
-    Capability::WakeAlarm,
-    Capability::BlockSuspend,
-    Capability::AuditRead,
-    Capability::Perfmon,
-    Capability::Bpf,
-    Capability::CheckpointRestore,
-];
+/// Returns the capability with a name such as `CAP_CHOWN`.
+pub(crate) fn by_name(name: &str) -> Option<Capability> {
+    name.strip_prefix("CAP_")?.parse().ok()
+}

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
+use caps::{CapSet, CapsHashSet};
 use nix::sys::resource::{Resource, getrlimit};
 use nix::sys::utsname::uname;
 use nix::time::ClockId;
@@ -41,17 +42,14 @@ pub(crate) struct Host {
 impl Host {
     /// Reads the properties of this host.
     pub(crate) fn detect() -> Result<Host> {
-        let status = fs::read_to_string("/proc/self/status")
-            .map_err(Error::io("read", "/proc/self/status"))?;
-        let mask = status
-            .lines()
-            .find_map(|line| line.strip_prefix("CapEff:"))
-            .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
-            .unwrap_or(0);
+        let effective = caps::read(None, CapSet::Effective)
+            .map_err(io::Error::other)
+            .map_err(Error::io("read", "the capabilities"))?;
+
         Ok(Host {
             cpus: processors(),
-            capabilities: capabilities::of_mask(mask),
-            open_files: open_files(mask)?,
+            capabilities: capabilities::of_set(&effective),
+            open_files: open_files(&effective)?,
             read_only_trees: release().is_some_and(|release| release >= (5, 12)),
             masked: runtime::system_paths::masked(),
             in_user_namespace: user_namespace::is_inside(),
@@ -101,13 +99,11 @@ pub(crate) fn check_sets(requested: &Resources) -> Result<()> {
 
 /// The highest limit of open files for a container. With CAP_SYS_RESOURCE the limit of this process
 /// doesn't matter.
-fn open_files(capabilities: u64) -> Result<u64> {
-    const SYS_RESOURCE: u32 = 24;
+fn open_files(capabilities: &CapsHashSet) -> Result<u64> {
+    let may_raise = capabilities.contains(&caps::Capability::CAP_SYS_RESOURCE);
     let most = fs::read_to_string("/proc/sys/fs/nr_open").ok();
     match most.and_then(|most| most.trim().parse().ok()) {
-        Some(most) if capabilities >> SYS_RESOURCE & 1 == 1 && !user_namespace::is_inside() => {
-            Ok(most)
-        }
+        Some(most) if may_raise && !user_namespace::is_inside() => Ok(most),
         _ => getrlimit(Resource::RLIMIT_NOFILE)
             .map(|(_, hard)| hard)
             .map_err(Error::errno("read", "the limit of open files")),

@@ -3,7 +3,7 @@
 use oci_spec::runtime::Capability;
 use spec::security::CapabilityName;
 
-use crate::host::capabilities::NUMBERED;
+use crate::host::capabilities::by_name;
 use crate::record::request::RunSpec;
 
 /// Docker's default set.
@@ -36,7 +36,7 @@ pub(crate) fn effective(spec: &RunSpec, ours: &[Capability]) -> Vec<Capability> 
     let named = |list: &[CapabilityName]| -> Vec<Capability> {
         let names = list.iter().filter_map(|name| match name {
             CapabilityName::All => None,
-            CapabilityName::One(one) => NUMBERED.get(usize::from(one.number())).copied(),
+            CapabilityName::One(capability) => by_name(&String::from(*capability)),
         });
         names.collect()
     };
@@ -62,7 +62,7 @@ pub(crate) fn effective(spec: &RunSpec, ours: &[Capability]) -> Vec<Capability> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::capabilities::of_mask;
+    use crate::host::capabilities::of_set;
 
     #[test]
     fn sets_follow_add_and_drop() {
@@ -71,7 +71,9 @@ mod tests {
             spec.container.cap_add = add.iter().map(|name| name.parse().unwrap()).collect();
             spec.container.cap_drop = drop.iter().map(|name| name.parse().unwrap()).collect();
             spec.container.privileged = privileged;
-            let set = effective(&spec, &of_mask(!(1 << 24)));
+            let mut ours = caps::all();
+            ours.remove(&caps::Capability::CAP_SYS_RESOURCE);
+            let set = effective(&spec, &of_set(&ours));
             assert_eq!(set.len(), count, "{add:?} {drop:?} {privileged}: {set:?}");
             assert!(
                 has.iter().all(|capability| set.contains(capability)),
@@ -103,10 +105,13 @@ mod tests {
     }
 
     #[test]
-    fn masks_are_read() {
-        assert_eq!(
-            of_mask(1 | 1 << 40),
-            [Capability::Chown, Capability::CheckpointRestore]
-        );
+    fn options_know_every_capability_by_its_number() {
+        let all = of_set(&caps::all());
+        assert_eq!(all.len(), 41);
+
+        for (number, capability) in (0..).zip(all) {
+            let option: spec::security::Capability = capability.to_string().parse().unwrap();
+            assert_eq!(option.number(), number, "{capability}");
+        }
     }
 }

@@ -11,7 +11,7 @@ fn generate_with(record: &Record, namespaces: &Namespaces) -> Spec {
     };
     let host = Host {
         cpus: 2,
-        capabilities: crate::host::capabilities::of_mask(u64::MAX),
+        capabilities: crate::host::capabilities::of_set(&caps::all()),
         open_files: 4096,
         read_only_trees: true,
         masked: vec!["/proc/kcore".to_owned()],
